@@ -72,7 +72,7 @@ func readDocuments(tb testing.TB) (d documents) {
 
 // allActions are those of all tables. Where two have one name, tests call the second NAME@VERSION.
 func allActions() []actions.Action {
-	all := actions.All()
+	all := actionTable.All()
 	for i, a := range all {
 		if entry(a.Name).Version != a.Version {
 			all[i].Name += "@" + a.Version
@@ -85,7 +85,7 @@ func allActions() []actions.Action {
 func entry(action string) *actions.Action {
 	name, named, _ := strings.Cut(action, "@")
 	for _, version := range []string{named, protocol.KMSVersion, protocol.RAMVersion, protocol.STSVersion, protocol.MeridianVersion} {
-		if a, _ := actions.Lookup(version, name); a != nil {
+		if a, _ := actionTable.Lookup(version, name); a != nil {
 			return a
 		}
 	}
@@ -102,3 +102,6 @@ func versionOf(action string) string {
 }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
+
+// kmsActions lists the actions of the KMS API.
+var kmsActions = actionTable.OfVersion(protocol.KMSVersion)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
@@ -391,8 +390,8 @@ func TestRecipientIsRefused(t *testing.T) {
 // A view that proves too old does the work again; nothing of the first answer is left, not even when only one succeeds.
 func TestWorkIsDoneTwice(t *testing.T) {
 	h := newHarness(t, Limits{})
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
+	for i := range kmsActions {
+		a := &kmsActions[i]
 		if a.Kind == protocol.KindWrite {
 			continue
 		}

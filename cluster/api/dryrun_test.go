@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 )
 
@@ -55,8 +54,8 @@ func TestDryRun(t *testing.T) {
 func TestEveryDryRun(t *testing.T) {
 	h := newHarness(t, Limits{})
 	user := h.newUser(t)
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
+	for i := range kmsActions {
+		a := &kmsActions[i]
 		if !a.DryRun {
 			continue
 		}

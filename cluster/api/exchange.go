@@ -76,7 +76,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		return c.Failure(err)
 	}
 	// Call.Run reports an unknown action.
-	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action)
+	c.Action, _ = actionTable.Lookup(x.request.Claim.Version, x.request.Claim.Action)
 	failure = s.nonces.Use(c.Caller, now, x.isWrite())
 	c.RecordCaller(&x.request, failure == nil || failure.Code != protocol.CodeSignatureNonceUsed)
 	if failure != nil {
@@ -114,7 +114,7 @@ func (x *exchange) rememberRejection(failure *wire.Error) {
 		RequestID: c.RequestID, AccessKeyID: c.Identity.AccessKeyID, Principal: c.Identity.Principal,
 		Code: code, Source: c.Source, Time: c.Arrived, Dated: c.Time, Denial: c.Denial,
 	}
-	if a, _ := actions.Lookup(x.request.Claim.Version, x.request.Claim.Action); a != nil {
+	if a, _ := actionTable.Lookup(x.request.Claim.Version, x.request.Claim.Action); a != nil {
 		r.Action = a.Name
 	}
 	x.server.activity.Refused(r)

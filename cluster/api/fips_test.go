@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
@@ -39,8 +38,8 @@ func TestInFIPSMode(t *testing.T) {
 		t.Skip("run by TestFIPS")
 	}
 	h := newHarness(t, Limits{})
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
+	for i := range kmsActions {
+		a := &kmsActions[i]
 		for _, w := range requestStyles {
 			if r := h.callWithStyle(t, w, a.Name, fixtures[a.Name](t, h)); r.code != alwaysRejected[a.Name] {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/emmansun/gmsm/sm2"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 )
 
@@ -97,7 +96,7 @@ func TestFormsOfContextsByAction(t *testing.T) {
 		"a name beside":  {"1.Key=a 1.Value=b c=d", `{"1.Key":"a","1.Value":"b","c":"d"}`},
 	} {
 		s := newFormFixture(t, h, key, form.means)
-		for _, entry := range actions.KMS() {
+		for _, entry := range kmsActions {
 			action := entry.Name
 			for _, spec := range entry.Params {
 				if strings.HasSuffix(spec.Name, "EncryptionContext") {

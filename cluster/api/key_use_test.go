@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
@@ -70,7 +69,7 @@ func TestRowsCountAsUses(t *testing.T) {
 	id, _ := crypto.ParseKeyID(key)
 	x.call.Record.Batch, x.call.Record.Who = true, "somebody"
 	x.call.Record.Keys = []audit.Use{{Key: id, Version: crypto.VersionID{1}, Rows: 499, Refused: 1}, {Key: id, Version: crypto.VersionID{2}, Refused: 3}}
-	export, _ := actions.Lookup(protocol.MeridianVersion, "ExportDataKeys")
+	export, _ := actionTable.Lookup(protocol.MeridianVersion, "ExportDataKeys")
 	x.countUses(&requestResult{code: codeOK, action: export})
 	h.ok(t, "DescribeKeyUse", params{"KeyId": key}).lists(t, "Callers", "Caller", "Calls", "499")
 }

@@ -13,8 +13,8 @@ import (
 func TestNamesThatAreNotThere(t *testing.T) {
 	h := newHarness(t, Limits{})
 	const gone = "11111111-2222-4333-8444-555555555555"
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
+	for i := range kmsActions {
+		a := &kmsActions[i]
 		for _, spec := range a.Params {
 			name := a.Name + " " + spec.Name
 			ask := func(value, code string) {

@@ -17,8 +17,8 @@ func TestParameters(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	h := newHarness(t, Limits{})
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
+	for i := range kmsActions {
+		a := &kmsActions[i]
 		for _, spec := range a.Params {
 			t.Run(a.Name+" "+spec.Name, func(t *testing.T) { walkParameter(t, h, a, spec) })
 		}

@@ -64,6 +64,7 @@ func New(cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.service = actions.NewService(actions.Config{
+		Actions: actionTable,
 		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Users: users, Audit: cfg.Audit, Now: cfg.Now, Logger: cfg.Logger,
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
 	"meridian/crypto"
 )
 
@@ -31,8 +30,8 @@ func TestStates(t *testing.T) {
 			}
 		}
 	}
-	for i := range actions.KMS() {
-		if a := &actions.KMS()[i]; !seen[a.Name] && !slices.Contains(withoutKey, a.Name) {
+	for i := range kmsActions {
+		if a := &kmsActions[i]; !seen[a.Name] && !slices.Contains(withoutKey, a.Name) {
 			t.Errorf("the state matrix says nothing of %s", a.Name)
 		}
 	}

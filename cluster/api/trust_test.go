@@ -62,7 +62,7 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 
 	b = b.as(t, b.newUser(t))
 	for _, name := range []string{"TrustRegion", "UntrustRegion", "ListTrustedRegions"} {
-		a, _ := actions.Lookup(protocol.MeridianVersion, name)
+		a, _ := actionTable.Lookup(protocol.MeridianVersion, name)
 		b.own(t, protocol.CodeForbiddenNoPermission, a.Name, p)
 	}
 }

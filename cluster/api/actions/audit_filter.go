@@ -7,19 +7,17 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/store/policy"
 	"meridian/store/typo"
 )
 
 // An empty search result tells an auditor that nothing happened. A filter value that no record can have is therefore an
 // error, and common alternative spellings are translated.
 
-// splitList splits a list at commas and white space.
-func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+// SplitList splits a list at commas and white space.
+func SplitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
 // AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
 func AuditActions(list string) (found []string, _ error) {
@@ -27,7 +25,7 @@ func AuditActions(list string) (found []string, _ error) {
 	for _, a := range protocol.Actions() {
 		names = append(names, a.Name)
 	}
-	for _, entry := range splitList(list) {
+	for _, entry := range SplitList(list) {
 		before := len(found)
 		_, bare, isPermission := strings.Cut(entry, ":")
 		if !isPermission {
@@ -76,21 +74,4 @@ func unknownName(kind, name string, known []string) error {
 		return fmt.Errorf("there is no %s %.64q, but there is %s", kind, name, nearest)
 	}
 	return fmt.Errorf("there is no %s %.64q", kind, name)
-}
-
-// callerFields returns the audit record fields that identify any of the callers. A user whose name is root or meridian
-// must be given as user/root or user/meridian.
-func callerFields(account string, callers []string) (fields []string) {
-	for _, who := range callers {
-		switch who {
-		case "root":
-			fields = append(fields, audit.Member("who", policy.RootARN(account)))
-		case cluster.Principal:
-			fields = append(fields, audit.Member("who", who))
-		default:
-			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
-			fields = append(fields, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who))
-		}
-	}
-	return fields
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"meridian/cluster/access"
@@ -19,24 +20,24 @@ import (
 // A user is authorized against one view, which supplies its access key, its policies, and the key's tags and policy.
 // The root user is always allowed and needs no view. The package documentation says where these checks run.
 
-// withAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view.
-func (c *Call) withAuthView(ctx context.Context, f func(*store.View) error) error {
+// WithAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view.
+func (c *Call) WithAuthView(ctx context.Context, f func(*store.View) error) error {
 	if c.Identity.Root {
 		return f(nil)
 	}
-	return c.service.cfg.Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
+	return c.Config().Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
 		c.Denial = nil // left by an earlier attempt on a stale view
 		return f(v)
 	})
 }
 
-// refreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write it
+// RefreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write it
 // also records the preconditions under which the command may be applied.
-func (c *Call) refreshCaller(v *store.View) error {
+func (c *Call) RefreshCaller(v *store.View) error {
 	if c.Identity.Root {
 		return nil
 	}
-	id, err := c.service.cfg.Users.As(v, c.Identity)
+	id, err := c.Config().Users.As(v, c.Identity)
 	if err != nil {
 		return err
 	}
@@ -52,7 +53,7 @@ func (c *Call) refreshCaller(v *store.View) error {
 
 // authorizeNonKey checks all permissions of the action that are not on a key.
 func (c *Call) authorizeNonKey(v *store.View) error {
-	if err := c.refreshCaller(v); err != nil || c.Identity.Root {
+	if err := c.RefreshCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
 	for _, permission := range c.Action.Permissions {
@@ -62,7 +63,7 @@ func (c *Call) authorizeNonKey(v *store.View) error {
 			c.Denial = &access.Denial{Action: permission.Action, Resource: string(permission.Resource), RootOnly: true}
 			return c.errDenied(permission.Action, "the region: that is for the root alone")
 		default:
-			if err := c.authorize(v, permission.Action, c.resourceARN(permission.Resource)); err != nil {
+			if err := c.Authorize(v, permission.Action, c.ResourceARN(permission.Resource)); err != nil {
 				return err
 			}
 		}
@@ -70,38 +71,38 @@ func (c *Call) authorizeNonKey(v *store.View) error {
 	return nil
 }
 
-// resourceARN returns the ARN for a resource form, with the placeholders filled in from the region and the request.
-func (c *Call) resourceARN(form protocol.Resource) string {
+// ResourceARN returns the ARN for a resource form, with the placeholders filled in from the region and the request.
+func (c *Call) ResourceARN(form protocol.Resource) string {
 	switch form {
 	case protocol.ResourceAlias:
-		return c.ARN("", c.param("AliasName"))
+		return c.ARN("", c.Param("AliasName"))
 	case protocol.ResourceUser:
-		return c.userResource(c.userName())
+		return c.UserARN(c.UserName())
 	case protocol.ResourcePolicy:
-		return c.policyResource(c.param(paramPolicyName), c.isSystemPolicy())
+		return c.PolicyARN(c.Param(ParamPolicyName), c.IsSystemPolicy())
 	}
-	return strings.Replace(strings.Replace(string(form), "REGION", c.service.cfg.RegionID, 1), "ACCOUNT", c.service.cfg.Account, 1)
+	return strings.Replace(strings.Replace(string(form), "REGION", c.Config().RegionID, 1), "ACCOUNT", c.Config().Account, 1)
 }
 
-func (c *Call) userResource(name string) string {
-	return "acs:ram:*:" + c.service.cfg.Account + ":user/" + name
+func (c *Call) UserARN(name string) string {
+	return "acs:ram:*:" + c.Config().Account + ":user/" + name
 }
 
-func (c *Call) policyResource(name string, system bool) string {
+func (c *Call) PolicyARN(name string, system bool) string {
 	if system {
 		return "acs:ram:*:system:policy/" + name
 	}
-	return "acs:ram:*:" + c.service.cfg.Account + ":policy/" + name
+	return "acs:ram:*:" + c.Config().Account + ":policy/" + name
 }
 
-// authorize checks a permission on a resource other than a specific key, so no key policy applies.
-func (c *Call) authorize(v *store.View, action, resource string) error {
-	return c.authorizeTagged(v, action, resource, nil)
+// Authorize checks a permission on a resource other than a specific key, so no key policy applies.
+func (c *Call) Authorize(v *store.View, action, resource string) error {
+	return c.AuthorizeTagged(v, action, resource, nil)
 }
 
-// authorizeTagged is like Authorize, with tags for the policies' conditions to test.
-func (c *Call) authorizeTagged(v *store.View, action, resource string, tags map[string]string) error {
-	if err := c.refreshCaller(v); err != nil || c.Identity.Root {
+// AuthorizeTagged is like Authorize, with tags for the policies' conditions to test.
+func (c *Call) AuthorizeTagged(v *store.View, action, resource string, tags map[string]string) error {
+	if err := c.RefreshCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
 	if r := c.policyRequest(action, resource, tags); !policy.Allowed(&r, c.Identity.Policies, nil) {
@@ -111,20 +112,20 @@ func (c *Call) authorizeTagged(v *store.View, action, resource string, tags map[
 	return nil
 }
 
-// authorizeKey checks a permission on a key, whether or not the key exists. If the caller named the key by an alias,
+// AuthorizeKey checks a permission on a key, whether or not the key exists. If the caller named the key by an alias,
 // the error names the alias and not the key's ID.
-func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias string) error {
+func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias string) error {
 	if c.Identity.Root {
 		return nil
 	}
 	terms, err := v.Terms(id)
-	if err = cmp.Or(err, c.refreshCaller(v)); err != nil {
+	if err = cmp.Or(err, c.RefreshCaller(v)); err != nil {
 		return err
 	}
-	r := c.policyRequest(action, c.keyARN(id), terms.Tags)
+	r := c.policyRequest(action, c.KeyARN(id), terms.Tags)
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
 		if c.preconditions != nil {
-			c.preconditions.KeyIds = append(c.preconditions.KeyIds, idBytes(id))
+			c.preconditions.KeyIds = append(c.preconditions.KeyIds, IDBytes(id))
 		}
 		return nil
 	}
@@ -135,15 +136,15 @@ func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	return c.errDenied(action, r.Resource)
 }
 
-// isAllowedOnKey is like AuthorizeKey, but reports a denial as false. It is for parts of a response that are omitted if
+// IsAllowedOnKey is like AuthorizeKey, but reports a denial as false. It is for parts of a response that are omitted if
 // the caller may not see them.
-func (c *Call) isAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bool, error) {
-	return c.denialAsFalse(c.authorizeKey(v, action, id, ""))
+func (c *Call) IsAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bool, error) {
+	return c.DenialAsFalse(c.AuthorizeKey(v, action, id, ""))
 }
 
-// denialAsFalse converts the result of an authorization check: a denial becomes false without an error, and is not
+// DenialAsFalse converts the result of an authorization check: a denial becomes false without an error, and is not
 // recorded in the call.
-func (c *Call) denialAsFalse(authErr error) (allowed bool, _ error) {
+func (c *Call) DenialAsFalse(authErr error) (allowed bool, _ error) {
 	c.Denial = nil
 	if errors.Is(authErr, &wire.Error{Code: protocol.CodeForbiddenNoPermission}) {
 		return false, nil
@@ -158,18 +159,18 @@ func (c *Call) policyRequest(action, resource string, tags map[string]string) po
 		User: c.Identity.UserID, UserName: c.Identity.UserName, Action: action, Resource: resource,
 		Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags,
 	}
-	parsed := &c.crypto.context
+	parsed := &c.Crypto.Context
 	switch action {
 	case policy.ActionExportDataKey:
 		r.DecryptAction = policy.ActionDecrypt
 	case policy.ActionReEncryptFrom:
-		parsed = &c.crypto.sourceContext
+		parsed = &c.Crypto.SourceContext
 		r.DecryptAction = policy.ActionDecrypt
-		if c.Params.Value(paramSourceAlgorithm) != "" {
+		if c.Params.Value(ParamSourceAlgorithm) != "" {
 			r.DecryptAction = policy.ActionAsymmetricDecrypt
 		}
 	}
-	r.Context = contextForPolicy(parsed.Context)
+	r.Context = ContextForPolicy(parsed.Context)
 	return r
 }
 
@@ -180,16 +181,16 @@ func keyBehind(alias string) string { return "the key behind " + alias }
 // recordDenial records why a permission was denied, for ExplainRefusal. In a batch, only the first denial is kept.
 func (c *Call) recordDenial(r *policy.Request, key crypto.KeyID, keyPolicy *policy.Policy) {
 	if c.Denial == nil {
-		c.Denial = &access.Denial{Action: r.Action, Resource: excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, keyPolicy)}
-		c.Denial.Text = excerpt(c.Denial.Text)
+		c.Denial = &access.Denial{Action: r.Action, Resource: Excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, keyPolicy)}
+		c.Denial.Text = Excerpt(c.Denial.Text)
 		for i, mismatch := range c.Denial.Mismatch {
-			c.Denial.Mismatch[i] = excerpt(mismatch)
+			c.Denial.Mismatch[i] = Excerpt(mismatch)
 		}
 	}
 }
 
-// excerpt returns a copy of text that is truncated to about a kilobyte, so that thousands can be kept in memory.
-func excerpt(text string) string {
+// Excerpt returns a copy of text that is truncated to about a kilobyte, so that thousands can be kept in memory.
+func Excerpt(text string) string {
 	const maxBytes = 1024
 	if len(text) > maxBytes {
 		return strings.ToValidUTF8(text[:maxBytes], "") + "…"
@@ -202,7 +203,7 @@ func excerpt(text string) string {
 func (c *Call) errDenied(action, resource string) error {
 	code := protocol.CodeForbiddenNoPermission
 	switch {
-	case c.isDryRun():
+	case c.IsDryRun():
 		code = protocol.CodeAccessDeniedError
 	case c.Action.Version == protocol.RAMVersion:
 		code = protocol.CodeNoPermission
@@ -210,4 +211,22 @@ func (c *Call) errDenied(action, resource string) error {
 	e := wire.NewError(code, c.Identity.Principal, action, resource)
 	e.Recommend = "Whoever may read policies sees why: meridian explain " + c.RequestID
 	return e
+}
+
+// PermissionsOn returns the sorted names of the permissions that a policy can grant on resources of a form.
+func (c *Call) PermissionsOn(form protocol.Resource) []string { return c.service.permissions[form] }
+
+// permissionsByForm returns the permissions that policies can grant, grouped by the form of their resource.
+func permissionsByForm() map[protocol.Resource][]string {
+	all := map[protocol.Resource][]string{}
+	for _, a := range protocol.Actions() {
+		for _, p := range a.Permissions {
+			all[p.Resource] = append(all[p.Resource], p.Action)
+		}
+	}
+	delete(all, protocol.ResourceRegion)
+	for form, actions := range all {
+		all[form] = slices.Compact(slices.Sorted(slices.Values(actions)))
+	}
+	return all
 }

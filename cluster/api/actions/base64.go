@@ -10,11 +10,11 @@ import (
 // strictBase64 rejects non-zero padding bits. It still skips CR and LF, which DecodeBase64 rejects.
 var strictBase64 = base64.StdEncoding.Strict()
 
-// reasonNotBase64 is the reason given for a value that is not padded standard Base64.
-const reasonNotBase64 = "it must be standard Base64 with padding and without line breaks"
+// ReasonNotBase64 is the reason given for a value that is not padded standard Base64.
+const ReasonNotBase64 = "it must be standard Base64 with padding and without line breaks"
 
-// decodedLen returns how many bytes a padded Base64 text decodes to, or -1 if its length is not a multiple of four.
-func decodedLen(text string) int {
+// DecodedLen returns how many bytes a padded Base64 text decodes to, or -1 if its length is not a multiple of four.
+func DecodedLen(text string) int {
 	if len(text)%4 != 0 {
 		return -1
 	}
@@ -31,23 +31,23 @@ func decodedLen(text string) int {
 // base64Problem checks the decoded length of a value without decoding it, and returns the problem or "". DecodeBase64
 // checks the rest.
 func base64Problem(value string, low, high int64) string {
-	n := int64(decodedLen(value))
+	n := int64(DecodedLen(value))
 	switch {
 	case n < 0:
-		return reasonNotBase64
+		return ReasonNotBase64
 	case n < low:
-		return "it must hold " + decimal(low) + " byte or more"
+		return "it must hold " + Decimal(low) + " byte or more"
 	case high > 0 && n > high:
-		return "it holds more than " + decimal(high) + " bytes"
+		return "it holds more than " + Decimal(high) + " bytes"
 	}
 	return ""
 }
 
-// decodeBase64 decodes padded standard Base64 and appends the result to dst. It may write to the spare capacity of dst
+// DecodeBase64 decodes padded standard Base64 and appends the result to dst. It may write to the spare capacity of dst
 // even if it fails. Line breaks, which encoding/base64 skips, are detected by the result being shorter than expected.
-func decodeBase64(dst []byte, text string) ([]byte, bool) {
+func DecodeBase64(dst []byte, text string) ([]byte, bool) {
 	out, err := strictBase64.AppendDecode(dst, wire.BytesOf(text))
-	if err != nil || len(out)-len(dst) != decodedLen(text) {
+	if err != nil || len(out)-len(dst) != DecodedLen(text) {
 		return dst, false
 	}
 	return out, true

@@ -28,7 +28,7 @@ type Call struct {
 	Denial      *access.Denial // the permission that was denied, if any
 	Record      *audit.Record  // the audit record, which Wipe does not clear
 
-	crypto *cryptoCall // the state of an action that uses key material
+	Crypto *CryptoCall // the state of an action that uses key material
 
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
 	service       *Service
@@ -39,7 +39,7 @@ type Call struct {
 // NewCall returns a Call that can serve one request after another, with a call of Wipe in between.
 func (s *Service) NewCall(respond *wire.Answer) *Call {
 	c := &Call{Response: respond, Record: new(audit.Record), service: s}
-	c.crypto = newCryptoCall(c)
+	c.Crypto = newCryptoCall(c)
 	return c
 }
 
@@ -55,8 +55,8 @@ func (c *Call) Wipe() {
 	for _, b := range c.retired {
 		clear(b)
 	}
-	*c.crypto = cryptoCall{Call: c, onView: c.crypto.onView}
-	*c = Call{Response: c.Response, Record: c.Record, crypto: c.crypto, service: c.service, scratch: c.scratch}
+	*c.Crypto = CryptoCall{Call: c, onView: c.Crypto.onView}
+	*c = Call{Response: c.Response, Record: c.Record, Crypto: c.Crypto, service: c.service, scratch: c.scratch}
 }
 
 // Scratch returns an empty slice with capacity n that no other part of the request uses. It is wiped when the action
@@ -97,3 +97,12 @@ func (c *Call) copyParams() {
 	}
 	c.Nonce = text
 }
+
+// Config returns the configuration of the call's service. The caller must not modify it.
+func (c *Call) Config() *Config { return &c.service.cfg }
+
+// Peers returns the currently configured peer regions. The caller must not modify them.
+func (c *Call) Peers() *Peers { return c.service.peers.Load() }
+
+// BackupContentType is the Content-Type of a backup.
+const BackupContentType = "application/octet-stream"

@@ -2,7 +2,6 @@ package actions
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -10,57 +9,28 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
-	"meridian/crypto"
-	"meridian/store"
 )
 
-// What actions answer is tested in package api, through a server.
+// The actions' responses are tested in package api, through a server.
 
-// wrapping is a backend that has a keyring and nothing else.
-type wrapping struct {
-	*crypto.Keyring
-	absent
-}
-
-type absent struct{ Backend }
-
-func newTestService(tb testing.TB) *Service {
-	keyring, err := crypto.GenerateKeyring()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(keyring.Close)
-	return &Service{cfg: Config{Backend: wrapping{Keyring: keyring}, RegionID: "cn-test-1"}}
-}
-
+// testCall returns a call of a KMS action by the given caller. The action has no parameters and no handler.
 func (s *Service) testCall(action, caller string) *Call {
+	declared, _ := protocol.LookupAction(protocol.KMSVersion, action)
 	c := s.NewCall(new(wire.Answer))
-	c.Action, c.Identity = kmsByName[action], &access.Identity{AccessKeyID: caller, Principal: caller, Owner: share.Owner(caller)}
+	c.Action = &Action{Name: action, Kind: declared.Kind}
+	c.Identity = &access.Identity{AccessKeyID: caller, Principal: caller, Owner: share.Owner(caller)}
 	return c
 }
 
 func TestScratchIsWiped(t *testing.T) {
-	c := newTestService(t).testCall("Encrypt", "root")
+	c := new(Service).testCall("Encrypt", "root")
 	outgrown, last := append(c.Scratch(6), "secret"...), append(c.Scratch(wire.KeptBuffer), "secret"...)
 	if c.Wipe(); strings.Trim(string(outgrown)+string(last), "\x00") != "" {
 		t.Errorf("left: %q, %q", outgrown, last)
-	}
-}
-
-func TestTagTokensHaveOneLength(t *testing.T) {
-	c, lengths := newTestService(t).testCall("ListTagResources", "root"), map[int]bool{}
-	for _, tagKey := range []string{"a", strings.Repeat("𠀀", maxTagKeyChars)} {
-		token, err := c.newTagToken(store.TagPosition{TagKey: tagKey})
-		if lengths[len(token)] = true; err != nil || len(lengths) != 1 {
-			t.Errorf("lengths %v: %v", lengths, err)
-		}
-		if at, err := c.parseTagToken(token); err != nil || at.TagKey != tagKey {
-			t.Errorf("%v, %v", at, err)
-		}
 	}
 }
 
@@ -81,24 +51,4 @@ func TestPanicInTurn(t *testing.T) {
 			t.Errorf("afterwards: %v", err)
 		}
 	})
-}
-
-// behind never reaches an index that is asked for.
-type behind struct{ Backend }
-
-func (behind) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
-	return cluster.ErrBehind
-}
-
-func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
-	s := &Service{cfg: Config{Backend: behind{}}, asymmetric: new(workQueue)} // which refuse everybody
-	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys"} {
-		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
-			c := s.testCall("", "root")
-			c.Action, c.ReadOptions.MinIndex = meridianByName[name], index
-			if err := c.Action.Handle(t.Context(), c); !errors.Is(err, want) {
-				t.Errorf("%s from index %d: %v", name, index, err)
-			}
-		}
-	}
 }

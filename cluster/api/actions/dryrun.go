@@ -10,14 +10,14 @@ import (
 // paramDryRun asks to run all checks of an action without performing it.
 const paramDryRun = "DryRun"
 
-// isDryRun reports whether the request is a dry run. It is false for actions that do not support dry runs.
-func (c *Call) isDryRun() bool { return wantsDryRun(c.Action, c.Params) }
+// IsDryRun reports whether the request is a dry run. It is false for actions that do not support dry runs.
+func (c *Call) IsDryRun() bool { return wantsDryRun(c.Action, c.Params) }
 
 func wantsDryRun(a *Action, p wire.Params) bool { return a.DryRun && p.Value(paramDryRun) == "true" }
 
-// asDryRunError turns a parameter error into ValidationError if the request is a dry run. All other errors keep their
+// AsDryRunError turns a parameter error into ValidationError if the request is a dry run. All other errors keep their
 // codes.
-func asDryRunError(a *Action, p wire.Params, err *wire.Error) *wire.Error {
+func AsDryRunError(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	if !wantsDryRun(a, p) {
 		return err
 	}
@@ -28,5 +28,5 @@ func asDryRunError(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	return err
 }
 
-// errDryRun is the response to a dry run that would have succeeded.
-func errDryRun() error { return wire.NewError(protocol.CodeDryRunOperationError) }
+// ErrDryRun is the response to a dry run that would have succeeded.
+func ErrDryRun() error { return wire.NewError(protocol.CodeDryRunOperationError) }

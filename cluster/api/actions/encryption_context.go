@@ -12,36 +12,36 @@ import (
 
 // The parameters that hold an encryption context, each with the dot that precedes the names in the flattened form.
 const (
-	contextOfBlob        = "EncryptionContext."
-	contextOfSource      = "SourceEncryptionContext."
-	contextOfDestination = "DestinationEncryptionContext."
+	ContextPrefix            = "EncryptionContext."
+	SourceContextPrefix      = "SourceEncryptionContext."
+	DestinationContextPrefix = "DestinationEncryptionContext."
 )
 
-// requestContext is an encryption context as a request sent it.
-type requestContext struct {
+// RequestContext is an encryption context as a request sent it.
+type RequestContext struct {
 	crypto.Context
-	// legacy, if not nil, is how the first release interpreted numbered pairs: as a context with the literal names
+	// Legacy, if not nil, is how the first release interpreted numbered pairs: as a context with the literal names
 	// 1.Key, 1.Value and so on. Existing ciphertexts may be bound to it.
-	legacy *crypto.Context
+	Legacy *crypto.Context
 }
 
-// forEncryption returns the context to bind a new ciphertext to. It is the legacy form until every node understands the
+// ForEncryption returns the context to bind a new ciphertext to. It is the legacy form until every node understands the
 // current one.
-func (g requestContext) forEncryption(v *store.View) crypto.Context {
-	if g.legacy != nil && !supportsNewForms(v) {
-		return *g.legacy
+func (g RequestContext) ForEncryption(v *store.View) crypto.Context {
+	if g.Legacy != nil && !SupportsNewForms(v) {
+		return *g.Legacy
 	}
 	return g.Context
 }
 
-// supportsNewForms reports whether every node can decrypt the ciphertext forms that the first release lacked: text
+// SupportsNewForms reports whether every node can decrypt the ciphertext forms that the first release lacked: text
 // plaintexts, and contexts sent as numbered pairs.
-func supportsNewForms(v *store.View) bool {
+func SupportsNewForms(v *store.View) bool {
 	region, _ := v.Region()
 	return region.FeatureLevel >= store.SealingLevel
 }
 
-// parseEncryptionContext parses the encryption context in the parameters that start with prefix. It accepts these
+// ParseEncryptionContext parses the encryption context in the parameters that start with prefix. It accepts these
 // forms:
 //
 //   - NAME holds a JSON object.
@@ -49,7 +49,7 @@ func supportsNewForms(v *store.View) bool {
 //   - NAME.N.Key=key and NAME.N.Value=value, for N from 1.
 //
 // JSON cannot be combined with the other forms.
-func (c *Call) parseEncryptionContext(prefix string) (parsed requestContext, err error) {
+func (c *Call) ParseEncryptionContext(prefix string) (parsed RequestContext, err error) {
 	name := prefix[:len(prefix)-1]
 	text := c.Params.Value(name)
 	flattened := c.Params.Prefix(prefix)
@@ -61,14 +61,14 @@ func (c *Call) parseEncryptionContext(prefix string) (parsed requestContext, err
 	default:
 		parsed, err = flattenedContext(prefix, flattened)
 	}
-	if rejection := contextParamError(name, err); rejection != nil {
+	if rejection := ContextParamError(name, err); rejection != nil {
 		return parsed, rejection
 	}
 	return parsed, err
 }
 
 // flattenedContext builds a context from NAME.KEY parameters, and recognizes numbered pairs among them.
-func flattenedContext(prefix string, flattened wire.Params) (requestContext, error) {
+func flattenedContext(prefix string, flattened wire.Params) (RequestContext, error) {
 	named := make([]crypto.Pair, len(flattened))
 	for i, p := range flattened {
 		named[i] = crypto.Pair{Name: p.Name[len(prefix):], Value: p.Value}
@@ -76,16 +76,16 @@ func flattenedContext(prefix string, flattened wire.Params) (requestContext, err
 	asNames, err := crypto.NewContext(named)
 	if listed, ok := listedPairs(named); ok && err == nil {
 		if context, err := crypto.NewContext(listed); err == nil { // fails if a name is empty or repeated
-			return requestContext{context, &asNames}, nil
+			return RequestContext{context, &asNames}, nil
 		}
 	}
-	return requestContext{Context: asNames}, err
+	return RequestContext{Context: asNames}, err
 }
 
-// contextForPolicy returns the context that policies evaluate. A context with the literal names 1.Key, 1.Value and so
+// ContextForPolicy returns the context that policies evaluate. A context with the literal names 1.Key, 1.Value and so
 // on decrypts ciphertexts that the first release created for those pairs. It is converted to the pairs, so that it
 // cannot bypass a Deny on them.
-func contextForPolicy(context crypto.Context) crypto.Context {
+func ContextForPolicy(context crypto.Context) crypto.Context {
 	if _, numbered := context.Value("1.Key"); !numbered {
 		return context
 	}
@@ -119,9 +119,9 @@ func listedPairs(named []crypto.Pair) (listed []crypto.Pair, ok bool) {
 	return listed, 2*len(listed) == len(named) // names are unique, so every number has both parts
 }
 
-// contextParamError turns an invalid-context error into InvalidParameter, and returns nil for any other error. The
+// ContextParamError turns an invalid-context error into InvalidParameter, and returns nil for any other error. The
 // reason never quotes the context.
-func contextParamError(name string, err error) *wire.Error {
+func ContextParamError(name string, err error) *wire.Error {
 	if problem, ok := errors.AsType[*crypto.ContextError](err); ok {
 		return wire.Invalid(name, problem.Reason)
 	}

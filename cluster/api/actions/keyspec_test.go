@@ -7,13 +7,13 @@ import (
 )
 
 func TestEachSpecHasAnAlgorithmAndAUsage(t *testing.T) {
-	for _, spec := range keySpecs {
-		possible := keyUsages(spec.Algorithm)
-		if len(possible) == 0 || spec.Algorithm.Symmetric() != (spec.Name == specAES256 || spec.Name == specSM4) {
+	for _, spec := range KeySpecs {
+		possible := KeyUsages(spec.Algorithm)
+		if len(possible) == 0 || spec.Algorithm.Symmetric() != (spec.Name == SpecAES256 || spec.Name == SpecSM4) {
 			t.Errorf("%s: %v", spec.Name, possible)
 		}
 	}
-	if algorithmOf("none") != 0 || algorithmOf(specRSA3072) != crypto.AlgorithmRSA3072 {
+	if AlgorithmOf("none") != 0 || AlgorithmOf(SpecRSA3072) != crypto.AlgorithmRSA3072 {
 		t.Error("algorithmOf")
 	}
 }

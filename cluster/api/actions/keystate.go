@@ -3,25 +3,24 @@ package actions
 import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/crypto"
 	"meridian/store"
 )
 
-// checkState rejects a key whose state the action does not allow.
-func (c *Call) checkState(k *store.Key) error {
-	if code := c.Action.States.errorCode(c.keyState(k)); code != "" {
+// CheckKeyState rejects a key whose state the action does not allow.
+func (c *Call) CheckKeyState(k *store.Key) error {
+	if code := c.Action.States.errorCode(c.KeyState(k)); code != "" {
 		return c.errKeyState(code, k)
 	}
 	return nil
 }
 
-// keyState returns a key's state at this node's current time, which accounts for expired key material.
-func (c *Call) keyState(k *store.Key) store.KeyState { return k.StateAt(c.service.cfg.Now()) }
+// KeyState returns a key's state at this node's current time, which accounts for expired key material.
+func (c *Call) KeyState(k *store.Key) store.KeyState { return k.StateAt(c.Config().Now()) }
 
 // errKeyState rejects a key because of its state. The message says when the key entered the state, and who caused that.
 func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	since := ""
-	state := c.keyState(k)
+	state := c.KeyState(k)
 	switch {
 	case state != k.State:
 		since = " since " + k.MaterialExpires.UTC().Format(wire.TimeLayout)
@@ -42,10 +41,4 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 		err.Recommend = "EnableKey makes it usable again: meridian key enable " + id
 	}
 	return err
-}
-
-// errUnsupportedOrigin rejects an action that a key of this origin does not support.
-func (c *Call) errUnsupportedOrigin(id crypto.KeyID, origin string) *wire.Error {
-	e := wire.NewError(protocol.CodeUnsupportedOrigin, id, origin, c.Action.Name)
-	return e.With(protocol.ErrorDetails{KeyID: id.String(), KeyOrigin: origin})
 }

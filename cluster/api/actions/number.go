@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// decimal formats a number for a message.
-func decimal(n int64) string { return strconv.FormatInt(n, 10) }
+// Decimal formats a number for a message.
+func Decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
 // parseDecimal parses a number that consists only of decimal digits and does not exceed limit.
 func parseDecimal(text string, limit int64) (int64, bool) {
@@ -15,26 +15,26 @@ func parseDecimal(text string, limit int64) (int64, bool) {
 	return int64(n), err == nil && int64(n) <= limit
 }
 
-// integerProblem returns why value is not an integer from low to high, or "". If high is 0, typeMax is the upper bound.
-func integerProblem(value string, low, high, typeMax int64) string {
+// IntegerProblem returns why value is not an integer from low to high, or "". If high is 0, typeMax is the upper bound.
+func IntegerProblem(value string, low, high, typeMax int64) string {
 	high = cmp.Or(high, typeMax)
 	if n, ok := parseDecimal(value, high); !ok || n < low {
-		return "it must be a whole number from " + decimal(low) + " to " + decimal(high)
+		return "it must be a whole number from " + Decimal(low) + " to " + Decimal(high)
 	}
 	return ""
 }
 
-const secondsPerDay = 24 * 3600
+const SecondsPerDay = 24 * 3600
 
 // maxDurationSeconds keeps a duration far from overflowing time.Duration.
-const maxDurationSeconds = 100 * 365 * secondsPerDay
+const maxDurationSeconds = 100 * 365 * SecondsPerDay
 
-// parseDuration parses a duration of the form ^[1-9][0-9]*[dhms]$.
-func parseDuration(value string) (time.Duration, bool) {
+// ParseDuration parses a duration of the form ^[1-9][0-9]*[dhms]$.
+func ParseDuration(value string) (time.Duration, bool) {
 	if len(value) < 2 || value[0] == '0' {
 		return 0, false
 	}
-	units := map[byte]int64{'d': secondsPerDay, 'h': 3600, 'm': 60, 's': 1}
+	units := map[byte]int64{'d': SecondsPerDay, 'h': 3600, 'm': 60, 's': 1}
 	unit, known := units[value[len(value)-1]]
 	if !known {
 		return 0, false
@@ -45,9 +45,9 @@ func parseDuration(value string) (time.Duration, bool) {
 
 // durationProblem returns why value is not a duration from low to high seconds, or "".
 func durationProblem(value string, low, high int64) string {
-	d, ok := parseDuration(value)
+	d, ok := ParseDuration(value)
 	if seconds := int64(d / time.Second); !ok || seconds < low || high > 0 && seconds > high {
-		return "it must be a number and d, h, m or s, from " + decimal(low/secondsPerDay) + "d to " + decimal(high/secondsPerDay) + "d"
+		return "it must be a number and d, h, m or s, from " + Decimal(low/SecondsPerDay) + "d to " + Decimal(high/SecondsPerDay) + "d"
 	}
 	return ""
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLimitersDoNotPileUp(t *testing.T) {
-	s, now := newTestService(t), time.Unix(1e9, 0)
+	s, now := new(Service), time.Unix(1e9, 0)
 	s.cfg.Now = func() time.Time { return now }
 	allowed := func(user string) bool {
 		c := s.testCall("Encrypt", user)
@@ -17,7 +17,7 @@ func TestLimitersDoNotPileUp(t *testing.T) {
 	}
 	for i := range int64(100) {
 		now = now.Add(10 * time.Second)
-		if !allowed("steady") || !allowed(decimal(i)) || allowed("steady") {
+		if !allowed("steady") || !allowed(Decimal(i)) || allowed("steady") {
 			t.Fatalf("round %d: a limiter in use is dropped, or refuses its first call", i)
 		}
 	}

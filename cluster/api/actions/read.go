@@ -8,10 +8,10 @@ import (
 	"meridian/store"
 )
 
-// read runs f on a view of the state. If the view turns out to be stale afterwards, f runs again on a newer one, with
+// Read runs f on a view of the state. If the view turns out to be stale afterwards, f runs again on a newer one, with
 // an empty response. Except in a write, the permissions that are not on a key are checked on the same view.
-func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
-	return c.service.cfg.Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
+func (c *Call) Read(ctx context.Context, f func(v *store.View) error) error {
+	return c.Config().Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
 		c.Response.Reset()
 		c.Index = v.Index()
 		c.Denial = nil
@@ -24,10 +24,10 @@ func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 	})
 }
 
-// readKey is like Read, and passes f the key that KeyId names after checking the action's first permission on it.
-func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) error) error {
-	return c.read(ctx, func(v *store.View) error {
-		k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
+// ReadKey is like Read, and passes f the key that KeyId names after checking the action's first permission on it.
+func (c *Call) ReadKey(ctx context.Context, f func(*store.View, *store.Key) error) error {
+	return c.Read(ctx, func(v *store.View) error {
+		k, err := c.FindKey(v, ParamKeyID, c.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
@@ -35,19 +35,19 @@ func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) erro
 	})
 }
 
-// runLargeRead runs work, which reads a lot or writes megabytes, in a slot of the asymmetric queue.
-func (c *Call) runLargeRead(ctx context.Context, work func() error) error {
-	if err := c.awaitConsistency(ctx); err != nil {
+// RunLargeRead runs work, which reads a lot or writes megabytes, in a slot of the asymmetric queue.
+func (c *Call) RunLargeRead(ctx context.Context, work func() error) error {
+	if err := c.AwaitConsistency(ctx); err != nil {
 		return err
 	}
-	return c.runQueued(ctx, c.service.asymmetric, c.Owner(), work)
+	return c.RunAsymmetric(ctx, c.Owner(), work)
 }
 
-// awaitConsistency waits until the node's state satisfies the request's consistency headers. It runs before a queue
+// AwaitConsistency waits until the node's state satisfies the request's consistency headers. It runs before a queue
 // slot is taken, so that waiting for an index that never comes does not hold a slot.
-func (c *Call) awaitConsistency(ctx context.Context) (err error) {
+func (c *Call) AwaitConsistency(ctx context.Context) (err error) {
 	if c.ReadOptions != (cluster.ReadOptions{}) {
-		err = c.read(ctx, func(*store.View) error { return nil })
+		err = c.Read(ctx, func(*store.View) error { return nil })
 		c.ReadOptions = cluster.ReadOptions{MinIndex: c.Index}
 	}
 	return err

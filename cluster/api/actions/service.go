@@ -35,6 +35,7 @@ type Peers struct {
 
 // Config holds the dependencies of a Service. All fields but Audit are required.
 type Config struct {
+	Actions           *Table
 	Backend           Backend
 	RegionID, Account string
 	Users             *access.Users
@@ -86,14 +87,14 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 		return failure
 	}
 	if c.Action == nil {
-		_, failure = Lookup(x.Claim.Version, x.Claim.Action)
+		_, failure = c.service.cfg.Actions.Lookup(x.Claim.Version, x.Claim.Action)
 		return failure
 	}
 	c.Params = x.Params
 	if c.Action.Kind != protocol.KindCrypto {
 		c.copyParams()
 	}
-	failure = checkParams(c.Action, c.Params)
+	failure = CheckParams(c.Action, c.Params)
 	if failure == nil {
 		c.recordParams()
 	}
@@ -104,7 +105,7 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	c.Response.Begin(x, c.Action.xmlRoot)
 	defer c.recordContexts()
 	if err := c.handle(x.HTTP.Context()); err != nil {
-		return asDryRunError(c.Action, c.Params, c.Failure(err))
+		return AsDryRunError(c.Action, c.Params, c.Failure(err))
 	}
 	c.Response.Finish(c.RequestID)
 	return nil
@@ -115,11 +116,11 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 func (c *Call) handle(ctx context.Context) error {
 	for {
 		if !c.Identity.Root && !c.Action.hasOnlyKeyPermissions {
-			if err := c.withAuthView(ctx, c.authorizeNonKey); err != nil {
+			if err := c.WithAuthView(ctx, c.authorizeNonKey); err != nil {
 				return err
 			}
 		}
-		if err := c.Action.Handle(ctx, c); err != errConflict {
+		if err := c.Action.Handle(ctx, c); err != ErrConflict {
 			return err
 		}
 		c.Response.Reset()

@@ -4,86 +4,78 @@ import (
 	"slices"
 
 	"meridian/cluster/api/protocol"
-	"meridian/crypto"
+	"meridian/cluster/api/wire"
 )
 
-// Parameter specs that several actions share.
-var (
-	keyIDParam   = ParamSpec{Name: "KeyId", Type: TypeKeyID, Required: true, Note: "key id or key ARN"}
-	anyKeyParam  = ParamSpec{Name: "KeyId", Type: TypeKeyID, Required: true, Alias: true, Note: "key id, key ARN, alias or alias ARN"}
-	aliasParam   = ParamSpec{Name: "AliasName", Type: TypeAliasName, Required: true, Note: "alias/ and 1 to 255 of A-Z a-z 0-9 _ / -, not starting with alias/acs"}
-	contextParam = contextSpec("EncryptionContext")
-	dryRunParam  = ParamSpec{Name: paramDryRun, Default: "false", Enum: []string{"true", "false"}, Note: "everything but the work; always answered with an error"}
-	// Max is the highest limit that a region can configure. The handler applies the configured one.
-	plaintextParam = ParamSpec{
-		Name: paramPlaintext, Type: TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
-		Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " + decimal(protocol.DefaultPlaintext) + " bytes, unless a setting of the region says otherwise; it is at most " + decimal(protocol.MaxPlaintext),
-	}
-	blobParam             = ParamSpec{Name: paramBlob, Type: TypeBlob, Required: true, Max: crypto.MaxBlobBytes, Note: "Base64"}
-	dataKeySpecParam      = ParamSpec{Name: "KeySpec", Default: "AES_256", Enum: []string{"AES_256", "AES_128"}, Unless: "NumberOfBytes", Note: "ignored if NumberOfBytes is there"}
-	dataKeyBytesParam     = ParamSpec{Name: "NumberOfBytes", Type: TypeInteger, Min: 1, Max: maxDataKeyBytes, Note: "default: what KeySpec says"}
-	recipientParam        = ParamSpec{Name: "Recipient", Type: TypeJSON, UnsupportedReason: "Recipient is not served, and an answer in clear would break what it asks for"}
-	descriptionParam      = ParamSpec{Name: "Description", Max: 8192}
-	versionParam          = ParamSpec{Name: "KeyVersionId", Type: TypeVersionID, Required: true, Note: "UUID"}
-	tagsParam             = ParamSpec{Name: "Tags", Type: TypeJSON, Note: `list of {"TagKey":...,"TagValue":...}, at most 20`}
-	policyParam           = ParamSpec{Name: paramPolicy, Type: TypeJSON, Max: 32768, Note: "key policy"}
-	autoRotationParam     = ParamSpec{Name: "EnableAutomaticRotation", Type: TypeBoolean, Default: "false", Note: "symmetric keys with Origin Aliyun_KMS only"}
-	rotationIntervalParam = ParamSpec{
-		Name: "RotationInterval", Type: TypeDuration, Required: true, OnlyIf: "EnableAutomaticRotation",
-		Min: 7 * secondsPerDay, Max: 730 * secondsPerDay, Note: "needed with EnableAutomaticRotation, otherwise ignored",
-	}
-	pageNumberParam = ParamSpec{Name: "PageNumber", Type: TypeInteger, Default: "1", Min: 1}
-	pageSizeParam   = ParamSpec{Name: "PageSize", Type: TypeInteger, Default: "10", Min: 1, Max: 101, Note: "Terraform asks for 101"}
-)
-
-func contextSpec(name string) ParamSpec {
-	return ParamSpec{Name: name, Type: TypeContext, Max: 8192, Note: "JSON object of texts, or " + name + ".KEY=value parameters, or pairs as " + name + ".1.Key=KEY and " + name + ".1.Value=value"}
+// Table holds the actions that a server serves. It is immutable and safe for concurrent use.
+type Table struct {
+	all       []Action
+	byVersion map[string]map[string]*Action // by API version, then by name
 }
 
-// required returns a copy of p that is required.
-func required(p ParamSpec) ParamSpec {
-	p.Required = true
-	return p
+// NewTable builds a table from groups of entries, and completes each entry from its declaration in package protocol.
+// It panics if an entry is not declared there or occurs twice.
+func NewTable(groups ...[]Action) *Table {
+	entries := slices.Concat(groups...)
+	t := &Table{byVersion: map[string]map[string]*Action{}}
+	for _, declared := range protocol.Actions() {
+		i := slices.IndexFunc(entries, func(a Action) bool {
+			return a.Version == declared.Version && a.Name == declared.Name
+		})
+		if i >= 0 {
+			t.all = append(t.all, completeAction(entries[i], declared))
+			entries = slices.Delete(entries, i, i+1)
+		}
+	}
+	if len(entries) > 0 {
+		panic("actions: package protocol does not declare " + entries[0].Name + ", or it has two entries")
+	}
+	for i := range t.all {
+		a := &t.all[i]
+		if t.byVersion[a.Version] == nil {
+			t.byVersion[a.Version] = map[string]*Action{}
+		}
+		t.byVersion[a.Version][a.Name] = a
+	}
+	return t
 }
 
-// Response fields that several actions share.
-var (
-	keyFields = []ResponseField{
-		{"KeyId", "string", "id of the key, also where the request named an alias or ARN"},
-		{"KeyVersionId", "string", "version of the key that was used"},
+// completeAction returns a with its declared and derived fields filled in.
+func completeAction(a Action, declared protocol.Action) Action {
+	a.Kind = declared.Kind
+	a.Permissions = declared.Permissions
+	switch {
+	case a.Version == protocol.RAMVersion || a.Version == protocol.STSVersion:
+		a.xmlRoot = a.Name + "Response"
+	case a.TakesRows && a.Kind == protocol.KindCrypto:
+		a.xmlRoot = ""
+	default:
+		a.xmlRoot = "KMS"
 	}
-	blobFields = slices.Concat(keyFields, []ResponseField{{"CiphertextBlob", "base64", "names region, key and version inside"}})
-	pageFields = []ResponseField{
-		{"PageNumber", "integer", "as asked"}, {"PageSize", "integer", "as asked"}, {"TotalCount", "integer", "of all pages"},
-	}
-)
-
-// Rules for the key states in which actions are rejected. They follow Alibaba Cloud's page on key states.
-var (
-	cryptoStates = StateRule{
-		Disabled: protocol.CodeRejectedDisabled, PendingDeletion: protocol.CodeRejectedPendingDeletion, PendingImport: protocol.CodeRejectedPendingImport,
-	}
-	enableDisableStates   = StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed}
-	exceptPendingDeletion = StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed}
-	editStates            = StateRule{PendingDeletion: protocol.CodeRejectedPendingDeletion}
-	onlyPendingDeletion   = StateRule{
-		Enabled: protocol.CodeRejectedStateModifiedFailed, Disabled: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed,
-	}
-)
-
-// Error codes that several actions share.
-var (
-	aliasOrKeyErrors  = []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound}
-	cryptoStateErrors = []string{protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport}
-	dryRunErrors      = []string{protocol.CodeDryRunOperationError, protocol.CodeValidationError, protocol.CodeAccessDeniedError}
-)
-
-// keyErrors returns the error codes of an action that takes a key ID but no alias, followed by more.
-func keyErrors(more ...string) []string {
-	return append([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedAlias}, more...)
+	a.auditedParams = auditedParamsOf(&a)
+	isNonKey := func(p protocol.Permission) bool { return p.Resource != protocol.ResourceKey }
+	a.hasOnlyKeyPermissions = len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, isNonKey)
+	return a
 }
 
-// kmsActions is the action table of the KMS API.
-var kmsActions = slices.Concat(
-	keyActions, aliasActions, versionActions, cryptoActions, exportActions, asymmetricActions, importActions, tagActions, policyActions, accountActions,
-)
+// All returns a copy of all entries, in the order in which package protocol declares them.
+func (t *Table) All() []Action { return slices.Clone(t.all) }
+
+// OfVersion is like All for the entries of one API version.
+func (t *Table) OfVersion(version string) []Action {
+	return slices.DeleteFunc(t.All(), func(a Action) bool { return a.Version != version })
+}
+
+// Lookup finds an action by its API version and name, which are case-sensitive. It fails with InvalidVersion for an
+// unknown version, and with InvalidAction.NotFound for an unknown action of a known version.
+func (t *Table) Lookup(version, name string) (*Action, *wire.Error) {
+	byName, ok := t.byVersion[version]
+	if !ok {
+		known := protocol.KMSVersion + " (KMS), " + protocol.RAMVersion + " (RAM), " + protocol.STSVersion + " (STS)"
+		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Shorten(version), known)
+	}
+	if action, ok := byName[name]; ok {
+		return action, nil
+	}
+	return nil, wire.NewError(protocol.CodeInvalidActionNotFound, wire.Shorten(name), version)
+}

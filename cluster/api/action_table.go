@@ -1,0 +1,15 @@
+package api
+
+import (
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/actions/admin"
+	"meridian/cluster/api/actions/crypt"
+	"meridian/cluster/api/actions/key"
+	"meridian/cluster/api/actions/ram"
+)
+
+// actionTable holds every action that a Server serves.
+var actionTable = actions.NewTable(key.Actions(), crypt.Actions(), ram.Actions(), admin.Actions())
+
+// Actions returns the table of the actions that a Server serves.
+func Actions() *actions.Table { return actionTable }

@@ -1,0 +1,117 @@
+package api_test
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/actions/ram"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+// The tables of RAM and STS have all that testdata/ram-actions.json says. They may have more, which no client has to know of.
+func TestRAMTablesAgreeWithDocuments(t *testing.T) {
+	d := readDocumentsOf(t, "ram-actions.json")
+	served := []string{"ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "UpdatePolicyDescription", "ListTagResources"} // for Terraform
+	for _, doc := range d.Actions {
+		a, rejection := api.Actions().Lookup(doc.Version, doc.Name)
+		if rejection != nil {
+			if !doc.Later {
+				t.Error(rejection)
+			}
+			continue
+		}
+		served = append(served, a.Name)
+		t.Run(a.Name, func(t *testing.T) {
+			compareRAMParams(t, a, doc)
+			compareRAMAnswers(t, a, doc)
+			var needs []protocol.Permission
+			for _, resource := range texts(doc.RAM.Resource) {
+				needs = append(needs, protocol.Permission{texts(doc.RAM.Action)[0], protocol.Resource(resource)})
+			}
+			if string(a.Kind) != doc.Kind || !slices.Equal(a.Permissions, needs) {
+				t.Errorf("a %s that needs %v, documented a %s that needs %v", a.Kind, a.Permissions, doc.Kind, needs)
+			}
+		})
+	}
+	for _, a := range slices.Concat(ramActions, stsActions) {
+		if !slices.Contains(served, a.Name) {
+			t.Errorf("%s is not documented", a.Name)
+		}
+	}
+	for name, limit := range map[string]float64{
+		"users": ram.MaxUsers, "access_keys_per_user": protocol.MaxAccessKeys, "custom_policies": ram.MaxPolicies, "versions_per_policy": ram.MaxPolicyVersions,
+		"custom_policies_per_user": protocol.MaxUserPolicies, "policy_document_bytes": protocol.MaxPolicyBytes,
+	} {
+		if d.Limits[name] != limit {
+			t.Errorf("%s: %v, documented %v", name, limit, d.Limits[name])
+		}
+	}
+}
+
+func compareRAMParams(t *testing.T, a *actions.Action, doc documentedAction) {
+	t.Helper()
+	var documented []actions.ParamSpec
+	doc.Params = slices.DeleteFunc(doc.Params, func(p documentedParam) bool { return p.Name == "Tag" }) // documented as ignored
+	for _, spec := range a.Params {
+		i := slices.IndexFunc(doc.Params, func(p documentedParam) bool { return p.Name == spec.Name })
+		if i < 0 {
+			if spec.Required || !strings.HasPrefix(spec.Note, "Meridian's own") {
+				t.Errorf("%s is not documented", spec.Name)
+			}
+			continue
+		}
+		c := doc.Params[i].Constraints
+		if spec.Punctuation != "" {
+			comparePattern(t, &spec, regexp.MustCompile(c.Pattern))
+		}
+		if spec.Type == actions.TypeString && c.MaxChars == 0 { // every text has a bound here
+			spec.Max = 0
+		}
+		documented = append(documented, spec)
+	}
+	slices.SortFunc(documented, func(a, b actions.ParamSpec) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(doc.Params, func(a, b documentedParam) int { return strings.Compare(a.Name, b.Name) })
+	compareParams(t, &actions.Action{Params: documented}, doc)
+}
+
+func comparePattern(t *testing.T, spec *actions.ParamSpec, pattern *regexp.Regexp) {
+	t.Helper()
+	values := []string{strings.Repeat("a", int(spec.Max)), strings.Repeat("a", int(spec.Max)+1)}
+	for c := range rune(300) {
+		values = append(values, string(c), "a"+string(c)+"a")
+	}
+	for _, value := range values {
+		if problem := actions.ValueProblem(spec, value); (problem == "") != pattern.MatchString(value) {
+			t.Errorf("%s %q: %q, documented %s", spec.Name, value, problem, pattern)
+		}
+	}
+}
+
+func compareRAMAnswers(t *testing.T, a *actions.Action, doc documentedAction) {
+	t.Helper()
+	for _, m := range doc.Response {
+		agrees := func(have actions.ResponseField) bool {
+			return have.Path == m.Path && (have.Type == m.Type || have.Type == "timestamp" && m.Type == "string")
+		}
+		if m.Path != "RequestId" && m.Path != "RoleId" && !slices.ContainsFunc(a.ResponseFields, agrees) { // there are no roles
+			t.Errorf("no %s %s is answered", m.Type, m.Path)
+		}
+	}
+	others := slices.Clone(a.Errors)
+	for _, e := range doc.Errors {
+		if status := wire.NewError(e.Code).Status; !slices.Contains(a.Errors, e.Code) || status != e.HTTP {
+			t.Errorf("%s with status %d is documented; it has %d, and the table %v", e.Code, e.HTTP, status, a.Errors)
+		}
+		others = slices.DeleteFunc(others, func(code string) bool { return code == e.Code })
+	}
+	// UnsupportedOperation is for regions at a lower feature level.
+	others = slices.DeleteFunc(others, func(code string) bool { return code == protocol.CodeUnsupportedOperation })
+	if len(others) > 0 {
+		t.Errorf("%v are not documented", others)
+	}
+}

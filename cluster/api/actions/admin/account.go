@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+var describeAccountKmsStatusAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionDescribeAccountKmsStatus,
+	Summary:        "Tells that the service is on.",
+	ResponseFields: []actions.ResponseField{{Path: "AccountStatus", Type: "string", Note: "Enabled"}},
+	Handle:         handleDescribeAccountKmsStatus,
+}
+
+func handleDescribeAccountKmsStatus(_ context.Context, c *actions.Call) error {
+	c.Response.Text("AccountStatus", "Enabled")
+	return nil
+}
+
+var openKmsServiceAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionOpenKmsService,
+	Summary: "Would switch the service on; it always is.",
+	Errors:  []string{protocol.CodeForbiddenOpened},
+	Handle:  handleOpenKmsService,
+}
+
+func handleOpenKmsService(_ context.Context, c *actions.Call) error {
+	return wire.NewError(protocol.CodeForbiddenOpened)
+}

@@ -1,0 +1,30 @@
+package admin
+
+import "meridian/cluster/api/actions"
+
+// Actions returns the table entries of this package, for [actions.NewTable].
+func Actions() []actions.Action {
+	return []actions.Action{
+		describeAccountKmsStatusAction,
+		openKmsServiceAction,
+		searchAuditTrailAction,
+		getAuditCheckpointsAction,
+		recordReportAction,
+		saveBackupAction,
+		describeClusterAction,
+		createJoinTokenAction,
+		setNodeRoleAction,
+		revokeNodeAction,
+		transferLeadershipAction,
+		renewCertificatesAction,
+		importAuthorityAction,
+		describeFeatureLevelAction,
+		raiseFeatureLevelAction,
+		describeRegionsAction,
+		trustRegionAction,
+		untrustRegionAction,
+		listTrustedRegionsAction,
+		getTransportKeyAction,
+		rotateTransportKeyAction,
+	}
+}

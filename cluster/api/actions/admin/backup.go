@@ -1,0 +1,47 @@
+package admin
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/share"
+)
+
+var saveBackupAction = actions.Action{
+	Version:       protocol.MeridianVersion,
+	Name:          protocol.ActionSaveBackup,
+	AuditAsChange: true,
+	Summary:       "Answers with a backup of the region, as `" + actions.BackupContentType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
+	Params:        []actions.ParamSpec{{Name: "AllowStale", Type: actions.TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
+	Handle:        handleSaveBackup,
+}
+
+func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {
+	b := &backupStream{slots: c.BackupSlots()}
+	if !b.slots.Hold(&b.slot, c.Owner(), 1, nil) {
+		return wire.Throttled("this node is sending as many backups as it may", time.Second)
+	}
+	b.ReadCloser, err = c.Config().Backend.Backups().Open(ctx, actions.IsTrue(c.Param("AllowStale")))
+	if err != nil {
+		b.slots.Release(&b.slot)
+		return err
+	}
+	c.Stream = b
+	return nil
+}
+
+// backupStream is a backup that is being sent. It holds one of the node's backup slots until it is closed.
+type backupStream struct {
+	io.ReadCloser
+	slots *share.Pool
+	slot  share.Claim
+}
+
+func (b *backupStream) Close() error {
+	defer b.slots.Release(&b.slot)
+	return b.ReadCloser.Close()
+}

@@ -1,0 +1,260 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/authority"
+	"meridian/cluster/roster"
+	"meridian/store/storepb"
+)
+
+// maxPEM bounds the certificates, and the private key, of an imported CA.
+const maxPEM = 16 << 10
+
+var (
+	nodeParam = actions.ParamSpec{Name: "NodeId", Max: 64}
+
+	clusterErrors = slices.Concat([]string{protocol.CodeUnsupportedOperation}, actions.DryRunErrors)
+	nodeErrors    = slices.Concat([]string{protocol.CodeForbiddenResourceNotFound}, clusterErrors)
+
+	certificateFields = []actions.ResponseField{
+		{Path: "Nodes.Node[].NodeId", Type: "string"},
+		{Path: "Nodes.Node[].CertificateEnd", Type: "timestamp", Note: "of the one between the nodes; empty: not known"},
+		{Path: "Nodes.Node[].ApiCertificateEnd", Type: "timestamp"},
+		{Path: "Nodes.Node[].CertificateError", Type: "string", Note: "why they may not have been renewed"},
+	}
+)
+
+var describeClusterAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeCluster,
+	Summary: "Returns the members of the region, as they answer this node now; also while it has no leader.",
+	ResponseFields: slices.Concat(certificateFields, []actions.ResponseField{
+		{Path: "Nodes.Node[].RenewsCertificates", Type: "boolean", Note: "false: the operator does, at least one"},
+		{Path: "Nodes.Node[].Role", Type: "string", Note: "leader, voter or non-voter"},
+		{Path: "Nodes.Node[].Address", Type: "string", Note: "for the other nodes"},
+		{Path: "Nodes.Node[].Endpoint", Type: "string", Note: "URL of its API"},
+		{Path: "Nodes.Node[].Answers", Type: "boolean"},
+		{Path: "Nodes.Node[].Trouble", Type: "string", Note: "why the region can't count on it; empty: it keeps up"},
+		{Path: "Nodes.Node[].Pending", Type: "string", Note: "the change that it waits for"},
+		{Path: "RemovedNodes.NodeId[]", Type: "string", Note: "ids that are never used again"},
+	}),
+	Handle: handleDescribeCluster,
+}
+
+func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
+	s, err := c.Config().Backend.Membership().Survey(ctx)
+	if err != nil {
+		return err
+	}
+	c.Response.List("Nodes", "Node")
+	for i, m := range s.Members {
+		c.Response.Item()
+		writeMember(c, s, m, cmp.Or(s.Statuses[i].Status, new(protocol.NodeStatus)))
+		c.Response.EndItem()
+	}
+	c.Response.EndList()
+	var removed []string
+	for _, member := range s.Seats {
+		if member.Role == roster.Removed {
+			removed = append(removed, member.Id)
+		}
+	}
+	c.WriteNodeIDs("RemovedNodes", removed)
+	return nil
+}
+
+func writeMember(c *actions.Call, s *cluster.Survey, m roster.Node, status *protocol.NodeStatus) {
+	role := "non-voter"
+	if m.ID == s.Leader {
+		role = "leader"
+	} else if m.Voter {
+		role = "voter"
+	}
+	certs := cmp.Or(status.Certificates, new(protocol.CertificateStatus))
+	writeCertificates(c, m.ID, certs.Node.End, certs.API.End, certs.Error)
+	c.Response.Bool("RenewsCertificates", certs.Node.Renews && (certs.API.Renews || certs.API.End.IsZero()))
+	c.Response.Text("Role", role)
+	c.Response.Text("Address", m.Address)
+	c.Response.Text("Endpoint", status.Endpoint)
+	c.Response.Bool("Answers", !m.Silent)
+	c.Response.Text("Trouble", m.Unfit)
+	c.Response.Text("Pending", s.Pending(m.ID))
+}
+
+func writeCertificates(c *actions.Call, id string, node, api time.Time, problem string) {
+	c.Response.Text("NodeId", id)
+	c.Response.Time("CertificateEnd", node)
+	c.Response.Time("ApiCertificateEnd", api)
+	c.Response.Text("CertificateError", problem)
+}
+
+// membershipHandler builds the handler of an action that changes the membership. The change may take any number of
+// commands, so a separate command uses up the request's nonce first. Otherwise a request that is replayed to another
+// node could obtain a join token.
+func membershipHandler(do func(context.Context, *actions.Call, *cluster.Membership) error) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		var err error
+		if !c.IsDryRun() {
+			_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, actions.WriteSubject{})
+		}
+		if err == nil {
+			err = do(ctx, c, c.Config().Backend.Membership())
+		}
+		c.Index = max(c.Index, c.Config().Backend.Applied())
+		rejection, rejected := errors.AsType[*roster.Refusal](err)
+		switch {
+		case rejected && rejection.Unknown:
+			return withRejectionMessage(wire.NewError(protocol.CodeForbiddenResourceNotFound), rejection)
+		case rejected:
+			return withRejectionMessage(wire.NewError(protocol.CodeUnsupportedOperation), rejection)
+		case err == nil && c.IsDryRun():
+			return actions.ErrDryRun()
+		}
+		return err
+	}
+}
+
+// withRejectionMessage sets the message of e to the reason why a membership change was rejected.
+func withRejectionMessage(e *wire.Error, rejection *roster.Refusal) *wire.Error {
+	e.Message = "Refused: " + rejection.Text + "."
+	return e
+}
+
+var createJoinTokenAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionCreateJoinToken,
+	DryRun:  true,
+	Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
+	Params:  []actions.ParamSpec{{Name: "Uses", Type: actions.TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, actions.DryRunParam},
+	ResponseFields: []actions.ResponseField{
+		{Path: "Token", Type: "string", Note: "for meridian join"},
+		{Path: "ExpireTime", Type: "timestamp"},
+	},
+	Errors: clusterErrors,
+	Handle: membershipHandler(createJoinToken),
+}
+
+func createJoinToken(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	token, end, err := m.Invite(ctx, int(c.IntParam("Uses")), c.IsDryRun())
+	c.Response.Text("Token", token.Text())
+	c.Response.Time("ExpireTime", end)
+	return err
+}
+
+var setNodeRoleAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionSetNodeRole,
+	DryRun:  true,
+	Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. DescribeCluster tells when the leader has done it.",
+	Params:  []actions.ParamSpec{actions.Required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}}, actions.DryRunParam},
+	Errors:  nodeErrors,
+	Handle:  membershipHandler(setNodeRole),
+}
+
+func setNodeRole(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	roles := map[string]roster.Role{"voter": roster.Voter, "non-voter": roster.NonVoter, "removed": roster.Leaving}
+	return m.Assign(ctx, c.Param("NodeId"), roles[c.Param("Role")], c.IsDryRun())
+}
+
+var revokeNodeAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRevokeNode,
+	DryRun:  true,
+	Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. The node itself answers 503.",
+	Params:  []actions.ParamSpec{actions.Required(nodeParam), {Name: "NeverJoined", Type: actions.TypeBoolean, Default: "false", Note: "take an id that the region does not know"}, actions.DryRunParam},
+	Errors:  nodeErrors,
+	Handle:  membershipHandler(revokeNode),
+}
+
+func revokeNode(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	err := m.Revoke(ctx, c.Param("NodeId"), actions.IsTrue(c.Param("NeverJoined")), c.IsDryRun())
+	if errors.Is(err, cluster.ErrRevokesItself) {
+		return wire.Unavailable("it is the node to be revoked, which is for another to do", time.Second)
+	}
+	return err
+}
+
+var transferLeadershipAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionTransferLeadership,
+	DryRun:         true,
+	Summary:        "Has a voter lead the region; without NodeId, any other than the present one.",
+	Params:         []actions.ParamSpec{nodeParam, actions.DryRunParam},
+	ResponseFields: []actions.ResponseField{{Path: "NodeId", Type: "string", Note: "that leads now"}},
+	Errors:         nodeErrors,
+	Handle:         membershipHandler(transferLeadership),
+}
+
+func transferLeadership(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	leader, err := m.TransferLeader(ctx, c.Param("NodeId"), c.IsDryRun())
+	c.Response.Text("NodeId", leader)
+	return err
+}
+
+var renewCertificatesAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionRenewCertificates,
+	DryRun:         true,
+	Summary:        "Has a node make new certificates now; without NodeId, all of them.",
+	Params:         []actions.ParamSpec{nodeParam, actions.DryRunParam},
+	ResponseFields: certificateFields,
+	Errors:         nodeErrors,
+	Handle:         membershipHandler(renewCertificates),
+}
+
+func renewCertificates(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	nodes, err := m.Renew(ctx, c.Param("NodeId"), c.IsDryRun())
+	writeRenewedCertificates(c, nodes)
+	return err
+}
+
+var importAuthorityAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionImportAuthority,
+	DryRun:  true,
+	Summary: "Makes a certificate authority the region's. The nodes take their certificates from it at once.",
+	Params: []actions.ParamSpec{
+		{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},
+		{Name: "PrivateKey", Required: true, Max: maxPEM, Note: "PEM, without a password"},
+		{Name: "For", Default: "both", Enum: []string{"both", "nodes", "api"}},
+		{Name: "ClientsTrustIt", Type: actions.TypeBoolean, Default: "false", Note: "go on although the API's present authority can't vouch for it"},
+		actions.DryRunParam,
+	},
+	ResponseFields: certificateFields,
+	Errors:         clusterErrors,
+	Handle:         membershipHandler(importCA),
+}
+
+func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	a, err := authority.Parse([]byte(c.Param("Certificates")), []byte(c.Param("PrivateKey")), nil)
+	if err != nil {
+		return actions.AsDryRunError(c.Action, c.Params, wire.Invalid("Certificates", err.Error()))
+	}
+	nodes, err := m.ImportAuthority(ctx, cluster.Import{
+		Authority: a, Nodes: c.Param("For") != "api", API: c.Param("For") != "nodes", ClientsTrustIt: actions.IsTrue(c.Param("ClientsTrustIt")), DryRun: c.IsDryRun(),
+	})
+	writeRenewedCertificates(c, nodes)
+	return err
+}
+
+// writeRenewedCertificates writes the state of each node's certificates after a renewal.
+func writeRenewedCertificates(c *actions.Call, all []cluster.Certified) {
+	none := new(x509.Certificate)
+	c.Response.List("Nodes", "Node")
+	for _, one := range all {
+		c.Response.Item()
+		writeCertificates(c, one.ID, cmp.Or(one.Node, none).NotAfter, cmp.Or(one.API, none).NotAfter, one.Error)
+		c.Response.EndItem()
+	}
+	c.Response.EndList()
+}

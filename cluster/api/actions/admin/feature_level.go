@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store/storepb"
+)
+
+var describeFeatureLevelAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionDescribeFeatureLevel,
+	Summary:        "Returns the region's feature level, and which its nodes know.",
+	ResponseFields: levelFields,
+	Handle:         handleDescribeFeatureLevel,
+}
+
+func handleDescribeFeatureLevel(ctx context.Context, c *actions.Call) error {
+	levels, err := queryLevels(c, ctx)
+	if err == nil {
+		writeLevels(c, &levels)
+	}
+	return err
+}
+
+var raiseFeatureLevelAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionRaiseFeatureLevel,
+	Summary:        "Gives the region the highest feature level that its nodes know, so that what is new in their builds comes into use. Older builds can't take part any more.",
+	ResponseFields: levelFields,
+	Errors:         []string{protocol.CodeUnsupportedOperation},
+	Handle:         handleRaiseFeatureLevel,
+}
+
+func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
+	levels, err := queryLevels(c, ctx)
+	if err != nil {
+		return err
+	}
+	switch {
+	case levels.Common > levels.Region:
+		if _, err := c.Propose(ctx, &storepb.Command{Body: cluster.RaiseTo(levels.Common)}, actions.WriteSubject{}); err != nil {
+			return err
+		}
+		levels.Region = levels.Common
+	case levels.Highest > levels.Region:
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
+	}
+	writeLevels(c, &levels)
+	return nil
+}
+
+// queryLevels asks the nodes which feature levels their builds support.
+func queryLevels(c *actions.Call, ctx context.Context) (cluster.Levels, error) {
+	levels, err := c.Config().Backend.Levels(ctx)
+	if errors.Is(err, cluster.ErrUnavailable) {
+		return levels, wire.Unavailable("no majority of the nodes tells which build it runs", time.Second)
+	}
+	return levels, err
+}
+
+func writeLevels(c *actions.Call, levels *cluster.Levels) {
+	c.Response.Number("FeatureLevel", int64(levels.Region))
+	c.Response.Number("KnownLevel", int64(levels.Common))
+	c.WriteNodeIDs("OlderNodes", levels.Below(levels.Highest))
+	c.WriteNodeIDs("SilentNodes", levels.Silent)
+}
+
+// levelFields documents the response of the feature level actions.
+var levelFields = []actions.ResponseField{
+	{Path: "FeatureLevel", Type: "integer", Note: "that the region has"},
+	{Path: "KnownLevel", Type: "integer", Note: "the highest that all nodes know which answered"},
+	{Path: "OlderNodes.NodeId[]", Type: "string", Note: "nodes that have to be upgraded before the region gets the newest level"},
+	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer"},
+}

@@ -1,0 +1,206 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+var describeRegionsAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionDescribeRegions,
+	Summary:        "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
+	ResponseFields: []actions.ResponseField{{Path: "Regions.Region[].RegionId", Type: "string"}},
+	Handle:         handleDescribeRegions,
+}
+
+func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
+	var trusted []*storepb.TrustedRegion
+	err := c.Read(ctx, func(v *store.View) (err error) {
+		trusted, err = v.TrustedRegions()
+		return err
+	})
+	wantsFreshRead := c.ReadOptions != (cluster.ReadOptions{})
+	if errors.Is(err, cluster.ErrUnavailable) && c.Identity.Root && !wantsFreshRead {
+		trusted = nil // a node without a leader still reports its own region
+	} else if err != nil {
+		return err
+	}
+	ids := slices.Concat([]string{c.Config().RegionID}, c.Peers().Regions)
+	for _, r := range trusted {
+		ids = append(ids, r.Id)
+	}
+	c.Response.List("Regions", "Region")
+	for i, id := range ids {
+		if slices.Index(ids, id) == i {
+			c.Response.Item()
+			c.Response.Text("RegionId", id)
+			c.Response.EndItem()
+		}
+	}
+	c.Response.EndList()
+	return nil
+}
+
+// Limits of the trusted regions, which are all stored in one record.
+const (
+	maxTrustedRegions   = 32
+	maxTrustedEndpoints = 4096     // characters of one region's list
+	maxTrustedCA        = 16 << 10 // characters
+)
+
+var otherRegionParam = actions.ParamSpec{Name: "Region", Required: true, Max: crypto.MaxRegionBytes, Note: "id of the other region"}
+
+var trustRegionAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionTrustRegion,
+	DryRun:  true,
+	Summary: "Lets data keys be exported to another region and notes where it is, in place of what was noted before. At most " + actions.Decimal(maxTrustedRegions) + " regions are trusted.",
+	Params: []actions.ParamSpec{
+		otherRegionParam,
+		{Name: "Fingerprint", Required: true, Note: "of its transport key, as GetTransportKey answers it"},
+		{Name: "Endpoints", Required: true, Max: maxTrustedEndpoints, Note: "https://HOST:PORT of its nodes, with commas between"},
+		{Name: "CA", Max: maxTrustedCA, Note: "PEM certificates that vouch for them; without: the system's authorities"},
+		actions.DryRunParam,
+	},
+	Errors: slices.Concat([]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, actions.DryRunErrors),
+	Handle: handleTrustRegion,
+}
+
+func handleTrustRegion(ctx context.Context, c *actions.Call) error {
+	region, err := parseTrustedRegion(c)
+	if err != nil {
+		return err
+	}
+	if c.IsDryRun() {
+		return c.Read(ctx, func(v *store.View) error { return dryRunTrustRegion(v, region.Id) })
+	}
+	body := &storepb.TrustRegion{Region: region, Limit: maxTrustedRegions}
+	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}, actions.WriteSubject{})
+	return err
+}
+
+// dryRunTrustRegion returns the error with which a dry run of TrustRegion responds.
+func dryRunTrustRegion(v *store.View, id string) error {
+	if local, _ := v.Region(); local.FeatureLevel < store.TrustLevel {
+		return &cluster.LevelError{Needed: store.TrustLevel, Levels: cluster.Levels{Region: local.FeatureLevel}}
+	}
+	trusted, err := v.TrustedRegions()
+	if err != nil {
+		return err
+	}
+	alreadyTrusted := slices.ContainsFunc(trusted, func(r *storepb.TrustedRegion) bool { return r.Id == id })
+	if len(trusted) >= maxTrustedRegions && !alreadyTrusted {
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
+	}
+	return actions.ErrDryRun()
+}
+
+// parseTrustedRegion validates the parameters of TrustRegion and builds the record to store.
+func parseTrustedRegion(c *actions.Call) (*storepb.TrustedRegion, error) {
+	digits, named := strings.CutPrefix(c.Param("Fingerprint"), "sha256:")
+	hash, err := hex.DecodeString(digits)
+	r := &storepb.TrustedRegion{Id: c.Param("Region"), TransportKey: hash, Endpoints: strings.Split(c.Param("Endpoints"), ",")}
+	switch {
+	case !crypto.ValidRegion(r.Id):
+		return nil, wire.Invalid("Region", "it must be lower-case letters, digits and hyphens")
+	case r.Id == c.Config().RegionID:
+		return nil, wire.Invalid("Region", "it is this region itself")
+	case !named || err != nil || len(hash) != sha256.Size:
+		return nil, wire.Invalid("Fingerprint", "it must be sha256: and 64 hex digits")
+	}
+	for _, e := range r.Endpoints {
+		if u, err := url.Parse(e); err != nil || u.Hostname() == "" || strings.TrimSuffix(e, "/") != "https://"+u.Host {
+			return nil, wire.Invalid("Endpoints", "each must be https://HOST:PORT")
+		}
+	}
+	r.Ca, err = extractCertificates(c.Param("CA"))
+	return r, err
+}
+
+// extractCertificates re-encodes the certificates in a PEM text, so that nothing else in the text is stored. A PEM
+// block that is not a certificate is an error.
+func extractCertificates(text string) (string, error) {
+	var all []byte
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return "", wire.Invalid("CA", "it holds something else than certificates")
+		}
+		all = append(all, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes})...)
+	}
+	if text != "" && all == nil {
+		return "", wire.Invalid("CA", "it holds no PEM certificate")
+	}
+	return string(all), nil
+}
+
+var untrustRegionAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionUntrustRegion,
+	Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
+	Params:  []actions.ParamSpec{otherRegionParam},
+	Errors:  []string{protocol.CodeUnsupportedOperation},
+	Handle:  handleUntrustRegion,
+}
+
+func handleUntrustRegion(ctx context.Context, c *actions.Call) error {
+	body := &storepb.UntrustRegion{Id: c.Param("Region")}
+	_, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}, actions.WriteSubject{})
+	return err
+}
+
+var listTrustedRegionsAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionListTrustedRegions,
+	Summary: "Lists the trusted regions, and what the configuration of the node that answers adds to them.",
+	ResponseFields: []actions.ResponseField{
+		{Path: "Regions.Region[].RegionId", Type: "string"},
+		{Path: "Regions.Region[].Fingerprint", Type: "string", Note: "of the transport key that is pinned"},
+		{Path: "Regions.Region[].Endpoints", Type: "string", Note: "with commas between"},
+		{Path: "Regions.Region[].CA", Type: "string", Note: "PEM, or empty"},
+		{Path: "Peers.RegionId[]", Type: "string", Note: "the setting peers"},
+		{Path: "ExportToAny", Type: "boolean", Note: "export.allow is any"},
+	},
+	Handle: handleListTrustedRegions,
+}
+
+func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
+	return c.Read(ctx, func(v *store.View) error {
+		trusted, err := v.TrustedRegions()
+		if err != nil {
+			return err
+		}
+		c.Response.List("Regions", "Region")
+		for _, r := range trusted {
+			c.Response.Item()
+			c.Response.Text("RegionId", r.Id)
+			c.Response.Text("Fingerprint", "sha256:"+hex.EncodeToString(r.TransportKey))
+			c.Response.Text("Endpoints", strings.Join(r.Endpoints, ","))
+			c.Response.Text("CA", r.Ca)
+			c.Response.EndItem()
+		}
+		c.Response.EndList()
+		peers := c.Peers()
+		c.Response.List("Peers", "RegionId")
+		for _, id := range peers.Regions {
+			c.Response.ItemText(id)
+		}
+		c.Response.EndList()
+		c.Response.Bool("ExportToAny", peers.ExportToAny)
+		return nil
+	})
+}

@@ -1,0 +1,98 @@
+package actions
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditlog"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+// maxListBytes bounds a list of names in an audit record.
+const maxListBytes = 2048
+
+// recordGrant notes what a command grants, so that an auditor can tell who got access without the state of that time.
+// Conditions on tags grant access too. The values of tags are the users' data, and are left out.
+func (c *Call) recordGrant(command *storepb.Command) {
+	var m auditlog.Members
+	switch b := command.Body.(type) {
+	case *storepb.Command_CreateKey:
+		m = appendTagKeys(appendKeyPolicy(m, b.CreateKey.Policy), b.CreateKey.Tags)
+	case *storepb.Command_SetKeyPolicy:
+		m = appendKeyPolicy(m, b.SetKeyPolicy.Policy)
+	case *storepb.Command_TagKeys:
+		m = appendTagKeys(m, b.TagKeys.Tags)
+	case *storepb.Command_UntagKeys:
+		m = appendList(m, "TagKeys", b.UntagKeys.TagKeys)
+	case *storepb.Command_SetNamedPolicy:
+		m = c.appendNamedPolicy(m, b.SetNamedPolicy)
+	case *storepb.Command_SetUser:
+		if c.Action.TakesRows { // an import; other actions name their one policy or access key in a parameter
+			m = appendImportedUser(m, b.SetUser.User)
+		}
+	}
+	if len(m) > 0 {
+		c.Record.Grant(m)
+	}
+}
+
+func appendList(m auditlog.Members, name string, items []string) auditlog.Members {
+	return m.Text(name, audit.Shorten(strings.Join(items, ","), maxListBytes))
+}
+
+func appendPolicyDigest(m auditlog.Members, document string) auditlog.Members {
+	if document == "" {
+		return m
+	}
+	sum := sha256.Sum256([]byte(document))
+	return m.Text("PolicySHA256", hex.EncodeToString(sum[:]))
+}
+
+func appendKeyPolicy(m auditlog.Members, document string) auditlog.Members {
+	p, err := policy.ParseKey(document)
+	if err != nil { // the key has no policy
+		return m
+	}
+	var principals []string
+	for _, s := range p.Statements {
+		principals = append(principals, s.Principals...)
+	}
+	slices.Sort(principals)
+	return appendList(appendPolicyDigest(m, document), "Principals", slices.Compact(principals))
+}
+
+// appendNamedPolicy records the document of the request, or else the one that is in force afterwards.
+func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy) auditlog.Members {
+	if c.Action.TakesRows {
+		m = m.Text(ParamPolicyName, set.Name)
+	}
+	if document := c.Params.Value(ParamPolicyDocument); document != "" && slices.ContainsFunc(c.Action.Params, isDocumentParam) {
+		return appendPolicyDigest(m, document)
+	}
+	return appendPolicyDigest(m, set.Policy.Default().GetDocument())
+}
+
+func isDocumentParam(p ParamSpec) bool { return p.Name == ParamPolicyDocument }
+
+func appendTagKeys(m auditlog.Members, tags []*storepb.Tag) auditlog.Members {
+	var keys []string
+	for _, tag := range tags {
+		keys = append(keys, tag.Key)
+	}
+	return appendList(m, "TagKeys", keys)
+}
+
+func appendImportedUser(m auditlog.Members, u *storepb.User) auditlog.Members {
+	var policies, accessKeys []string
+	for _, a := range u.GetPolicies() {
+		policies = append(policies, a.Name)
+	}
+	for _, k := range u.GetAccessKeys() {
+		accessKeys = append(accessKeys, k.Id)
+	}
+	return appendList(appendList(m, "Policies", policies), "AccessKeys", accessKeys)
+}

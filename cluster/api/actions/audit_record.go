@@ -1,0 +1,98 @@
+package actions
+
+import (
+	"slices"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
+)
+
+// A call's audit record has the keys that the call looked up or was authorized on (see key_ref.go), and the parameters
+// listed below. No other parameter is recorded.
+
+// paramReason is accepted by every action, and is used only for the audit record.
+const paramReason = "Reason"
+
+// auditedParamNames lists the parameters that say what an action affects and how.
+var auditedParamNames = []string{
+	ParamUserName, "NewUserName", ParamAccessKeyID, ParamStatus, ParamPolicyName, "VersionId",
+	"NodeId", "Role", "Region", ParamFrom, ParamTo, "Fingerprint", ParamApply, ParamWithAccessKeys,
+	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec", "Origin", "Level", "Digest",
+}
+
+// auditedParamsOf returns the audited parameters of an action. Crypto actions other than batches have none, which keeps
+// lookups off the hot path.
+func auditedParamsOf(a *Action) (names []string) {
+	for _, p := range a.Params {
+		isHotPath := a.Kind == protocol.KindCrypto && !a.TakesRows
+		if !isHotPath && (p.Type == TypeAliasName || slices.Contains(auditedParamNames, p.Name)) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// recordParams adds the audited parameters to the record. They must have been validated.
+func (c *Call) recordParams() {
+	for _, name := range c.Action.auditedParams {
+		value := c.Params.Value(name)
+		switch {
+		case name == "AliasName":
+			c.recordAlias(value)
+		// anything else may be the access key's secret
+		case name != ParamAccessKeyID || access.IsUserKeyID(value):
+			c.Record.Param(name, Excerpt(value))
+		}
+	}
+}
+
+// recordAlias records an alias only if it is valid, because anything else may be a secret sent in the wrong parameter.
+func (c *Call) recordAlias(alias string) {
+	if IsAliasName(alias) {
+		c.Record.Alias = alias
+	}
+}
+
+// RecordCaller adds the access key and the action to the audit record, as far as they are known. The principal and the
+// reason are added only if the request is authentic.
+func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
+	r := c.Record
+	if c.Identity != nil {
+		r.AccessKeyID = c.Identity.AccessKeyID
+	}
+	if authentic {
+		r.Who = c.Identity.Principal
+		r.Reason = x.Params.Value(paramReason)
+	}
+	a := c.Action
+	if a == nil {
+		a, _ = c.Config().Actions.Lookup(x.Claim.Version, x.Claim.Action)
+	}
+	if a != nil {
+		r.Action = a.Name
+		r.Lasting = a.AuditAsChange || a.Kind == protocol.KindWrite
+	}
+}
+
+// IsMinor reports whether a user's request did nothing that needs a permission. Even a user without any can send such
+// requests, so the audit trail samples them.
+func (c *Call) IsMinor(failure *wire.Error) bool {
+	switch {
+	case c.Identity == nil || c.Identity.Root:
+		return false
+	case failure != nil || len(c.Action.Permissions) == 0:
+		return true
+	}
+	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.Use) bool { return u.Rows > 0 })
+}
+
+// recordContexts records the encryption contexts in the form that policies evaluate. A batch has none, because each row
+// has its own.
+func (c *Call) recordContexts() {
+	if !c.Action.TakesRows {
+		c.Record.Context = ContextForPolicy(c.Crypto.Context.Context)
+		c.Record.SourceContext = ContextForPolicy(c.Crypto.SourceContext.Context)
+	}
+}

@@ -1,0 +1,193 @@
+package crypt
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/typo"
+)
+
+// Parameters of the asymmetric actions.
+var (
+	encryptionSchemeParam = actions.ParamSpec{Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must fit the key's spec"}
+	signatureSchemeParam  = actions.ParamSpec{Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must fit the key's spec"}
+	digestParam           = actions.ParamSpec{
+		Name: "Digest", Type: actions.TypeBase64, Required: true, Min: digestBytes, Max: digestBytes,
+		Note: "of the message, 32 bytes: SHA-256, or for SM2DSA SM3 over Z(A) and the message",
+	}
+	asymmetricErrors = slices.Concat(actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,
+		[]string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeInvalidParameter}, actions.DryRunErrors)
+)
+
+// paramAlgorithm selects the encryption or signature scheme of an asymmetric action.
+const paramAlgorithm = "Algorithm"
+
+// digestBytes is the length of every digest that is signed.
+const digestBytes = 32
+
+// pairCall is a call together with the asymmetric key version that it uses.
+type pairCall struct {
+	*actions.Call
+	key     *store.Key
+	version crypto.VersionID
+	pair    *crypto.PrivateKey
+}
+
+// runWithPair runs an asymmetric action in three steps:
+//
+//  1. On one view, it finds the key pair that KeyId and KeyVersionId name, checks the key's usage (empty allows any)
+//     and calls check. A dry run ends here.
+//  2. It runs work, if not nil, in a slot of the asymmetric queue. The slot is never held while waiting for the region,
+//     or for an unauthorized caller.
+//  3. On a new view, it checks the permission and the key's state again, and calls respond.
+func runWithPair(c *actions.Call, ctx context.Context, usage string, check, work func(*pairCall) error, respond func(*pairCall)) error {
+	var p *pairCall
+	err := c.Read(ctx, func(v *store.View) (err error) {
+		p, err = findPair(c, v, actions.ParamKeyID, actions.ParamKeyVersionID, c.Action.Permissions[0])
+		if err != nil {
+			return err
+		}
+		if usage != "" && p.key.Usage != usage {
+			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "key "+p.key.ID.String()+" is for "+p.key.Usage)
+		}
+		return check(p)
+	})
+	switch {
+	case err != nil:
+		return err
+	case c.IsDryRun():
+		return actions.ErrDryRun()
+	}
+	if work != nil {
+		if err := c.RunAsymmetric(ctx, c.Owner(), func() error { return work(p) }); err != nil {
+			return err
+		}
+	}
+	return c.Read(ctx, func(v *store.View) error {
+		if err := p.recheckKey(v, c.Action.Permissions[0]); err != nil {
+			return err
+		}
+		writeKeyVersion(c, p.key.ID, p.version)
+		respond(p)
+		return nil
+	})
+}
+
+// recheckKey checks the permission on the key and its state again, on a later view.
+func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) error {
+	k, err := p.FindKeyByID(v, p.key.ID, permission.Action)
+	if err != nil {
+		return err
+	}
+	p.Record.Used(k.ID, p.version)
+	return p.CheckKeyState(k)
+}
+
+// findPair finds the key pair that two parameters name. It authorizes the caller and checks the key's state.
+func findPair(c *actions.Call, v *store.View, keyParam, versionParam string, permission protocol.Permission) (*pairCall, error) {
+	k, err := c.FindKey(v, keyParam, permission)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.CheckKeyState(k); err != nil {
+		return nil, err
+	}
+	algorithm := actions.AlgorithmOf(k.Spec)
+	if algorithm.Symmetric() {
+		return nil, errUnsupported(c, "key "+k.ID.String()+" is of spec "+k.Spec)
+	}
+	if algorithm.Available() != nil {
+		return nil, errUnsupported(c, "keys of spec "+k.Spec+" are not served in FIPS-only mode")
+	}
+	version, err := c.FindVersion(v, k.ID, versionParam)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := c.Config().Backend.PrivateKey(v, k, version.ID)
+	if err != nil {
+		return nil, err
+	}
+	return &pairCall{Call: c, key: k, version: version.ID, pair: pair}, nil
+}
+
+// errUnsupported rejects an operation that the key does not support. It uses the code that the action lists for this
+// case, or else InvalidParameter.
+func errUnsupported(c *actions.Call, reason string) error {
+	for _, code := range []string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation} {
+		if slices.Contains(c.Action.Errors, code) {
+			return wire.NewError(code, c.Action.Name, reason)
+		}
+	}
+	named := actions.ParamKeyID
+	if !slices.ContainsFunc(c.Action.Params, func(p actions.ParamSpec) bool { return p.Name == actions.ParamKeyID }) {
+		named = paramBlob
+	}
+	return wire.Invalid(named, reason)
+}
+
+// schemeNames converts schemes to their names in the API.
+func schemeNames[S ~string](schemes []S) (all []string) {
+	for _, s := range schemes {
+		all = append(all, string(s))
+	}
+	return all
+}
+
+// checkScheme rejects a scheme that the key does not support, or that FIPS-only mode disables.
+func checkScheme[S interface {
+	~string
+	Available() error
+}](param string, chosen S, possible []S) error {
+	switch {
+	case !slices.Contains(possible, chosen):
+		return wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
+	case chosen.Available() != nil:
+		return wire.Invalid(param, string(chosen)+" is not served in FIPS-only mode")
+	}
+	return nil
+}
+
+// errNotDecrypted is the only error for a ciphertext that an asymmetric key cannot decrypt. It does not reveal the
+// cause.
+func errNotDecrypted() *wire.Error {
+	e := wire.Invalid(paramBlob, "")
+	e.Details.Reason = protocol.ReasonInvalidAsymmetricCiphertext
+	e.Message = "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."
+	return e
+}
+
+// checkCiphertext checks the scheme s, which came from param, and rejects a ciphertext whose length is impossible for
+// the key pair. A dry run therefore detects a wrong length too.
+func (p *pairCall) checkCiphertext(param string, s crypto.EncryptionScheme, ciphertext []byte) error {
+	algorithm := p.pair.Algorithm()
+	if err := checkScheme(param, s, algorithm.EncryptionSchemes()); err != nil {
+		return err
+	}
+	minLength := algorithm.CiphertextBytes(s, 1)
+	oneLength := algorithm.CiphertextBytes(s, 2) == minLength // true for RSA
+	if len(ciphertext) < minLength || oneLength && len(ciphertext) != minLength {
+		return errNotDecrypted()
+	}
+	return nil
+}
+
+// decrypt decrypts a ciphertext with the private key, and turns a decryption failure into an API error.
+func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto.Secret, error) {
+	plaintext, err := p.pair.Decrypt(s, ciphertext)
+	if errors.Is(err, crypto.ErrDecrypt) {
+		return nil, errNotDecrypted()
+	}
+	return plaintext, err
+}
+
+// The schemes of the asymmetric actions, in the order of Alibaba Cloud's documentation.
+var (
+	encryptionSchemes = []string{string(crypto.RSAESOAEPSHA256), string(crypto.RSAESOAEPSHA1), string(crypto.SM2PKE)}
+	signatureSchemes  = []string{string(crypto.RSAPSSSHA256), string(crypto.RSAPKCS1SHA256), string(crypto.ECDSASHA256), string(crypto.SM2DSA)}
+)

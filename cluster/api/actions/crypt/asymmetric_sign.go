@@ -1,0 +1,74 @@
+package crypt
+
+import (
+	"context"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+)
+
+var asymmetricSignAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionAsymmetricSign,
+	DryRun:         true,
+	Summary:        "Signs a digest with a key version.",
+	Params:         []actions.ParamSpec{actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, actions.DryRunParam},
+	States:         actions.CryptoStates,
+	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Value", Type: "base64", Note: "the signature: of RSA as long as the modulus, of curves in ASN.1 DER"}}),
+	Errors:         asymmetricErrors,
+	Handle:         handleAsymmetricSign,
+}
+
+func handleAsymmetricSign(ctx context.Context, c *actions.Call) error {
+	digest, err := c.ReadBase64("Digest")
+	if err != nil {
+		return err
+	}
+	var signature []byte
+	sign := func(p *pairCall) (err error) {
+		signature, err = p.pair.Sign(p.signatureScheme(), digest)
+		return err
+	}
+	return runWithPair(c, ctx, actions.UsageSign, checkSignatureScheme, sign, func(p *pairCall) { p.Response.Base64("Value", signature) })
+}
+
+var asymmetricVerifyAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionAsymmetricVerify,
+	DryRun:  true,
+	Summary: "Checks a signature.",
+	Params: []actions.ParamSpec{
+		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, {Name: "Value", Type: actions.TypeBase64, Required: true, Note: "the signature"}, actions.DryRunParam,
+	},
+	States:         actions.CryptoStates,
+	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Value", Type: "boolean", Note: "whether the signature is right; a wrong one is no error"}}),
+	Errors:         asymmetricErrors,
+	Handle:         handleAsymmetricVerify,
+}
+
+func handleAsymmetricVerify(ctx context.Context, c *actions.Call) error {
+	digest, err := c.ReadBase64("Digest")
+	if err != nil {
+		return err
+	}
+	signature, err := c.ReadBase64("Value")
+	if err != nil {
+		return err
+	}
+	valid := false
+	verify := func(p *pairCall) (err error) {
+		valid, err = p.pair.Public().Verify(p.signatureScheme(), digest, signature)
+		return err
+	}
+	return runWithPair(c, ctx, actions.UsageSign, checkSignatureScheme, verify, func(p *pairCall) { p.Response.Bool("Value", valid) })
+}
+
+func (p *pairCall) signatureScheme() crypto.SignatureScheme {
+	return crypto.SignatureScheme(p.Params.Value(paramAlgorithm))
+}
+
+func checkSignatureScheme(p *pairCall) error {
+	return checkScheme(paramAlgorithm, p.signatureScheme(), p.pair.Algorithm().SignatureSchemes())
+}

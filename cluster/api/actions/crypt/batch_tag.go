@@ -1,0 +1,49 @@
+package crypt
+
+import (
+	"context"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+)
+
+var tagDataKeysAction = actions.Action{
+	Version:   protocol.MeridianVersion,
+	Name:      protocol.ActionTagDataKeys,
+	TakesRows: true,
+	DryRun:    true,
+	Summary:   "Tags data keys with the key that another region sent along, to be compared with the tags that it made.",
+	Params:    []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
+	States:    actions.CryptoStates,
+	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter},
+		actions.CryptoStateErrors, actions.DryRunErrors),
+	Handle: handleTagDataKeys,
+}
+
+// handleTagDataKeys decrypts the blob of each row and responds with the data key's tag under the tag key that the other
+// region sent. Equal tags prove that both regions hold the same data key.
+func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
+	return runBatch(c, ctx, func(b *batchCall) error {
+		r := batch.NewReader(b.Body)
+		plaintext, err := b.DecryptMessage(b.view, r, crypto.CarriesTagKey)
+		if err != nil {
+			return err
+		}
+		defer plaintext.Wipe()
+		if len(plaintext) != crypto.TagKeyBytes {
+			return wire.Unreadable("the message does not hold the key of tags alone")
+		}
+		b.tags = crypto.NewDataKeyTags(plaintext)
+		return b.decryptRows(r, false, func(row int, dataKey []byte, rejection *wire.Error) {
+			if rejection != nil {
+				b.Response.SetRows(batch.AppendRefusal(b.Response.Bytes(), rejection.Code, rejection.Message))
+				return
+			}
+			b.Response.SetRows(b.tags.Append(batch.AppendDone(b.Response.Bytes()), row, dataKey))
+		})
+	})
+}

@@ -1,0 +1,117 @@
+package crypt
+
+import (
+	"errors"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+// paramBlob is the parameter with the ciphertext of Decrypt and ReEncrypt.
+const paramBlob = "CiphertextBlob"
+
+// errInvalidBlob is the only error for a blob that is corrupt, has another encryption context, or is not Meridian's.
+// Telling these cases apart would leak information about the plaintext.
+func errInvalidBlob() *wire.Error {
+	return errInvalidBlobBecause("it is damaged, its encryption context is another, or it is not one of ours")
+}
+
+// errInvalidBlobBecause rejects a blob for a reason that its header shows, and that reveals nothing about its
+// plaintext.
+func errInvalidBlobBecause(reason string) *wire.Error {
+	e := wire.Invalid(paramBlob, "")
+	e.Details.Reason = protocol.ReasonInvalidCiphertext
+	e.Message = "CiphertextBlob does not open: " + reason + "."
+	return e
+}
+
+// errMissingVersion reports that the blob's key version does not exist. The caller must already be authorized on the
+// key.
+func errMissingVersion(blob *crypto.Blob) *wire.Error {
+	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() + ", which this region does not have. " +
+		"The ciphertext is damaged, or the region was restored from a backup that is older than the version")
+}
+
+// readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
+func readBlob(c *actions.Call) (crypto.Blob, error) {
+	text := c.Params.Value(paramBlob)
+	n := actions.DecodedLen(text)
+	if int64(n) > blobParam.Max {
+		return crypto.Blob{}, errInvalidBlob()
+	}
+	if n < 0 {
+		return crypto.Blob{}, wire.Invalid(paramBlob, actions.ReasonNotBase64)
+	}
+	raw, ok := actions.DecodeBase64(c.Scratch(n), text)
+	if !ok {
+		return crypto.Blob{}, wire.Invalid(paramBlob, actions.ReasonNotBase64)
+	}
+	blob, err := crypto.ParseBlob(raw)
+	if err != nil && crypto.IsBase64OfBlob(raw) {
+		return crypto.Blob{}, errInvalidBlobBecause("it is Base64-encoded twice. Send the CiphertextBlob of the response as it is")
+	}
+	if err != nil {
+		return crypto.Blob{}, errInvalidBlob()
+	}
+	if err := checkBlobRegion(c, &blob); err != nil {
+		return crypto.Blob{}, err
+	}
+	return blob, nil
+}
+
+// checkBlobRegion rejects a blob of another region, and names that region.
+func checkBlobRegion(c *actions.Call, blob *crypto.Blob) error {
+	local := c.Config().RegionID
+	if blob.Region == local {
+		return nil
+	}
+	e := c.ErrWrongRegion(paramBlob, blob.Region)
+	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " + blob.VersionID.String() +
+		". This region, " + local + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + local
+	return e
+}
+
+// findDecryptionKey finds the key that w.Blob names, checks the permission and the key's state, and returns the cipher
+// of the blob's version. The stored version decides the algorithm, never the blob's header.
+func findDecryptionKey(w *actions.CryptoCall, v *store.View, permission protocol.Permission) (*store.Key, crypto.Cipher, error) {
+	k, err := w.FindKeyByID(v, w.Blob.KeyID, permission.Action)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkSymmetricKey(w, k); err != nil {
+		return nil, nil, err
+	}
+	version, err := v.Version(k.ID, w.Blob.VersionID)
+	if errors.Is(err, store.ErrVersionNotFound) {
+		return nil, nil, errMissingVersion(&w.Blob)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if version.Algorithm != w.Blob.Algorithm {
+		return nil, nil, errInvalidBlob()
+	}
+	w.Record.Used(k.ID, version.ID)
+	x, err := w.Config().Backend.Cipher(v, k, version.ID)
+	return k, x, err
+}
+
+// decryptBlob decrypts w.Blob into scratch space. If that fails and the context has a legacy form, it tries that form
+// too.
+func decryptBlob(w *actions.CryptoCall, x crypto.Cipher, context actions.RequestContext) ([]byte, error) {
+	plaintext, err := w.Blob.Open(w.Scratch(w.Blob.PlaintextBytes()), x, context.Context)
+	if err != nil && context.Legacy != nil {
+		plaintext, err = w.Blob.Open(w.Scratch(w.Blob.PlaintextBytes()), x, *context.Legacy)
+	}
+	if err != nil {
+		return nil, errInvalidBlob()
+	}
+	return plaintext, nil
+}
+
+var (
+	blobParam = actions.ParamSpec{Name: paramBlob, Type: actions.TypeBlob, Required: true, Max: crypto.MaxBlobBytes, Note: "Base64"}
+)

@@ -1,0 +1,83 @@
+package crypt
+
+import (
+	"context"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+var encryptAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionEncrypt,
+	DryRun:  true,
+	Summary: "Seals a short plaintext under a key.",
+	Params: []actions.ParamSpec{
+		actions.AnyKeyParam,
+		plaintextParam,
+		actions.ContextParam, actions.DryRunParam,
+	},
+	States:         actions.CryptoStates,
+	ResponseFields: blobFields,
+	Errors:         slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, actions.DryRunErrors),
+	Handle:         handleEncrypt,
+}
+
+func handleEncrypt(ctx context.Context, c *actions.Call) (err error) {
+	w := c.Crypto
+	w.Plaintext, w.IsText, err = readPlaintext(c)
+	if err != nil {
+		return err
+	}
+	w.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)
+	if err != nil {
+		return err
+	}
+	return w.RunOnView(ctx, func(w *actions.CryptoCall, v *store.View) error {
+		if w.IsText && !actions.SupportsNewForms(v) {
+			return actions.AsDryRunError(w.Action, w.Params, wire.Invalid(paramPlaintext, actions.ReasonNotBase64))
+		}
+		k, err := findSymmetricKey(w, v, "KeyId", w.Action.Permissions[0])
+		if err != nil {
+			return err
+		}
+		return encryptAndRespond(w, v, k)
+	})
+}
+
+const paramPlaintext = "Plaintext"
+
+// readPlaintext copies the request's plaintext into scratch space, which is wiped later. A value that is not padded
+// standard Base64 is taken literally, and isText is set, because clients send passwords unencoded. The region's
+// plaintext limit applies to the bytes that get encrypted.
+func readPlaintext(c *actions.Call) (plaintext []byte, isText bool, err error) {
+	text := c.Params.Value(paramPlaintext)
+	limit := c.Config().Limits.Plaintext
+	reject := func(reason string) ([]byte, bool, error) {
+		return nil, false, actions.AsDryRunError(c.Action, c.Params, wire.Invalid(paramPlaintext, reason))
+	}
+	if n := actions.DecodedLen(text); 0 < n && n <= limit {
+		if plaintext, ok := actions.DecodeBase64(c.Scratch(len(text)/4*3), text); ok {
+			return plaintext, false, nil
+		}
+	}
+	reason := actions.TextProblem(text, 0)
+	switch {
+	case len(text) > limit:
+		return reject("it holds more than " + actions.Decimal(int64(limit)) + " bytes")
+	case reason != "":
+		return reject(reason)
+	}
+	return append(c.Scratch(len(text)), text...), true, nil
+}
+
+var (
+	// Max is the highest limit that a region can configure. The handler applies the configured one.
+	plaintextParam = actions.ParamSpec{
+		Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
+		Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " + actions.Decimal(protocol.DefaultPlaintext) + " bytes, unless a setting of the region says otherwise; it is at most " + actions.Decimal(protocol.MaxPlaintext),
+	}
+)

@@ -1,0 +1,122 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"strings"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+// Failure converts any error to an API error. An internal error is logged with the request ID, and its cause is not
+// sent to the caller.
+func (c *Call) Failure(err error) *wire.Error {
+	e := ToAPIError(c, err)
+	if e.Code == protocol.CodeInternalFailure {
+		c.Config().Logger.Error("request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
+			slog.String("action", c.actionName()), slog.String("error", err.Error()))
+	}
+	return e
+}
+
+// Recovered logs the recovered panic value p and returns InternalFailure. It must be called directly by the deferred
+// function. The log has functions and line numbers but no arguments, which may hold request data. The panic's message
+// is logged only for a runtime error, which quotes nothing but indexes and types.
+func (c *Call) Recovered(p any) *wire.Error {
+	text := fmt.Sprintf("%T", p)
+	var problem runtime.Error
+	if err, ok := p.(error); ok && errors.As(err, &problem) {
+		text = problem.Error()
+	}
+	c.Config().Logger.Error("handler panicked", slog.String("event", "api.panic"), slog.String("request_id", c.RequestID),
+		slog.String("action", c.actionName()), slog.String("panic", text), slog.String("at", panicFrames()))
+	c.Config().Panicked()
+	return wire.Internal(c.RequestID)
+}
+
+// panicFrames lists the stack frames of the current panic, innermost first.
+func panicFrames() string {
+	const depth = 16
+	const skip = 4 // runtime.Callers, this function, Recovered and the deferred function
+	var pcs [depth]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(skip, pcs[:])])
+	var b strings.Builder
+	for {
+		frame, more := frames.Next()
+		fmt.Fprintf(&b, "%s:%d ", frame.Function, frame.Line)
+		if !more {
+			return strings.TrimSpace(b.String())
+		}
+	}
+}
+
+func (c *Call) actionName() string {
+	if c.Action == nil {
+		return "unknown"
+	}
+	return c.Action.Name
+}
+
+// ToAPIError converts any error of an action to an API error. An unknown error becomes InternalFailure, and its text is
+// never sent to the caller.
+func ToAPIError(c *Call, err error) *wire.Error {
+	if known, ok := errors.AsType[*wire.Error](err); ok {
+		return known
+	}
+	var full *cluster.DiskFullError
+	var level *cluster.LevelError
+	switch {
+	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
+		c.Record.Unknown = true
+		return ErrOutcomeUnknown(c.RequestID)
+	case errors.Is(err, cluster.ErrUnavailable):
+		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
+	case errors.As(err, &level):
+		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
+		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
+	case errors.Is(err, cluster.ErrBehind):
+		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
+	case errors.Is(err, cluster.ErrSealed):
+		return wire.Unavailable("it is sealed", 5*time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
+	case errors.As(err, &full) && full.Leader == "":
+		return wire.Unavailable("the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second)
+	case errors.As(err, &full) && full.Node != "" && full.Node != full.Leader:
+		return wire.Unavailable("so many disks are nearly full, that of node "+full.Node+" among them, that no majority of the region has room, so no writes are taken", 5*time.Second)
+	case errors.As(err, &full):
+		return wire.Unavailable("the disk of node "+full.Leader+", which leads the region, is nearly full, so no writes are taken", 5*time.Second)
+	case errors.Is(err, cluster.ErrDiskFull):
+		return wire.Unavailable("a disk of the region is nearly full, so no writes are taken", 5*time.Second)
+	case errors.Is(err, cluster.ErrThrottled):
+		return wire.Throttled("too many writes wait", time.Second)
+	case isContextError(err):
+		return wire.Unavailable("the request took too long", time.Second)
+	case errors.Is(err, cluster.ErrStopped), errors.Is(err, store.ErrClosed):
+		return wire.Unavailable("it is shutting down", time.Second)
+	}
+	return wire.Internal(c.RequestID)
+}
+
+// ErrAuditUnavailable is the response while the audit log cannot be written.
+func ErrAuditUnavailable() *wire.Error {
+	return wire.Unavailable("its disk does not take the audit trail", time.Second)
+}
+
+// ErrOutcomeUnknown is the response to a write that may or may not have been applied. Such a write is never reported as
+// failed.
+func ErrOutcomeUnknown(requestID string) *wire.Error {
+	e := wire.Internal(requestID)
+	e.Message = "Whether this write was done is unknown; look before you repeat it. Request " + requestID + "."
+	e.Recommend = "Ask for the state (DescribeKey, ListAliases) before you repeat the call."
+	return e
+}
+
+func isContextError(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}

@@ -1,0 +1,6 @@
+package actions
+
+// NewServiceWithoutSlots returns a service whose asymmetric queue throttles every request.
+func NewServiceWithoutSlots(backend Backend) *Service {
+	return &Service{cfg: Config{Backend: backend}, asymmetric: new(workQueue)}
+}

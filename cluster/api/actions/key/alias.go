@@ -1,0 +1,162 @@
+package key
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+var createAliasAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionCreateAlias,
+	Summary: "Gives a key a name.",
+	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
+	States:  exceptPendingDeletion,
+	Errors:  keyErrors(protocol.CodeAliasAlreadyExists, protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded),
+	Handle:  handleCreateAlias,
+}
+
+func handleCreateAlias(ctx context.Context, c *actions.Call) error {
+	alias := c.Params.Value("AliasName")
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	body := &storepb.CreateAlias{Name: alias, KeyId: actions.IDBytes(id), Limit: uint64(c.Config().Limits.Aliases)}
+	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: body}}, actions.WriteSubject{Key: id, Alias: alias})
+	return err
+}
+
+var updateAliasAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionUpdateAlias,
+	Summary: "Moves a name to another key. The permission is needed on both keys.",
+	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
+	States:  editStates,
+	Errors:  keyErrors(protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter),
+	Handle:  handleUpdateAlias,
+}
+
+// handleUpdateAlias also requires the permission on the key that loses the alias, because moving an alias makes that
+// key's users encrypt under another key.
+func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
+	alias := c.Params.Value("AliasName")
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err == nil && !c.Identity.Root {
+		err = c.WithAuthView(ctx, func(v *store.View) error {
+			loser, err := v.Alias(alias)
+			if errors.Is(err, store.ErrAliasNotFound) { // reported when the command is applied
+				return nil
+			} else if err != nil {
+				return err
+			}
+			return c.AuthorizeKey(v, c.Action.Permissions[0].Action, loser, alias)
+		})
+	}
+	if err != nil {
+		return err
+	}
+	body := &storepb.UpdateAlias{Name: alias, KeyId: actions.IDBytes(id)}
+	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UpdateAlias{UpdateAlias: body}}, actions.WriteSubject{Key: id, Alias: alias})
+	return err
+}
+
+var deleteAliasAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionDeleteAlias,
+	Summary: "Takes a name away from its key.",
+	Params:  []actions.ParamSpec{aliasParam},
+	Errors:  []string{protocol.CodeForbiddenAliasNotFound, protocol.CodeInvalidParameter},
+	Handle:  handleDeleteAlias,
+}
+
+// handleDeleteAlias looks the alias up first, because the caller also needs the permission on the key behind it.
+func handleDeleteAlias(ctx context.Context, c *actions.Call) error {
+	alias := c.Params.Value("AliasName")
+	err := c.Read(ctx, func(v *store.View) error {
+		id, err := c.ResolveAlias(v, alias, c.Action.Permissions[0].Action)
+		if err != nil {
+			return err
+		}
+		return c.AuthorizeKey(v, c.Action.Permissions[0].Action, id, alias)
+	})
+	if err != nil {
+		return err
+	}
+	_, err = c.Propose(ctx, &storepb.Command{
+		Body: &storepb.Command_DeleteAlias{DeleteAlias: &storepb.DeleteAlias{Name: alias}},
+	}, actions.WriteSubject{Alias: alias})
+	return err
+}
+
+var aliasListFields = slices.Concat([]actions.ResponseField{
+	{Path: "Aliases.Alias[].AliasName", Type: "string"},
+	{Path: "Aliases.Alias[].AliasArn", Type: "string"},
+	{Path: "Aliases.Alias[].KeyId", Type: "string"},
+}, pageFields)
+
+var listAliasesAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionListAliases,
+	Summary:        "Lists the aliases of the region, page by page, by name.",
+	Params:         []actions.ParamSpec{pageNumberParam, pageSizeParam},
+	ResponseFields: aliasListFields,
+	Errors:         []string{protocol.CodeInvalidParameter},
+	Handle:         handleListAliases,
+}
+
+func handleListAliases(ctx context.Context, c *actions.Call) error {
+	p := requestedPage(c)
+	return c.Read(ctx, func(v *store.View) error {
+		aliases, total, err := v.Aliases(p.offset(), int(p.size))
+		if err != nil {
+			return err
+		}
+		writeAliases(c, aliases, p, total)
+		return nil
+	})
+}
+
+var listAliasesByKeyIdAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionListAliasesByKeyId,
+	Summary:        "Lists the aliases of one key, page by page, by name.",
+	Params:         []actions.ParamSpec{keyIDParam, pageNumberParam, pageSizeParam},
+	ResponseFields: aliasListFields,
+	Errors:         keyErrors(protocol.CodeInvalidParameter),
+	Handle:         handleListAliasesByKeyId,
+}
+
+func handleListAliasesByKeyId(ctx context.Context, c *actions.Call) error {
+	p := requestedPage(c)
+	return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+		aliases, total, err := v.AliasesOf(k.ID, p.offset(), int(p.size))
+		if err != nil {
+			return err
+		}
+		writeAliases(c, aliases, p, total)
+		return nil
+	})
+}
+
+func writeAliases(c *actions.Call, aliases []store.Alias, p listPage, total int) {
+	c.Response.List("Aliases", "Alias")
+	for _, alias := range aliases {
+		c.Response.Item()
+		c.Response.Text("AliasName", alias.Name)
+		c.Response.Text("AliasArn", c.ARN("", alias.Name))
+		c.Response.Text("KeyId", alias.KeyID.String())
+		c.Response.EndItem()
+	}
+	c.Response.EndList()
+	writePage(c, p, total)
+}
+
+var (
+	aliasParam = actions.ParamSpec{Name: "AliasName", Type: actions.TypeAliasName, Required: true, Note: "alias/ and 1 to 255 of A-Z a-z 0-9 _ / -, not starting with alias/acs"}
+)

@@ -1,0 +1,175 @@
+package key
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+	"meridian/store/typo"
+)
+
+var createKeyAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionCreateKey,
+	Summary: "Makes a key and, unless its material is to be imported, its first version. Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
+	Params: []actions.ParamSpec{
+		descriptionParam,
+		{Name: "KeySpec", Default: actions.SpecAES256, Enum: actions.KeySpecNames},
+		{Name: "KeyUsage", Enum: []string{actions.UsageEncrypt, actions.UsageSign}, Note: "default: " + actions.UsageEncrypt + " where the spec can, else " + actions.UsageSign},
+		{Name: "Origin", Default: actions.OriginKMS, Enum: []string{actions.OriginKMS, actions.OriginExternal}, Note: "EXTERNAL with symmetric specs only; such a key starts as PendingImport"},
+		{Name: "ProtectionLevel", Default: actions.ProtectionSoftware, Enum: []string{actions.ProtectionSoftware, actions.ProtectionHSM}, Note: "HSM is refused"},
+		autoRotationParam, rotationIntervalParam, tagsParam, actions.KeyPolicyParam,
+		instanceParam("DKMSInstanceId"),
+		{Name: "KeyStorageMechanism", Note: "ignored"},
+	},
+	ResponseFields: keyMetadataFields,
+	Errors:         []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
+	Handle:         handleCreateKey,
+}
+
+func handleCreateKey(ctx context.Context, c *actions.Call) error {
+	body, err := buildCreateKey(c)
+	if err != nil {
+		return err
+	}
+	body.Policy = c.Param(actions.ParamPolicy)
+	if err := authorizeTagsAndPolicy(c, ctx, body); err != nil {
+		return err
+	}
+	if body.Policy != "" {
+		body.Principals, err = c.ReadKeyPolicy(ctx, protocol.CodeInvalidParameter)
+		if err != nil {
+			return err
+		}
+	}
+	if body.Origin == actions.OriginKMS {
+		if err := checkLimitsForPair(c, ctx, body); err != nil {
+			return err
+		}
+		if err := addMaterial(c, ctx, body); err != nil {
+			return err
+		}
+	}
+	command := &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: body}}
+	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: crypto.KeyID(body.KeyId)})
+	if err != nil {
+		return err
+	}
+	k, ok := store.KeyOf(result)
+	if !ok {
+		return fmt.Errorf("api: the result of CreateKey holds no key")
+	}
+	writeKeyMetadata(c, k)
+	return nil
+}
+
+// authorizeTagsAndPolicy authorizes a new key's tags and policy as if the caller set them afterwards, because both can
+// grant access. Policy conditions see the new tags.
+func authorizeTagsAndPolicy(c *actions.Call, ctx context.Context, body *storepb.CreateKey) error {
+	tags := map[string]string{}
+	for _, tag := range body.Tags {
+		tags[tag.Key] = tag.Value
+	}
+	return c.WithAuthView(ctx, func(v *store.View) (err error) {
+		if len(tags) > 0 {
+			err = c.AuthorizeTagged(v, "kms:TagResource", c.ARN(actions.KeyPrefix, "*"), tags)
+		}
+		if err == nil && body.Policy != "" {
+			err = c.AuthorizeTagged(v, "kms:SetKeyPolicy", c.ARN(actions.KeyPrefix, "*"), tags)
+		}
+		return err
+	})
+}
+
+// buildCreateKey builds the command from the parameters, still without key material, and rejects invalid combinations.
+func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
+	p := c.Params
+	body := &storepb.CreateKey{
+		KeyId:           actions.IDBytes(crypto.NewKeyID()),
+		Spec:            c.Param("KeySpec"),
+		Usage:           p.Value("KeyUsage"),
+		Origin:          c.Param("Origin"),
+		ProtectionLevel: c.Param("ProtectionLevel"),
+		Description:     p.Value("Description"),
+		Creator:         c.Identity.Account,
+		Limit:           uint64(c.Config().Limits.Keys),
+		VersionLimit:    uint64(c.Config().Limits.KeyVersions),
+	}
+	if err := checkNewKey(body); err != nil {
+		return nil, err
+	}
+	if actions.IsTrue(p.Value("EnableAutomaticRotation")) {
+		switch {
+		case body.Origin != actions.OriginKMS:
+			return nil, wire.Invalid("EnableAutomaticRotation", "keys of Origin "+actions.OriginExternal+" are not rotated automatically")
+		case !actions.AlgorithmOf(body.Spec).Symmetric():
+			return nil, wire.Invalid("EnableAutomaticRotation", "keys of spec "+body.Spec+" are not rotated automatically")
+		}
+		interval, _ := actions.ParseDuration(p.Value("RotationInterval"))
+		body.RotationIntervalMs = interval.Milliseconds()
+	}
+	var err error
+	body.Tags, err = parseTags(p.Value("Tags"))
+	if err != nil {
+		return nil, err
+	}
+	return body, nil
+}
+
+// checkNewKey rejects invalid combinations of spec, usage, origin and protection level. It also fills in the spec's
+// default usage.
+func checkNewKey(body *storepb.CreateKey) error {
+	algorithm := actions.AlgorithmOf(body.Spec)
+	possible := actions.KeyUsages(algorithm)
+	body.Usage = cmp.Or(body.Usage, possible[0])
+	switch {
+	case body.ProtectionLevel != actions.ProtectionSoftware:
+		return wire.NewError(protocol.CodeUnsupportedProtectionLevel, body.ProtectionLevel)
+	case algorithm.Available() != nil:
+		return wire.Invalid("KeySpec", body.Spec+" is not served in FIPS-only mode")
+	case !slices.Contains(possible, body.Usage):
+		return wire.Invalid("KeyUsage", body.Spec+" is for "+typo.OrList(possible)+" only")
+	case body.Origin != actions.OriginKMS && !algorithm.Symmetric():
+		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
+	}
+	return nil
+}
+
+// checkLimitsForPair fails early if this node's state shows that an asymmetric key would exceed the region's limits, so
+// that no key pair is generated in vain. The limits are enforced when the command is applied.
+func checkLimitsForPair(c *actions.Call, ctx context.Context, body *storepb.CreateKey) error {
+	if actions.AlgorithmOf(body.Spec).Symmetric() {
+		return nil
+	}
+	return c.Read(ctx, func(v *store.View) error {
+		if total := v.Totals(); total.Keys >= body.Limit {
+			return wire.NewError(protocol.CodeRejectedLimitExceeded, body.Limit, "keys")
+		}
+		return checkRegionVersionLimit(c, v)
+	})
+}
+
+// addMaterial generates the key's first version and adds it to the command.
+func addMaterial(c *actions.Call, ctx context.Context, body *storepb.CreateKey) (err error) {
+	version := crypto.NewVersionID()
+	algorithm := actions.AlgorithmOf(body.Spec)
+	body.VersionId = actions.IDBytes(version)
+	body.Algorithm = uint32(algorithm)
+	body.Wrapped, err = newMaterial(c, ctx, crypto.MaterialOf(c.Config().RegionID, crypto.KeyID(body.KeyId), version, algorithm))
+	return err
+}
+
+var (
+	descriptionParam = actions.ParamSpec{Name: "Description", Max: 8192}
+)
+
+var (
+	autoRotationParam = actions.ParamSpec{Name: "EnableAutomaticRotation", Type: actions.TypeBoolean, Default: "false", Note: "symmetric keys with Origin Aliyun_KMS only"}
+)

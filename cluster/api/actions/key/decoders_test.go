@@ -1,0 +1,111 @@
+package key
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
+)
+
+func FuzzTags(f *testing.F) {
+	for _, seed := range []string{`[]`, `[{"TagKey":"a","TagValue":"b"}]`, `[{"TagKey":"a"}]`, `[{"TagKey":"\ud800"}]`, `[null]`, `{}`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		tags, err := parseTags(text)
+		if err != nil {
+			return
+		}
+		if len(tags) > maxTags {
+			t.Errorf("%d tags", len(tags))
+		}
+		for _, tag := range tags {
+			if tag.Key == "" || actions.TextProblem(tag.Key+tag.Value, 0) != "" {
+				t.Errorf("tag %q = %q", tag.Key, tag.Value)
+			}
+		}
+	})
+}
+
+func FuzzFilters(f *testing.F) {
+	for _, seed := range []string{`[]`, `[{"Key":"KeyState","Values":["Enabled"]}]`, `[{"Key":"KeyState","Values":[null]}]`, `[[]]`, `null`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		list, err := parseFilters(text)
+		if err == nil && len(list) > maxFilters {
+			t.Errorf("%d filters", len(list))
+		}
+		for _, one := range list {
+			if one.property == "" || len(one.values) == 0 || len(one.values) > maxFilterValues {
+				t.Errorf("%q: a filter of %d values", text, len(one.values))
+			}
+		}
+	})
+}
+
+func FuzzNumberedTags(f *testing.F) {
+	f.Add("1.Key=team&Tag.1.Value=orders&Tag.2.Key=x")
+	f.Add("01.Key=a")
+	f.Add("1.Key=a&Tag.1.Colour=red")
+	f.Fuzz(func(t *testing.T, text string) {
+		var p wire.Params
+		for i, pair := range strings.Split("Tag."+text, "&") {
+			name, value, _ := strings.Cut(pair, "=")
+			if _, twice := p.Get(name); !twice && i < 256 {
+				p = append(p, wire.Param{Name: name, Value: value})
+				slices.SortFunc(p, func(a, b wire.Param) int { return strings.Compare(a.Name, b.Name) })
+			}
+		}
+		tags, err := parseNumberedTags((&actions.Call{Params: p}))
+		if err != nil {
+			return
+		}
+		named := 0
+		for i, tag := range tags {
+			if tagProblem(tag.Key, tag.Value) != "" || p.Value("Tag."+actions.Decimal(int64(i+1))+".Key") != tag.Key {
+				t.Errorf("%q gives tag %q=%q", text, tag.Key, tag.Value)
+			}
+			named++
+			if _, sent := p.Get("Tag." + actions.Decimal(int64(i+1)) + ".Value"); sent {
+				named++
+			}
+		}
+		if named != len(p.Prefix("Tag.")) || len(tags) > maxTags {
+			t.Errorf("%q: %d of %d parameters are in %d tags", text, named, len(p.Prefix("Tag.")), len(tags))
+		}
+	})
+}
+
+func FuzzNumberedList(f *testing.F) {
+	f.Add("1=a&TagKey.2=b")
+	f.Add("0=a")
+	f.Add("1=")
+	f.Fuzz(func(t *testing.T, text string) {
+		var p wire.Params
+		for pair := range strings.SplitSeq("TagKey."+text, "&") {
+			name, value, _ := strings.Cut(pair, "=")
+			if _, twice := p.Get(name); !twice {
+				p = append(p, wire.Param{Name: name, Value: value})
+				slices.SortFunc(p, func(a, b wire.Param) int { return strings.Compare(a.Name, b.Name) })
+			}
+		}
+		values, err := parseNumberedList(p, "TagKey", maxTags)
+		if err == nil && (len(values) != len(p.Prefix("TagKey.")) || slices.Contains(values, "") || len(values) > maxTags) {
+			t.Errorf("%q gives %q", text, values)
+		}
+	})
+}
+
+func FuzzTagKeys(f *testing.F) {
+	f.Add(`["team","x"]`)
+	f.Add(`[null]`)
+	f.Fuzz(func(t *testing.T, text string) {
+		keys, err := parseTagKeys(text)
+		if err == nil && (len(keys) == 0 || len(keys) > maxTags || slices.ContainsFunc(keys, func(key string) bool { return tagKeyProblem(key) != "" })) {
+			t.Errorf("%q gives %q", text, keys)
+		}
+	})
+}

@@ -1,0 +1,87 @@
+package key
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const deletedKeysPageSize = 100
+
+var listDeletedKeysAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionListDeletedKeys,
+	Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + actions.Decimal(deletedKeysPageSize) + " at a time in the order of their ids.",
+	Params:  []actions.ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
+	ResponseFields: []actions.ResponseField{
+		{Path: "Keys.Key[].KeyId", Type: "string"},
+		{Path: "Keys.Key[].Description", Type: "string"},
+		{Path: "Keys.Key[].DeleteDate", Type: "timestamp", Note: "since when it is gone"},
+		{Path: "Keys.Key[].DestroyDate", Type: "timestamp", Note: "until when it is kept"},
+		{Path: "Next", Type: "string", Note: "From of the next call; empty: these are all"},
+	},
+	Handle: handleListDeletedKeys,
+}
+
+func handleListDeletedKeys(ctx context.Context, c *actions.Call) error {
+	from, ok := crypto.ParseKeyID(cmp.Or(c.Param("From"), crypto.KeyID{}.String()))
+	if !ok {
+		return wire.Invalid("From", "it is no key id")
+	}
+	return c.Read(ctx, func(v *store.View) error {
+		keys, err := v.DeletedKeys(from, deletedKeysPageSize+1)
+		if err != nil {
+			return err
+		}
+		next := ""
+		if len(keys) > deletedKeysPageSize {
+			next = keys[deletedKeysPageSize].ID.String()
+			keys = keys[:deletedKeysPageSize]
+		}
+		c.Response.List("Keys", "Key")
+		for _, k := range keys {
+			c.Response.Item()
+			c.Response.Text("KeyId", k.ID.String())
+			c.Response.Text("Description", k.Description)
+			c.Response.Time("DeleteDate", k.StateChanged)
+			c.Response.Time("DestroyDate", k.DeleteAt)
+			c.Response.EndItem()
+		}
+		c.Response.EndList()
+		c.Response.Text("Next", next)
+		return nil
+	})
+}
+
+var undeleteKeyAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionUndeleteKey,
+	Summary:        "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
+	Params:         []actions.ParamSpec{keyIDParam},
+	ResponseFields: []actions.ResponseField{{Path: "KeyState", Type: "string", Note: "Disabled, or PendingImport without material"}},
+	Errors:         keyErrors(),
+	Handle:         handleUndeleteKey,
+}
+
+func handleUndeleteKey(ctx context.Context, c *actions.Call) error {
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	result, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: actions.IDBytes(id)}}}, actions.WriteSubject{Key: id})
+	if errors.As(err, new(*cluster.LevelError)) { // below that feature level, no deleted key is kept
+		return c.ErrKeyNotFound(id.String())
+	}
+	if k, ok := store.KeyOf(result); ok {
+		c.Response.Text("KeyState", c.KeyState(k).String())
+	}
+	return err
+}

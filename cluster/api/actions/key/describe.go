@@ -1,0 +1,116 @@
+package key
+
+import (
+	"context"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+)
+
+var describeKeyAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionDescribeKey,
+	Summary:        "Tells the metadata of one key.",
+	Params:         []actions.ParamSpec{actions.AnyKeyParam},
+	ResponseFields: keyMetadataFields,
+	Errors:         actions.AliasOrKeyErrors,
+	Handle:         handleDescribeKey,
+}
+
+func handleDescribeKey(ctx context.Context, c *actions.Call) error {
+	return c.ReadKey(ctx, func(_ *store.View, k *store.Key) error {
+		writeKeyMetadata(c, k)
+		return nil
+	})
+}
+
+// keyMetadataFields documents the object KeyMetadata.
+var keyMetadataFields = []actions.ResponseField{
+	{Path: "KeyMetadata.Arn", Type: "string", Note: "acs:kms:REGION:ACCOUNT:key/KEYID"},
+	{Path: "KeyMetadata.AutomaticRotation", Type: "string", Note: "Enabled, Disabled, or Suspended: on, but the key is not Enabled"},
+	{Path: "KeyMetadata.CreationDate", Type: "timestamp"},
+	{Path: "KeyMetadata.Creator", Type: "string", Note: "account id"},
+	{Path: "KeyMetadata.DeleteDate", Type: "string", Note: "timestamp while PendingDeletion, else empty"},
+	{Path: "KeyMetadata.DeletionProtection", Type: "string", Note: "Enabled or Disabled"},
+	{Path: "KeyMetadata.DeletionProtectionDescription", Type: "string", Note: "only while protection is on"},
+	{Path: "KeyMetadata.Description", Type: "string", Note: "may be empty"},
+	{Path: "KeyMetadata.KeyId", Type: "string", Note: "UUID"},
+	{Path: "KeyMetadata.KeySpec", Type: "string"},
+	{Path: "KeyMetadata.KeyState", Type: "string", Note: "Enabled, Disabled, PendingDeletion or PendingImport"},
+	{Path: "KeyMetadata.KeyUsage", Type: "string", Note: actions.UsageEncrypt + " or " + actions.UsageSign},
+	{Path: "KeyMetadata.LastRotationDate", Type: "timestamp", Note: "creation of the newest version; of the key itself at first"},
+	{Path: "KeyMetadata.MaterialExpireTime", Type: "string", Note: "timestamp for imported material that expires, else empty"},
+	{Path: "KeyMetadata.NextRotationDate", Type: "timestamp", Note: "only if AutomaticRotation is Enabled or Suspended"},
+	{Path: "KeyMetadata.Origin", Type: "string", Note: actions.OriginKMS + " or " + actions.OriginExternal},
+	{Path: "KeyMetadata.PrimaryKeyVersion", Type: "string", Note: "symmetric keys only; empty while PendingImport"},
+	{Path: "KeyMetadata.ProtectionLevel", Type: "string", Note: actions.ProtectionSoftware},
+	{Path: "KeyMetadata.RotationInterval", Type: "string", Note: "seconds with an s, such as 604800s; only with NextRotationDate"},
+}
+
+// The API's values for a setting that is on, off or suspended.
+const (
+	statusEnabled   = "Enabled"
+	statusDisabled  = "Disabled"
+	statusSuspended = "Suspended"
+)
+
+// writeKeyMetadata writes the object KeyMetadata, as in the responses of CreateKey and DescribeKey.
+func writeKeyMetadata(c *actions.Call, k *store.Key) {
+	a := c.Response
+	a.Object("KeyMetadata")
+	a.Text("KeyId", k.ID.String())
+	a.Text("Arn", c.KeyARN(k.ID))
+	a.Text("KeyState", c.KeyState(k).String())
+	a.Text("KeySpec", k.Spec)
+	a.Text("KeyUsage", k.Usage)
+	a.Text("Origin", k.Origin)
+	a.Text("ProtectionLevel", k.ProtectionLevel)
+	a.Text("Description", k.Description)
+	a.Text("Creator", k.Creator)
+	a.Time("CreationDate", k.Created)
+	a.Time("DeleteDate", k.DeleteAt)
+	a.Time("MaterialExpireTime", k.MaterialExpires)
+	if actions.IsSymmetric(k) {
+		a.Text("PrimaryKeyVersion", primaryVersion(c, k))
+	}
+	a.Time("LastRotationDate", k.LastRotation)
+	a.Text("AutomaticRotation", automaticRotation(k))
+	if k.RotationInterval > 0 {
+		a.Text("RotationInterval", actions.Decimal(int64(k.RotationInterval/time.Second))+"s")
+		a.Time("NextRotationDate", k.NextRotation)
+	}
+	a.Text("DeletionProtection", enabledStatus(k.DeletionProtection))
+	if k.DeletionProtection {
+		a.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
+	}
+	a.End()
+}
+
+// primaryVersion returns the ID of the key's primary version, or "" if the key has no material.
+func primaryVersion(c *actions.Call, k *store.Key) string {
+	if k.PrimaryVersion.IsZero() || c.KeyState(k) == store.PendingImport {
+		return ""
+	}
+	return k.PrimaryVersion.String()
+}
+
+// automaticRotation returns the value of AutomaticRotation. It is Suspended if rotation is on but the key is not
+// enabled.
+func automaticRotation(k *store.Key) string {
+	switch {
+	case k.RotationInterval == 0:
+		return statusDisabled
+	case k.State != store.Enabled:
+		return statusSuspended
+	}
+	return statusEnabled
+}
+
+func enabledStatus(on bool) string {
+	if on {
+		return statusEnabled
+	}
+	return statusDisabled
+}

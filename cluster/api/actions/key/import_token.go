@@ -1,0 +1,148 @@
+package key
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const (
+	// importTokenTTL is how long an import token is valid (see Alibaba Cloud's page on GetParametersForImport).
+	importTokenTTL = 24 * time.Hour
+	// importTokenBytes is the length of a token, which is random.
+	importTokenBytes = 32
+	// maxImportTokens bounds the region's import tokens, which take a kilobyte each. A key has at most ten. At the
+	// limit, a key that already has tokens gets a new one in place of its oldest.
+	maxImportTokens = 10_000
+)
+
+// importTokenHash returns the hash under which a token is stored. The token itself is never stored.
+func importTokenHash(token []byte) (hash [16]byte) {
+	sum := sha256.Sum256(token)
+	return [16]byte(sum[:])
+}
+
+// importBinding returns the binding under which a token's private key is wrapped. It includes the scheme, so that the
+// private key cannot be used with another one.
+func importBinding(c *actions.Call, id crypto.KeyID, hash [16]byte, scheme crypto.EncryptionScheme) crypto.Binding {
+	return crypto.Binding{
+		Region: c.Config().RegionID, KeyID: id, VersionID: crypto.VersionID(hash), Algorithm: crypto.AlgorithmRSA2048,
+		Purpose: crypto.PurposeImport, Name: string(scheme),
+	}
+}
+
+var getParametersForImportAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionGetParametersForImport,
+	Summary: "Hands out a public key and a token for one import of key material.",
+	Params: []actions.ParamSpec{
+		keyIDParam,
+		{Name: "WrappingAlgorithm", Required: true, Enum: []string{
+			string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256), string(crypto.SM2PKE),
+		}, Note: string(crypto.SM2PKE) + " is refused"},
+		{Name: "WrappingKeySpec", Required: true, Enum: []string{actions.SpecRSA2048, actions.SpecSM2}, Note: actions.SpecSM2 + " is refused"},
+	},
+	ResponseFields: []actions.ResponseField{
+		{Path: "KeyId", Type: "string", Note: "id of the key"},
+		{Path: "ImportToken", Type: "base64", Note: "good for one import"},
+		{Path: "PublicKey", Type: "base64", Note: "SubjectPublicKeyInfo in DER"},
+		{Path: "TokenExpireTime", Type: "timestamp", Note: "in 24 hours"},
+	},
+	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter),
+	Handle: handleGetParametersForImport,
+}
+
+func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
+	scheme := crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))
+	switch {
+	case c.Params.Value("WrappingKeySpec") != actions.SpecRSA2048:
+		return wire.Invalid("WrappingKeySpec", "only "+actions.SpecRSA2048+" is served")
+	case scheme == crypto.SM2PKE:
+		return wire.Invalid("WrappingAlgorithm", string(scheme)+" does not go with "+actions.SpecRSA2048)
+	case scheme.Available() != nil:
+		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not served in FIPS-only mode")
+	}
+	k, err := findKeyForToken(c, ctx)
+	if err != nil {
+		return err
+	}
+	pair, err := c.NewKeyPair(ctx, crypto.AlgorithmRSA2048)
+	if err != nil {
+		return err
+	}
+	token := make(crypto.Secret, importTokenBytes)
+	defer token.Wipe()
+	rand.Read(token)
+	hash := importTokenHash(token)
+	material, err := pair.Marshal()
+	if err != nil {
+		return err
+	}
+	defer material.Wipe()
+	wrapped, err := c.Config().Backend.Wrap(importBinding(c, k.ID, hash, scheme), material)
+	if err != nil {
+		return err
+	}
+	result, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateImportToken{CreateImportToken: &storepb.CreateImportToken{
+		KeyId: actions.IDBytes(k.ID), TokenHash: hash[:], Wrapped: wrapped, Scheme: string(scheme), TtlMs: importTokenTTL.Milliseconds(), Limit: maxImportTokens,
+	}}}, actions.WriteSubject{Key: k.ID, Errors: actions.ResultErrors{storepb.Code_LIMIT: errTooManyTokens()}})
+	if err != nil {
+		return err
+	}
+	c.Response.Text("KeyId", k.ID.String())
+	c.Response.Base64(paramImportToken, token)
+	c.Response.Base64("PublicKey", pair.Public().DER())
+	c.Response.Time("TokenExpireTime", time.UnixMilli(result.ExpiresMs))
+	return nil
+}
+
+func errTooManyTokens() *wire.Error {
+	return wire.Throttled("too many import tokens of the region wait to be used or to expire", time.Minute)
+}
+
+// findKeyForToken finds the request's key, and fails early if the region has reached its limit of tokens, so that no
+// key pair is generated in vain.
+func findKeyForToken(c *actions.Call, ctx context.Context) (found *store.Key, err error) {
+	err = c.Read(ctx, func(v *store.View) error {
+		found, err = findExternalKey(c, v)
+		if err != nil {
+			return err
+		}
+		if found.ImportTokens == 0 && v.Totals().ImportTokens >= maxImportTokens {
+			return errTooManyTokens()
+		}
+		return nil
+	})
+	return found, err
+}
+
+// findExternalKey finds and authorizes the request's key, and checks its state and that its origin is EXTERNAL.
+func findExternalKey(c *actions.Call, v *store.View) (*store.Key, error) {
+	k, err := c.FindKey(v, actions.ParamKeyID, c.Action.Permissions[0])
+	if err != nil {
+		return nil, err
+	}
+	if k.Origin != actions.OriginExternal {
+		return nil, errOrigin(c, k)
+	}
+	return k, c.CheckKeyState(k)
+}
+
+// errOrigin rejects the action because of the origin of the key's material.
+func errOrigin(c *actions.Call, k *store.Key) error {
+	return errUnsupportedOrigin(c, k.ID, k.Origin)
+}
+
+// errUnsupportedOrigin rejects an action that a key of this origin does not support.
+func errUnsupportedOrigin(c *actions.Call, id crypto.KeyID, origin string) *wire.Error {
+	e := wire.NewError(protocol.CodeUnsupportedOrigin, id, origin, c.Action.Name)
+	return e.With(protocol.ErrorDetails{KeyID: id.String(), KeyOrigin: origin})
+}

@@ -1,0 +1,43 @@
+package key
+
+import (
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/crypto"
+)
+
+// newMaterial generates the material of a new key version, wraps it under the binding b and tests the result. Key
+// material leaves this node only in wrapped form.
+func newMaterial(c *actions.Call, ctx context.Context, b crypto.Binding) (wrapped []byte, err error) {
+	var material crypto.Secret
+	if b.Algorithm.Symmetric() {
+		material = crypto.NewMaterial(b.Algorithm)
+	} else {
+		pair, err := c.NewKeyPair(ctx, b.Algorithm)
+		if err != nil {
+			return nil, err
+		}
+		material, err = pair.Marshal()
+		if err != nil {
+			return nil, err
+		}
+	}
+	defer material.Wipe()
+	backend := c.Config().Backend
+	wrapped, err = backend.Wrap(b, material)
+	if err != nil {
+		return nil, err
+	}
+	return wrapped, selfCheck(c, ctx, b, wrapped)
+}
+
+// selfCheck verifies that wrapped material is usable. Testing a key pair is slow and takes a slot of the asymmetric
+// queue.
+func selfCheck(c *actions.Call, ctx context.Context, b crypto.Binding, wrapped []byte) error {
+	check := func() error { return c.Config().Backend.SelfCheck(b, wrapped) }
+	if b.Algorithm.Symmetric() {
+		return check()
+	}
+	return c.RunAsymmetric(ctx, c.Owner(), check)
+}

@@ -1,0 +1,71 @@
+package key
+
+import (
+	"cmp"
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// A key has a single policy, which is called "default".
+const (
+	defaultPolicyName = "default"
+)
+
+var getKeyPolicyAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionGetKeyPolicy,
+	Summary:        "Returns the policy of a key.",
+	Params:         []actions.ParamSpec{keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Note: "there is no other"}},
+	ResponseFields: []actions.ResponseField{{Path: "Policy", Type: "string", Note: "JSON text"}},
+	Errors:         keyErrors(protocol.CodeForbiddenResourceNotFound),
+	Handle:         handleGetKeyPolicy,
+}
+
+func handleGetKeyPolicy(ctx context.Context, c *actions.Call) error {
+	return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+		if name := c.Param(actions.ParamPolicyName); name != defaultPolicyName {
+			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "policy", actions.Quoted(wire.Shorten(name)))
+		}
+		stored, err := v.Policy(k.ID)
+		if err != nil {
+			return err
+		}
+		c.Response.Text(actions.ParamPolicy, cmp.Or(stored.GetPolicy(), defaultPolicy(c)))
+		return nil
+	})
+}
+
+// defaultPolicy returns the policy that is shown for a key without its own. It grants users nothing.
+func defaultPolicy(c *actions.Call) string {
+	return `{"Version":"1","Statement":[{"Sid":"default","Effect":"Allow","Principal":{"RAM":["acs:ram::` + c.Config().Account +
+		`:*"]},"Action":["kms:*"],"Resource":["*"]}]}`
+}
+
+var setKeyPolicyAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionSetKeyPolicy,
+	Summary: "Replaces the policy of a key.",
+	Params:  []actions.ParamSpec{keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Enum: []string{defaultPolicyName}}, actions.Required(actions.KeyPolicyParam)},
+	States:  editStates,
+	Errors:  keyErrors(protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedPendingDeletion),
+	Handle:  handleSetKeyPolicy,
+}
+
+func handleSetKeyPolicy(ctx context.Context, c *actions.Call) error {
+	id, err := c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	body := &storepb.SetKeyPolicy{KeyId: actions.IDBytes(id), Policy: c.Param(actions.ParamPolicy)}
+	body.Principals, err = c.ReadKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
+	if err != nil {
+		return err
+	}
+	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}}, actions.WriteSubject{Key: id})
+	return err
+}

@@ -1,0 +1,77 @@
+package key
+
+import (
+	"context"
+	"strings"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+// Parameters that name the key to protect.
+const (
+	paramProtectedARN = "ProtectedResourceArn"
+)
+
+var setDeletionProtectionAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionSetDeletionProtection,
+	Summary: "Turns protection against ScheduleKeyDeletion on or off.",
+	Params: []actions.ParamSpec{
+		{Name: "ProtectedResourceArn", Type: actions.TypeKeyID, Note: "key ARN; one of it and KeyId must be there, and both must name one key"},
+		{Name: "KeyId", Type: actions.TypeKeyID, Note: "key id or key ARN"},
+		{Name: "EnableDeletionProtection", Type: actions.TypeBoolean, Required: true},
+		{Name: "DeletionProtectionDescription", Max: 8192, Note: "kept while protection is on"},
+		instanceParam("KmsInstanceId"),
+	},
+	States: exceptPendingDeletion,
+	Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
+	Handle: handleSetDeletionProtection,
+}
+
+func handleSetDeletionProtection(ctx context.Context, c *actions.Call) error {
+	param, err := protectedKeyParam(c)
+	if err != nil {
+		return err
+	}
+	id, err := c.AuthorizeKeyWrite(ctx, param, c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	body := &storepb.SetDeletionProtection{
+		KeyId:       actions.IDBytes(id),
+		Enabled:     actions.IsTrue(c.Params.Value("EnableDeletionProtection")),
+		Description: c.Params.Value("DeletionProtectionDescription"),
+	}
+	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: body}}, actions.WriteSubject{Key: id})
+	return err
+}
+
+// protectedKeyParam returns the name of the parameter that identifies the key. The ARN takes precedence; if both are
+// sent, they must name the same key.
+func protectedKeyParam(c *actions.Call) (param string, err error) {
+	arn := c.Params.Value(paramProtectedARN)
+	id := c.Params.Value(actions.ParamKeyID)
+	switch {
+	case arn == "" && id == "":
+		return "", wire.Missing(paramProtectedARN + " or " + actions.ParamKeyID)
+	case arn == "":
+		return actions.ParamKeyID, nil
+	case !strings.HasPrefix(arn, actions.ARNPrefix):
+		return "", wire.Invalid(paramProtectedARN, "it must be a key ARN, "+c.KeyARN(crypto.KeyID{}))
+	case id == "":
+		return paramProtectedARN, nil
+	}
+	if a, b := c.KeyRefParam(paramProtectedARN), c.KeyRefParam(actions.ParamKeyID); a.Kind != b.Kind || a.ID != b.ID {
+		return "", wire.Invalid(actions.ParamKeyID, "it names another key than "+paramProtectedARN)
+	}
+	return paramProtectedARN, nil
+}
+
+// instanceParam returns the spec of a parameter that names an Alibaba Cloud KMS instance. Meridian has no instances.
+func instanceParam(name string) actions.ParamSpec {
+	return actions.ParamSpec{Name: name, InvalidReason: "there are no instances here; leave it out", Note: "there are no instances: a value is refused"}
+}

@@ -1,0 +1,123 @@
+package key
+
+import (
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+var enableKeyAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionEnableKey,
+	Summary: "Makes a Disabled key usable again; does nothing to an Enabled one.",
+	Params:  []actions.ParamSpec{keyIDParam},
+	States:  enableDisableStates,
+	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
+	Handle:  handleEnableKey,
+}
+
+func handleEnableKey(ctx context.Context, c *actions.Call) error {
+	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: actions.IDBytes(id)}}}, nil
+	})
+}
+
+var disableKeyAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionDisableKey,
+	Summary: "Makes a key unusable until it is enabled; does nothing to a Disabled one.",
+	Params:  []actions.ParamSpec{keyIDParam},
+	States:  enableDisableStates,
+	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
+	Handle:  handleDisableKey,
+}
+
+func handleDisableKey(ctx context.Context, c *actions.Call) error {
+	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: actions.IDBytes(id)}}}, nil
+	})
+}
+
+var scheduleKeyDeletionAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionScheduleKeyDeletion,
+	Summary: "Sets a key to PendingDeletion; its material is destroyed when the window ends.",
+	Params: []actions.ParamSpec{
+		keyIDParam, {Name: "PendingWindowInDays", Type: actions.TypeInteger, Required: true, Min: 7, Max: 366},
+	},
+	States: exceptPendingDeletion,
+	Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection, protocol.CodeInvalidParameter),
+	Handle: handleScheduleKeyDeletion,
+}
+
+func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
+	days := c.IntParam("PendingWindowInDays")
+	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: actions.IDBytes(id), Days: uint32(days)},
+		}}, nil
+	})
+}
+
+var cancelKeyDeletionAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionCancelKeyDeletion,
+	Summary: "Ends the deletion window: the key is Enabled again, or PendingImport without material.",
+	Params:  []actions.ParamSpec{keyIDParam},
+	States:  onlyPendingDeletion,
+	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
+	Handle:  handleCancelKeyDeletion,
+}
+
+func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
+	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
+			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id)},
+		}}, nil
+	})
+}
+
+var updateKeyDescriptionAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionUpdateKeyDescription,
+	Summary: "Replaces the description of a key.",
+	Params: []actions.ParamSpec{
+		keyIDParam, {Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
+	},
+	States: editStates,
+	Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedPendingDeletion),
+	Handle: handleUpdateKeyDescription,
+}
+
+func handleUpdateKeyDescription(ctx context.Context, c *actions.Call) error {
+	description := c.Params.Value("Description")
+	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_UpdateKeyDescription{
+			UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: actions.IDBytes(id), Description: description},
+		}}, nil
+	})
+}
+
+// changeKey authorizes the action on the key that KeyId names, and proposes the command that change returns. It writes
+// no response fields.
+func changeKey(c *actions.Call, ctx context.Context, change func(crypto.KeyID) (*storepb.Command, actions.ResultErrors)) error {
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err != nil {
+		return err
+	}
+	command, refusals := change(id)
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Errors: refusals})
+	return err
+}
+
+var (
+	enableDisableStates   = actions.StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed}
+	exceptPendingDeletion = actions.StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed}
+	editStates            = actions.StateRule{PendingDeletion: protocol.CodeRejectedPendingDeletion}
+	onlyPendingDeletion   = actions.StateRule{
+		Enabled: protocol.CodeRejectedStateModifiedFailed, Disabled: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed,
+	}
+)

@@ -1,0 +1,169 @@
+package key
+
+import (
+	"context"
+	"encoding/json"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+var tagResourceAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionTagResource,
+	Summary: "Sets tags on one key; a tag that is there gets the new value.",
+	Params:  []actions.ParamSpec{actions.Required(tagsParam), taggedKeyParam, secretNameParam, certificateIDParam},
+	Errors:  keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter),
+	Handle:  handleTagResource,
+}
+
+func handleTagResource(ctx context.Context, c *actions.Call) error {
+	tags, err := parseTags(c.Params.Value("Tags"))
+	if err != nil {
+		return err
+	}
+	if len(tags) == 0 {
+		return wire.Invalid("Tags", "it holds no tag")
+	}
+	id, err := authorizeTaggedKey(c, ctx)
+	if err != nil {
+		return err
+	}
+	return tagKeys(c, ctx, []crypto.KeyID{id}, tags)
+}
+
+var tagResourcesAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionTagResources,
+	Summary: "Sets tags on several keys, on all or none.",
+	Params:  []actions.ParamSpec{regionParam, resourceTypeParam, resourceIDsParam, numberedTagsParam},
+	Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded},
+	Handle:  handleTagResources,
+}
+
+func handleTagResources(ctx context.Context, c *actions.Call) error {
+	tags, err := parseNumberedTags(c)
+	if err != nil {
+		return err
+	}
+	ids, err := authorizeResourceKeys(c, ctx)
+	if err != nil {
+		return err
+	}
+	return tagKeys(c, ctx, ids, tags)
+}
+
+var untagResourceAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionUntagResource,
+	Summary: "Takes tags off one key; one that is not there is no error.",
+	Params: []actions.ParamSpec{
+		{Name: "TagKeys", Type: actions.TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKeyParam, secretNameParam, certificateIDParam,
+	},
+	Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
+	Handle: handleUntagResource,
+}
+
+func handleUntagResource(ctx context.Context, c *actions.Call) error {
+	keys, err := parseTagKeys(c.Params.Value("TagKeys"))
+	if err != nil {
+		return err
+	}
+	id, err := authorizeTaggedKey(c, ctx)
+	if err != nil {
+		return err
+	}
+	return untagKeys(c, ctx, []crypto.KeyID{id}, keys, false)
+}
+
+var untagResourcesAction = actions.Action{
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionUntagResources,
+	Summary: "Takes tags off several keys, off all or none.",
+	Params: []actions.ParamSpec{
+		regionParam, resourceTypeParam, resourceIDsParam,
+		{Name: "TagKey", Type: actions.TypeList, Max: maxTags, Note: "TagKey.N"},
+		{Name: "All", Type: actions.TypeBoolean, Default: "false", Note: "true, and no TagKey: every tag"},
+	},
+	Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
+	Handle: handleUntagResources,
+}
+
+func handleUntagResources(ctx context.Context, c *actions.Call) error {
+	keys, err := parseNumberedList(c.Params, "TagKey", maxTags)
+	if err != nil {
+		return err
+	}
+	for i, key := range keys {
+		if problem := tagKeyProblem(key); problem != "" {
+			return wire.Invalid("TagKey."+actions.Decimal(int64(i+1)), problem)
+		}
+	}
+	all := actions.IsTrue(c.Params.Value("All")) && len(keys) == 0
+	if len(keys) == 0 && !all {
+		return wire.Missing("TagKey.1")
+	}
+	ids, err := authorizeResourceKeys(c, ctx)
+	if err != nil {
+		return err
+	}
+	return untagKeys(c, ctx, ids, keys, all)
+}
+
+// authorizeTaggedKey returns the ID in the parameter KeyId, and authorizes the action on that key.
+func authorizeTaggedKey(c *actions.Call, ctx context.Context) (crypto.KeyID, error) {
+	if c.Params.Value(actions.ParamKeyID) == "" {
+		return crypto.KeyID{}, wire.Missing(actions.ParamKeyID)
+	}
+	return c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0])
+}
+
+func tagKeys(c *actions.Call, ctx context.Context, ids []crypto.KeyID, tags []*storepb.Tag) error {
+	body := &storepb.TagKeys{KeyIds: keyIDsToBytes(ids), Tags: tags, Limit: maxTags}
+	return proposeForKeys(c, ctx, &storepb.Command{Body: &storepb.Command_TagKeys{TagKeys: body}})
+}
+
+func untagKeys(c *actions.Call, ctx context.Context, ids []crypto.KeyID, tagKeys []string, all bool) error {
+	body := &storepb.UntagKeys{KeyIds: keyIDsToBytes(ids), TagKeys: tagKeys, All: all}
+	return proposeForKeys(c, ctx, &storepb.Command{Body: &storepb.Command_UntagKeys{UntagKeys: body}})
+}
+
+// proposeForKeys proposes a command on several keys. If it fails, its result names the key that caused the failure.
+func proposeForKeys(c *actions.Call, ctx context.Context, command *storepb.Command) error {
+	_, err := c.Propose(ctx, command, actions.WriteSubject{})
+	return err
+}
+
+func keyIDsToBytes(ids []crypto.KeyID) (all [][]byte) {
+	for _, id := range ids {
+		all = append(all, actions.IDBytes(id))
+	}
+	return all
+}
+
+// parseTagKeys parses a JSON list of tag keys, such as ["k"].
+func parseTagKeys(text string) ([]string, error) {
+	const name = "TagKeys"
+	var keys []*string
+	if err := json.Unmarshal([]byte(text), &keys); err != nil || len(keys) == 0 {
+		return nil, wire.Invalid(name, "it must be a JSON list of tag keys")
+	}
+	if len(keys) > maxTags {
+		return nil, wire.Invalid(name, "it has more than "+actions.Decimal(maxTags)+" tag keys")
+	}
+	all := make([]string, len(keys))
+	for i, key := range keys {
+		problem := "it must be a text"
+		if key != nil {
+			all[i] = *key
+			problem = tagKeyProblem(*key)
+		}
+		if problem != "" {
+			return nil, wire.Invalid(name, "entry "+actions.Decimal(int64(i+1))+": "+problem)
+		}
+	}
+	return all, nil
+}

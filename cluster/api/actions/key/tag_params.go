@@ -1,0 +1,229 @@
+package key
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+// Parameters of the tag actions.
+var (
+	taggedKeyParam     = actions.ParamSpec{Name: "KeyId", Type: actions.TypeKeyID, Note: "key id or key ARN; needed, since secrets and certificates are not served"}
+	secretNameParam    = actions.ParamSpec{Name: "SecretName", InvalidReason: "secrets are not served here; send KeyId"}
+	certificateIDParam = actions.ParamSpec{Name: "CertificateId", InvalidReason: "certificates are not served here; send KeyId"}
+	regionParam        = actions.ParamSpec{Name: "RegionId", Note: "ignored"}
+	resourceTypeParam  = actions.ParamSpec{Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not served"}
+	resourceIDsParam   = actions.ParamSpec{Name: "ResourceId", Type: actions.TypeList, Required: true, Max: maxTaggedKeys, Note: "ResourceId.N: key ids or key ARNs"}
+	numberedTagsParam  = actions.ParamSpec{Name: "Tag", Type: actions.TypeStructList, Required: true, Max: maxTags, Note: "Tag.N.Key and Tag.N.Value"}
+)
+
+// Limits of the tags of one key; characters, not bytes.
+const (
+	maxTags          = 20
+	maxTagKeyChars   = 128
+	maxTagValueChars = 128
+)
+
+// reservedTagPrefixes lists the tag key prefixes that Alibaba Cloud reserves.
+var reservedTagPrefixes = []string{"aliyun", "acs:"}
+
+// parseTags parses a JSON list such as [{"TagKey":"k","TagValue":"v"}].
+func parseTags(text string) ([]*storepb.Tag, error) {
+	const name = "Tags"
+	if text == "" {
+		return nil, nil
+	}
+	var rows []map[string]any
+	if err := json.Unmarshal([]byte(text), &rows); err != nil || rows == nil {
+		return nil, wire.Invalid(name, `it must be a JSON list of {"TagKey":...,"TagValue":...}`)
+	}
+	if len(rows) > maxTags {
+		return nil, wire.Invalid(name, "it has more than "+actions.Decimal(maxTags)+" tags")
+	}
+	tags := make([]*storepb.Tag, len(rows))
+	seen := make(map[string]bool, len(rows))
+	for i, row := range rows {
+		tag, problem := parseTag(row)
+		if problem == "" && seen[tag.Key] {
+			problem = "its TagKey is given twice"
+		}
+		if problem != "" {
+			return nil, wire.Invalid(name, "tag "+actions.Decimal(int64(i+1))+": "+problem)
+		}
+		seen[tag.Key] = true
+		tags[i] = tag
+	}
+	return tags, nil
+}
+
+// parseTag parses one tag. If the tag is invalid, it returns the reason.
+func parseTag(row map[string]any) (*storepb.Tag, string) {
+	for field := range row {
+		if field != "TagKey" && field != "TagValue" {
+			return nil, "only TagKey and TagValue belong in it"
+		}
+	}
+	key, _ := row["TagKey"].(string)
+	value, ok := row["TagValue"].(string)
+	if !ok && row["TagValue"] != nil {
+		return nil, "TagValue must be a text"
+	}
+	if problem := tagProblem(key, value); problem != "" {
+		return nil, problem
+	}
+	return &storepb.Tag{Key: key, Value: value}, ""
+}
+
+func isTagText(text string) bool {
+	for _, r := range text {
+		if !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune(` /\_-.+=:@`, r) {
+			return false
+		}
+	}
+	return true
+}
+
+// maxTaggedKeys bounds the resources of one call (see Alibaba Cloud's page on TagResources).
+const maxTaggedKeys = 50
+
+// parseNumberedList returns the values of NAME.1, NAME.2 and so on, in order. It rejects a gap, an empty value, and any
+// other parameter that starts with "NAME.". An absent list is empty.
+func parseNumberedList(p wire.Params, name string, maxEntries int64) ([]string, error) {
+	sent := p.Prefix(name + ".")
+	if int64(len(sent)) > maxEntries {
+		return nil, wire.Invalid(name, "it has more than "+actions.Decimal(maxEntries)+" entries")
+	}
+	values := make([]string, len(sent))
+	for i := range values {
+		entry := name + "." + actions.Decimal(int64(i+1))
+		value, ok := p.Get(entry)
+		if !ok {
+			return nil, wire.Invalid(name, "its entries must be "+name+".1 to "+entry+", without a gap")
+		}
+		values[i] = value
+		if value == "" {
+			return nil, wire.Invalid(entry, "it is empty")
+		}
+	}
+	return values, nil
+}
+
+// parseNumberedTags parses Tag.1.Key, Tag.1.Value and so on. It rejects gaps and other fields.
+func parseNumberedTags(c *actions.Call) ([]*storepb.Tag, error) {
+	const name = "Tag"
+	var tags []*storepb.Tag
+	used := 0
+	for i := int64(1); ; i++ {
+		entry := name + "." + actions.Decimal(i)
+		key, hasKey := c.Params.Get(entry + ".Key")
+		value, hasValue := c.Params.Get(entry + ".Value")
+		if !hasKey && !hasValue {
+			break
+		}
+		if i > maxTags {
+			return nil, wire.Invalid(name, "it has more than "+actions.Decimal(maxTags)+" tags")
+		}
+		if problem := tagProblem(key, value); problem != "" {
+			return nil, wire.Invalid(entry, problem)
+		}
+		tags = append(tags, &storepb.Tag{Key: key, Value: value})
+		used++
+		if hasKey && hasValue {
+			used++
+		}
+	}
+	if used != len(c.Params.Prefix(name+".")) {
+		return nil, wire.Invalid(name, "its entries must be Tag.1.Key, Tag.1.Value and so on, without a gap")
+	}
+	seen := make(map[string]bool, len(tags))
+	for i, tag := range tags {
+		if seen[tag.Key] {
+			return nil, wire.Invalid(name+"."+actions.Decimal(int64(i+1))+".Key", "it is given twice")
+		}
+		seen[tag.Key] = true
+	}
+	return tags, nil
+}
+
+// authorizeResourceKeys returns the keys that ResourceId.N names by ID or ARN, without duplicates, and checks the
+// permission on each.
+func authorizeResourceKeys(c *actions.Call, ctx context.Context) (ids []crypto.KeyID, err error) {
+	if err := checkResourceType(c); err != nil {
+		return nil, err
+	}
+	texts, err := parseNumberedList(c.Params, "ResourceId", maxTaggedKeys)
+	if err != nil {
+		return nil, err
+	}
+	seen := make(map[crypto.KeyID]bool, len(texts))
+	for i, text := range texts {
+		name := actions.ParseKeyRef(text, c.Config().RegionID, c.Config().Account)
+		param := "ResourceId." + actions.Decimal(int64(i+1))
+		if problem := actions.TextProblem(text, actions.MaxKeyIDChars); problem != "" {
+			return nil, wire.Invalid(param, problem)
+		}
+		if name.Kind == actions.RefAlias {
+			return nil, wire.Invalid(param, "it must be a key id or key ARN, not an alias")
+		}
+		if err := c.AuthorizeKeyRefWrite(ctx, name, param, c.Action.Permissions[0].Action); err != nil {
+			return nil, err
+		}
+		if !seen[name.ID] {
+			seen[name.ID] = true
+			ids = append(ids, name.ID)
+		}
+	}
+	return ids, nil
+}
+
+// checkResourceType rejects any ResourceType other than "key".
+func checkResourceType(c *actions.Call) error {
+	if c.Params.Value("ResourceType") != "key" {
+		return wire.Invalid("ResourceType", "secrets are not served here; key is")
+	}
+	return nil
+}
+
+// tagProblem returns why a tag is invalid, or "".
+func tagProblem(key, value string) string {
+	if problem := tagKeyProblem(key); problem != "" {
+		return problem
+	}
+	switch {
+	case utf8.RuneCountInString(value) > maxTagValueChars:
+		return "the value must have at most " + actions.Decimal(maxTagValueChars) + " characters"
+	case !isTagText(value):
+		return reasonTagCharacters
+	}
+	return ""
+}
+
+// tagKeyProblem returns why a tag key is invalid, or "".
+func tagKeyProblem(key string) string {
+	n := utf8.RuneCountInString(key)
+	switch {
+	case n == 0 || n > maxTagKeyChars:
+		return "the key must have 1 to " + actions.Decimal(maxTagKeyChars) + " characters"
+	case !isTagText(key):
+		return reasonTagCharacters
+	}
+	for _, reserved := range reservedTagPrefixes {
+		if strings.HasPrefix(key, reserved) {
+			return "the key must not start with " + strings.Join(reservedTagPrefixes, " or ")
+		}
+	}
+	return ""
+}
+
+const reasonTagCharacters = `only letters, digits, blanks and / \ _ - . + = : @ are allowed`
+
+var (
+	tagsParam = actions.ParamSpec{Name: "Tags", Type: actions.TypeJSON, Note: `list of {"TagKey":...,"TagValue":...}, at most 20`}
+)

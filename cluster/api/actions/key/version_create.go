@@ -1,0 +1,180 @@
+package key
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// maxVersions bounds the versions of a key that CreateKeyVersion accepts (see Alibaba Cloud's page on that action).
+const maxVersions = 50
+
+var createKeyVersionAction = actions.Action{
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionCreateKeyVersion,
+	Summary:        "Adds a version: a symmetric key seals under it from then on, one of an asymmetric key can be named in calls.",
+	Params:         []actions.ParamSpec{actions.AnyKeyParam},
+	States:         actions.CryptoStates,
+	ResponseFields: versionFields("KeyVersion"),
+	Errors: slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors,
+		[]string{protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation, protocol.CodeRejectedLimitExceeded}),
+	Handle: handleCreateKeyVersion,
+}
+
+// handleCreateKeyVersion adds a key version. For a symmetric key this takes two commands, so that no node encrypts
+// under the new version before every serving node can decrypt with it. The first command adds the version and is
+// acknowledged once all serving nodes have it. The second makes the version primary.
+func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
+	k, err := findKeyToRotate(c, ctx)
+	if err != nil {
+		return err
+	}
+	version := crypto.NewVersionID()
+	binding := crypto.MaterialOf(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
+	wrapped, err := newMaterial(c, ctx, binding)
+	if err != nil {
+		return err
+	}
+	command := keys.AddVersion(&k, keys.NewVersion{
+		Place: binding, Wrapped: wrapped, KeyLimit: maxVersions, RegionLimit: c.Config().Limits.KeyVersions,
+		Interval: max(c.Config().Limits.VersionInterval, 0),
+	})
+	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: k.ID, Errors: actions.ResultErrors{
+		storepb.Code_TOO_SOON: errVersionTooRecent(c, k.ID),
+		// Another version is waiting to become primary. Only the request that added it, or eventually the leader, knows
+		// when all nodes have it.
+		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another version of key "+k.ID.String()+" is being made", time.Second),
+	}})
+	if err != nil {
+		return err
+	}
+	added, ok := store.KeyOf(result)
+	if !ok {
+		return errors.New("api: the result of AddKeyVersion holds no key")
+	}
+	if binding.Algorithm.Symmetric() {
+		if err := switchPrimary(c, ctx, k.ID, version); err != nil {
+			// The version exists and will become primary. If the call reported a failure, the caller would create
+			// another.
+			return fmt.Errorf("%w: switch to version %s of key %s: %v", cluster.ErrOutcomeUnknown, version, k.ID, err)
+		}
+	}
+	c.Response.Object("KeyVersion")
+	writeVersion(c, k.ID, version, added.LastRotation)
+	c.Response.End()
+	return nil
+}
+
+// checkKeyVersionLimits fails early if this node's state shows that the key cannot get another version yet. Generating
+// a key pair costs a hundred thousand times as much as this check.
+func checkKeyVersionLimits(c *actions.Call, k *store.Key) error {
+	const maxClockSkew = 10 * time.Second // clock skew must not cause a rejection that the leader would not make
+	interval := c.Config().Limits.VersionInterval
+	switch {
+	case c.Config().Now().Sub(k.LastRotation) < interval-maxClockSkew:
+		return errVersionTooRecent(c, k.ID)
+	case k.Versions >= maxVersions:
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, actions.Decimal(maxVersions), "versions")
+	}
+	return nil
+}
+
+// checkRegionVersionLimit fails early if the region has reached its limit of key versions.
+func checkRegionVersionLimit(c *actions.Call, v *store.View) error {
+	limit := uint64(c.Config().Limits.KeyVersions)
+	if v.Totals().Versions < limit {
+		return nil
+	}
+	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions of the region")
+}
+
+// checkRotationLimit also rejects a rotation that would use one of the versions that are reserved for new keys.
+func checkRotationLimit(c *actions.Call, v *store.View) error {
+	limits := c.Config().Limits
+	limit := keys.RotationLimit(limits.KeyVersions, limits.Keys, v.Totals())
+	if err := checkRegionVersionLimit(c, v); err != nil || int(v.Totals().Versions) < limit {
+		return err
+	}
+	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
+}
+
+func errVersionTooRecent(c *actions.Call, id crypto.KeyID) error {
+	interval := c.Config().Limits.VersionInterval
+	reason := "the newest version of key " + id.String() + " is younger than " + interval.String()
+	e := wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, reason)
+	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent, KeyID: id.String()})
+}
+
+// findKeyToRotate finds and authorizes the request's key, and checks that its state, its origin and the limits allow a
+// new version.
+func findKeyToRotate(c *actions.Call, ctx context.Context) (found store.Key, err error) {
+	err = c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+		if err := c.CheckKeyState(k); err != nil {
+			return err
+		}
+		if k.Origin != actions.OriginKMS {
+			return errOrigin(c, k)
+		}
+		found = *k
+		if err := checkKeyVersionLimits(c, k); err != nil {
+			return err
+		}
+		return checkRotationLimit(c, v)
+	})
+	return found, err
+}
+
+// switchPrimary tests the version once more as it is stored, and makes it primary. The caller's AddKeyVersion must have
+// been acknowledged, so that every serving node has the version. If this node stops before the switch, the leader
+// completes it.
+func switchPrimary(c *actions.Call, ctx context.Context, id crypto.KeyID, version crypto.VersionID) error {
+	var wrapped []byte
+	var binding crypto.Binding
+	err := c.Read(ctx, func(v *store.View) error {
+		record, err := v.Version(id, version)
+		if err != nil {
+			return err
+		}
+		wrapped = record.Wrapped
+		binding = crypto.MaterialOf(c.Config().RegionID, id, version, record.Algorithm)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := selfCheck(c, ctx, binding, wrapped); err != nil {
+		return err
+	}
+	c.DropPreconditions() // the authorized write is done; the switch must follow regardless
+	_, err = c.ProposeWithoutNonce(ctx, keys.SwitchPrimary(binding), actions.WriteSubject{Key: id, Errors: actions.ResultErrors{
+		storepb.Code_PRIMARY_CHANGED: errPrimaryChanged,
+	}})
+	if err != errPrimaryChanged {
+		return err
+	}
+	// That is a success, unless the leader found the version unusable and replaced it.
+	return c.Read(ctx, func(v *store.View) error {
+		_, err := v.Version(id, version)
+		return err
+	})
+}
+
+// errPrimaryChanged means that the leader or another request changed the key's primary version first.
+var errPrimaryChanged = errors.New("api: another version is primary")
+
+func writeVersion(c *actions.Call, id crypto.KeyID, version crypto.VersionID, created time.Time) {
+	c.Response.Text("KeyId", id.String())
+	c.Response.Text("KeyVersionId", version.String())
+	c.Response.Time("CreationDate", created)
+}

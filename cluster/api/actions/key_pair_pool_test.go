@@ -1,0 +1,101 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster"
+	"meridian/crypto"
+)
+
+// withStock runs a test on a simulated clock, on which it takes a second to make a pair or to fail.
+func withStock(t *testing.T, failure error, test func(t *testing.T, s *Service, made *atomic.Int32)) {
+	synctest.Test(t, func(t *testing.T) {
+		var made atomic.Int32
+		s := &Service{pairs: newKeyPairPool(func(crypto.Algorithm) (*crypto.PrivateKey, error) {
+			time.Sleep(time.Second)
+			made.Add(1)
+			return new(crypto.PrivateKey), failure
+		})}
+		test(t, s, &made)
+		s.Drain()
+		time.Sleep(time.Second) // a pair may be under way
+	})
+}
+
+func (s *Service) askForPair(caller string) (*crypto.PrivateKey, time.Duration, error) {
+	start := time.Now()
+	pair, err := s.testCall("CreateKey", caller).NewKeyPair(context.Background(), crypto.AlgorithmRSA2048)
+	return pair, time.Since(start), err
+}
+
+func TestPairsAreMadeAhead(t *testing.T) {
+	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
+		parsed := map[*crypto.PrivateKey]bool{}
+		for _, want := range []int32{6, 10} {
+			if time.Sleep(time.Hour); made.Load() != want {
+				t.Errorf("%d pairs were made, want %d", made.Load(), want)
+			}
+			for range 4 {
+				pair, took, err := s.askForPair("a")
+				if err != nil || took != 0 || parsed[pair] {
+					t.Errorf("after %v, given before: %v, %v", took, parsed[pair], err)
+				}
+				parsed[pair] = true
+			}
+		}
+	})
+}
+
+func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
+	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
+		time.Sleep(poolFillInterval + time.Millisecond)
+		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
+			t.Errorf("a caller, after %v: %v", took, err)
+		}
+		s.Drain()
+		if time.Sleep(time.Hour); made.Load() > 2 {
+			t.Errorf("%d pairs were made, some while a caller waited or after the stop", made.Load())
+		}
+	})
+}
+
+func TestFloodOfPairs(t *testing.T) {
+	withStock(t, nil, func(t *testing.T, s *Service, _ *atomic.Int32) {
+		const flood = 2 * MaxQueuedPairs
+		errs := make(chan error, flood)
+		for range flood {
+			go func() { _, _, err := s.askForPair("flood"); errs <- err }()
+		}
+		if synctest.Wait(); len(errs) != flood-1-MaxQueuedPairs/8*7 {
+			t.Errorf("%d are refused at once", len(errs))
+		}
+		if _, took, err := s.askForPair("other"); err != nil || took != 3*time.Second {
+			t.Errorf("another caller, after %v: %v", took, err)
+		}
+		s.Drain()
+		stopped := 0
+		for range flood {
+			if errors.Is(<-errs, cluster.ErrStopped) {
+				stopped++
+			}
+		}
+		if stopped < MaxQueuedPairs/8*7-2 {
+			t.Errorf("%d were told that the node stops", stopped)
+		}
+	})
+}
+
+func TestPairsThatCannotBeMade(t *testing.T) {
+	failure := errors.New("no randomness")
+	withStock(t, failure, func(t *testing.T, s *Service, made *atomic.Int32) {
+		time.Sleep(time.Minute)
+		if _, _, err := s.askForPair("a"); !errors.Is(err, failure) || made.Load() > 12 {
+			t.Errorf("%v, after %d tries", err, made.Load())
+		}
+	})
+}

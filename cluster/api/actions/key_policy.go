@@ -1,0 +1,62 @@
+package actions
+
+import (
+	"context"
+
+	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// ReadKeyPolicy validates the request's key policy and returns the users that it names. An invalid policy is rejected
+// with the given code.
+//
+// A nil result means that the policy is stored without being enforced. That happens only to a plain policy (no Deny,
+// Condition, NotAction or NotResource), if it names no user or if the region's feature level has no users yet.
+func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *storepb.Principals, _ error) {
+	reject := func(reason string) error {
+		e := wire.Invalid(ParamPolicy, reason)
+		e.Code = code
+		return e
+	}
+	p, err := catalog.ParseKeyPolicy(c.Param(ParamPolicy))
+	if err != nil {
+		return nil, reject(err.Error())
+	}
+	names := p.Users(c.Config().Account)
+	if p.Plain() && len(names) == 0 {
+		return nil, nil
+	}
+	err = c.Read(ctx, func(v *store.View) (err error) {
+		if err := CheckPolicyFeatureLevel(v, p); err != nil {
+			return reject(err.Error())
+		}
+		if HasFeatureLevel(v, store.AccessLevel) {
+			principals, err = FindPrincipals(v, names)
+		} else if !p.Plain() {
+			err = reject("Deny, Condition, NotAction and NotResource need feature level " + Decimal(store.AccessLevel) + " of the region")
+		}
+		return err
+	})
+	unmatched := p.Bind(c.Config().Account, principals.IDs())
+	if err == nil && len(unmatched) > 0 {
+		err = reject("a Deny names " + Quoted(unmatched[0]) + ", which is neither the account nor one of its users")
+	}
+	return principals, err
+}
+
+// FindPrincipals resolves user names to IDs, and skips the names that no user has.
+func FindPrincipals(v *store.View, names []string) (*storepb.Principals, error) {
+	found := new(storepb.Principals)
+	for _, name := range names {
+		u, err := v.User(name)
+		if err != nil {
+			return nil, err
+		}
+		if u != nil {
+			found.Users = append(found.Users, &storepb.Principal{Name: name, Id: u.Id})
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,275 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+const (
+	ARNPrefix   = "acs:kms:"
+	AliasPrefix = "alias/"
+	KeyPrefix   = "key/"
+	// maxAliasChars bounds the part of an alias after alias/ (see Alibaba Cloud's 2018 page on CreateAlias).
+	maxAliasChars = 255
+)
+
+// KeyRef is a parsed reference to a key: an ID, an alias, or the ARN of either.
+type KeyRef struct {
+	Kind   RefKind
+	ID     crypto.KeyID // set for RefID
+	Alias  string       // set for RefAlias; includes the prefix alias/
+	Text   string       // as the request sent it
+	Region string       // set for RefOtherRegion
+}
+
+type RefKind uint8
+
+const (
+	refInvalid      RefKind = iota // not a valid reference
+	RefID                          // a key id, or the ARN of one
+	RefAlias                       // an alias or its ARN; the characters are not validated
+	RefOtherRegion                 // an ARN of another region
+	refOtherAccount                // an ARN of another account
+)
+
+// ParseKeyRef parses a key ID, key ARN, alias or alias ARN, relative to the given region and account.
+func ParseKeyRef(text, region, account string) KeyRef {
+	name := KeyRef{Text: text}
+	rest := text
+	if arn, ok := strings.CutPrefix(text, ARNPrefix); ok {
+		arnRegion, after, ok1 := strings.Cut(arn, ":")
+		arnAccount, resource, ok2 := strings.Cut(after, ":")
+		isID := strings.HasPrefix(resource, KeyPrefix)
+		if !ok1 || !ok2 || !isID && !strings.HasPrefix(resource, AliasPrefix) {
+			return name
+		}
+		switch {
+		case arnRegion != region:
+			name.Kind = RefOtherRegion
+			name.Region = arnRegion
+			return name
+		case arnAccount != account:
+			name.Kind = refOtherAccount
+			return name
+		}
+		rest = strings.TrimPrefix(resource, KeyPrefix)
+		if isID && strings.HasPrefix(rest, AliasPrefix) {
+			return name // key/alias/...
+		}
+	}
+	if strings.HasPrefix(rest, AliasPrefix) {
+		name.Kind = RefAlias
+		name.Alias = rest
+		return name
+	}
+	if id, ok := crypto.ParseKeyID(rest); ok {
+		name.Kind = RefID
+		name.ID = id
+	}
+	return name
+}
+
+// isAlias reports whether a text has the form of an alias or of the ARN of one.
+func isAlias(text string) bool {
+	if arn, ok := strings.CutPrefix(text, ARNPrefix); ok {
+		_, after, _ := strings.Cut(arn, ":")
+		_, text, _ = strings.Cut(after, ":")
+	}
+	return strings.HasPrefix(text, AliasPrefix)
+}
+
+// IsAliasName applies ^alias/[A-Za-z0-9_/-]{1,255}$.
+func IsAliasName(text string) bool {
+	name, ok := strings.CutPrefix(text, AliasPrefix)
+	if !ok || name == "" || len(name) > maxAliasChars {
+		return false
+	}
+	for i := range len(name) {
+		switch c := name[i]; {
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '_', c == '/', c == '-':
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// KeyRefParam parses a parameter that refers to a key.
+func (c *Call) KeyRefParam(param string) KeyRef {
+	return ParseKeyRef(c.Params.Value(param), c.Config().RegionID, c.Config().Account)
+}
+
+// FindKey finds the key that a parameter refers to, and checks the permission on it. The alias and the key are read
+// from the same view. If there is no such key, the permission is checked on the name as sent, so that only an
+// authorized caller learns that the key does not exist.
+func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
+	name := c.KeyRefParam(param)
+	switch name.Kind {
+	case RefAlias:
+		id, err := c.ResolveAlias(v, name.Alias, permission.Action)
+		if err != nil {
+			return nil, err
+		}
+		c.Record.Named(id)
+		if err := c.AuthorizeKey(v, permission.Action, id, name.Alias); err != nil {
+			return nil, err
+		}
+		return c.LoadKey(v, id)
+	case RefID:
+		return c.FindKeyByID(v, name.ID, permission.Action)
+	}
+	return nil, c.errUnresolvableRef(v, name, param, permission.Action)
+}
+
+// FindKeyByID checks the permission on a key, whether or not it exists, and then reads the key.
+func (c *Call) FindKeyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
+	c.Record.Named(id)
+	if err := c.AuthorizeKey(v, action, id, ""); err != nil {
+		return nil, err
+	}
+	return c.LoadKey(v, id)
+}
+
+// LoadKey reads a key without checking any permission.
+func (c *Call) LoadKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
+	k, err := v.Key(id)
+	if errors.Is(err, store.ErrKeyNotFound) {
+		return nil, c.ErrKeyNotFound(id.String())
+	}
+	return k, err
+}
+
+// ResolveAlias returns the ID of the key behind an alias. If the alias does not exist, it checks the permission on the
+// alias's ARN before it reports that.
+func (c *Call) ResolveAlias(v *store.View, alias, action string) (crypto.KeyID, error) {
+	err := store.ErrAliasNotFound
+	var id crypto.KeyID
+	if IsAliasName(alias) {
+		c.Record.Alias = alias
+		id, err = v.Alias(alias)
+	}
+	if errors.Is(err, store.ErrAliasNotFound) {
+		err := c.Authorize(v, action, c.ARN("", alias))
+		if err != nil && c.Denial != nil { // the same response as for an alias that exists
+			c.Denial.Resource = Excerpt(keyBehind(alias)) + " (there is no such alias)"
+			return id, c.errDenied(action, keyBehind(alias))
+		}
+		if err != nil {
+			return id, err
+		}
+		return id, c.errAliasNotFound(alias)
+	}
+	return id, err
+}
+
+// AuthorizeKeyWrite returns the key ID in a parameter of a write, and checks the permission on that key. Aliases are
+// not accepted. Whether the key exists is decided when the command is applied.
+func (c *Call) AuthorizeKeyWrite(ctx context.Context, param string, permission protocol.Permission) (crypto.KeyID, error) {
+	name := c.KeyRefParam(param)
+	return name.ID, c.AuthorizeKeyRefWrite(ctx, name, param, permission.Action)
+}
+
+// AuthorizeKeyRefWrite is like AuthorizeKeyWrite for a reference that is already parsed.
+func (c *Call) AuthorizeKeyRefWrite(ctx context.Context, name KeyRef, param, action string) error {
+	if name.Kind == RefID {
+		c.Record.Named(name.ID)
+	}
+	return c.WithAuthView(ctx, func(v *store.View) error {
+		if name.Kind != RefID {
+			return c.errUnresolvableRef(v, name, param, action)
+		}
+		return c.AuthorizeKey(v, action, name.ID, "")
+	})
+}
+
+// errUnresolvableRef returns the error for a reference that cannot name a key of this region. Unless it points to
+// another region, the permission is checked first, on the name as sent.
+func (c *Call) errUnresolvableRef(v *store.View, name KeyRef, param, action string) error {
+	if name.Kind == RefOtherRegion {
+		return c.ErrWrongRegion(param, name.Region)
+	}
+	resource := name.Text
+	if name.Kind == refInvalid {
+		resource = c.ARN(KeyPrefix, name.Text)
+	}
+	if err := c.Authorize(v, action, resource); err != nil {
+		if c.Denial != nil && name.Kind == refInvalid { // the text may be a secret sent in the wrong parameter
+			c.Denial.Resource = c.ARN(KeyPrefix, "(no key id)")
+		}
+		return err
+	}
+	return c.ErrKeyNotFound(name.Text)
+}
+
+var plainName = regexp.MustCompile(`^[\w.-]{1,64}$`)
+
+// Quoted prepares untrusted text for a message. It adds quotes unless the text is a simple name such as cn-hangzhou.
+func Quoted(text string) string {
+	if plainName.MatchString(text) {
+		return text
+	}
+	return `"` + text + `"`
+}
+
+// ErrWrongRegion rejects a parameter that names a key, alias or ciphertext of another region.
+func (c *Call) ErrWrongRegion(param, owner string) *wire.Error {
+	local := c.Config().RegionID
+	e := wire.NewError(protocol.CodeInvalidParameterWrongRegion, param, Quoted(owner), local)
+	return e.With(protocol.ErrorDetails{Parameter: param, Region: local, OwnerRegion: owner})
+}
+
+// ARN returns acs:kms:REGION:ACCOUNT: followed by kind and name.
+func (c *Call) ARN(kind, name string) string {
+	return ARNPrefix + c.Config().RegionID + ":" + c.Config().Account + ":" + kind + name
+}
+
+// KeyARN returns a key's ARN. The string is in the call's scratch space, so it is valid only until the action returns.
+func (c *Call) KeyARN(id crypto.KeyID) string {
+	region := c.Config().RegionID
+	account := c.Config().Account
+	b := c.Scratch(len(ARNPrefix) + len(region) + len(account) + len("::") + len(KeyPrefix) + KeyIDChars)
+	b = append(b, ARNPrefix...)
+	b = append(b, region...)
+	b = append(b, ':')
+	b = append(b, account...)
+	b = append(b, ':')
+	b = append(b, KeyPrefix...)
+	return wire.StringOf(id.AppendTo(b))
+}
+
+// KeyIDChars is the length of a UUID as text.
+const KeyIDChars = 36
+
+func (c *Call) ErrKeyNotFound(id string) *wire.Error {
+	return wire.NewError(protocol.CodeForbiddenKeyNotFound, id, c.Config().RegionID)
+}
+
+func (c *Call) errAliasNotFound(alias string) *wire.Error {
+	return wire.NewError(protocol.CodeForbiddenAliasNotFound, alias, c.Config().RegionID)
+}
+
+// FindVersion finds the key version whose ID is in the given parameter.
+func (c *Call) FindVersion(v *store.View, id crypto.KeyID, param string) (*store.Version, error) {
+	text := c.Params.Value(param)
+	version, ok := crypto.ParseVersionID(text)
+	if !ok {
+		return nil, errVersionNotFound(id, wire.Shorten(text))
+	}
+	found, err := v.Version(id, version)
+	if errors.Is(err, store.ErrVersionNotFound) {
+		return nil, errVersionNotFound(id, version.String())
+	}
+	return found, err
+}
+
+func errVersionNotFound(id crypto.KeyID, version string) *wire.Error {
+	e := wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, version)
+	return e.With(protocol.ErrorDetails{KeyID: id.String()})
+}

@@ -1,0 +1,89 @@
+package actions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime"
+	"time"
+
+	"meridian/cluster/api/wire"
+	"meridian/cluster/share"
+)
+
+// Limits of the work that waits and runs on a node.
+const (
+	MaxQueuedAsymmetric   = 2048
+	MaxQueuedPairs        = 256
+	MaxQueuedWrites       = 4096
+	MaxConcurrentWrites   = 128 // a follower loses its lease if applying them takes longer than a renewal
+	MaxQueuedSearches     = 64
+	MaxConcurrentSearches = 4 // each search holds the responses of all members in memory
+	// MaxWait bounds the wait in a queue. It is short enough that a write which waits, and is then delayed by an
+	// election, gets its response before clients time out after 15 to 30 s.
+	MaxWait = 6 * time.Second
+)
+
+// workQueue is a bounded queue that is fair among callers.
+type workQueue struct {
+	share.Queue
+	workName string // names the work in throttling errors
+}
+
+// newAsymmetricQueue leaves one processor, if there are several, to symmetric requests, which are a hundred times
+// faster.
+func newAsymmetricQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: MaxQueuedAsymmetric, Patience: MaxWait, Group: 8}, "asymmetric operations"}
+}
+
+func newWriteQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: MaxConcurrentWrites, Places: MaxQueuedWrites, Patience: MaxWait}, "writes"}
+}
+
+// newSearchQueue returns a separate queue for audit searches, which wait for other nodes and must not delay other work.
+func newSearchQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: MaxConcurrentSearches, Places: MaxQueuedSearches, Patience: MaxWait}, "searches of the audit trail"}
+}
+
+// runQueued waits for a slot of the queue on behalf of owner, and runs work, possibly in another goroutine. A panic in
+// work becomes InternalFailure, and an overloaded queue a throttling error.
+func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, work func() error) (failed error) {
+	err := t.Do(ctx, owner, func() {
+		defer func() {
+			if p := recover(); p != nil {
+				failed = c.Recovered(p)
+			}
+		}()
+		failed = work()
+	})
+	if errors.Is(err, share.ErrBusy) {
+		return wire.Throttled(t.workName+" of "+string(c.Owner())+" come faster than this node does them", time.Second)
+	}
+	return cmp.Or(err, failed)
+}
+
+// RunAsymmetric runs CPU-heavy work, such as a private key operation, in a slot of the asymmetric queue. The slot is
+// charged to owner, which is normally c.Owner().
+func (c *Call) RunAsymmetric(ctx context.Context, owner share.Owner, work func() error) error {
+	return c.runQueued(ctx, c.service.asymmetric, owner, work)
+}
+
+// RunAuditSearch runs work in a slot of the queue for audit searches.
+func (c *Call) RunAuditSearch(ctx context.Context, work func() error) error {
+	return c.runQueued(ctx, c.service.searches, c.Owner(), work)
+}
+
+// RunUserChange runs work in the single slot that serializes this node's changes to users and policies.
+func (c *Call) RunUserChange(ctx context.Context, work func() error) error {
+	return c.runQueued(ctx, c.service.changes, c.Owner(), work)
+}
+
+// BackupSlots returns the pool that limits this node to MaxConcurrentBackups.
+func (c *Call) BackupSlots() *share.Pool { return &c.service.backups }
+
+// MaxConcurrentBackups is how many backups a node sends concurrently.
+const MaxConcurrentBackups = 2
+
+func newChangeQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: 1, Places: MaxQueuedWrites, Patience: MaxWait}, "changes to users and policies"}
+}

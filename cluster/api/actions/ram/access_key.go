@@ -1,0 +1,219 @@
+package ram
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+var createAccessKeyAction = actions.Action{
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionCreateAccessKey,
+	Summary: "Makes an access key. No other answer has its secret.",
+	Params: []actions.ParamSpec{
+		optionalUserParam,
+		{Name: paramDuration, Type: actions.TypeInteger, Min: 1, Max: protocol.MaxAccessKeyDays * actions.SecondsPerDay, Note: extensionNote + ": it ends then, and is none of the user's two"},
+		{Name: paramMinSignature, Default: "v1", Enum: []string{"v1", "v3"}, Note: extensionNote},
+	},
+	ResponseFields: nestFields("AccessKey", accessKeyFields, actions.ResponseField{Path: "AccessKeySecret", Type: "string"}),
+	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
+	Handle:         userWriteHandler(createAccessKey),
+}
+
+func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err error) {
+	id, secret := access.NewAccessKey()
+	defer secret.Wipe()
+	k := &storepb.AccessKey{Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == access.V3.String()}
+	if seconds := c.IntParam(paramDuration); seconds > 0 {
+		k.ExpiresMs = (c.Arrived.Unix() + 1 + seconds) * 1000
+	}
+	callerExpiry := c.Identity.Ends
+	outlastsCaller := !callerExpiry.IsZero() && (k.ExpiresMs == 0 || k.ExpiresMs > callerExpiry.UnixMilli())
+	if outlastsCaller {
+		return wire.Invalid(paramDuration, "an access key that ends makes none that outlasts it")
+	}
+	if err := addAccessKey(set.User, k); err != nil {
+		return err
+	}
+	k.Wrapped, err = c.Config().Backend.Wrap(crypto.AccessKeyOf(c.Config().RegionID, set.User.Id, id), secret)
+	c.Record.Made = id
+	c.Response.Object("AccessKey")
+	writeAccessKeyFields(c, k)
+	c.Response.Text("AccessKeySecret", wire.StringOf(secret))
+	c.Response.End()
+	return err
+}
+
+// addAccessKey adds k to the user. Expiring and permanent access keys have separate limits.
+func addAccessKey(u *storepb.User, k *storepb.AccessKey) error {
+	limit := protocol.MaxAccessKeys
+	if k.ExpiresMs != 0 {
+		limit = protocol.MaxEndingAccessKeys
+	}
+	isSameKind := func(other *storepb.AccessKey) bool { return (other.ExpiresMs == 0) == (k.ExpiresMs == 0) }
+	if countFunc(u.AccessKeys, isSameKind) >= limit {
+		return wire.NewError(protocol.CodeLimitExceededUserAccessKey, limit)
+	}
+	u.AccessKeys = append(u.AccessKeys, k)
+	return nil
+}
+
+func countFunc[T any](items []T, counts func(T) bool) (n int) {
+	for _, item := range items {
+		if counts(item) {
+			n++
+		}
+	}
+	return n
+}
+
+func findAccessKey(c *actions.Call, u *storepb.User) (*storepb.AccessKey, error) {
+	if k := u.AccessKey(c.Param(actions.ParamAccessKeyID)); k != nil {
+		return k, nil
+	}
+	return nil, wire.NewError(protocol.CodeEntityNotExistUserAccessKey, u.Name, c.Param(actions.ParamAccessKeyID))
+}
+
+var updateAccessKeyAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionUpdateAccessKey,
+	Summary:        "Switches an access key off or on.",
+	Params:         []actions.ParamSpec{optionalUserParam, accessKeyParam, actions.Required(statusParam)},
+	ResponseFields: transferFields,
+	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter},
+	Handle:         userWriteHandler(updateAccessKey),
+}
+
+func updateAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
+	k, err := findAccessKey(c, set.User)
+	if err != nil {
+		return err
+	}
+	k.Inactive = c.Param(actions.ParamStatus) == statusInactive
+	set.Withdraws = k.Inactive
+	writeTransfers(c, k)
+	return nil
+}
+
+var deleteAccessKeyAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionDeleteAccessKey,
+	Summary:        "Deletes an access key.",
+	Params:         []actions.ParamSpec{optionalUserParam, accessKeyParam},
+	ResponseFields: transferFields,
+	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
+	Handle:         userWriteHandler(deleteAccessKey),
+}
+
+func deleteAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
+	k, err := findAccessKey(c, set.User)
+	if err != nil {
+		return err
+	}
+	set.User.AccessKeys = without(set.User.AccessKeys, k)
+	set.Withdraws = true
+	writeTransfers(c, k)
+	return nil
+}
+
+// without deletes item from items in place.
+func without[T comparable](items []T, item T) []T {
+	return slices.DeleteFunc(items, func(other T) bool { return other == item })
+}
+
+var listAccessKeysAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionListAccessKeys,
+	Summary:        "Lists those of a user that have not ended, the oldest first.",
+	Params:         []actions.ParamSpec{optionalUserParam},
+	ResponseFields: nestFields("AccessKeys.AccessKey[]", accessKeyFields),
+	Errors:         []string{protocol.CodeEntityNotExistUser},
+	Handle:         userReadHandler(listAccessKeys),
+}
+
+func listAccessKeys(c *actions.Call, _ *store.View, u *storepb.User) error {
+	actions.WriteList(c, "AccessKeys", "AccessKey", u.AccessKeys, func(k *storepb.AccessKey) { writeAccessKeyFields(c, k) })
+	return nil
+}
+
+func writeAccessKeyFields(c *actions.Call, k *storepb.AccessKey) {
+	signature := access.V1
+	ends := time.Time{}
+	if k.OnlyV3 {
+		signature = access.V3
+	}
+	if k.ExpiresMs != 0 {
+		ends = time.UnixMilli(k.ExpiresMs)
+	}
+	c.Response.Text("AccessKeyId", k.Id)
+	c.Response.Text(actions.ParamStatus, activeStatus(k.Inactive))
+	c.Response.Time("CreateDate", time.UnixMilli(k.CreatedMs))
+	c.Response.Time("ExpireDate", ends)
+	c.Response.Text(paramMinSignature, signature.String())
+	writeTransfers(c, k)
+}
+
+// writeTransfers writes the regions that an access key was exported to or imported from.
+func writeTransfers(c *actions.Call, k *storepb.AccessKey) {
+	c.WriteStrings("ExportedTo", "RegionId", k.ExportedTo)
+	c.Response.Text("ImportedFrom", k.ImportedFrom)
+}
+
+func activeStatus(inactive bool) string {
+	if inactive {
+		return statusInactive
+	}
+	return statusActive
+}
+
+var getAccessKeyLastUsedAction = actions.Action{
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionGetAccessKeyLastUsed,
+	Summary: "Asks all nodes when an access key last signed a request. A node that crashes forgets its last minute.",
+	Params:  []actions.ParamSpec{optionalUserParam, accessKeyParam},
+	ResponseFields: []actions.ResponseField{
+		{Path: "AccessKeyLastUsed.LastUsedDate", Type: "string", Note: "a time, or empty"},
+		{Path: "AccessKeyLastUsed.KnownSince", Type: "timestamp", Note: extensionNote + ": its making, or the first start of the newest node"},
+		{Path: "SilentNodes.NodeId[]", Type: "string", Note: extensionNote + ": they may know of a later use"},
+	},
+	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
+	Handle: handleGetAccessKeyLastUsed,
+}
+
+func handleGetAccessKeyLastUsed(ctx context.Context, c *actions.Call) error {
+	var k *storepb.AccessKey
+	err := userReadHandler(func(c *actions.Call, _ *store.View, u *storepb.User) (err error) {
+		k, err = findAccessKey(c, u)
+		return err
+	})(ctx, c)
+	if err != nil {
+		return err
+	}
+	responses, unreachable := queryNodes(c, ctx, access.Question{AccessKeyID: k.Id})
+	var last, since time.Time
+	for _, a := range responses {
+		last = later(last, a.LastUsed)
+		since = later(since, a.Since)
+	}
+	c.Response.Object("AccessKeyLastUsed")
+	c.Response.Time("LastUsedDate", last)
+	c.Response.Time("KnownSince", later(since, time.UnixMilli(k.CreatedMs)))
+	c.Response.End()
+	c.WriteNodeIDs("SilentNodes", unreachable)
+	return nil
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

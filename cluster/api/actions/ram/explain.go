@@ -1,0 +1,126 @@
+package ram
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+// queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
+// nodes that did not respond.
+func queryNodes(c *actions.Call, ctx context.Context, q access.Question) (responses map[string]access.Answer, unreachable []string) {
+	question, _ := json.Marshal(q) // cannot fail for strings
+	responses = map[string]access.Answer{}
+	for _, r := range c.Config().Backend.Recall(ctx, access.Topic, question) {
+		var a access.Answer
+		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
+			unreachable = append(unreachable, r.Node)
+		} else {
+			responses[r.Node] = a
+		}
+	}
+	return responses, unreachable
+}
+
+var explainRefusalAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionExplainRefusal,
+	Summary: "Says why a request, or the first row of a batch that lacked a permission, was refused on any node.",
+	Params:  []actions.ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "its RequestId"}},
+	ResponseFields: append([]actions.ResponseField{
+		{Path: "NodeId", Type: "string"},
+		{Path: "Time", Type: "timestamp", Note: "by that node's clock"},
+		{Path: "CallerTime", Type: "timestamp", Note: "the request's date; empty: unreadable"},
+		{Path: "AccessKeyId", Type: "string"},
+		{Path: "Principal", Type: "string"},
+		{Path: "Source", Type: "string", Note: "address and port"},
+		{Path: "Action", Type: "string", Note: "empty: there is no such"},
+		{Path: "RefusedWith", Type: "string", Note: "the code"},
+	}, nestFields("Permission", []actions.ResponseField{
+		{Path: "Action", Type: "string", Note: "only if one was missing"},
+		{Path: "Resource", Type: "string", Note: "as it was judged: the key behind an alias"},
+		{Path: "Decision", Type: "string", Note: "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly"},
+		{Path: "PolicyName", Type: "string", Note: "empty: the key's policy"},
+		{Path: "StatementNumber", Type: "integer", Note: "from 1; 0: none allows the user anything"},
+		{Path: "Statement", Type: "string", Note: "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key"},
+		{Path: "Mismatches.Mismatch[]", Type: "string", Note: "Action, Resource, or operator and key of a condition"},
+	})...),
+	Errors: []string{protocol.CodeForbiddenResourceNotFound},
+	Handle: handleExplainRefusal,
+}
+
+func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
+	id := strings.ToLower(c.Param("Request"))
+	responses, unreachable := queryNodes(c, ctx, access.Question{RequestID: id})
+	for node, a := range responses {
+		if a.Refusal != nil {
+			return writeRejection(c, ctx, node, a.Refusal)
+		}
+	}
+	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "refusal of request", actions.Quoted(id))
+	if len(unreachable) > 0 {
+		e.Message += " No answer came from " + strings.Join(unreachable, ", ") + "."
+	}
+	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.RefusalsKept) + " refusals of access keys that it knows."
+	return e
+}
+
+func writeRejection(c *actions.Call, ctx context.Context, node string, r *access.Refusal) error {
+	a := c.Response
+	a.Text("NodeId", node)
+	a.Time("Time", r.Time)
+	a.Time("CallerTime", r.Dated)
+	a.Text("AccessKeyId", r.AccessKeyID)
+	a.Text("Principal", r.Principal)
+	a.Text("Source", r.Source)
+	a.Text("Action", r.Action)
+	a.Text("RefusedWith", r.Code)
+	if r.Denial == nil {
+		return nil
+	}
+	return writeDenial(c, ctx, r.Denial)
+}
+
+// hideStatement removes the statement's text from a denial, unless the caller may read the policy that contains it.
+func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
+	var authErr error
+	if d.Policy == "" {
+		authErr = c.AuthorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
+	} else {
+		authErr = c.Authorize(v, "ram:GetPolicy", c.PolicyARN(d.Policy, access.SystemPolicy(d.Policy) != nil))
+	}
+	allowed, err := c.DenialAsFalse(authErr)
+	if !allowed {
+		d.Text = ""
+	}
+	return err
+}
+
+func writeDenial(c *actions.Call, ctx context.Context, d *access.Denial) error {
+	if err := c.WithAuthView(ctx, func(v *store.View) error { return hideStatement(c, v, d) }); err != nil {
+		return err
+	}
+	a := c.Response
+	decision := "NotAllowed"
+	if d.RootOnly {
+		decision = "RootOnly"
+	} else if d.Denied {
+		decision = "Denied"
+	}
+	a.Object("Permission")
+	a.Text("Action", d.Action)
+	a.Text("Resource", d.Resource)
+	a.Text("Decision", decision)
+	a.Text(actions.ParamPolicyName, d.Policy)
+	a.Number("StatementNumber", int64(d.Statement))
+	a.Text("Statement", d.Text)
+	c.WriteStrings("Mismatches", "Mismatch", d.Mismatch)
+	a.End()
+	return nil
+}

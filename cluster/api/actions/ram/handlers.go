@@ -1,0 +1,52 @@
+package ram
+
+import (
+	"cmp"
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// readModifyWrite runs a read-modify-write of a user or policy: plan builds a command from a view, and the command is
+// proposed. limitErr is returned if the region has reached its limit of such records. A node runs these changes one at
+// a time, because concurrent changes to one record would conflict.
+func readModifyWrite(c *actions.Call, ctx context.Context, limitErr error, plan func(*store.View) (*storepb.Command, error)) error {
+	if err := c.AwaitConsistency(ctx); err != nil {
+		return err
+	}
+	return c.RunUserChange(ctx, func() error {
+		var command *storepb.Command
+		err := c.Read(ctx, func(v *store.View) (err error) {
+			command, err = plan(v)
+			return err
+		})
+		if err == nil {
+			_, err = c.Propose(ctx, command, actions.WriteSubject{Errors: actions.ResultErrors{storepb.Code_LIMIT: cmp.Or[error](limitErr, wire.Internal(c.RequestID))}})
+		}
+		return err
+	})
+}
+
+// scanHandler builds the handler of a read that may scan all users or policies.
+func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		return c.RunLargeRead(ctx, func() error { return c.Read(ctx, func(v *store.View) error { return respond(c, v) }) })
+	}
+}
+
+func maxItems(c *actions.Call) int { return int(c.IntParam("MaxItems")) }
+
+// writeMarkerPage writes up to MaxItems items and, if more remain, the marker of the next one.
+func writeMarkerPage[T any](c *actions.Call, outer, inner string, items []T, marker func(T) string, fields func(T)) {
+	n := min(len(items), maxItems(c))
+	actions.WriteList(c, outer, inner, items[:n], fields)
+	c.Response.Bool("IsTruncated", n < len(items))
+	if n < len(items) {
+		c.Response.Text(paramMarker, marker(items[n]))
+	}
+}
+
+func writeEmptyList(c *actions.Call, outer, inner string) { c.WriteStrings(outer, inner, nil) }

@@ -1,0 +1,267 @@
+package ram
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/audit/usage"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+)
+
+const (
+	paramWithPolicies = "WithPolicies"
+	paramWithUses     = "WithUses"
+)
+
+// usageCoverageFields documents the fields that say how complete a usage report is.
+var usageCoverageFields = []actions.ResponseField{
+	{Path: "KnownSince", Type: "timestamp", Note: "no use is missing from then on, but on silent nodes; empty: from the beginning"},
+	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer, or whose build does not count"},
+	{Path: "UsesTruncated", Type: "boolean", Note: "there are more than the " + actions.Decimal(usage.MaxRows) + " latest pairs of caller and key"},
+}
+
+// keyUsageWriter writes the response of DescribeKeyUse. The action's own permission reveals when the key was used.
+// Every other part needs the permission of the action that normally shows that information.
+type keyUsageWriter struct {
+	*actions.Call
+	view     *store.View
+	key      *store.Key
+	report   *usage.Report
+	withheld []string // the permissions that the caller lacks
+}
+
+var describeKeyUseAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeKeyUse,
+	Summary: "Says when a key was last used, and by whom in the last " + actions.Decimal(usage.Days) + " days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
+	Params:  []actions.ParamSpec{actions.AnyKeyParam, {Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also which policies name it"}},
+	ResponseFields: slices.Concat([]actions.ResponseField{
+		{Path: "KeyId", Type: "string"},
+		{Path: "LastUsedDate", Type: "timestamp", Note: "empty: none is known"},
+		{Path: "Calls", Type: "integer", Note: "in those days"},
+		{Path: "NeverUsed", Type: "boolean", Note: "none is known, and all nodes have counted all the time"},
+		{Path: "Callers.Caller[].Principal", Type: "string", Note: "the latest first; only with ram:ListUsers"},
+		{Path: "Callers.Caller[].Calls", Type: "integer"},
+		{Path: "Callers.Caller[].LastUsedDate", Type: "timestamp"},
+		{Path: "KeyVersions.KeyVersion[].KeyVersionId", Type: "string", Note: "the newest first, " + actions.Decimal(usage.MaxRows) + " at most; only with kms:ListKeyVersions"},
+		{Path: "KeyVersions.KeyVersion[].Number", Type: "integer", Note: "1 is the oldest"},
+		{Path: "KeyVersions.KeyVersion[].LastUsedDate", Type: "timestamp"},
+		{Path: "KeyVersions.KeyVersion[].NeverUsed", Type: "boolean"},
+		{Path: "KeyPolicyUsers.UserName[]", Type: "string", Note: "whom the key's own policy names; only with kms:GetKeyPolicy"},
+		{Path: "Policies.Policy[].PolicyName", Type: "string", Note: "only with ram:ListPolicies, and ram:GetPolicy on it"},
+		{Path: "Policies.Policy[].ByPattern", Type: "boolean", Note: "it names neither the key nor an alias of it, but covers the key, and a user has it"},
+		{Path: "Withheld.Permission[]", Type: "string", Note: "for want of which something is left out"},
+	}, usageCoverageFields),
+	Errors: actions.AliasOrKeyErrors,
+	Handle: handleDescribeKeyUse,
+}
+
+func handleDescribeKeyUse(ctx context.Context, c *actions.Call) error {
+	var id crypto.KeyID
+	err := c.ReadKey(ctx, func(_ *store.View, k *store.Key) error {
+		id = k.ID
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	report, err := usage.Gather(ctx, c.Config().Backend, usage.Question{Key: &id})
+	if err != nil {
+		return err
+	}
+	respond := func() error {
+		return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+			if k.ID != id { // the alias was moved meanwhile
+				return actions.ErrConflict
+			}
+			return (&keyUsageWriter{Call: c, view: v, key: k, report: report}).write()
+		})
+	}
+	if actions.IsTrue(c.Param(paramWithPolicies)) {
+		return c.RunLargeRead(ctx, respond)
+	}
+	return respond()
+}
+
+func (u *keyUsageWriter) write() error {
+	var calls uint64
+	for _, use := range u.report.Uses {
+		calls += use.Calls
+	}
+	u.Response.Text(actions.ParamKeyID, u.key.ID.String())
+	u.Response.Number("Calls", int64(calls))
+	u.writeLastUse(u.report.Last, u.key.Created)
+	err := cmp.Or(u.writeCallers(), u.writeVersions(), u.writeKeyPolicyUsers(), u.writePolicies())
+	u.WriteStrings("Withheld", "Permission", slices.Compact(u.withheld))
+	writeUsageCoverage(u.Call, u.report)
+	return err
+}
+
+// writeLastUse writes when a key or version was last used. NeverUsed is true only if usage has been counted without a
+// gap since its creation.
+func (u *keyUsageWriter) writeLastUse(last, created time.Time) {
+	u.Response.Time("LastUsedDate", last)
+	u.Response.Bool("NeverUsed", last.IsZero() && u.report.Whole(created))
+}
+
+// writeUsageCoverage writes the fields that say how complete a usage report is.
+func writeUsageCoverage(c *actions.Call, r *usage.Report) {
+	c.Response.Time("KnownSince", r.Since)
+	c.WriteNodeIDs("SilentNodes", r.Silent)
+	c.Response.Bool("UsesTruncated", r.Truncated)
+}
+
+// isAllowed reports whether the caller has a permission on resource, or on the key if resource is empty. A missing
+// permission is added to u.withheld.
+func (u *keyUsageWriter) isAllowed(action, resource string) (allowed bool, err error) {
+	if resource == "" {
+		allowed, err = u.IsAllowedOnKey(u.view, action, u.key.ID)
+	} else {
+		allowed, err = u.DenialAsFalse(u.Authorize(u.view, action, resource))
+	}
+	if !allowed {
+		u.withheld = append(u.withheld, action)
+	}
+	return allowed, err
+}
+
+func (u *keyUsageWriter) writeCallers() error {
+	uses := u.report.Uses
+	allowed, err := u.isAllowed("ram:ListUsers", u.ResourceARN(protocol.ResourceUsers))
+	if !allowed {
+		uses = nil
+	}
+	actions.WriteList(u.Call, "Callers", "Caller", uses, func(use usage.Use) {
+		u.Response.Text("Principal", use.Who)
+		writeUse(u.Call, use)
+	})
+	return err
+}
+
+func writeUse(c *actions.Call, use usage.Use) {
+	c.Response.Number("Calls", int64(use.Calls))
+	c.Response.Time("LastUsedDate", time.Unix(use.Last, 0))
+}
+
+func (u *keyUsageWriter) writeVersions() error {
+	var versions []store.ListedVersion
+	allowed, err := u.isAllowed("kms:ListKeyVersions", "")
+	if allowed {
+		versions, err = u.view.VersionList(u.key)
+	}
+	number := len(versions)
+	actions.WriteList(u.Call, "KeyVersions", "KeyVersion", versions[:min(number, usage.MaxRows)], func(version store.ListedVersion) {
+		u.Response.Text("KeyVersionId", version.ID.String())
+		u.Response.Number("Number", int64(number))
+		u.writeLastUse(u.report.LastUse(version.ID), version.Created)
+		number--
+	})
+	return err
+}
+
+func (u *keyUsageWriter) writeKeyPolicyUsers() (err error) {
+	var names []string
+	defer func() { u.WriteStrings("KeyPolicyUsers", actions.ParamUserName, names) }()
+	if !actions.IsTrue(u.Param(paramWithPolicies)) {
+		return nil
+	}
+	if allowed, err := u.isAllowed("kms:GetKeyPolicy", ""); !allowed {
+		return err
+	}
+	terms, err := u.view.Terms(u.key.ID)
+	if terms.Policy != nil {
+		names = terms.Policy.Users(u.Config().Account)
+	}
+	return err
+}
+
+// matchingPolicy is a policy that applies to a key.
+type matchingPolicy struct {
+	name      string
+	byPattern bool // the policy matches the key only through a wildcard
+}
+
+func (u *keyUsageWriter) writePolicies() (err error) {
+	var found []matchingPolicy
+	if actions.IsTrue(u.Param(paramWithPolicies)) {
+		found, err = u.findPolicies()
+	}
+	actions.WriteList(u.Call, "Policies", "Policy", found, func(n matchingPolicy) {
+		u.Response.Text(actions.ParamPolicyName, n.name)
+		u.Response.Bool("ByPattern", n.byPattern)
+	})
+	return err
+}
+
+// findPolicies returns the policies that name the key or one of its aliases, and the attached policies that match the
+// key through a wildcard.
+func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
+	if allowed, err := u.isAllowed("ram:ListPolicies", u.ResourceARN(protocol.ResourcePolicies)); !allowed {
+		return nil, err
+	}
+	custom, errCustom := u.view.NamedPolicies("", math.MaxInt)
+	held, errHeld := attachedPolicyNames(u.view)
+	if err := cmp.Or(errCustom, errHeld); err != nil {
+		return nil, err
+	}
+	for _, named := range slices.Concat(custom, access.SystemPolicies) {
+		// A policy that the caller may not read is reported as withheld whether or not it applies to the key.
+		allowed, err := u.isAllowed("ram:GetPolicy", u.PolicyARN(named.Name, isSystem(named)))
+		if err != nil {
+			return nil, err
+		}
+		if !allowed {
+			continue
+		}
+		p, err := policy.Parse(named.Name, named.Default().GetDocument())
+		if err != nil {
+			return nil, err
+		}
+		namesKey := slices.ContainsFunc(p.Resources(), u.isNamedBy)
+		if namesKey || held[named.Name] && u.isCoveredBy(p) {
+			found = append(found, matchingPolicy{named.Name, !namesKey})
+		}
+	}
+	return found, nil
+}
+
+// attachedPolicyNames returns the names of the policies that are attached to at least one user.
+func attachedPolicyNames(v *store.View) (map[string]bool, error) {
+	users, err := v.Users("", math.MaxInt)
+	held := map[string]bool{}
+	for _, user := range users {
+		for _, a := range user.Policies {
+			held[a.Name] = true
+		}
+	}
+	return held, err
+}
+
+// isNamedBy reports whether a policy's resource explicitly names the key or one of its aliases.
+func (u *keyUsageWriter) isNamedBy(resource string) bool {
+	if at := strings.Index(resource, actions.AliasPrefix); at >= 0 {
+		id, err := u.view.Alias(resource[at:])
+		return err == nil && id == u.key.ID && policy.Matches(resource, u.ARN("", resource[at:]))
+	}
+	return strings.HasSuffix(resource, u.key.ID.String()) && policy.Matches(resource, u.KeyARN(u.key.ID))
+}
+
+// isCoveredBy reports whether any statement of p covers an action on the key, ignoring conditions.
+func (u *keyUsageWriter) isCoveredBy(p *policy.Policy) bool {
+	r := policy.Request{Resource: u.KeyARN(u.key.ID)}
+	for _, r.Action = range u.PermissionsOn(protocol.ResourceKey) {
+		if slices.ContainsFunc(p.Statements, func(s policy.Statement) bool { return s.Covers(&r) }) {
+			return true
+		}
+	}
+	return false
+}

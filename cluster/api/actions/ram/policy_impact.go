@@ -1,0 +1,271 @@
+package ram
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/audit/usage"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+// maxExamples bounds the example resources, and the recent uses, that one row of the result lists.
+const maxExamples = 5
+
+// policyImpact collects which users gain or lose which permissions through a change.
+type policyImpact struct {
+	call      *actions.Call
+	users     []affectedUser
+	rows      map[impactRowKey]*impactRow
+	toEnforce []*boundKeyPolicy
+	truncated bool
+	recent    recentUses
+
+	comparer policy.Comparer
+	compared map[comparison][]policy.Difference // a cache, because most keys and many users are alike
+}
+
+// affectedUser is a user with its policies before and after the change.
+type affectedUser struct {
+	user          *storepb.User
+	before, after []*policy.Policy
+
+	statements *policy.Holder
+	principal  string
+	rows       map[comparison][]*impactRow // caches the rows to which a resource with these statements belongs
+}
+
+// maxCachedComparisons bounds affectedUser.rows.
+const maxCachedComparisons = 64
+
+func (im *policyImpact) addUser(h affectedUser) {
+	h.statements = im.comparer.AddHolder(h.user.Id, h.user.Name, h.before, h.after)
+	h.principal = policy.UserARN(im.call.Config().Account, h.user.Name)
+	h.rows = map[comparison][]*impactRow{}
+	im.users = append(im.users, h)
+}
+
+// checkedKey is a key with its policy before and after the change.
+type checkedKey struct {
+	id            crypto.KeyID
+	tags          map[string]string
+	before, after *policy.Policy
+	bound         *boundKeyPolicy
+}
+
+// comparison is a cache key: a resource form and a digest of the statements that apply before and after the change.
+type comparison struct {
+	form protocol.Resource
+	sums policy.Sums
+}
+
+// impactRowKey identifies a row of the result: a user, some actions, and the conditions under which they are allowed
+// before and after the change.
+type impactRowKey struct{ user, actions, before, after string }
+
+// impactRow collects the resources to which one difference applies.
+type impactRow struct {
+	resources  []string // the first few
+	count      int
+	keys, used int // how many resources are existing keys, and how many of those the user has used
+	uses       []usage.Use
+}
+
+func newPolicyImpact(c *actions.Call) policyImpact {
+	return policyImpact{call: c, recent: recentUses{Report: new(usage.Report)}, rows: map[impactRowKey]*impactRow{}, compared: map[comparison][]policy.Difference{}}
+}
+
+func (im *policyImpact) compareKeys(keys []checkedKey) {
+	for _, k := range keys {
+		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxDifferences
+		if im.truncated {
+			return
+		}
+		arn := im.call.ARN(actions.KeyPrefix, k.id.String())
+		im.comparer.SetResource(arn, k.tags, k.before, k.after)
+		uses := im.recent.byKey[k.id]
+		for i := range im.users {
+			h := &im.users[i]
+			for _, row := range im.changedRows(h, protocol.ResourceKey) {
+				row.addResource(arn)
+				row.keys++
+				if use, used := uses[h.principal]; used {
+					row.addUse(use)
+				}
+			}
+		}
+		if k.bound != nil && !im.truncated { // a truncated result does not show all that the policy grants
+			im.toEnforce = append(im.toEnforce, k.bound)
+		}
+	}
+}
+
+// namedResource is an alias, a user or a policy that exists.
+type namedResource struct {
+	form protocol.Resource
+	arn  string
+}
+
+func (im *policyImpact) compareNamed(resources []namedResource) {
+	for _, r := range resources {
+		im.comparer.SetResource(r.arn, nil, nil, nil)
+		for i := range im.users {
+			for _, row := range im.changedRows(&im.users[i], r.form) {
+				row.addResource(r.arn)
+			}
+		}
+	}
+}
+
+// compareFutureResources compares resources that need not exist: the containers, key/*, and each name or pattern for
+// aliases, users and policies that a user's policies mention. A pattern with * stands for resources that are created
+// later.
+func (im *policyImpact) compareFutureResources(holders []affectedUser) {
+	c := im.call
+	prefixes := map[protocol.Resource][]string{
+		protocol.ResourceAlias: {c.ARN(actions.AliasPrefix, "")}, protocol.ResourceUser: {c.UserARN("")},
+		protocol.ResourcePolicy: {strings.TrimSuffix(c.ResourceARN(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
+	}
+	for i := range holders {
+		h := &holders[i]
+		for _, form := range []protocol.Resource{protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies, protocol.ResourceAll} {
+			im.compareFuture(h, form, c.ResourceARN(form))
+		}
+		im.compareFuture(h, protocol.ResourceKey, c.ARN(actions.KeyPrefix, "*"))
+		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
+			for _, prefix := range prefixes[form] {
+				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
+					im.compareFuture(h, form, prefix+name)
+				}
+			}
+		}
+	}
+}
+
+// names returns "*" and every name that follows kind, such as ":alias/", in the user's policies.
+func (h *affectedUser) names(kind string) []string {
+	names := []string{"*"}
+	for _, p := range slices.Concat(h.before, h.after) {
+		for _, resource := range p.Resources() {
+			if _, name, found := strings.Cut(resource, kind); found {
+				names = append(names, name)
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// compareFuture compares a resource that need not exist.
+func (im *policyImpact) compareFuture(h *affectedUser, form protocol.Resource, resource string) {
+	im.comparer.SetResource(resource, nil, nil, nil)
+	for _, row := range im.changedRows(h, form) {
+		if !slices.Contains(row.resources, resource) { // otherwise it was already added as an existing resource
+			row.addResource(resource)
+		}
+	}
+}
+
+// changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
+func (im *policyImpact) changedRows(h *affectedUser, form protocol.Resource) []*impactRow {
+	sums, changed := im.comparer.Sums(h.statements)
+	if !changed {
+		return nil
+	}
+	key := comparison{form, sums}
+	rows, known := h.rows[key]
+	if known {
+		return rows
+	}
+	for _, d := range im.differences(h, key) {
+		if row := im.row(impactRowKey{h.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
+			rows = append(rows, row)
+		}
+	}
+	if len(h.rows) == maxCachedComparisons {
+		clear(h.rows)
+	}
+	h.rows[key] = rows
+	return rows
+}
+
+// differences compares a user's statements before and after the change, with caching. In each result, Actions has one
+// element: all actions joined by commas.
+func (im *policyImpact) differences(h *affectedUser, key comparison) []policy.Difference {
+	differences, known := im.compared[key]
+	if known {
+		return differences
+	}
+	before, after := im.comparer.Statements(h.statements)
+	differences = policy.Compare(before, after, im.call.PermissionsOn(key.form))
+	for i, d := range differences {
+		joined := []string{strings.Join(d.Actions, ",")}
+		differences[i] = policy.Difference{Actions: joined, Before: actions.Excerpt(d.Before), After: actions.Excerpt(d.After)}
+	}
+	if len(im.compared) == protocol.MaxDifferences {
+		clear(im.compared)
+	}
+	im.compared[key] = differences
+	return differences
+}
+
+// row finds or adds a row. It returns nil if the result is full.
+func (im *policyImpact) row(name impactRowKey) *impactRow {
+	if im.rows[name] == nil {
+		if len(im.rows) == protocol.MaxDifferences {
+			im.truncated = true
+			return nil
+		}
+		im.rows[name] = new(impactRow)
+	}
+	return im.rows[name]
+}
+
+func (row *impactRow) addResource(resource string) {
+	row.count++
+	if len(row.resources) < maxExamples {
+		row.resources = append(row.resources, actions.Excerpt(resource))
+	}
+}
+
+func (im *policyImpact) write(v *store.View) (err error) {
+	c := im.call
+	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b impactRowKey) int {
+		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.actions, b.actions), cmp.Compare(a.before, b.before), cmp.Compare(a.after, b.after))
+	})
+	actions.WriteList(c, "Differences", "Difference", names, func(name impactRowKey) {
+		c.Response.Text(actions.ParamUserName, name.user)
+		c.WriteStrings("Actions", "Action", strings.Split(name.actions, ","))
+		c.Response.Text("Before", name.before)
+		c.Response.Text("After", name.after)
+		c.Response.Number("ResourceCount", int64(im.rows[name].count))
+		actions.WriteList(c, "Resources", "Resource", im.rows[name].resources, func(resource string) {
+			c.Response.Text("Arn", resource)
+			err = cmp.Or(err, writeFirstAlias(c, v, resource))
+		})
+		err = cmp.Or(err, im.writeUses(v, im.rows[name]))
+	})
+	actions.WriteList(c, "KeysToJudge", "Key", im.toEnforce, func(j *boundKeyPolicy) {
+		c.Response.Text(actions.ParamKeyID, j.key.String())
+		c.Response.Text(paramDigest, j.digest)
+		c.WriteStrings("UnknownUsers", actions.ParamUserName, j.unknown)
+	})
+	c.Response.Bool("IsTruncated", im.truncated)
+	writeUsageCoverage(c, im.recent.Report)
+	return err
+}
+
+// writeFirstAlias writes the first alias of the key that resource names, or an empty string.
+func writeFirstAlias(c *actions.Call, v *store.View, resource string) (err error) {
+	aliases := []store.Alias{}
+	if _, id, _, named := cutKeyID(resource); named {
+		aliases, _, err = v.AliasesOf(id, 0, 1)
+	}
+	c.Response.Text("AliasName", append(aliases, store.Alias{})[0].Name)
+	return err
+}

@@ -1,0 +1,330 @@
+package ram
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func rateParam(name, calls string) actions.ParamSpec {
+	return actions.ParamSpec{Name: name, Type: actions.TypeInteger, Max: 1_000_000, Note: "calls a second on each node, 0 for any number: " + calls}
+}
+
+// findUser returns the user that the request is about, without its expired access keys.
+func findUser(c *actions.Call, v *store.View) (*storepb.User, error) {
+	if c.UserName() == "" {
+		return nil, wire.Missing(actions.ParamUserName) // the root's access keys are in the configuration
+	}
+	u, err := v.User(c.UserName())
+	if u == nil {
+		return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityNotExistUser, c.UserName()))
+	}
+	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(c.Arrived) })
+	return u, nil
+}
+
+// userReadHandler builds the handler of a read of the user that the request is about.
+func userReadHandler(respond func(*actions.Call, *store.View, *storepb.User) error) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		return c.Read(ctx, func(v *store.View) error {
+			u, err := findUser(c, v)
+			if err != nil {
+				return err
+			}
+			return respond(c, v, u)
+		})
+	}
+}
+
+// userWriteHandler builds the handler of a write to a user. edit receives a command that holds the user's current
+// record; it modifies the command and writes the response.
+func userWriteHandler(edit func(*actions.Call, *store.View, *storepb.SetUser) error) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		return readModifyWrite(c, ctx, nil, func(v *store.View) (*storepb.Command, error) {
+			u, err := findUser(c, v)
+			if err != nil {
+				return nil, err
+			}
+			set := &storepb.SetUser{Name: u.Name, Revision: u.Revision, User: u}
+			return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}}, edit(c, v, set)
+		})
+	}
+}
+
+// newUserID returns a random ID of 18 digits, the format that RAM clients expect.
+func newUserID() string { return actions.Decimal(1e17 + rand.Int64N(9e17)) }
+
+var createUserAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionCreateUser,
+	Summary:        "Makes a user, who has no access key and may do nothing.",
+	Params:         append([]actions.ParamSpec{userParam}, userProfileParams("")...),
+	ResponseFields: nestFields("User", userFields),
+	Errors: []string{
+		protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser, protocol.CodeInvalidParameterUserNameInvalidChars,
+		protocol.CodeInvalidParameterUserNameLength, protocol.CodeUnsupportedOperation,
+	},
+	Handle: handleCreateUser,
+}
+
+func handleCreateUser(ctx context.Context, c *actions.Call) error {
+	now := c.Arrived.UnixMilli()
+	u := &storepb.User{Id: newUserID(), Name: c.UserName(), CreatedMs: now, UpdatedMs: now}
+	copyUserProfile(c, u, "")
+	return readModifyWrite(c, ctx, wire.NewError(protocol.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
+		writeUser(c, u)
+		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}}}, checkNameAvailable(v, u.Name)
+	})
+}
+
+// checkNameAvailable fails if a user has this name.
+func checkNameAvailable(v *store.View, name string) error {
+	if u, err := v.User(name); u == nil {
+		return err
+	}
+	return wire.NewError(protocol.CodeEntityAlreadyExistsUser, name)
+}
+
+// copyUserProfile copies the descriptive parameters that were sent, including empty ones, to u.
+func copyUserProfile(c *actions.Call, u *storepb.User, prefix string) {
+	fields := map[string]*string{"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments}
+	for name, field := range fields {
+		if value, sent := c.Params.Get(prefix + name); sent {
+			*field = value
+		}
+	}
+}
+
+var updateUserAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionUpdateUser,
+	Summary:        "Changes the texts of a user that are sent. A new name needs the permission too; what policies of keys grant stays with the user.",
+	Params:         append([]actions.ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Punctuation: userParam.Punctuation}}, userProfileParams("New")...),
+	ResponseFields: nestFields("User", userFields),
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeEntityAlreadyExistsUser, protocol.CodeInvalidParameterNewUserNameInvalidChars,
+		protocol.CodeInvalidParameterNewUserNameLength,
+	},
+	Handle: userWriteHandler(updateUser),
+}
+
+func updateUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
+	u := set.User
+	u.Name = cmp.Or(c.Param("NewUserName"), u.Name)
+	if u.Name != set.Name {
+		errDenied := c.Authorize(v, c.Action.Permissions[0].Action, c.UserARN(u.Name))
+		if err := cmp.Or(errDenied, checkNameAvailable(v, u.Name)); err != nil {
+			return err
+		}
+	}
+	copyUserProfile(c, u, "New")
+	u.UpdatedMs = c.Arrived.UnixMilli()
+	writeUser(c, u)
+	return nil
+}
+
+var restrictUserAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRestrictUser,
+	Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. What is absent stays.",
+	Params: []actions.ParamSpec{
+		userParam, statusParam,
+		rateParam("SymmetricRate", "the crypto actions that use no key pair"),
+		rateParam("AsymmetricRate", "those that do, batches and exports among them, and ImportKeyMaterial"),
+		rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport"),
+		rateParam("WriteRate", "every write; needs feature level 7"),
+	},
+	ResponseFields: nestFields("User", userFields),
+	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
+	Handle:         userWriteHandler(restrictUser),
+}
+
+func restrictUser(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
+	u := set.User
+	if status := c.Param(actions.ParamStatus); status != "" {
+		u.Disabled = status == statusInactive
+		set.Withdraws = status == statusInactive
+	}
+	r := cmp.Or(u.Rates, new(storepb.Rates))
+	fields := map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes}
+	for name, field := range fields {
+		if c.Param(name) != "" {
+			u.Rates = r
+			*field = uint32(c.IntParam(name))
+		}
+	}
+	u.UpdatedMs = c.Arrived.UnixMilli()
+	writeUser(c, u)
+	return nil
+}
+
+var deleteUserAction = actions.Action{
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionDeleteUser,
+	Summary: "Deletes a user once its access keys are deleted and its policies detached.",
+	Params:  []actions.ParamSpec{userParam},
+	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey, protocol.CodeDeleteConflictUserPolicy},
+	Handle:  userWriteHandler(deleteUser),
+}
+
+func deleteUser(_ *actions.Call, _ *store.View, set *storepb.SetUser) error {
+	switch {
+	case len(set.User.AccessKeys) > 0:
+		return wire.NewError(protocol.CodeDeleteConflictUserAccessKey, set.Name)
+	case len(set.User.Policies) > 0:
+		return wire.NewError(protocol.CodeDeleteConflictUserPolicy, set.Name)
+	}
+	set.User = nil
+	set.Withdraws = true
+	return nil
+}
+
+var getUserAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionGetUser,
+	Summary:        "Returns a user.",
+	Params:         []actions.ParamSpec{userParam},
+	ResponseFields: nestFields("User", userFields),
+	Errors:         []string{protocol.CodeEntityNotExistUser},
+	Handle:         userReadHandler(getUser),
+}
+
+func getUser(c *actions.Call, _ *store.View, u *storepb.User) error {
+	writeUser(c, u)
+	return nil
+}
+
+var listGroupsForUserAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionListGroupsForUser,
+	Summary:        "Answers that there are no groups. Terraform asks this and the next two before it deletes a user.",
+	Params:         []actions.ParamSpec{userParam},
+	ResponseFields: []actions.ResponseField{groupsField},
+	Errors:         []string{protocol.CodeEntityNotExistUser},
+	Handle:         userReadHandler(listGroups),
+}
+
+func listGroups(c *actions.Call, _ *store.View, _ *storepb.User) error {
+	writeEmptyList(c, "Groups", "Group")
+	return nil
+}
+
+var deleteLoginProfileAction = actions.Action{
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionDeleteLoginProfile,
+	Summary: "Answers that the user has none.",
+	Params:  []actions.ParamSpec{userParam},
+	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserLoginProfile},
+	Handle:  notExistHandler(protocol.CodeEntityNotExistUserLoginProfile),
+}
+
+var unbindMFADeviceAction = actions.Action{
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionUnbindMFADevice,
+	Summary: "Answers that the user has none.",
+	Params:  []actions.ParamSpec{userParam},
+	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserMFADevice},
+	Handle:  notExistHandler(protocol.CodeEntityNotExistUserMFADevice),
+}
+
+// notExistHandler builds the handler of an action on something that Meridian's users never have, such as a login
+// profile. It fails with code if the user exists.
+func notExistHandler(code string) func(context.Context, *actions.Call) error {
+	return userReadHandler(func(_ *actions.Call, _ *store.View, u *storepb.User) error { return wire.NewError(code, u.Name) })
+}
+
+var listUsersAction = actions.Action{
+	Version:        protocol.RAMVersion,
+	Name:           protocol.ActionListUsers,
+	Summary:        "Lists the users in the order of their names.",
+	Params:         []actions.ParamSpec{markerParam, maxItemsParam},
+	ResponseFields: append(nestFields("Users.User[]", userFields), markerFields...),
+	Handle:         scanHandler(listUsers),
+}
+
+func listUsers(c *actions.Call, v *store.View) error {
+	users, err := v.Users(c.Param(paramMarker), maxItems(c)+1)
+	writeMarkerPage(c, "Users", "User", users, (*storepb.User).GetName, func(u *storepb.User) { writeUserFields(c, u) })
+	return err
+}
+
+func writeUser(c *actions.Call, u *storepb.User) {
+	c.Response.Object("User")
+	writeUserFields(c, u)
+	c.Response.End()
+}
+
+func writeUserFields(c *actions.Call, u *storepb.User) {
+	a := c.Response
+	a.Text("UserId", u.Id)
+	a.Text("UserName", u.Name)
+	a.Text("DisplayName", u.DisplayName)
+	a.Text("MobilePhone", u.MobilePhone)
+	a.Text("Email", u.Email)
+	a.Text("Comments", u.Comments)
+	a.Time("CreateDate", time.UnixMilli(u.CreatedMs))
+	a.Time("UpdateDate", time.UnixMilli(u.UpdatedMs))
+	a.Text("LastLoginDate", "")
+	a.Text(actions.ParamStatus, activeStatus(u.Disabled))
+	a.Number("SymmetricRate", int64(u.Rates.GetSymmetric()))
+	a.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
+	a.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
+	a.Number("WriteRate", int64(u.Rates.GetWrites()))
+	a.Text("OriginalUserId", u.OriginalID())
+	a.Text("ImportedFrom", strings.Join(importSources(u), ","))
+}
+
+// importSources returns the regions that a user was imported from. Before feature level 7, only its policies and access
+// keys recorded them.
+func importSources(u *storepb.User) (regions []string) {
+	for _, t := range u.Transfers {
+		if t.ImportedRevision != 0 {
+			regions = append(regions, t.Region)
+		}
+	}
+	for _, a := range u.Policies {
+		regions = append(regions, a.ImportedFrom)
+	}
+	for _, k := range u.AccessKeys {
+		regions = append(regions, k.ImportedFrom)
+	}
+	slices.Sort(regions)
+	return without(slices.Compact(regions), "")
+}
+
+var getCallerIdentityAction = actions.Action{
+	Version: protocol.STSVersion,
+	Name:    protocol.ActionGetCallerIdentity,
+	Summary: "Says who the caller is.",
+	ResponseFields: []actions.ResponseField{
+		{Path: "AccountId", Type: "string"},
+		{Path: "Arn", Type: "string"},
+		{Path: "IdentityType", Type: "string", Note: "Account or RAMUser"},
+		{Path: "PrincipalId", Type: "string", Note: "of the user, or the account"},
+		{Path: "UserId", Type: "string", Note: "the same"},
+	},
+	Handle: handleGetCallerIdentity,
+}
+
+func handleGetCallerIdentity(_ context.Context, c *actions.Call) error {
+	id := c.Identity
+	kind := "RAMUser"
+	if id.Root {
+		kind = "Account"
+	}
+	c.Response.Text("AccountId", id.Account)
+	c.Response.Text("Arn", id.Principal)
+	c.Response.Text("IdentityType", kind)
+	c.Response.Text("PrincipalId", cmp.Or(id.UserID, id.Account))
+	c.Response.Text("UserId", cmp.Or(id.UserID, id.Account))
+	return nil
+}

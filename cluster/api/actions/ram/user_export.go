@@ -1,0 +1,190 @@
+package ram
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+const (
+	paramTransportKey = "TransportKey"
+	paramRecreate     = "Recreate"
+)
+
+var exportUserAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionExportUser,
+	Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, and notes in the access keys where they went.",
+	Params: []actions.ParamSpec{
+		userParam, {Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"}, actions.TransportVersionParam,
+		{Name: paramTransportKey, Type: actions.TypeBase64, Required: true, Max: crypto.TransportPublicBytes, Note: "as GetTransportKey answers it there; it has to be pinned, whatever export.allow says"},
+		{Name: actions.ParamWithAccessKeys, Type: actions.TypeBoolean, Default: "true"},
+	},
+	ResponseFields: []actions.ResponseField{{Path: "Parcel", Type: "base64", Note: "for ImportUser; it is not signed"}},
+	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation},
+	Handle:         userWriteHandler(exportUser),
+}
+
+// exportUser encrypts a user with its access keys and policies for another region. It is a write, so the bundle is
+// returned only after the user's record says where the access keys went.
+func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
+	public, err := pinnedTransportKey(c, v)
+	if err != nil {
+		return err
+	}
+	p := &storepb.Parcel{Account: c.Config().Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: actions.IsTrue(c.Param(actions.ParamWithAccessKeys))}
+	defer wipeBundle(p)
+	// The history of transfers is specific to this region, and an older build would reject it.
+	p.User.Transfers = nil
+	p.User.Detached = nil
+	if actions.HasFeatureLevel(v, store.PolicyLevel) {
+		set.User.TransferWith(c.Param(actions.ParamTo))
+	}
+	if err := cmp.Or(exportAccessKeys(c, p, set.User), exportPolicies(v, p)); err != nil {
+		return err
+	}
+	plaintext, err := proto.Marshal(p)
+	defer clear(plaintext)
+	if err != nil {
+		return err
+	}
+	if len(plaintext) > batch.MaxBytes/2 {
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
+	}
+	message, err := public.Seal(crypto.Journey{From: c.Config().RegionID, To: c.Param(actions.ParamTo), Version: c.TransportVersion(), Purpose: crypto.CarriesUser}, plaintext)
+	c.Response.Base64("Parcel", message)
+	return err
+}
+
+// pinnedTransportKey parses the request's public transport key, and requires that it is pinned. Users' secrets go only
+// to pinned keys, regardless of the setting export.allow.
+func pinnedTransportKey(c *actions.Call, v *store.View) (*crypto.TransportPublic, error) {
+	b, err := c.ReadBase64(paramTransportKey)
+	if err != nil {
+		return nil, err
+	}
+	public, err := crypto.ParseTransportPublic(b)
+	if err != nil {
+		return nil, wire.Invalid(paramTransportKey, "it is not the public half of a transport key")
+	}
+	to := c.Param(actions.ParamTo)
+	hash := public.Fingerprint()
+	peers := c.Peers()
+	trusted, err := v.TrustedRegions()
+	pins := func(r *storepb.TrustedRegion) bool { return r.Id == to && [sha256.Size]byte(r.TransportKey) == hash }
+	isConfigured := slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)
+	if err == nil && !slices.ContainsFunc(trusted, pins) && !isConfigured {
+		err = wire.NewError(protocol.CodeForbiddenExportNotAllowed)
+	}
+	return public, err
+}
+
+// exportAccessKeys adds the secrets of the user's access keys to the bundle, if they are requested, and records the
+// destination in u.
+func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err error) {
+	if !p.WithAccessKeys {
+		p.User.AccessKeys = nil
+		return nil
+	}
+	p.Secrets = map[string][]byte{}
+	for i, k := range u.AccessKeys {
+		p.Secrets[k.Id], err = c.Config().Backend.Unwrap(crypto.AccessKeyOf(c.Config().RegionID, u.Id, k.Id), k.Wrapped)
+		if err != nil {
+			return err
+		}
+		p.User.AccessKeys[i].Wrapped = nil
+		if !slices.Contains(k.ExportedTo, c.Param(actions.ParamTo)) {
+			k.ExportedTo = append(k.ExportedTo, c.Param(actions.ParamTo))
+		}
+	}
+	return nil
+}
+
+func wipeBundle(p *storepb.Parcel) {
+	for _, secret := range p.Secrets {
+		clear(secret)
+	}
+}
+
+// exportPolicies adds the default version of each of the user's custom policies, and the aliases of the keys that they
+// name.
+func exportPolicies(v *store.View, p *storepb.Parcel) error {
+	p.Aliases = map[string]*storepb.Aliases{}
+	for _, a := range p.User.Policies {
+		if a.System {
+			continue
+		}
+		named, err := loadPolicy(v, a.Name, false)
+		if err != nil {
+			return err
+		}
+		named.Versions = []*storepb.PolicyVersion{named.Default()}
+		named.ImportedRevision = 0
+		p.Policies = append(p.Policies, named)
+		compiled, err := v.AttachedPolicy(a.Name)
+		if err == nil {
+			err = exportAliases(v, p, compiled)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return listKeyPolicies(v, p)
+}
+
+// listKeyPolicies counts the key policies that allow or deny the user something, and lists the first few. Key policies
+// are not exported, so the import warns about them.
+func listKeyPolicies(v *store.View, p *storepb.Parcel) error {
+	const named = 10
+	keys, err := v.KeysWithJudgedPolicy()
+	for _, id := range keys {
+		terms, err := v.Terms(id)
+		if err != nil {
+			return err
+		}
+		if terms.Policy.IsFor(p.User.Id) || terms.Policy.DeniesName(p.User.Name) {
+			p.KeyPolicyCount++
+			if p.KeyPolicyCount <= named {
+				p.KeyPolicies = append(p.KeyPolicies, id.String())
+			}
+		}
+	}
+	return err
+}
+
+// exportAliases adds the aliases of each key that a policy names. The destination uses them to find its corresponding
+// keys.
+func exportAliases(v *store.View, p *storepb.Parcel, compiled *policy.Policy) error {
+	for _, resource := range compiled.Resources() {
+		_, id, _, named := cutKeyID(resource)
+		if !named {
+			continue
+		}
+		if _, err := v.Key(id); errors.Is(err, store.ErrKeyNotFound) {
+			continue
+		}
+		aliases, _, err := v.AliasesOf(id, 0, math.MaxInt32)
+		if err != nil {
+			return err
+		}
+		names := new(storepb.Aliases)
+		for _, a := range aliases {
+			names.Names = append(names.Names, a.Name)
+		}
+		p.Aliases[id.String()] = names
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package actions_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/actions/crypt"
+	"meridian/cluster/api/actions/key"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+// laggingBackend never reaches a requested index.
+type laggingBackend struct{ actions.Backend }
+
+func (laggingBackend) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+	return cluster.ErrBehind
+}
+
+func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
+	s := actions.NewServiceWithoutSlots(laggingBackend{})
+	table := actions.NewTable(crypt.Actions(), key.Actions())
+	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys"} {
+		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
+			c := s.NewCall(new(wire.Answer))
+			c.Identity = &access.Identity{AccessKeyID: "root", Principal: "root", Owner: "root"}
+			c.Action, _ = table.Lookup(protocol.MeridianVersion, name)
+			c.ReadOptions.MinIndex = index
+			if err := c.Action.Handle(t.Context(), c); !errors.Is(err, want) {
+				t.Errorf("%s from index %d: %v", name, index, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster"
+	"meridian/cluster/api/auth"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// WriteSubject names what a write affects, for the error message if the command is rejected.
+type WriteSubject struct {
+	Key    crypto.KeyID // zero if the command affects several keys; the result then names the key
+	Alias  string       // includes the prefix alias/
+	Errors ResultErrors
+}
+
+// ResultErrors maps the result codes that are specific to an action, or have a special meaning for it, to errors.
+type ResultErrors map[storepb.Code]error
+
+// ErrConflict means that the state from which a command was built, or under which it was authorized, has changed. If a
+// handler returns it, the call is authorized and handled again.
+var ErrConflict = errors.New("api: a write was overtaken")
+
+// Propose replicates the request's command, and converts a rejection by the state machine into an error. The command
+// carries the request's nonce, so the region applies the write once even if the request is replayed.
+func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
+	if c.preconditions == nil && !c.Identity.Root {
+		return nil, errors.New("api: a write was not judged")
+	}
+	command.Nonce = &storepb.Nonce{
+		AccessKeyId:   c.Identity.AccessKeyID,
+		Nonce:         c.Nonce,
+		ExpiresUnixMs: c.Time.Add(auth.NonceWindow).UnixMilli(),
+	}
+	return c.ProposeWithoutNonce(ctx, command, subject)
+}
+
+// ProposeWithoutNonce is like Propose for an additional command of the same request, before or after the one that
+// carries the nonce.
+func (c *Call) ProposeWithoutNonce(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
+	command.Version = store.CommandVersion
+	command.Grounds = proto.CloneOf(c.preconditions)
+	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}
+	command.Id = cluster.NewCommandID()
+	var result *storepb.Result
+	err := c.runQueued(ctx, c.service.writes, c.Owner(), func() (err error) {
+		if err := c.checkSpace(command); err != nil {
+			return err
+		}
+		c.recordGrant(command)
+		if c.Config().Audit.Begin(c.Record, command) != nil { // the recorder has logged the cause
+			return ErrAuditUnavailable()
+		}
+		result, err = c.Config().Backend.Propose(ctx, command)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.Record.NamedBytes(result.AliasKeyId)
+	if err := c.resultError(ctx, result, subject); err != nil {
+		return nil, err
+	}
+	c.Index = result.CommandIndex
+	return result, nil
+}
+
+// DropPreconditions lets later calls of ProposeWithoutNonce succeed even if the caller's permissions have changed. It
+// is for a command that completes a write which has already been applied.
+func (c *Call) DropPreconditions() { c.preconditions = nil }
+
+// lowDiskWriteRate is how many writes a user may make per second on a nearly full disk.
+const lowDiskWriteRate = 2
+
+// checkSpace reserves the last free disk space for writes that revoke access, and rate-limits those so that one user
+// cannot use the space up. It runs before the audit record is written, which takes space too.
+func (c *Call) checkSpace(command *storepb.Command) error {
+	low, err := c.Config().Backend.CheckSpace(command)
+	if err != nil || !low || c.Identity.Root || c.Record.Begun() {
+		return err
+	}
+	if throttled := c.checkLimit("write (while the disk is nearly full)", lowDiskWriteRate); throttled != nil {
+		return throttled
+	}
+	return nil
+}
+
+// resultError converts a command's result to an error, or to nil if the command succeeded.
+func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
+	if subject.Key == (crypto.KeyID{}) && len(result.KeyId) == len(subject.Key) {
+		subject.Key = crypto.KeyID(result.KeyId)
+	}
+	if err, ok := subject.Errors[result.Code]; ok {
+		return err
+	}
+	switch result.Code {
+	case storepb.Code_OK:
+		return nil
+	case storepb.Code_OVERTAKEN:
+		c.preconditions = nil
+		return ErrConflict
+	case storepb.Code_KEY_NOT_FOUND:
+		return c.ErrKeyNotFound(subject.Key.String())
+	case storepb.Code_ALIAS_NOT_FOUND:
+		return c.errAliasNotFound(subject.Alias)
+	case storepb.Code_ALIAS_EXISTS:
+		return wire.NewError(protocol.CodeAliasAlreadyExists, subject.Alias, c.Config().RegionID)
+	case storepb.Code_KEY_STATE:
+		return c.keyStateResultError(ctx, result, subject)
+	case storepb.Code_LIMIT:
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, result.Limit, result.What)
+	case storepb.Code_NONCE_USED:
+		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
+	case storepb.Code_DELETION_PROTECTION:
+		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
+		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
+	case storepb.Code_REGION_MISSING:
+		return wire.Unavailable("the region is still being formed", time.Second)
+	}
+	return fmt.Errorf("api: command of %s came to %s %s", c.Action.Name, result.Code, result.What)
+}
+
+// keyStateResultError builds the error for a write that was rejected because of the key's state. It reads the key to
+// report when and by whom the state was set, and omits that if the state has changed again.
+func (c *Call) keyStateResultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
+	state := store.KeyState(result.State)
+	code := c.Action.States.errorCode(state)
+	if code == "" {
+		return fmt.Errorf("api: command of %s was refused for state %s, which the table allows", c.Action.Name, state)
+	}
+	k := &store.Key{ID: subject.Key, State: state}
+	err := c.Read(ctx, func(v *store.View) error {
+		now, err := v.Key(subject.Key)
+		if err == nil && c.KeyState(now) == state {
+			k = now
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, store.ErrKeyNotFound) {
+		c.Config().Logger.Warn("refused key not read", slog.String("event", "api.refused_key"),
+			slog.String("request_id", c.RequestID), slog.String("error", err.Error()))
+	}
+	return c.errKeyState(code, k)
+}
+
+// IDBytes converts a key ID or version ID to the form used in commands.
+func IDBytes[ID ~[16]byte](id ID) []byte { return id[:] }

@@ -1,0 +1,309 @@
+package api_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	diff "github.com/google/go-cmp/cmp"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/store/typo"
+)
+
+var writePage = flag.Bool("api.page", false, "write docs/api.md anew from the action table")
+
+// TestAPIPage checks that docs/api.md matches the action table. To regenerate the page, run
+//
+//	go test ./cluster/api -run TestAPIPage -api.page
+func TestAPIPage(t *testing.T) {
+	const path = "../../docs/api.md"
+	want := apiPage()
+	if *writePage {
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d := diff.Diff(want, string(page)); d != "" {
+		t.Errorf("docs/api.md is not what the table says (-table +page); go test ./cluster/api -run TestAPIPage -api.page writes it:\n%s", d)
+	}
+}
+
+// apiPage writes the whole page.
+func apiPage() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, `# The API, action by action
+
+Written from the action table, which drives the service: what stands here is what it checks. The protocol is the Alibaba Cloud KMS RPC API, version %s: signed `+
+		"`GET` or `POST` requests on path `/`"+`, answered in JSON or, with `+"`Format=XML`"+`, in XML. Every answer has a `+"`RequestId`"+` besides what is listed.
+
+- **read** actions answer from the node's own state, **write** actions go through the log of the region, **crypto** actions use key material on the node that is asked.
+- A parameter that is needed and absent or empty gives `+"`MissingParameter`"+`, a value outside its limits `+"`InvalidParameter`"+`, and the message names the parameter. Parameters that are not listed are ignored. Binary values are standard Base64 with padding.
+- A key id is a UUID; its ARN is `+"`acs:kms:REGION:ACCOUNT:key/KEYID`"+`. Where an alias is taken it is `+"`alias/NAME`"+` or its ARN.
+- `+"`DryRun=true`"+` does everything but the work and always fails: with `+"`DryRunOperationError`"+` where the call would have succeeded.
+- Errors that every action may answer with: %s, and those of the signature.
+
+| action | kind | permission |
+| --- | --- | --- |
+`, protocol.KMSVersion, codeList(everyAction))
+	for _, a := range kmsActions {
+		fmt.Fprintf(&b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.Permissions))
+	}
+	for i := range kmsActions {
+		documentAction(&b, &kmsActions[i])
+	}
+	documentRAM(&b)
+	documentOwn(&b)
+	documentSpecs(&b)
+	documentErrors(&b)
+	return b.String()
+}
+
+func documentRAM(b *strings.Builder) {
+	fmt.Fprintf(b, `
+## Users and policies
+
+These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, on the same endpoint. A missing permission is %s. [access.md](access.md) says how they are judged.
+
+| action | kind | permission |
+| --- | --- | --- |
+`, protocol.RAMVersion, protocol.STSVersion, codeList([]string{protocol.CodeNoPermission}))
+	all := slices.Concat(ramActions, stsActions)
+	for _, a := range all {
+		anchor := strings.ToLower(a.Name)
+		if findKMSAction(a.Name) != nil { // the second heading of that name
+			anchor += "-1"
+		}
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, anchor, a.Kind, permissions(a.Permissions))
+	}
+	for i := range all {
+		documentAction(b, &all[i])
+	}
+}
+
+// documentOwn writes what no other service has.
+func documentOwn(b *strings.Builder) {
+	fmt.Fprintf(b, `
+## Meridian's own actions
+
+They move data keys in batches from one region to another, and have an API version of their own: %s. They are signed and authorized like every other action.
+
+| action | kind | permission |
+| --- | --- | --- |
+`, protocol.MeridianVersion)
+	for _, a := range meridianActions {
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.Permissions))
+	}
+	fmt.Fprintf(b, `
+A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and its parameters in the query; it answers rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` says what rows look like. What is wrong with one row is its outcome, with a code and a message, and stops no other; what is wrong with the whole call is an error as of every other action. Permission and state of the key are judged for each row.
+
+Data keys are encrypted in the source under HPKE (RFC 9180, MLKEM768-P256, HKDF-SHA-256, AES-256-GCM) to the transport key of the destination, bound to both regions; who moves them has no key to it, but says under which key they are sealed, and so can read them if it may decrypt or export with any key of the destination. Both sides answer a tag of each data key, the first 16 bytes of an HMAC-SHA-256 under a key that the source draws for each call and that only the two regions have: the destination makes its tag of the blob that it sealed, after it opened it again. Equal tags are equal data keys.
+`, batch.ContentType, batch.MaxRows, batch.MaxBytes)
+	for i := range meridianActions {
+		documentAction(b, &meridianActions[i])
+	}
+}
+
+// everyAction are the codes that no entry of the table lists.
+var everyAction = []string{
+	protocol.CodeMissingParameter, protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary, protocol.CodeInternalFailure,
+}
+
+func documentAction(b *strings.Builder, a *actions.Action) {
+	fmt.Fprintf(b, "\n## %s\n\n%s\n", a.Name, a.Summary)
+	if len(a.Params) > 0 {
+		b.WriteString("\n| parameter | type | needed | values | if absent |\n| --- | --- | --- | --- | --- |\n")
+		for _, p := range a.Params {
+			fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", p.Name, typeName(p.Type), needed(p), cell(values(p)), p.Default)
+		}
+	}
+	if len(a.ResponseFields) > 0 {
+		b.WriteString("\n| answer | type | |\n| --- | --- | --- |\n")
+		for _, m := range a.ResponseFields {
+			fmt.Fprintf(b, "| %s | %s | %s |\n", m.Path, m.Type, cell(m.Note))
+		}
+	}
+	if states := stateWords(a.States); states != "" {
+		fmt.Fprintf(b, "\nRefused by the state of the key: %s.\n", states)
+	}
+	if len(a.Errors) > 0 {
+		codes := slices.Compact(slices.Sorted(slices.Values(a.Errors)))
+		fmt.Fprintf(b, "\nErrors: %s.\n", codeList(codes))
+	}
+}
+
+func needed(p actions.ParamSpec) string {
+	switch {
+	case p.OnlyIf != "":
+		return "with " + p.OnlyIf
+	case p.Required:
+		return "yes"
+	}
+	return ""
+}
+
+// values says what a parameter may be: its words or limits, then its note.
+func values(p actions.ParamSpec) string {
+	var parts []string
+	switch {
+	case p.InvalidReason != "" || p.UnsupportedReason != "":
+		return cmp.Or(p.Note, p.InvalidReason+p.UnsupportedReason)
+	case len(p.Enum) > 0:
+		parts = append(parts, typo.OrList(p.Enum))
+	case p.Type == actions.TypeDuration:
+		parts = append(parts, "a number and d, h, m or s, "+span(time.Duration(p.Min)*time.Second)+" to "+span(time.Duration(p.Max)*time.Second))
+	case p.Type == actions.TypeInteger || p.Type == actions.TypeLong:
+		if p.Max == 0 {
+			parts = append(parts, "from "+actions.Decimal(p.Min))
+		} else {
+			parts = append(parts, actions.Decimal(p.Min)+" to "+actions.Decimal(p.Max))
+		}
+	case p.Max > 0 && p.Min == p.Max:
+		parts = append(parts, actions.Decimal(p.Max)+" "+unit(p.Type))
+	case p.Max > 0:
+		parts = append(parts, "at most "+actions.Decimal(p.Max)+" "+unit(p.Type))
+	}
+	if p.Punctuation != "" {
+		parts = append(parts, "letters, digits and `"+p.Punctuation+"`")
+	}
+	if p.Note != "" {
+		parts = append(parts, p.Note)
+	}
+	return strings.Join(parts, "; ")
+}
+
+func span(d time.Duration) string { return actions.Decimal(int64(d.Hours()/24)) + "d" }
+
+// unit is what Max counts.
+func unit(t actions.ParamType) string {
+	switch t {
+	case actions.TypeString:
+		return "characters"
+	case actions.TypeList, actions.TypeStructList:
+		return "entries"
+	}
+	return "bytes"
+}
+
+func permissions(permission []protocol.Permission) string {
+	var all []string
+	for _, p := range permission {
+		if p.Resource == protocol.ResourceRegion {
+			return "the root alone"
+		}
+		all = append(all, "`"+p.Action+"` on `"+string(p.Resource)+"`")
+	}
+	if all == nil {
+		return "a valid signature"
+	}
+	return strings.Join(all, ", ")
+}
+
+func stateWords(r actions.StateRule) string {
+	var all []string
+	for _, s := range []struct{ state, code string }{
+		{"Enabled", r.Enabled}, {"Disabled", r.Disabled}, {"PendingDeletion", r.PendingDeletion}, {"PendingImport", r.PendingImport},
+	} {
+		if s.code != "" {
+			all = append(all, s.state+" with `"+s.code+"`")
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+func codeList(codes []string) string { return "`" + strings.Join(codes, "`, `") + "`" }
+
+// cell makes a text fit for a cell of a table.
+func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
+
+func documentSpecs(b *strings.Builder) {
+	b.WriteString("\n## Key specs\n\n| KeySpec | usages | algorithms of the asymmetric actions | in FIPS-only mode |\n| --- | --- | --- | --- |\n")
+	for _, s := range actions.KeySpecs {
+		algorithms := append(schemeStrings(s.Algorithm.EncryptionSchemes()), schemeStrings(s.Algorithm.SignatureSchemes())...)
+		for i, e := range s.Algorithm.EncryptionSchemes() {
+			algorithms[i] += " (at most " + actions.Decimal(int64(s.Algorithm.MaxPlaintext(e))) + " bytes)"
+		}
+		served := "served"
+		if !approvedSpecs[s.Name] {
+			served = "refused"
+		}
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", s.Name, strings.Join(actions.KeyUsages(s.Algorithm), ", "), strings.Join(algorithms, ", "), served)
+	}
+	b.WriteString("\nAliyun_AES_256 seals with XAES-256-GCM, which C2SP describes. Aliyun_SM4 seals with XSM4-GCM, a construction of Meridian's own that no standard describes: XAES-256-GCM with the block cipher SM4 in place of AES-256. Each message is sealed with SM4-GCM (RFC 8998) under a key of its own, the CMAC by SM4 of four fixed bytes and the first half of a random nonce of 24 bytes; `crypto/xgcm.go` has it bit by bit.\n")
+	b.WriteString("\nFIPS-only mode is `GODEBUG=fips140=only`. There RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are refused as well, and requests are signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
+}
+
+// approvedSpecs are the specs that work in FIPS-only mode; TestInFIPSOnlyMode holds it against what the service does there.
+var approvedSpecs = map[string]bool{actions.SpecAES256: true, actions.SpecRSA2048: true, actions.SpecRSA3072: true, actions.SpecECP256: true}
+
+// errorDetails documents protocol.ErrorDetails.
+const errorDetails = "Programs should use `Code` and the optional object `Details`, never the wording of `Message`. " +
+	"`Details` is an extension of Meridian's, and each of its fields is optional:" + `
+
+| field | value |
+| --- | --- |
+| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, FeatureLevelTooLow, VersionTooRecent, Sealed or NoTransportKey |
+| Parameter | the parameter that is missing, invalid or from another region |
+| KeyId | the key whose state, protection or versions caused the error |
+| KeyOrigin | that key's origin, with Unsupported.Origin |
+| Region, OwnerRegion | the region that responds and the one that owns the key or ciphertext, with InvalidParameter.WrongRegion |
+| ServerTime | the node's clock, with InvalidTimeStamp.Expired |
+`
+
+func documentErrors(b *strings.Builder) {
+	b.WriteString("\n## Errors\n\n" + errorDetails + "\n| code | status | message |\n| --- | --- | --- |\n")
+	for _, code := range slices.Sorted(maps.Keys(wire.Messages())) {
+		status := wire.NewError(code).Status
+		fmt.Fprintf(b, "| `%s` | %d %s | %s |\n", code, status, http.StatusText(status), cell(wire.Messages()[code]))
+	}
+}
+
+// typeName returns the name of a parameter type in docs/api.md.
+func typeName(t actions.ParamType) string {
+	switch t {
+	case actions.TypeString, actions.TypeVersionID:
+		return "string"
+	case actions.TypeInteger:
+		return "integer"
+	case actions.TypeLong:
+		return "long"
+	case actions.TypeBoolean:
+		return "boolean"
+	case actions.TypeBase64, actions.TypeBlob:
+		return "base64"
+	case actions.TypeJSON, actions.TypeContext:
+		return "json"
+	case actions.TypeDuration:
+		return "duration"
+	case actions.TypeKeyID:
+		return "key-id"
+	case actions.TypeAliasName:
+		return "alias-name"
+	case actions.TypeList:
+		return "list"
+	case actions.TypeStructList:
+		return "list-of-struct"
+	}
+	return "unknown"
+}
+
+func schemeStrings[S ~string](schemes []S) (all []string) {
+	for _, s := range schemes {
+		all = append(all, string(s))
+	}
+	return all
+}
