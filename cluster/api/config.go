@@ -16,7 +16,7 @@ import (
 	"meridian/crypto"
 )
 
-// Limits bounds what callers may use. Zero values mean the defaults below.
+// Limits bounds the resources that callers may use. Zero values mean the defaults below.
 type Limits struct {
 	Keys                  int // keys in the region
 	Aliases               int // aliases in the region
@@ -105,10 +105,19 @@ func (cfg *Config) check() error {
 	need(cfg.Limits.Keys > 0, "limit of keys: %d is not above zero", cfg.Limits.Keys)
 	need(cfg.Limits.Aliases > 0, "limit of aliases: %d is not above zero", cfg.Limits.Aliases)
 	need(cfg.Limits.KeyVersions > 0, "limit of key versions: %d is not above zero", cfg.Limits.KeyVersions)
-	need(cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintext, "limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintext)
+	need(
+		cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintext,
+		"limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintext,
+	)
 	need(cfg.Limits.NoncesPerKey > 0, "limit of nonces a key: %d is not above zero", cfg.Limits.NoncesPerKey)
-	need(cfg.Limits.Nonces >= cfg.Limits.NoncesPerKey, "limit of nonces: %d is below that of one key, %d", cfg.Limits.Nonces, cfg.Limits.NoncesPerKey)
-	need(cfg.Limits.ConnectionsPerAddress > 0, "limit of connections an address: %d is not above zero", cfg.Limits.ConnectionsPerAddress)
+	need(
+		cfg.Limits.Nonces >= cfg.Limits.NoncesPerKey, "limit of nonces: %d is below that of one key, %d",
+		cfg.Limits.Nonces, cfg.Limits.NoncesPerKey,
+	)
+	need(
+		cfg.Limits.ConnectionsPerAddress > 0, "limit of connections an address: %d is not above zero",
+		cfg.Limits.ConnectionsPerAddress,
+	)
 	need(cfg.Limits.Connections > 0, "limit of connections: %d is not above zero", cfg.Limits.Connections)
 	need(cfg.Limits.RequestMemory > 0, "limit of memory for requests: %d is not above zero", cfg.Limits.RequestMemory)
 	if cfg.generateKey == nil {

@@ -137,7 +137,15 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 	c := x.call
 	format := x.request.Format
 	isWrite := x.isWrite()
-	out := requestResult{requestID: c.RequestID, code: codeOK, action: c.Action, status: http.StatusOK, index: c.Index, stream: c.Stream, unread: !x.request.Whole}
+	out := requestResult{
+		requestID: c.RequestID,
+		code:      codeOK,
+		action:    c.Action,
+		status:    http.StatusOK,
+		index:     c.Index,
+		stream:    c.Stream,
+		unread:    !x.request.Whole,
+	}
 	fail := func(e *wire.Error) {
 		out.code = e.Code
 		out.status = e.Status

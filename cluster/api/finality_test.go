@@ -73,7 +73,8 @@ func TestOnlyTheLastViewCounts(t *testing.T) {
 	}
 }
 
-// withConflict has change come between the judging and the applying of the user's next command, and counts those that f makes.
+// withConflict runs f, and calls change after the user's first command is authorized but before it is applied. It
+// returns how many commands the user proposed.
 func (h *harness) withConflict(change, f func()) (commands int) {
 	h.proposing = func(c *storepb.Command) {
 		if c.GetGrounds().GetAccessKeyId() == h.accessKey {

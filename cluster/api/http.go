@@ -33,7 +33,9 @@ func (s *Server) HTTPServer() *http.Server {
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          100,      // the minimum that RFC 9113 recommends
 			MaxReadFrameSize:              16 << 10, // a frame's memory is allocated as soon as it is announced
-			MaxReceiveBufferPerConnection: 128 << 10, MaxReceiveBufferPerStream: 64 << 10, WriteByteTimeout: responseTimeout,
+			MaxReceiveBufferPerConnection: 128 << 10,
+			MaxReceiveBufferPerStream:     64 << 10,
+			WriteByteTimeout:              responseTimeout,
 		},
 		// "OPTIONS *" gets the same error as any other unsupported method.
 		DisableGeneralOptionsHandler: true,

@@ -44,8 +44,11 @@ func newMetrics(s *Server) (*metrics, error) {
 			Name: "meridian_api_requests_total", Help: "Requests answered, by action and error code (OK for none).",
 		}, []string{"action", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "meridian_api_request_duration_seconds", Help: "Time from the head of a request to its finished answer.",
-			NativeHistogramBucketFactor: 1.2, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour,
+			Name:                            "meridian_api_request_duration_seconds",
+			Help:                            "Time from the head of a request to its finished answer.",
+			NativeHistogramBucketFactor:     1.2,
+			NativeHistogramMaxBucketNumber:  100,
+			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"action"}),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "meridian_api_requests_in_flight", Help: "Requests that are being answered.",
@@ -62,16 +65,24 @@ func newMetrics(s *Server) (*metrics, error) {
 		return m, nil
 	}
 	gauge := func(name, help string, value func() int) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
+			return float64(value())
+		})
 	}
 	var problems []error
 	for _, c := range []prometheus.Collector{
 		m.requests, m.duration, m.inFlight, m.panics,
-		gauge("meridian_api_nonces", "Nonces that this node remembers.", func() int { return s.nonces.Live(s.cfg.Now()) }),
+		gauge("meridian_api_nonces", "Nonces that this node remembers.", func() int {
+			return s.nonces.Live(s.cfg.Now())
+		}),
 		gauge("meridian_api_connections", "Open connections, of limits.connections.", s.guard.Open),
-		gauge("meridian_api_request_memory_bytes", "What requests and answers under way are charged, of limits.request_memory.", s.memory.Used),
+		gauge(
+			"meridian_api_request_memory_bytes",
+			"What requests and answers under way are charged, of limits.request_memory.", s.memory.Used,
+		),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "meridian_api_connections_refused_total", Help: "Connections refused: their address had too many or held too much, or a proxy did not name it.",
+			Name: "meridian_api_connections_refused_total",
+			Help: "Connections refused: their address had too many or held too much, or a proxy did not name it.",
 		}, func() float64 { return float64(s.guard.Refused()) }),
 	} {
 		problems = append(problems, registry.Register(c))
@@ -80,7 +91,9 @@ func newMetrics(s *Server) (*metrics, error) {
 }
 
 func (m *metrics) newAction(name string) *actionMetrics {
-	return &actionMetrics{name: name, ok: m.requests.WithLabelValues(name, codeOK), duration: m.duration.WithLabelValues(name)}
+	return &actionMetrics{
+		name: name, ok: m.requests.WithLabelValues(name, codeOK), duration: m.duration.WithLabelValues(name),
+	}
 }
 
 // observe records one request. a is nil if the action is unknown.

@@ -39,7 +39,7 @@ type testRegion struct {
 
 	mu      sync.Mutex
 	index   uint64
-	settled uint64 // the last index that was not overtaken
+	settled uint64 // the last index whose command did not conflict
 	stamp   time.Time
 	sealed  bool
 	// again makes every read do its work twice, as a node does whose first view proved too old; it is called between.
@@ -64,7 +64,7 @@ type testRegion struct {
 	wraps    atomic.Int32
 
 	steps     *[]string              // if set, gets what is asked of the region
-	proposing func(*storepb.Command) // runs between judging and applying
+	proposing func(*storepb.Command) // runs after a command is authorized and before it is applied
 	behind    *store.View            // what the node has, for reads that need no lease
 	noLease   bool
 }
@@ -111,7 +111,6 @@ func (r *testRegion) level(tb testing.TB) uint32 {
 	return region.FeatureLevel
 }
 
-// Membership and Backups are for tests with real nodes.
 func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 	if r.checkSpace == nil {
 		return false, nil
@@ -119,6 +118,7 @@ func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 	return r.checkSpace(c)
 }
 
+// Membership and Backups are only needed by tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
 func (r *testRegion) Backups() *cluster.Backups       { return nil }
 

@@ -42,8 +42,12 @@ func New(cfg Config) (_ *Server, err error) {
 	}
 	l := cfg.Limits
 	s := &Server{
-		cfg: cfg, region: []string{cfg.RegionID}, node: []string{cfg.NodeID}, memoryWarning: rate.Sometimes{Interval: time.Minute},
-		memory: share.Pool{Size: l.RequestMemory, Grace: evictionGrace}, rejections: share.Pool{Size: rejectionMemory, Grace: evictionGrace},
+		cfg:           cfg,
+		region:        []string{cfg.RegionID},
+		node:          []string{cfg.NodeID},
+		memoryWarning: rate.Sometimes{Interval: time.Minute},
+		memory:        share.Pool{Size: l.RequestMemory, Grace: evictionGrace},
+		rejections:    share.Pool{Size: rejectionMemory, Grace: evictionGrace},
 	}
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)
@@ -64,10 +68,22 @@ func New(cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.service = actions.NewService(actions.Config{
-		Actions: actionTable,
-		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Users: users, Audit: cfg.Audit, Now: cfg.Now, Logger: cfg.Logger,
+		Actions:     actionTable,
+		Backend:     cfg.Backend,
+		RegionID:    cfg.RegionID,
+		Account:     cfg.Account,
+		Users:       users,
+		Audit:       cfg.Audit,
+		Now:         cfg.Now,
+		Logger:      cfg.Logger,
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
-		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
+		Limits: actions.Limits{
+			Keys:            l.Keys,
+			Aliases:         l.Aliases,
+			KeyVersions:     l.KeyVersions,
+			Plaintext:       l.Plaintext,
+			VersionInterval: l.VersionInterval,
+		},
 	}, cfg.Peers)
 	s.activity = access.NewMemory(cfg.Now())
 	s.stopSaving = func() {}
@@ -75,7 +91,14 @@ func New(cfg Config) (_ *Server, err error) {
 		s.stopSaving = s.activity.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
 	cfg.Backend.SetMemory(access.Topic, s.activity.Answer)
-	s.uses = usage.Open(usage.Config{Path: cfg.UsageFile, Process: cfg.Process, First: cfg.FirstStart, State: cfg.Backend, Now: cfg.Now, Logger: cfg.Logger})
+	s.uses = usage.Open(usage.Config{
+		Path:    cfg.UsageFile,
+		Process: cfg.Process,
+		First:   cfg.FirstStart,
+		State:   cfg.Backend,
+		Now:     cfg.Now,
+		Logger:  cfg.Logger,
+	})
 	cfg.Backend.SetMemory(usage.Topic, s.uses.Answer)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
@@ -92,7 +115,9 @@ func (s *Server) Drain() { s.service.Drain() }
 func (s *Server) Ready() error {
 	now := s.cfg.Now()
 	if since := s.nonces.Since(now); now.Before(since) {
-		return fmt.Errorf("requests dated before %s are refused: they may have been answered already", since.Format(wire.TimeLayout))
+		return fmt.Errorf(
+			"requests dated before %s are refused: they may have been answered already", since.Format(wire.TimeLayout),
+		)
 	}
 	return s.cfg.Audit.Err()
 }

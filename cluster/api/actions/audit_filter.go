@@ -35,7 +35,9 @@ func AuditActions(list string) (found []string, _ error) {
 			found = append(found, names[i])
 		}
 		for _, a := range protocol.Actions() {
-			if slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return strings.EqualFold(p.Action, entry) }) {
+			if slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool {
+				return strings.EqualFold(p.Action, entry)
+			}) {
 				found = append(found, a.Name)
 			}
 		}
@@ -65,7 +67,9 @@ func AuditOutcome(text string) (string, error) {
 	if i := slices.IndexFunc(outcomes, func(o string) bool { return strings.EqualFold(o, text) }); i >= 0 {
 		return outcomes[i], nil
 	}
-	return "", fmt.Errorf("%w; give one of OK, refused, unknown, or an error code", unknownName("outcome", text, outcomes))
+	return "", fmt.Errorf(
+		"%w; give one of OK, refused, unknown, or an error code", unknownName("outcome", text, outcomes),
+	)
 }
 
 func unknownName(kind, name string, known []string) error {

@@ -15,8 +15,9 @@ import (
 // maxListBytes bounds a list of names in an audit record.
 const maxListBytes = 2048
 
-// recordGrant notes what a command grants, so that an auditor can tell who got access without the state of that time.
-// Conditions on tags grant access too. The values of tags are the users' data, and are left out.
+// recordGrant adds the access that a command grants to the audit record, so that an auditor can tell which users got
+// access without the state of that time. Conditions on tags grant access too. The values of tags are the users' data,
+// and are left out.
 func (c *Call) recordGrant(command *storepb.Command) {
 	var m auditlog.Members
 	switch b := command.Body.(type) {
@@ -70,7 +71,8 @@ func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy
 	if c.Action.TakesRows {
 		m = m.Text(ParamPolicyName, set.Name)
 	}
-	if document := c.Params.Value(ParamPolicyDocument); document != "" && slices.ContainsFunc(c.Action.Params, isDocumentParam) {
+	if document := c.Params.Value(ParamPolicyDocument); document != "" &&
+		slices.ContainsFunc(c.Action.Params, isDocumentParam) {
 		return appendPolicyDigest(m, document)
 	}
 	return appendPolicyDigest(m, set.Policy.Default().GetDocument())

@@ -15,11 +15,12 @@ import (
 // paramReason is accepted by every action, and is used only for the audit record.
 const paramReason = "Reason"
 
-// auditedParamNames lists the parameters that say what an action affects and how.
+// auditedParamNames lists the parameters that identify the target of an action or the change made to it.
 var auditedParamNames = []string{
 	ParamUserName, "NewUserName", ParamAccessKeyID, ParamStatus, ParamPolicyName, "VersionId",
 	"NodeId", "Role", "Region", ParamFrom, ParamTo, "Fingerprint", ParamApply, ParamWithAccessKeys,
-	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec", "Origin", "Level", "Digest",
+	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec",
+	"Origin", "Level", "Digest",
 }
 
 // auditedParamsOf returns the audited parameters of an action. Crypto actions other than batches have none, which keeps

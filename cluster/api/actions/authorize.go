@@ -81,13 +81,17 @@ func (c *Call) ResourceARN(form protocol.Resource) string {
 	case protocol.ResourcePolicy:
 		return c.PolicyARN(c.Param(ParamPolicyName), c.IsSystemPolicy())
 	}
-	return strings.Replace(strings.Replace(string(form), "REGION", c.Config().RegionID, 1), "ACCOUNT", c.Config().Account, 1)
+	return strings.Replace(
+		strings.Replace(string(form), "REGION", c.Config().RegionID, 1), "ACCOUNT", c.Config().Account, 1,
+	)
 }
 
+// UserARN returns the resource ARN of a user, as policies name it.
 func (c *Call) UserARN(name string) string {
 	return "acs:ram:*:" + c.Config().Account + ":user/" + name
 }
 
+// PolicyARN returns the resource ARN of a system or custom policy.
 func (c *Call) PolicyARN(name string, system bool) string {
 	if system {
 		return "acs:ram:*:system:policy/" + name
@@ -181,7 +185,12 @@ func keyBehind(alias string) string { return "the key behind " + alias }
 // recordDenial records why a permission was denied, for ExplainRefusal. In a batch, only the first denial is kept.
 func (c *Call) recordDenial(r *policy.Request, key crypto.KeyID, keyPolicy *policy.Policy) {
 	if c.Denial == nil {
-		c.Denial = &access.Denial{Action: r.Action, Resource: Excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, keyPolicy)}
+		c.Denial = &access.Denial{
+			Action:   r.Action,
+			Resource: Excerpt(r.Resource),
+			Key:      key,
+			Reason:   policy.Explain(r, c.Identity.Policies, keyPolicy),
+		}
 		c.Denial.Text = Excerpt(c.Denial.Text)
 		for i, mismatch := range c.Denial.Mismatch {
 			c.Denial.Mismatch[i] = Excerpt(mismatch)

@@ -37,8 +37,8 @@ type Call struct {
 }
 
 // NewCall returns a Call that can serve one request after another, with a call of Wipe in between.
-func (s *Service) NewCall(respond *wire.Answer) *Call {
-	c := &Call{Response: respond, Record: new(audit.Record), service: s}
+func (s *Service) NewCall(response *wire.Answer) *Call {
+	c := &Call{Response: response, Record: new(audit.Record), service: s}
 	c.Crypto = newCryptoCall(c)
 	return c
 }

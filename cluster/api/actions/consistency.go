@@ -31,7 +31,9 @@ func parseReadOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
 	if values := h[HeaderMinIndex]; len(values) > 0 {
 		index, err := strconv.ParseUint(values[0], 10, 64)
 		if len(values) > 1 || err != nil {
-			return o, wire.Invalid(HeaderMinIndex, "one whole number is expected, from X-Meridian-Index of an earlier answer")
+			return o, wire.Invalid(
+				HeaderMinIndex, "one whole number is expected, from X-Meridian-Index of an earlier answer",
+			)
 		}
 		o.MinIndex = index
 	}

@@ -23,20 +23,20 @@ type CryptoCall struct {
 }
 
 func newCryptoCall(c *Call) *CryptoCall {
-	w := &CryptoCall{Call: c}
-	w.onView = func(v *store.View) error {
+	cc := &CryptoCall{Call: c}
+	cc.onView = func(v *store.View) error {
 		// If the view turns out to be stale when the work is done, all of the work is repeated on a newer one.
-		w.Response.Reset()
-		w.Index = v.Index()
-		w.Denial = nil
-		w.Record.Keys = w.Record.Keys[:0]
-		return w.work(w, v)
+		cc.Response.Reset()
+		cc.Index = v.Index()
+		cc.Denial = nil
+		cc.Record.Keys = cc.Record.Keys[:0]
+		return cc.work(cc, v)
 	}
-	return w
+	return cc
 }
 
 // RunOnView runs work on a view of the state. It runs work again, with an empty response, if the view was stale.
-func (w *CryptoCall) RunOnView(ctx context.Context, work func(*CryptoCall, *store.View) error) error {
-	w.work = work
-	return w.Config().Backend.ReadWith(ctx, w.ReadOptions, w.onView)
+func (cc *CryptoCall) RunOnView(ctx context.Context, work func(*CryptoCall, *store.View) error) error {
+	cc.work = work
+	return cc.Config().Backend.ReadWith(ctx, cc.ReadOptions, cc.onView)
 }

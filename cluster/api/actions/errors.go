@@ -20,8 +20,10 @@ import (
 func (c *Call) Failure(err error) *wire.Error {
 	e := ToAPIError(c, err)
 	if e.Code == protocol.CodeInternalFailure {
-		c.Config().Logger.Error("request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
-			slog.String("action", c.actionName()), slog.String("error", err.Error()))
+		c.Config().Logger.Error(
+			"request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
+			slog.String("action", c.actionName()), slog.String("error", err.Error()),
+		)
 	}
 	return e
 }
@@ -35,8 +37,10 @@ func (c *Call) Recovered(p any) *wire.Error {
 	if err, ok := p.(error); ok && errors.As(err, &problem) {
 		text = problem.Error()
 	}
-	c.Config().Logger.Error("handler panicked", slog.String("event", "api.panic"), slog.String("request_id", c.RequestID),
-		slog.String("action", c.actionName()), slog.String("panic", text), slog.String("at", panicFrames()))
+	c.Config().Logger.Error(
+		"handler panicked", slog.String("event", "api.panic"), slog.String("request_id", c.RequestID),
+		slog.String("action", c.actionName()), slog.String("panic", text), slog.String("at", panicFrames()),
+	)
 	c.Config().Panicked()
 	return wire.Internal(c.RequestID)
 }
@@ -73,24 +77,38 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	var full *cluster.DiskFullError
 	var level *cluster.LevelError
 	switch {
-	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
+	case errors.Is(err, cluster.ErrOutcomeUnknown),
+		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.Unknown = true
 		return ErrOutcomeUnknown(c.RequestID)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):
-		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
+		e := wire.NewError(
+			protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "),
+		)
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	case errors.Is(err, cluster.ErrBehind):
 		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):
-		return wire.Unavailable("it is sealed", 5*time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
+		return wire.Unavailable("it is sealed", 5*time.Second).With(
+			protocol.ErrorDetails{Reason: protocol.ReasonSealed},
+		)
 	case errors.As(err, &full) && full.Leader == "":
-		return wire.Unavailable("the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second)
+		return wire.Unavailable(
+			"the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second,
+		)
 	case errors.As(err, &full) && full.Node != "" && full.Node != full.Leader:
-		return wire.Unavailable("so many disks are nearly full, that of node "+full.Node+" among them, that no majority of the region has room, so no writes are taken", 5*time.Second)
+		return wire.Unavailable(
+			"so many disks are nearly full, that of node "+full.Node+
+				" among them, that no majority of the region has room, so no writes are taken",
+			5*time.Second,
+		)
 	case errors.As(err, &full):
-		return wire.Unavailable("the disk of node "+full.Leader+", which leads the region, is nearly full, so no writes are taken", 5*time.Second)
+		return wire.Unavailable(
+			"the disk of node "+full.Leader+", which leads the region, is nearly full, so no writes are taken",
+			5*time.Second,
+		)
 	case errors.Is(err, cluster.ErrDiskFull):
 		return wire.Unavailable("a disk of the region is nearly full, so no writes are taken", 5*time.Second)
 	case errors.Is(err, cluster.ErrThrottled):

@@ -13,7 +13,9 @@ func CheckPolicyFeatureLevel(v *store.View, p *policy.Policy) error {
 	if !p.Extended() || HasFeatureLevel(v, store.PolicyLevel) {
 		return nil
 	}
-	return fmt.Errorf("its conditions need feature level %d of the region (meridian cluster upgrade)", store.PolicyLevel)
+	return fmt.Errorf(
+		"its conditions need feature level %d of the region (meridian cluster upgrade)", store.PolicyLevel,
+	)
 }
 
 // HasFeatureLevel reports whether the region has reached a feature level.

@@ -30,8 +30,13 @@ type keyPairPool struct {
 
 func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *keyPairPool {
 	s := &keyPairPool{
-		workQueue: workQueue{share.Queue{Slots: 1, Places: MaxQueuedPairs, Patience: MaxWait}, "requests for RSA keys"}, generate: generate, taken: make(chan struct{}, 1),
-		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 4), crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 2)},
+		workQueue: workQueue{share.Queue{Slots: 1, Places: MaxQueuedPairs, Patience: MaxWait}, "requests for RSA keys"},
+		generate:  generate,
+		taken:     make(chan struct{}, 1),
+		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{
+			crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 4),
+			crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 2),
+		},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
 	go s.fill()

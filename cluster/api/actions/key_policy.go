@@ -35,7 +35,10 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 		if HasFeatureLevel(v, store.AccessLevel) {
 			principals, err = FindPrincipals(v, names)
 		} else if !p.Plain() {
-			err = reject("Deny, Condition, NotAction and NotResource need feature level " + Decimal(store.AccessLevel) + " of the region")
+			err = reject(
+				"Deny, Condition, NotAction and NotResource need feature level " + Decimal(store.AccessLevel) +
+					" of the region",
+			)
 		}
 		return err
 	})

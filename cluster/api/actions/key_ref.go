@@ -12,6 +12,7 @@ import (
 	"meridian/store"
 )
 
+// The prefixes of KMS ARNs, and of the resources in them.
 const (
 	ARNPrefix   = "acs:kms:"
 	AliasPrefix = "alias/"
@@ -29,6 +30,7 @@ type KeyRef struct {
 	Region string       // set for RefOtherRegion
 }
 
+// RefKind says which form a KeyRef has.
 type RefKind uint8
 
 const (
@@ -171,7 +173,9 @@ func (c *Call) ResolveAlias(v *store.View, alias, action string) (crypto.KeyID, 
 
 // AuthorizeKeyWrite returns the key ID in a parameter of a write, and checks the permission on that key. Aliases are
 // not accepted. Whether the key exists is decided when the command is applied.
-func (c *Call) AuthorizeKeyWrite(ctx context.Context, param string, permission protocol.Permission) (crypto.KeyID, error) {
+func (c *Call) AuthorizeKeyWrite(
+	ctx context.Context, param string, permission protocol.Permission,
+) (crypto.KeyID, error) {
 	name := c.KeyRefParam(param)
 	return name.ID, c.AuthorizeKeyRefWrite(ctx, name, param, permission.Action)
 }
@@ -247,6 +251,7 @@ func (c *Call) KeyARN(id crypto.KeyID) string {
 // KeyIDChars is the length of a UUID as text.
 const KeyIDChars = 36
 
+// ErrKeyNotFound reports that the region has no key with this ID.
 func (c *Call) ErrKeyNotFound(id string) *wire.Error {
 	return wire.NewError(protocol.CodeForbiddenKeyNotFound, id, c.Config().RegionID)
 }

@@ -33,6 +33,7 @@ var KeySpecs = []keySpec{
 	{SpecSM2, crypto.AlgorithmSM2},
 }
 
+// KeySpecNames lists the names of KeySpecs.
 var KeySpecNames = func() (names []string) {
 	for _, s := range KeySpecs {
 		names = append(names, s.Name)

@@ -34,7 +34,8 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	switch code {
 	case protocol.CodeRejectedPendingDeletion:
 		if since != "" {
-			err.Message = "Key " + id + " is waiting" + since + " to be deleted at " + k.DeleteAt.UTC().Format(wire.TimeLayout) + "."
+			err.Message = "Key " + id + " is waiting" + since + " to be deleted at " +
+				k.DeleteAt.UTC().Format(wire.TimeLayout) + "."
 		}
 	case protocol.CodeRejectedDisabled:
 		err.Message = "Key " + id + " is Disabled" + since + "."

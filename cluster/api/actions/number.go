@@ -24,6 +24,7 @@ func IntegerProblem(value string, low, high, typeMax int64) string {
 	return ""
 }
 
+// SecondsPerDay converts days to the unit of a duration parameter's bounds.
 const SecondsPerDay = 24 * 3600
 
 // maxDurationSeconds keeps a duration far from overflowing time.Duration.
@@ -47,7 +48,8 @@ func ParseDuration(value string) (time.Duration, bool) {
 func durationProblem(value string, low, high int64) string {
 	d, ok := ParseDuration(value)
 	if seconds := int64(d / time.Second); !ok || seconds < low || high > 0 && seconds > high {
-		return "it must be a number and d, h, m or s, from " + Decimal(low/SecondsPerDay) + "d to " + Decimal(high/SecondsPerDay) + "d"
+		return "it must be a number and d, h, m or s, from " + Decimal(low/SecondsPerDay) + "d to " +
+			Decimal(high/SecondsPerDay) + "d"
 	}
 	return ""
 }

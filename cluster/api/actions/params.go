@@ -8,6 +8,33 @@ import (
 	"meridian/cluster/api/wire"
 )
 
+// Names of the parameters that this package reads or audits, or that several groups of actions share.
+const (
+	ParamKeyID           = "KeyId"
+	ParamKeyVersionID    = "KeyVersionId"
+	ParamPolicy          = "Policy"                    // a key policy
+	ParamSourceAlgorithm = "SourceEncryptionAlgorithm" // set if ReEncrypt's source key is asymmetric
+
+	ParamUserName       = "UserName"
+	ParamAccessKeyID    = "UserAccessKeyId"
+	ParamStatus         = "Status"
+	ParamPolicyName     = "PolicyName"
+	ParamPolicyType     = "PolicyType"
+	ParamPolicyDocument = "PolicyDocument"
+
+	ParamFrom             = "From" // the source region of a transfer
+	ParamTo               = "To"   // its destination region
+	ParamTransportVersion = "TransportKeyVersion"
+	ParamWithAccessKeys   = "WithAccessKeys"
+	ParamApply            = "Apply"
+)
+
+// The values of the parameter PolicyType.
+const (
+	PolicyTypeSystem = "System"
+	PolicyTypeCustom = "Custom"
+)
+
 // Param returns a parameter's value, or the default from its spec if the value is absent or empty.
 func (c *Call) Param(name string) string {
 	if v := c.Params.Value(name); v != "" {
@@ -27,22 +54,6 @@ func (c *Call) IntParam(name string) int64 {
 	return n
 }
 
-const (
-	ParamKeyID = "KeyId"
-)
-
-const (
-	ParamPolicy     = "Policy"
-	ParamPolicyName = "PolicyName"
-)
-
-const (
-	ParamSourceAlgorithm = "SourceEncryptionAlgorithm"
-)
-
-// ParamKeyVersionID names a version of the key in KeyId.
-const ParamKeyVersionID = "KeyVersionId"
-
 // ReadBase64 decodes a Base64 parameter into scratch space, which is wiped later. Parameter validation has already
 // checked its length.
 func (c *Call) ReadBase64(name string) ([]byte, error) {
@@ -54,12 +65,6 @@ func (c *Call) ReadBase64(name string) ([]byte, error) {
 	return b, nil
 }
 
-const (
-	ParamFrom             = "From"
-	ParamTo               = "To"
-	ParamTransportVersion = "TransportKeyVersion"
-)
-
 // IsSystemPolicy reports whether the request names a system policy. PolicyType is ignored if the action has no such
 // parameter.
 func (c *Call) IsSystemPolicy() bool {
@@ -69,18 +74,3 @@ func (c *Call) IsSystemPolicy() bool {
 
 // UserName returns the name of the user that the request is about: the parameter UserName, or else the caller's name.
 func (c *Call) UserName() string { return cmp.Or(c.Param(ParamUserName), c.Identity.UserName) }
-
-const (
-	ParamUserName       = "UserName"
-	ParamAccessKeyID    = "UserAccessKeyId"
-	ParamStatus         = "Status"
-	ParamPolicyType     = "PolicyType"
-	ParamPolicyDocument = "PolicyDocument"
-	PolicyTypeSystem    = "System"
-	PolicyTypeCustom    = "Custom"
-)
-
-const (
-	ParamWithAccessKeys = "WithAccessKeys"
-	ParamApply          = "Apply"
-)

@@ -33,7 +33,10 @@ type workQueue struct {
 // newAsymmetricQueue leaves one processor, if there are several, to symmetric requests, which are a hundred times
 // faster.
 func newAsymmetricQueue() *workQueue {
-	return &workQueue{share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: MaxQueuedAsymmetric, Patience: MaxWait, Group: 8}, "asymmetric operations"}
+	return &workQueue{
+		share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: MaxQueuedAsymmetric, Patience: MaxWait, Group: 8},
+		"asymmetric operations",
+	}
 }
 
 func newWriteQueue() *workQueue {
@@ -42,7 +45,10 @@ func newWriteQueue() *workQueue {
 
 // newSearchQueue returns a separate queue for audit searches, which wait for other nodes and must not delay other work.
 func newSearchQueue() *workQueue {
-	return &workQueue{share.Queue{Slots: MaxConcurrentSearches, Places: MaxQueuedSearches, Patience: MaxWait}, "searches of the audit trail"}
+	return &workQueue{
+		share.Queue{Slots: MaxConcurrentSearches, Places: MaxQueuedSearches, Patience: MaxWait},
+		"searches of the audit trail",
+	}
 }
 
 // runQueued waits for a slot of the queue on behalf of owner, and runs work, possibly in another goroutine. A panic in
@@ -85,5 +91,7 @@ func (c *Call) BackupSlots() *share.Pool { return &c.service.backups }
 const MaxConcurrentBackups = 2
 
 func newChangeQueue() *workQueue {
-	return &workQueue{share.Queue{Slots: 1, Places: MaxQueuedWrites, Patience: MaxWait}, "changes to users and policies"}
+	return &workQueue{
+		share.Queue{Slots: 1, Places: MaxQueuedWrites, Patience: MaxWait}, "changes to users and policies",
+	}
 }

@@ -20,9 +20,11 @@ func (c *Call) rateClass() (kind string, perSecond uint32) {
 	rates := c.Identity.Rates
 	switch {
 	case rates == nil:
-	case a.Name == protocol.ActionCreateKey, a.Name == protocol.ActionCreateKeyVersion, a.Name == protocol.ActionGetParametersForImport:
+	case a.Name == protocol.ActionCreateKey, a.Name == protocol.ActionCreateKeyVersion,
+		a.Name == protocol.ActionGetParametersForImport:
 		return "key-making", rates.KeyMaking
-	case a.TakesRows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey), a.Name == protocol.ActionImportKeyMaterial,
+	case a.TakesRows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey),
+		a.Name == protocol.ActionImportKeyMaterial,
 		a.Name == protocol.ActionReEncrypt && c.Params.Value(ParamSourceAlgorithm) != "":
 		return "asymmetric", rates.Asymmetric
 	case a.Kind == protocol.KindCrypto:
@@ -60,7 +62,9 @@ func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	if found.(*rate.Limiter).AllowN(c.Config().Now(), 1) {
 		return nil
 	}
-	return wire.Throttled(string(c.Owner())+" may make "+Decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second)
+	return wire.Throttled(
+		string(c.Owner())+" may make "+Decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second,
+	)
 }
 
 // dropIdleLimiters deletes the limiters that have been full for a minute, which are equivalent to new ones. This keeps

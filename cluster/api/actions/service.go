@@ -61,7 +61,14 @@ type Service struct {
 
 // NewService creates a Service and starts generating key pairs in the background. Drain stops that.
 func NewService(cfg Config, peers Peers) *Service {
-	s := &Service{cfg: cfg, asymmetric: newAsymmetricQueue(), writes: newWriteQueue(), changes: newChangeQueue(), pairs: newKeyPairPool(cfg.GenerateKey), backups: share.Pool{Size: MaxConcurrentBackups}}
+	s := &Service{
+		cfg:        cfg,
+		asymmetric: newAsymmetricQueue(),
+		writes:     newWriteQueue(),
+		changes:    newChangeQueue(),
+		pairs:      newKeyPairPool(cfg.GenerateKey),
+		backups:    share.Pool{Size: MaxConcurrentBackups},
+	}
 	s.searches = newSearchQueue()
 	s.permissions = permissionsByForm()
 	s.SetPeers(peers)

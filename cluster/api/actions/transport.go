@@ -9,14 +9,19 @@ import (
 	"meridian/store"
 )
 
-var (
-	// TransportVersionParam is a version of the destination region's transport key.
-	TransportVersionParam = ParamSpec{Name: ParamTransportVersion, Type: TypeInteger, Required: true, Min: 1, Note: "of the transport key of the region that they go to"}
-)
+// TransportVersionParam is a version of the destination region's transport key.
+var TransportVersionParam = ParamSpec{
+	Name:     ParamTransportVersion,
+	Type:     TypeInteger,
+	Required: true,
+	Min:      1,
+	Note:     "of the transport key of the region that they go to",
+}
 
 // ErrMalformedRows rejects a body that does not have the format that the action expects.
 func ErrMalformedRows() *wire.Error { return wire.Unreadable("the body is cut short or malformed") }
 
+// TransportVersion returns the value of the parameter TransportKeyVersion.
 func (c *Call) TransportVersion() uint32 { return uint32(c.IntParam(ParamTransportVersion)) }
 
 // DecryptMessage reads the next message from r and decrypts it with this region's transport key. The message must be
@@ -28,15 +33,22 @@ func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.Jou
 	}
 	k, err := c.Config().Backend.TransportKey(v, c.TransportVersion())
 	if errors.Is(err, store.ErrNoTransportKey) {
-		return nil, wire.Invalid(ParamTransportVersion, "this region has no such transport key any more, or never had: ask for the newest")
+		return nil, wire.Invalid(
+			ParamTransportVersion, "this region has no such transport key any more, or never had: ask for the newest",
+		)
 	}
 	if err != nil {
 		return nil, err
 	}
-	transfer := crypto.Journey{From: c.Params.Value(ParamFrom), To: c.Config().RegionID, Version: c.TransportVersion(), Purpose: purpose}
+	transfer := crypto.Journey{
+		From: c.Params.Value(ParamFrom), To: c.Config().RegionID, Version: c.TransportVersion(), Purpose: purpose,
+	}
 	plaintext, err := k.Open(transfer, message)
 	if err != nil {
-		return nil, wire.Unreadable("the message does not open under the transport key: it is damaged, of another region, or for another one or another version")
+		return nil, wire.Unreadable(
+			"the message does not open under the transport key: it is damaged, of another region, " +
+				"or for another one or another version",
+		)
 	}
 	return plaintext, nil
 }

@@ -18,7 +18,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// WriteSubject names what a write affects, for the error message if the command is rejected.
+// WriteSubject names the key or alias that a write affects, for the error message if the command is rejected.
 type WriteSubject struct {
 	Key    crypto.KeyID // zero if the command affects several keys; the result then names the key
 	Alias  string       // includes the prefix alias/
@@ -48,7 +48,9 @@ func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject Wr
 
 // ProposeWithoutNonce is like Propose for an additional command of the same request, before or after the one that
 // carries the nonce.
-func (c *Call) ProposeWithoutNonce(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
+func (c *Call) ProposeWithoutNonce(
+	ctx context.Context, command *storepb.Command, subject WriteSubject,
+) (*storepb.Result, error) {
 	command.Version = store.CommandVersion
 	command.Grounds = proto.CloneOf(c.preconditions)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}

@@ -29,7 +29,9 @@ const digestChars = 2 * sha256.Size
 // auditRecorder returns the node's audit recorder, or an API error if the node keeps no audit log.
 func auditRecorder(c *actions.Call) (*audit.Recorder, error) {
 	if c.Config().Audit == nil {
-		return nil, wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does")
+		return nil, wire.NewError(
+			protocol.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does",
+		)
 	}
 	return c.Config().Audit, nil
 }
@@ -37,23 +39,53 @@ func auditRecorder(c *actions.Call) (*audit.Recorder, error) {
 var searchAuditTrailAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSearchAuditTrail,
-	Summary: "Returns the next lines of the audit trails of all members that meet all conditions, the oldest first: at most 1 MiB, and maybe none although there are more.",
+	Summary: "Returns the next lines of the audit trails of all members that meet all conditions, " +
+		"the oldest first: at most 1 MiB, and maybe none although there are more.",
 	Params: []actions.ParamSpec{
-		{Name: actions.ParamKeyID, Type: actions.TypeKeyID, Alias: true, Note: "key id, alias, or the ARN of one; an alias also stands for the key that it names now"},
-		{Name: "Who", Max: 2048, Note: "users by name or ARN, root, meridian, or ids of access keys, separated by commas"},
+		{
+			Name:  actions.ParamKeyID,
+			Type:  actions.TypeKeyID,
+			Alias: true,
+			Note:  "key id, alias, or the ARN of one; an alias also stands for the key that it names now",
+		},
+		{
+			Name: "Who",
+			Max:  2048,
+			Note: "users by name or ARN, root, meridian, or ids of access keys, separated by commas",
+		},
 		{Name: "ActionName", Max: 2048, Note: "actions or permissions, separated by commas"},
 		{Name: "Request", Max: 64, Note: "its id"},
 		actions.ContextParam,
-		{Name: "Outcome", Max: 128, Note: "OK, unknown, the code of an error, or " + audit.OutcomeRefused + ": any error, also of a row"},
+		{
+			Name: "Outcome",
+			Max:  128,
+			Note: "OK, unknown, the code of an error, or " + audit.OutcomeRefused + ": any error, also of a row",
+		},
 		{Name: "ReportDigest", Max: digestChars, Note: "as RecordReport was given it"},
-		{Name: "OnlyRequests", Type: actions.TypeBoolean, Default: "false", Note: "no checkpoints, nor what else a trail says of itself"},
+		{
+			Name:    "OnlyRequests",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "no checkpoints, nor what else a trail says of itself",
+		},
 		nodeParam,
 		{Name: "File", Enum: []string{string(auditlog.Changes), string(auditlog.Uses)}},
 		{Name: "Until", Max: 64, Note: "RFC 3339; lines before it"},
 		{Name: "Cursor", Max: audit.MaxCursorBytes, Note: "NextCursor of the answer before"},
 		{Name: "Since", Max: 64, Unless: "Cursor", Note: "RFC 3339; where to begin without a Cursor"},
-		{Name: "Last", Type: actions.TypeInteger, Min: 1, Max: 100, Note: "without both, begin so many lines before the end of each file"},
-		{Name: "BestEffort", Type: actions.TypeBoolean, Default: "false", Note: "take from a failing disk what it gives; a cursor may miss lines then"},
+		{
+			Name: "Last",
+			Type: actions.TypeInteger,
+			Min:  1,
+			Max:  100,
+			Note: "without both, begin so many lines before the end of each file",
+		},
+		{
+			Name:    "BestEffort",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "take from a failing disk what it gives; a cursor may miss lines then",
+		},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "Lines.Line[]", Type: "string", Note: "a JSON object, as the file has it"},
@@ -66,12 +98,23 @@ var searchAuditTrailAction = actions.Action{
 		{Path: "Gaps.Gap[].Stream", Type: "string", Note: "chain and file of lines that are not there"},
 		{Path: "Gaps.Gap[].From", Type: "integer"},
 		{Path: "Gaps.Gap[].To", Type: "integer", Note: "0: not known"},
-		{Path: "Gaps.Gap[].Why", Type: "string", Note: typo.OrList([]string{audit.GapRemoved, audit.GapDamaged, audit.GapGone, audit.GapWentBack})},
+		{
+			Path: "Gaps.Gap[].Why",
+			Type: "string",
+			Note: typo.OrList([]string{audit.GapRemoved, audit.GapDamaged, audit.GapGone, audit.GapWentBack}),
+		},
 		{Path: "Gaps.Gap[].Before", Type: "timestamp", Note: "of the next line; empty: not known"},
-		{Path: "UnknownCallers.Who[]", Type: "string", Note: "the entries of Who that are no user and no user's access key now"},
+		{
+			Path: "UnknownCallers.Who[]",
+			Type: "string",
+			Note: "the entries of Who that are no user and no user's access key now",
+		},
 		{Path: "RestoreDate", Type: "timestamp", Note: "set if the region was restored or recovered after Since"},
 	},
-	Errors: []string{protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation},
+	Errors: []string{
+		protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion,
+		protocol.CodeUnsupportedOperation,
+	},
 	Handle: handleSearchAuditTrail,
 }
 
@@ -80,14 +123,18 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	q := audit.Query{Node: c.Param("NodeId"), Kind: auditlog.Kind(c.Param("File")), BestEffort: actions.IsTrue(c.Param("BestEffort"))}
+	q := audit.Query{
+		Node:       c.Param("NodeId"),
+		Kind:       auditlog.Kind(c.Param("File")),
+		BestEffort: actions.IsTrue(c.Param("BestEffort")),
+	}
 	if err := parseSearchBounds(c, &q); err != nil {
 		return err
 	}
 	if err := parseSearchFilter(c, r, &q.Filter); err != nil {
 		return err
 	}
-	key, err := filterByKey(c, ctx, &q.Filter)
+	key, err := filterByKey(ctx, c, &q.Filter)
 	if err != nil {
 		return err
 	}
@@ -95,11 +142,13 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 		page, err := r.Search(ctx, q)
 		if errors.Is(err, audit.ErrNoMember) {
 			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "member", actions.Quoted(q.Node))
-		} else if err == nil {
-			writeSearchPage(c, page, key)
-			writeSearchWarnings(c, ctx, q.After.Since)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		writeSearchPage(c, page, key)
+		writeSearchWarnings(ctx, c, q.After.Since)
+		return nil
 	})
 }
 
@@ -168,7 +217,7 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 
 // writeSearchWarnings writes possible reasons for an empty result: callers that do not exist, and a restore of the
 // region after since. A search must also work without a quorum, and then omits these reasons.
-func writeSearchWarnings(c *actions.Call, ctx context.Context, since time.Time) {
+func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) {
 	var unknown []string
 	var restored time.Time
 	_ = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
@@ -176,7 +225,9 @@ func writeSearchWarnings(c *actions.Call, ctx context.Context, since time.Time) 
 		if region.Restored.After(since) {
 			restored = region.Restored
 		}
-		unknown = slices.DeleteFunc(actions.SplitList(c.Param("Who")), func(who string) bool { return mayBeCaller(c, v, who) })
+		unknown = slices.DeleteFunc(actions.SplitList(c.Param("Who")), func(who string) bool {
+			return mayBeCaller(c, v, who)
+		})
 		return nil
 	})
 	c.WriteStrings("UnknownCallers", "Who", unknown)
@@ -198,7 +249,7 @@ func mayBeCaller(c *actions.Call, v *store.View, who string) bool {
 
 // filterByKey restricts f to the key that KeyId names, and returns that key's ID. For an alias, f matches both the
 // alias and its current key, because Decrypt records no alias and the alias may have named another key earlier.
-func filterByKey(c *actions.Call, ctx context.Context, f *audit.Filter) (id string, err error) {
+func filterByKey(ctx context.Context, c *actions.Call, f *audit.Filter) (id string, err error) {
 	name := c.KeyRefParam(actions.ParamKeyID)
 	switch {
 	case name.Text == "":
@@ -224,25 +275,25 @@ func filterByKey(c *actions.Call, ctx context.Context, f *audit.Filter) (id stri
 }
 
 func writeSearchPage(c *actions.Call, p *audit.Page, key string) {
-	a := c.Response
+	resp := c.Response
 	c.WriteStrings("Lines", "Line", p.Lines)
-	a.Bool("More", p.More)
-	a.Text("Cursor", p.Start.String())
-	a.Text("NextCursor", p.Next.String())
-	a.Text(actions.ParamKeyID, key)
+	resp.Bool("More", p.More)
+	resp.Text("Cursor", p.Start.String())
+	resp.Text("NextCursor", p.Next.String())
+	resp.Text(actions.ParamKeyID, key)
 	c.WriteNodeIDs("SilentNodes", p.Silent)
 	c.WriteStrings("SampledCallers", "Who", p.Sampled)
-	a.List("Gaps", "Gap")
+	resp.List("Gaps", "Gap")
 	for _, g := range p.Gaps {
-		a.Item()
-		a.Text("Stream", g.Stream.String())
-		a.Number("From", int64(g.From))
-		a.Number("To", int64(g.To))
-		a.Text("Why", g.Why)
-		a.Time("Before", g.Before)
-		a.EndItem()
+		resp.Item()
+		resp.Text("Stream", g.Stream.String())
+		resp.Number("From", int64(g.From))
+		resp.Number("To", int64(g.To))
+		resp.Text("Why", g.Why)
+		resp.Time("Before", g.Before)
+		resp.EndItem()
 	}
-	a.EndList()
+	resp.EndList()
 }
 
 var getAuditCheckpointsAction = actions.Action{
@@ -292,7 +343,8 @@ func handleRecordReport(ctx context.Context, c *actions.Call) error {
 	if _, err := auditRecorder(c); err != nil {
 		return err
 	}
-	_, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, actions.WriteSubject{})
+	command := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+	_, err := c.Propose(ctx, command, actions.WriteSubject{})
 	return err
 }
 
@@ -307,7 +359,9 @@ func callerFields(account string, callers []string) (fields []string) {
 			fields = append(fields, audit.Member("who", who))
 		default:
 			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
-			fields = append(fields, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who))
+			fields = append(
+				fields, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who),
+			)
 		}
 	}
 	return fields

@@ -15,9 +15,18 @@ var saveBackupAction = actions.Action{
 	Version:       protocol.MeridianVersion,
 	Name:          protocol.ActionSaveBackup,
 	AuditAsChange: true,
-	Summary:       "Answers with a backup of the region, as `" + actions.BackupContentType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
-	Params:        []actions.ParamSpec{{Name: "AllowStale", Type: actions.TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
-	Handle:        handleSaveBackup,
+	Summary: "Answers with a backup of the region, as `" + actions.BackupContentType +
+		"`: it has all that any node has answered before. A node sends two at a time, " +
+		"and breaks one off that is not read for a minute.",
+	Params: []actions.ParamSpec{
+		{
+			Name:    "AllowStale",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "without a leader, send what this node has; the manifest says so",
+		},
+	},
+	Handle: handleSaveBackup,
 }
 
 func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {

@@ -28,7 +28,11 @@ var (
 
 	certificateFields = []actions.ResponseField{
 		{Path: "Nodes.Node[].NodeId", Type: "string"},
-		{Path: "Nodes.Node[].CertificateEnd", Type: "timestamp", Note: "of the one between the nodes; empty: not known"},
+		{
+			Path: "Nodes.Node[].CertificateEnd",
+			Type: "timestamp",
+			Note: "of the one between the nodes; empty: not known",
+		},
 		{Path: "Nodes.Node[].ApiCertificateEnd", Type: "timestamp"},
 		{Path: "Nodes.Node[].CertificateError", Type: "string", Note: "why they may not have been renewed"},
 	}
@@ -101,11 +105,14 @@ func writeCertificates(c *actions.Call, id string, node, api time.Time, problem 
 // membershipHandler builds the handler of an action that changes the membership. The change may take any number of
 // commands, so a separate command uses up the request's nonce first. Otherwise a request that is replayed to another
 // node could obtain a join token.
-func membershipHandler(do func(context.Context, *actions.Call, *cluster.Membership) error) func(context.Context, *actions.Call) error {
+func membershipHandler(
+	do func(context.Context, *actions.Call, *cluster.Membership) error,
+) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		var err error
 		if !c.IsDryRun() {
-			_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, actions.WriteSubject{})
+			command := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+			_, err = c.Propose(ctx, command, actions.WriteSubject{})
 		}
 		if err == nil {
 			err = do(ctx, c, c.Config().Backend.Membership())
@@ -134,8 +141,19 @@ var createJoinTokenAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCreateJoinToken,
 	DryRun:  true,
-	Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
-	Params:  []actions.ParamSpec{{Name: "Uses", Type: actions.TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, actions.DryRunParam},
+	Summary: "Makes a token with which hosts join for 15 minutes. " +
+		"Its holder gets the root key and the root's access key.",
+	Params: []actions.ParamSpec{
+		{
+			Name:    "Uses",
+			Type:    actions.TypeInteger,
+			Default: "1",
+			Min:     1,
+			Max:     roster.MaxVoters - 1,
+			Note:    "how many may",
+		},
+		actions.DryRunParam,
+	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "Token", Type: "string", Note: "for meridian join"},
 		{Path: "ExpireTime", Type: "timestamp"},
@@ -155,10 +173,14 @@ var setNodeRoleAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSetNodeRole,
 	DryRun:  true,
-	Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. DescribeCluster tells when the leader has done it.",
-	Params:  []actions.ParamSpec{actions.Required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}}, actions.DryRunParam},
-	Errors:  nodeErrors,
-	Handle:  membershipHandler(setNodeRole),
+	Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. " +
+		"DescribeCluster tells when the leader has done it.",
+	Params: []actions.ParamSpec{
+		actions.Required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}},
+		actions.DryRunParam,
+	},
+	Errors: nodeErrors,
+	Handle: membershipHandler(setNodeRole),
 }
 
 func setNodeRole(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
@@ -170,10 +192,20 @@ var revokeNodeAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRevokeNode,
 	DryRun:  true,
-	Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. The node itself answers 503.",
-	Params:  []actions.ParamSpec{actions.Required(nodeParam), {Name: "NeverJoined", Type: actions.TypeBoolean, Default: "false", Note: "take an id that the region does not know"}, actions.DryRunParam},
-	Errors:  nodeErrors,
-	Handle:  membershipHandler(revokeNode),
+	Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. " +
+		"The node itself answers 503.",
+	Params: []actions.ParamSpec{
+		actions.Required(nodeParam),
+		{
+			Name:    "NeverJoined",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "take an id that the region does not know",
+		},
+		actions.DryRunParam,
+	},
+	Errors: nodeErrors,
+	Handle: membershipHandler(revokeNode),
 }
 
 func revokeNode(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
@@ -227,7 +259,12 @@ var importAuthorityAction = actions.Action{
 		{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},
 		{Name: "PrivateKey", Required: true, Max: maxPEM, Note: "PEM, without a password"},
 		{Name: "For", Default: "both", Enum: []string{"both", "nodes", "api"}},
-		{Name: "ClientsTrustIt", Type: actions.TypeBoolean, Default: "false", Note: "go on although the API's present authority can't vouch for it"},
+		{
+			Name:    "ClientsTrustIt",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "go on although the API's present authority can't vouch for it",
+		},
 		actions.DryRunParam,
 	},
 	ResponseFields: certificateFields,
@@ -241,7 +278,11 @@ func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error
 		return actions.AsDryRunError(c.Action, c.Params, wire.Invalid("Certificates", err.Error()))
 	}
 	nodes, err := m.ImportAuthority(ctx, cluster.Import{
-		Authority: a, Nodes: c.Param("For") != "api", API: c.Param("For") != "nodes", ClientsTrustIt: actions.IsTrue(c.Param("ClientsTrustIt")), DryRun: c.IsDryRun(),
+		Authority:      a,
+		Nodes:          c.Param("For") != "api",
+		API:            c.Param("For") != "nodes",
+		ClientsTrustIt: actions.IsTrue(c.Param("ClientsTrustIt")),
+		DryRun:         c.IsDryRun(),
 	})
 	writeRenewedCertificates(c, nodes)
 	return err

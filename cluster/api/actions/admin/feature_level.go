@@ -22,7 +22,7 @@ var describeFeatureLevelAction = actions.Action{
 }
 
 func handleDescribeFeatureLevel(ctx context.Context, c *actions.Call) error {
-	levels, err := queryLevels(c, ctx)
+	levels, err := queryLevels(ctx, c)
 	if err == nil {
 		writeLevels(c, &levels)
 	}
@@ -30,34 +30,37 @@ func handleDescribeFeatureLevel(ctx context.Context, c *actions.Call) error {
 }
 
 var raiseFeatureLevelAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionRaiseFeatureLevel,
-	Summary:        "Gives the region the highest feature level that its nodes know, so that what is new in their builds comes into use. Older builds can't take part any more.",
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRaiseFeatureLevel,
+	Summary: "Gives the region the highest feature level that its nodes know, " +
+		"so that what is new in their builds comes into use. Older builds can't take part any more.",
 	ResponseFields: levelFields,
 	Errors:         []string{protocol.CodeUnsupportedOperation},
 	Handle:         handleRaiseFeatureLevel,
 }
 
 func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
-	levels, err := queryLevels(c, ctx)
+	levels, err := queryLevels(ctx, c)
 	if err != nil {
 		return err
 	}
 	switch {
 	case levels.Common > levels.Region:
-		if _, err := c.Propose(ctx, &storepb.Command{Body: cluster.RaiseTo(levels.Common)}, actions.WriteSubject{}); err != nil {
+		command := &storepb.Command{Body: cluster.RaiseTo(levels.Common)}
+		if _, err := c.Propose(ctx, command, actions.WriteSubject{}); err != nil {
 			return err
 		}
 		levels.Region = levels.Common
 	case levels.Highest > levels.Region:
-		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name,
+			"older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
 	}
 	writeLevels(c, &levels)
 	return nil
 }
 
 // queryLevels asks the nodes which feature levels their builds support.
-func queryLevels(c *actions.Call, ctx context.Context) (cluster.Levels, error) {
+func queryLevels(ctx context.Context, c *actions.Call) (cluster.Levels, error) {
 	levels, err := c.Config().Backend.Levels(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) {
 		return levels, wire.Unavailable("no majority of the nodes tells which build it runs", time.Second)
@@ -76,6 +79,10 @@ func writeLevels(c *actions.Call, levels *cluster.Levels) {
 var levelFields = []actions.ResponseField{
 	{Path: "FeatureLevel", Type: "integer", Note: "that the region has"},
 	{Path: "KnownLevel", Type: "integer", Note: "the highest that all nodes know which answered"},
-	{Path: "OlderNodes.NodeId[]", Type: "string", Note: "nodes that have to be upgraded before the region gets the newest level"},
+	{
+		Path: "OlderNodes.NodeId[]",
+		Type: "string",
+		Note: "nodes that have to be upgraded before the region gets the newest level",
+	},
 	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer"},
 }

@@ -21,9 +21,10 @@ import (
 )
 
 var describeRegionsAction = actions.Action{
-	Version:        protocol.KMSVersion,
-	Name:           protocol.ActionDescribeRegions,
-	Summary:        "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionDescribeRegions,
+	Summary: "Lists the regions that this deployment knows, itself first. " +
+		"A node without a leader leaves out those of TrustRegion.",
 	ResponseFields: []actions.ResponseField{{Path: "Regions.Region[].RegionId", Type: "string"}},
 	Handle:         handleDescribeRegions,
 }
@@ -63,21 +64,35 @@ const (
 	maxTrustedCA        = 16 << 10 // characters
 )
 
-var otherRegionParam = actions.ParamSpec{Name: "Region", Required: true, Max: crypto.MaxRegionBytes, Note: "id of the other region"}
+var otherRegionParam = actions.ParamSpec{
+	Name: "Region", Required: true, Max: crypto.MaxRegionBytes, Note: "id of the other region",
+}
 
 var trustRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionTrustRegion,
 	DryRun:  true,
-	Summary: "Lets data keys be exported to another region and notes where it is, in place of what was noted before. At most " + actions.Decimal(maxTrustedRegions) + " regions are trusted.",
+	Summary: "Lets data keys be exported to another region and notes where it is, " +
+		"in place of what was noted before. At most " + actions.Decimal(maxTrustedRegions) + " regions are trusted.",
 	Params: []actions.ParamSpec{
 		otherRegionParam,
 		{Name: "Fingerprint", Required: true, Note: "of its transport key, as GetTransportKey answers it"},
-		{Name: "Endpoints", Required: true, Max: maxTrustedEndpoints, Note: "https://HOST:PORT of its nodes, with commas between"},
-		{Name: "CA", Max: maxTrustedCA, Note: "PEM certificates that vouch for them; without: the system's authorities"},
+		{
+			Name:     "Endpoints",
+			Required: true,
+			Max:      maxTrustedEndpoints,
+			Note:     "https://HOST:PORT of its nodes, with commas between",
+		},
+		{
+			Name: "CA",
+			Max:  maxTrustedCA,
+			Note: "PEM certificates that vouch for them; without: the system's authorities",
+		},
 		actions.DryRunParam,
 	},
-	Errors: slices.Concat([]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, actions.DryRunErrors),
+	Errors: slices.Concat(
+		[]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, actions.DryRunErrors,
+	),
 	Handle: handleTrustRegion,
 }
 
@@ -90,7 +105,8 @@ func handleTrustRegion(ctx context.Context, c *actions.Call) error {
 		return c.Read(ctx, func(v *store.View) error { return dryRunTrustRegion(v, region.Id) })
 	}
 	body := &storepb.TrustRegion{Region: region, Limit: maxTrustedRegions}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}, actions.WriteSubject{})
+	command := &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{})
 	return err
 }
 
@@ -114,7 +130,9 @@ func dryRunTrustRegion(v *store.View, id string) error {
 func parseTrustedRegion(c *actions.Call) (*storepb.TrustedRegion, error) {
 	digits, named := strings.CutPrefix(c.Param("Fingerprint"), "sha256:")
 	hash, err := hex.DecodeString(digits)
-	r := &storepb.TrustedRegion{Id: c.Param("Region"), TransportKey: hash, Endpoints: strings.Split(c.Param("Endpoints"), ",")}
+	r := &storepb.TrustedRegion{
+		Id: c.Param("Region"), TransportKey: hash, Endpoints: strings.Split(c.Param("Endpoints"), ","),
+	}
 	switch {
 	case !crypto.ValidRegion(r.Id):
 		return nil, wire.Invalid("Region", "it must be lower-case letters, digits and hyphens")
@@ -151,15 +169,17 @@ func extractCertificates(text string) (string, error) {
 var untrustRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionUntrustRegion,
-	Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
-	Params:  []actions.ParamSpec{otherRegionParam},
-	Errors:  []string{protocol.CodeUnsupportedOperation},
-	Handle:  handleUntrustRegion,
+	Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. " +
+		"What the configuration allows stays.",
+	Params: []actions.ParamSpec{otherRegionParam},
+	Errors: []string{protocol.CodeUnsupportedOperation},
+	Handle: handleUntrustRegion,
 }
 
 func handleUntrustRegion(ctx context.Context, c *actions.Call) error {
 	body := &storepb.UntrustRegion{Id: c.Param("Region")}
-	_, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}, actions.WriteSubject{})
+	command := &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}
+	_, err := c.Propose(ctx, command, actions.WriteSubject{})
 	return err
 }
 

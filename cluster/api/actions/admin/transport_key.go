@@ -55,9 +55,10 @@ func handleGetTransportKey(ctx context.Context, c *actions.Call) error {
 }
 
 var rotateTransportKeyAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionRotateTransportKey,
-	Summary:        "Makes a new transport key. The one before it still opens what is on its way; peers that pin have to pin the new one.",
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRotateTransportKey,
+	Summary: "Makes a new transport key. The one before it still opens what is on its way; " +
+		"peers that pin have to pin the new one.",
 	ResponseFields: []actions.ResponseField{{Path: "TransportKeyVersion", Type: "integer", Note: "the new one"}},
 	Handle:         handleRotateTransportKey,
 }
@@ -77,11 +78,12 @@ func handleRotateTransportKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	command, err := c.Config().Backend.NewTransportKey(expected)
+	body, err := c.Config().Backend.NewTransportKey(expected)
 	if err != nil {
 		return err
 	}
-	result, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}}, actions.WriteSubject{Errors: actions.ResultErrors{
+	command := &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: body}}
+	result, err := c.Propose(ctx, command, actions.WriteSubject{Errors: actions.ResultErrors{
 		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another rotation of the transport key came first", time.Second),
 	}})
 	if err != nil {

@@ -15,14 +15,20 @@ import (
 
 // Parameters of the asymmetric actions.
 var (
-	encryptionSchemeParam = actions.ParamSpec{Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must fit the key's spec"}
-	signatureSchemeParam  = actions.ParamSpec{Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must fit the key's spec"}
-	digestParam           = actions.ParamSpec{
+	encryptionSchemeParam = actions.ParamSpec{
+		Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must fit the key's spec",
+	}
+	signatureSchemeParam = actions.ParamSpec{
+		Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must fit the key's spec",
+	}
+	digestParam = actions.ParamSpec{
 		Name: "Digest", Type: actions.TypeBase64, Required: true, Min: digestBytes, Max: digestBytes,
 		Note: "of the message, 32 bytes: SHA-256, or for SM2DSA SM3 over Z(A) and the message",
 	}
-	asymmetricErrors = slices.Concat(actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,
-		[]string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeInvalidParameter}, actions.DryRunErrors)
+	asymmetricErrors = slices.Concat(
+		actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,
+		[]string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeInvalidParameter}, actions.DryRunErrors,
+	)
 )
 
 // paramAlgorithm selects the encryption or signature scheme of an asymmetric action.
@@ -46,7 +52,9 @@ type pairCall struct {
 //  2. It runs work, if not nil, in a slot of the asymmetric queue. The slot is never held while waiting for the region,
 //     or for an unauthorized caller.
 //  3. On a new view, it checks the permission and the key's state again, and calls respond.
-func runWithPair(c *actions.Call, ctx context.Context, usage string, check, work func(*pairCall) error, respond func(*pairCall)) error {
+func runWithPair(
+	ctx context.Context, c *actions.Call, usage string, check, work func(*pairCall) error, respond func(*pairCall),
+) error {
 	var p *pairCall
 	err := c.Read(ctx, func(v *store.View) (err error) {
 		p, err = findPair(c, v, actions.ParamKeyID, actions.ParamKeyVersionID, c.Action.Permissions[0])
@@ -54,7 +62,8 @@ func runWithPair(c *actions.Call, ctx context.Context, usage string, check, work
 			return err
 		}
 		if usage != "" && p.key.Usage != usage {
-			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "key "+p.key.ID.String()+" is for "+p.key.Usage)
+			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name,
+				"key "+p.key.ID.String()+" is for "+p.key.Usage)
 		}
 		return check(p)
 	})
@@ -90,7 +99,9 @@ func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) err
 }
 
 // findPair finds the key pair that two parameters name. It authorizes the caller and checks the key's state.
-func findPair(c *actions.Call, v *store.View, keyParam, versionParam string, permission protocol.Permission) (*pairCall, error) {
+func findPair(
+	c *actions.Call, v *store.View, keyParam, versionParam string, permission protocol.Permission,
+) (*pairCall, error) {
 	k, err := c.FindKey(v, keyParam, permission)
 	if err != nil {
 		return nil, err
@@ -189,5 +200,7 @@ func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto
 // The schemes of the asymmetric actions, in the order of Alibaba Cloud's documentation.
 var (
 	encryptionSchemes = []string{string(crypto.RSAESOAEPSHA256), string(crypto.RSAESOAEPSHA1), string(crypto.SM2PKE)}
-	signatureSchemes  = []string{string(crypto.RSAPSSSHA256), string(crypto.RSAPKCS1SHA256), string(crypto.ECDSASHA256), string(crypto.SM2DSA)}
+	signatureSchemes  = []string{
+		string(crypto.RSAPSSSHA256), string(crypto.RSAPKCS1SHA256), string(crypto.ECDSASHA256), string(crypto.SM2DSA),
+	}
 )

@@ -17,12 +17,21 @@ var asymmetricEncryptAction = actions.Action{
 	Summary: "Encrypts with the public half of a key version.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, actions.KeyVersionParam, encryptionSchemeParam,
-		{Name: "Plaintext", Type: actions.TypeBase64, Required: true, Min: 1, Note: "how long it may be depends on key and algorithm"}, actions.DryRunParam,
+		{
+			Name:     "Plaintext",
+			Type:     actions.TypeBase64,
+			Required: true,
+			Min:      1,
+			Note:     "how long it may be depends on key and algorithm",
+		},
+		actions.DryRunParam,
 	},
-	States:         actions.CryptoStates,
-	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "CiphertextBlob", Type: "base64", Note: "as RSA or SM2 make it, without a header"}}),
-	Errors:         asymmetricErrors,
-	Handle:         handleAsymmetricEncrypt,
+	States: actions.CryptoStates,
+	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
+		{Path: "CiphertextBlob", Type: "base64", Note: "as RSA or SM2 make it, without a header"},
+	}),
+	Errors: asymmetricErrors,
+	Handle: handleAsymmetricEncrypt,
 }
 
 func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
@@ -36,7 +45,9 @@ func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
 			return err
 		}
 		if limit := p.pair.Algorithm().MaxPlaintext(scheme); len(plaintext) > limit {
-			return wire.Invalid("Plaintext", "with this key and algorithm it may hold "+actions.Decimal(int64(limit))+" bytes")
+			return wire.Invalid(
+				"Plaintext", "with this key and algorithm it may hold "+actions.Decimal(int64(limit))+" bytes",
+			)
 		}
 		return nil
 	}
@@ -45,7 +56,9 @@ func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
 		ciphertext, err = p.pair.Public().Encrypt(scheme, plaintext)
 		return err
 	}
-	return runWithPair(c, ctx, actions.UsageEncrypt, check, encrypt, func(p *pairCall) { p.Response.Base64(paramBlob, ciphertext) })
+	return runWithPair(ctx, c, actions.UsageEncrypt, check, encrypt, func(p *pairCall) {
+		p.Response.Base64(paramBlob, ciphertext)
+	})
 }
 
 var asymmetricDecryptAction = actions.Action{
@@ -55,7 +68,13 @@ var asymmetricDecryptAction = actions.Action{
 	Summary: "Decrypts with the private half of a key version.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, actions.KeyVersionParam, encryptionSchemeParam,
-		{Name: paramBlob, Type: actions.TypeBase64, Required: true, Note: "of RSA as long as the modulus; of SM2 at most 6144 bytes"}, actions.DryRunParam,
+		{
+			Name:     paramBlob,
+			Type:     actions.TypeBase64,
+			Required: true,
+			Note:     "of RSA as long as the modulus; of SM2 at most 6144 bytes",
+		},
+		actions.DryRunParam,
 	},
 	States:         actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Plaintext", Type: "base64"}}),
@@ -76,5 +95,7 @@ func handleAsymmetricDecrypt(ctx context.Context, c *actions.Call) error {
 		plaintext, err = p.decrypt(scheme, ciphertext)
 		return err
 	}
-	return runWithPair(c, ctx, actions.UsageEncrypt, check, decrypt, func(p *pairCall) { p.Response.Base64("Plaintext", plaintext) })
+	return runWithPair(ctx, c, actions.UsageEncrypt, check, decrypt, func(p *pairCall) {
+		p.Response.Base64("Plaintext", plaintext)
+	})
 }

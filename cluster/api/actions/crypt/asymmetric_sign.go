@@ -10,15 +10,19 @@ import (
 )
 
 var asymmetricSignAction = actions.Action{
-	Version:        protocol.KMSVersion,
-	Name:           protocol.ActionAsymmetricSign,
-	DryRun:         true,
-	Summary:        "Signs a digest with a key version.",
-	Params:         []actions.ParamSpec{actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, actions.DryRunParam},
-	States:         actions.CryptoStates,
-	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Value", Type: "base64", Note: "the signature: of RSA as long as the modulus, of curves in ASN.1 DER"}}),
-	Errors:         asymmetricErrors,
-	Handle:         handleAsymmetricSign,
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionAsymmetricSign,
+	DryRun:  true,
+	Summary: "Signs a digest with a key version.",
+	Params: []actions.ParamSpec{
+		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, actions.DryRunParam,
+	},
+	States: actions.CryptoStates,
+	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
+		{Path: "Value", Type: "base64", Note: "the signature: of RSA as long as the modulus, of curves in ASN.1 DER"},
+	}),
+	Errors: asymmetricErrors,
+	Handle: handleAsymmetricSign,
 }
 
 func handleAsymmetricSign(ctx context.Context, c *actions.Call) error {
@@ -31,7 +35,9 @@ func handleAsymmetricSign(ctx context.Context, c *actions.Call) error {
 		signature, err = p.pair.Sign(p.signatureScheme(), digest)
 		return err
 	}
-	return runWithPair(c, ctx, actions.UsageSign, checkSignatureScheme, sign, func(p *pairCall) { p.Response.Base64("Value", signature) })
+	return runWithPair(ctx, c, actions.UsageSign, checkSignatureScheme, sign, func(p *pairCall) {
+		p.Response.Base64("Value", signature)
+	})
 }
 
 var asymmetricVerifyAction = actions.Action{
@@ -40,12 +46,15 @@ var asymmetricVerifyAction = actions.Action{
 	DryRun:  true,
 	Summary: "Checks a signature.",
 	Params: []actions.ParamSpec{
-		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam, {Name: "Value", Type: actions.TypeBase64, Required: true, Note: "the signature"}, actions.DryRunParam,
+		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam,
+		{Name: "Value", Type: actions.TypeBase64, Required: true, Note: "the signature"}, actions.DryRunParam,
 	},
-	States:         actions.CryptoStates,
-	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Value", Type: "boolean", Note: "whether the signature is right; a wrong one is no error"}}),
-	Errors:         asymmetricErrors,
-	Handle:         handleAsymmetricVerify,
+	States: actions.CryptoStates,
+	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
+		{Path: "Value", Type: "boolean", Note: "whether the signature is right; a wrong one is no error"},
+	}),
+	Errors: asymmetricErrors,
+	Handle: handleAsymmetricVerify,
 }
 
 func handleAsymmetricVerify(ctx context.Context, c *actions.Call) error {
@@ -62,7 +71,9 @@ func handleAsymmetricVerify(ctx context.Context, c *actions.Call) error {
 		valid, err = p.pair.Public().Verify(p.signatureScheme(), digest, signature)
 		return err
 	}
-	return runWithPair(c, ctx, actions.UsageSign, checkSignatureScheme, verify, func(p *pairCall) { p.Response.Bool("Value", valid) })
+	return runWithPair(ctx, c, actions.UsageSign, checkSignatureScheme, verify, func(p *pairCall) {
+		p.Response.Bool("Value", valid)
+	})
 }
 
 func (p *pairCall) signatureScheme() crypto.SignatureScheme {

@@ -16,9 +16,21 @@ import (
 
 // Parameters of the batch actions.
 var (
-	fromParam    = actions.ParamSpec{Name: actions.ParamFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that the data keys come from"}
-	toParam      = actions.ParamSpec{Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that the data keys go to"}
-	carriesParam = actions.ParamSpec{Name: paramCarries, Default: carriesDataKeys, Enum: []string{carriesDataKeys, carriesTags}, Note: "tags: only what tells whether both regions have the same data keys"}
+	fromParam = actions.ParamSpec{
+		Name:     actions.ParamFrom,
+		Required: true,
+		Max:      crypto.MaxRegionBytes,
+		Note:     "region that the data keys come from",
+	}
+	toParam = actions.ParamSpec{
+		Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that the data keys go to",
+	}
+	carriesParam = actions.ParamSpec{
+		Name:    paramCarries,
+		Default: carriesDataKeys,
+		Enum:    []string{carriesDataKeys, carriesTags},
+		Note:    "tags: only what tells whether both regions have the same data keys",
+	}
 )
 
 const (
@@ -56,15 +68,15 @@ type cachedCipher struct {
 }
 
 // runBatch runs a batch action on one view, in a slot of the asymmetric queue.
-func runBatch(c *actions.Call, ctx context.Context, work func(*batchCall) error) error {
-	return c.RunLargeRead(ctx, func() error { return runBatchOnView(c, ctx, work) })
+func runBatch(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
+	return c.RunLargeRead(ctx, func() error { return runBatchOnView(ctx, c, work) })
 }
 
-func runBatchOnView(c *actions.Call, ctx context.Context, work func(*batchCall) error) error {
-	w := c.Crypto
-	b := &batchCall{CryptoCall: w, buffer: c.Scratch(protocol.MaxPlaintext)}
+func runBatchOnView(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
+	cc := c.Crypto
+	b := &batchCall{CryptoCall: cc, buffer: c.Scratch(protocol.MaxPlaintext)}
 	defer func() { clear(b.buffer[:cap(b.buffer)]) }()
-	return w.RunOnView(ctx, func(_ *actions.CryptoCall, v *store.View) error {
+	return cc.RunOnView(ctx, func(_ *actions.CryptoCall, v *store.View) error {
 		// Start afresh, because keys may be in other states if the work is repeated on a newer view.
 		b.view = v
 		b.ciphers = map[versionCacheKey]cachedCipher{}
@@ -172,11 +184,11 @@ func readBlobRow(r *batch.Reader) (blob crypto.Blob, encContext crypto.Context, 
 
 // decryptRow decrypts a row's blob into b.buffer. A dry run stops before decrypting.
 func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]byte, *wire.Error, error) {
-	x, rejection, err := b.decryptionCipher(blob, encContext)
+	cipher, rejection, err := b.decryptionCipher(blob, encContext)
 	if rejection != nil || err != nil || b.IsDryRun() {
 		return nil, rejection, err
 	}
-	plaintext, err := blob.Open(b.buffer[:0], x, encContext)
+	plaintext, err := blob.Open(b.buffer[:0], cipher, encContext)
 	if err != nil {
 		return nil, errInvalidBlob(), nil
 	}
@@ -185,7 +197,9 @@ func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]
 
 // decryptRows decrypts each row and calls work with the data key or the row's error. If the plaintexts are exported, a
 // blob that holds text is rejected. A dry run does not call work, and fails the whole call with the first row error.
-func (b *batchCall) decryptRows(r *batch.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error)) error {
+func (b *batchCall) decryptRows(
+	r *batch.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error),
+) error {
 	for rows := 0; r.More(); {
 		if err := countRow(&rows); err != nil {
 			return err
@@ -244,7 +258,9 @@ type rowCounts map[crypto.KeyID][]audit.Use
 // count counts one row. A successful row is counted for its key version, and a rejected row for the key's first entry.
 func (t rowCounts) count(key crypto.KeyID, version crypto.VersionID, rejection *wire.Error) {
 	uses := t[key]
-	at := slices.IndexFunc(uses, func(u audit.Use) bool { return rejection != nil || u.Version == version || u.Version.IsZero() })
+	at := slices.IndexFunc(uses, func(u audit.Use) bool {
+		return rejection != nil || u.Version == version || u.Version.IsZero()
+	})
 	if at < 0 {
 		at = len(uses)
 		uses = append(uses, audit.Use{Key: key})

@@ -20,8 +20,13 @@ var exportDataKeysAction = actions.Action{
 	Summary:   "Opens blobs and answers their data keys sealed to the transport key of another region.",
 	Params:    []actions.ParamSpec{toParam, actions.TransportVersionParam, carriesParam, actions.DryRunParam},
 	States:    actions.CryptoStates,
-	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException},
-		exportErrors),
+	Errors: slices.Concat(
+		[]string{
+			protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion,
+			protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException,
+		},
+		exportErrors,
+	),
 	Handle: handleExportDataKeys,
 }
 
@@ -33,7 +38,10 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	transfer := crypto.Journey{
-		From: c.Config().RegionID, To: c.Params.Value(actions.ParamTo), Version: c.TransportVersion(), Purpose: crypto.CarriesDataKeys,
+		From:    c.Config().RegionID,
+		To:      c.Params.Value(actions.ParamTo),
+		Version: c.TransportVersion(),
+		Purpose: crypto.CarriesDataKeys,
 	}
 	if c.Param(paramCarries) == carriesTags {
 		transfer.Purpose = crypto.CarriesTagKey
@@ -41,7 +49,7 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 	tagKey := crypto.NewTagKey()
 	defer tagKey.Wipe()
 	var buffer []byte
-	return runBatch(c, ctx, func(b *batchCall) error {
+	return runBatch(ctx, c, func(b *batchCall) error {
 		if err := checkExportAllowedTo(b.Call, b.view, public.Fingerprint()); err != nil {
 			return err
 		}

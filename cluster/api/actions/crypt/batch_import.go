@@ -17,16 +17,22 @@ var importDataKeysAction = actions.Action{
 	Name:      protocol.ActionImportDataKeys,
 	TakesRows: true,
 	DryRun:    true,
-	Summary:   "Seals data keys that another region exported, and proves by tags of the opened blobs that they are the same.",
-	Params:    []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
-	States:    actions.CryptoStates,
-	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter},
-		actions.CryptoStateErrors, actions.DryRunErrors),
+	Summary: "Seals data keys that another region exported, and proves by tags of the opened blobs that " +
+		"they are the same.",
+	Params: []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
+	States: actions.CryptoStates,
+	Errors: slices.Concat(
+		[]string{
+			protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation,
+			protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter,
+		},
+		actions.CryptoStateErrors, actions.DryRunErrors,
+	),
 	Handle: handleImportDataKeys,
 }
 
 func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
-	return runBatch(c, ctx, func(b *batchCall) error {
+	return runBatch(ctx, c, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
 		plaintext, err := b.DecryptMessage(b.view, r, crypto.CarriesDataKeys)
 		if err != nil {
@@ -96,7 +102,9 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 		return nil, nil
 	}
 	region := b.Config().RegionID
-	header := crypto.Header{Algorithm: found.cipher.Algorithm(), Region: region, KeyID: id, VersionID: found.key.PrimaryVersion}
+	header := crypto.Header{
+		Algorithm: found.cipher.Algorithm(), Region: region, KeyID: id, VersionID: found.key.PrimaryVersion,
+	}
 	out := batch.AppendDone(b.Response.Bytes())
 	tagAt := len(out)
 	out = append(out, make([]byte, crypto.DataKeyTagBytes)...)
@@ -116,12 +124,12 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	return nil, nil
 }
 
-// decryptNewBlob decrypts a blob that was just created. The tag is computed from the result, so that it proves what the
-// blob holds even if encryption went wrong.
-func (b *batchCall) decryptNewBlob(raw []byte, x crypto.Cipher, encContext crypto.Context) ([]byte, error) {
+// decryptNewBlob decrypts a blob that was just created. The tag is computed from the result, so that it reflects the
+// data key that the blob holds even if encryption went wrong.
+func (b *batchCall) decryptNewBlob(raw []byte, cipher crypto.Cipher, encContext crypto.Context) ([]byte, error) {
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil {
 		return nil, err
 	}
-	return blob.Open(b.buffer[:0], x, encContext)
+	return blob.Open(b.buffer[:0], cipher, encContext)
 }

@@ -34,7 +34,7 @@ func (f *faulty) Algorithm() crypto.Algorithm {
 func TestImportTagsWhatItSealed(t *testing.T) {
 	dataKey, sealed := []byte("a data key of 32 bytes, as it is"), []byte("a data key of 32 bytes, as it is")
 	sealed[0] ^= 1
-	x, err := crypto.NewXAES(crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
+	cipher, err := crypto.NewXAES(crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,12 +42,12 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	key := &store.Key{ID: id, PrimaryVersion: crypto.NewVersionID()}
 	service := actions.NewService(actions.Config{RegionID: "cn-test-1"}, actions.Peers{})
 	service.Drain() // the test needs no key pairs
-	w := service.NewCall(new(wire.Answer)).Crypto
-	w.Action, _ = actions.NewTable([]actions.Action{importDataKeysAction}).Lookup(protocol.MeridianVersion, protocol.ActionImportDataKeys)
-	w.Identity = &access.Identity{Root: true} // needs no view
+	cc := service.NewCall(new(wire.Answer)).Crypto
+	cc.Action, _ = actions.NewTable([]actions.Action{importDataKeysAction}).Lookup(protocol.MeridianVersion, protocol.ActionImportDataKeys)
+	cc.Identity = &access.Identity{Root: true} // needs no view
 	b := &batchCall{
-		CryptoCall: w, counts: rowCounts{}, buffer: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
-		ciphers: map[versionCacheKey]cachedCipher{{key: id}: {key: key, cipher: &faulty{Cipher: x, dataKey: dataKey}}},
+		CryptoCall: cc, counts: rowCounts{}, buffer: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
+		ciphers: map[versionCacheKey]cachedCipher{{key: id}: {key: key, cipher: &faulty{Cipher: cipher, dataKey: dataKey}}},
 	}
 	const place = 3
 	var none crypto.Context
@@ -61,7 +61,7 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	if why != nil || r.Err() != nil || r.More() || err != nil {
 		t.Fatal(why, r.Err(), err)
 	}
-	if got, err := blob.Open(nil, x, none); err != nil || !bytes.Equal(got, sealed) || bytes.Equal(got, dataKey) {
+	if got, err := blob.Open(nil, cipher, none); err != nil || !bytes.Equal(got, sealed) || bytes.Equal(got, dataKey) {
 		t.Fatalf("sealed is %q, %v, of %q: the test does not do what it should", got, err, dataKey)
 	}
 	tags := crypto.NewDataKeyTags(tagKey)

@@ -19,15 +19,21 @@ var tagDataKeysAction = actions.Action{
 	Summary:   "Tags data keys with the key that another region sent along, to be compared with the tags that it made.",
 	Params:    []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
 	States:    actions.CryptoStates,
-	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter},
-		actions.CryptoStateErrors, actions.DryRunErrors),
+	Errors: slices.Concat(
+		[]string{
+			protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion,
+			protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException,
+			protocol.CodeInvalidParameter,
+		},
+		actions.CryptoStateErrors, actions.DryRunErrors,
+	),
 	Handle: handleTagDataKeys,
 }
 
 // handleTagDataKeys decrypts the blob of each row and responds with the data key's tag under the tag key that the other
 // region sent. Equal tags prove that both regions hold the same data key.
 func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
-	return runBatch(c, ctx, func(b *batchCall) error {
+	return runBatch(ctx, c, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
 		plaintext, err := b.DecryptMessage(b.view, r, crypto.CarriesTagKey)
 		if err != nil {

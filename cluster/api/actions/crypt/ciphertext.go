@@ -31,7 +31,8 @@ func errInvalidBlobBecause(reason string) *wire.Error {
 // errMissingVersion reports that the blob's key version does not exist. The caller must already be authorized on the
 // key.
 func errMissingVersion(blob *crypto.Blob) *wire.Error {
-	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() + ", which this region does not have. " +
+	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() +
+		", which this region does not have. " +
 		"The ciphertext is damaged, or the region was restored from a backup that is older than the version")
 }
 
@@ -51,7 +52,9 @@ func readBlob(c *actions.Call) (crypto.Blob, error) {
 	}
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil && crypto.IsBase64OfBlob(raw) {
-		return crypto.Blob{}, errInvalidBlobBecause("it is Base64-encoded twice. Send the CiphertextBlob of the response as it is")
+		return crypto.Blob{}, errInvalidBlobBecause(
+			"it is Base64-encoded twice. Send the CiphertextBlob of the response as it is",
+		)
 	}
 	if err != nil {
 		return crypto.Blob{}, errInvalidBlob()
@@ -69,42 +72,46 @@ func checkBlobRegion(c *actions.Call, blob *crypto.Blob) error {
 		return nil
 	}
 	e := c.ErrWrongRegion(paramBlob, blob.Region)
-	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " + blob.VersionID.String() +
-		". This region, " + local + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + local
+	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " +
+		blob.VersionID.String() +
+		". This region, " + local + ", can't open it. Ask that region, or move the ciphertext: " +
+		"meridian reencrypt KEY --to-region " + local
 	return e
 }
 
-// findDecryptionKey finds the key that w.Blob names, checks the permission and the key's state, and returns the cipher
+// findDecryptionKey finds the key that cc.Blob names, checks the permission and the key's state, and returns the cipher
 // of the blob's version. The stored version decides the algorithm, never the blob's header.
-func findDecryptionKey(w *actions.CryptoCall, v *store.View, permission protocol.Permission) (*store.Key, crypto.Cipher, error) {
-	k, err := w.FindKeyByID(v, w.Blob.KeyID, permission.Action)
+func findDecryptionKey(
+	cc *actions.CryptoCall, v *store.View, permission protocol.Permission,
+) (*store.Key, crypto.Cipher, error) {
+	k, err := cc.FindKeyByID(v, cc.Blob.KeyID, permission.Action)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := checkSymmetricKey(w, k); err != nil {
+	if err := checkSymmetricKey(cc, k); err != nil {
 		return nil, nil, err
 	}
-	version, err := v.Version(k.ID, w.Blob.VersionID)
+	version, err := v.Version(k.ID, cc.Blob.VersionID)
 	if errors.Is(err, store.ErrVersionNotFound) {
-		return nil, nil, errMissingVersion(&w.Blob)
+		return nil, nil, errMissingVersion(&cc.Blob)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if version.Algorithm != w.Blob.Algorithm {
+	if version.Algorithm != cc.Blob.Algorithm {
 		return nil, nil, errInvalidBlob()
 	}
-	w.Record.Used(k.ID, version.ID)
-	x, err := w.Config().Backend.Cipher(v, k, version.ID)
-	return k, x, err
+	cc.Record.Used(k.ID, version.ID)
+	cipher, err := cc.Config().Backend.Cipher(v, k, version.ID)
+	return k, cipher, err
 }
 
-// decryptBlob decrypts w.Blob into scratch space. If that fails and the context has a legacy form, it tries that form
+// decryptBlob decrypts cc.Blob into scratch space. If that fails and the context has a legacy form, it tries that form
 // too.
-func decryptBlob(w *actions.CryptoCall, x crypto.Cipher, context actions.RequestContext) ([]byte, error) {
-	plaintext, err := w.Blob.Open(w.Scratch(w.Blob.PlaintextBytes()), x, context.Context)
+func decryptBlob(cc *actions.CryptoCall, cipher crypto.Cipher, context actions.RequestContext) ([]byte, error) {
+	plaintext, err := cc.Blob.Open(cc.Scratch(cc.Blob.PlaintextBytes()), cipher, context.Context)
 	if err != nil && context.Legacy != nil {
-		plaintext, err = w.Blob.Open(w.Scratch(w.Blob.PlaintextBytes()), x, *context.Legacy)
+		plaintext, err = cc.Blob.Open(cc.Scratch(cc.Blob.PlaintextBytes()), cipher, *context.Legacy)
 	}
 	if err != nil {
 		return nil, errInvalidBlob()
@@ -112,6 +119,6 @@ func decryptBlob(w *actions.CryptoCall, x crypto.Cipher, context actions.Request
 	return plaintext, nil
 }
 
-var (
-	blobParam = actions.ParamSpec{Name: paramBlob, Type: actions.TypeBlob, Required: true, Max: crypto.MaxBlobBytes, Note: "Base64"}
-)
+var blobParam = actions.ParamSpec{
+	Name: paramBlob, Type: actions.TypeBlob, Required: true, Max: crypto.MaxBlobBytes, Note: "Base64",
+}

@@ -19,37 +19,40 @@ var decryptAction = actions.Action{
 	States:         actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Plaintext", Type: "base64"}}),
 	Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound}, actions.CryptoStateErrors,
-		[]string{protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, actions.DryRunErrors),
+		[]string{
+			protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation,
+		},
+		actions.DryRunErrors),
 	Handle: handleDecrypt,
 }
 
 func handleDecrypt(ctx context.Context, c *actions.Call) (err error) {
-	w := c.Crypto
-	w.Blob, err = readBlob(c)
+	cc := c.Crypto
+	cc.Blob, err = readBlob(c)
 	if err != nil {
 		return err
 	}
-	w.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)
+	cc.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)
 	if err != nil {
 		return err
 	}
-	return w.RunOnView(ctx, func(w *actions.CryptoCall, v *store.View) error {
-		k, x, err := findDecryptionKey(w, v, w.Action.Permissions[0])
+	return cc.RunOnView(ctx, func(cc *actions.CryptoCall, v *store.View) error {
+		k, cipher, err := findDecryptionKey(cc, v, cc.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
-		if w.IsDryRun() {
+		if cc.IsDryRun() {
 			return actions.ErrDryRun()
 		}
-		plaintext, err := decryptBlob(w, x, w.Context)
+		plaintext, err := decryptBlob(cc, cipher, cc.Context)
 		if err != nil {
 			return err
 		}
-		writeKeyVersion(w.Call, k.ID, w.Blob.VersionID)
-		if w.Blob.Text {
-			w.Response.Text("Plaintext", wire.StringOf(plaintext))
+		writeKeyVersion(cc.Call, k.ID, cc.Blob.VersionID)
+		if cc.Blob.Text {
+			cc.Response.Text("Plaintext", wire.StringOf(plaintext))
 		} else {
-			w.Response.Base64("Plaintext", plaintext)
+			cc.Response.Base64("Plaintext", plaintext)
 		}
 		clear(plaintext)
 		return nil

@@ -22,29 +22,32 @@ var encryptAction = actions.Action{
 	},
 	States:         actions.CryptoStates,
 	ResponseFields: blobFields,
-	Errors:         slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, actions.DryRunErrors),
-	Handle:         handleEncrypt,
+	Errors: slices.Concat(
+		actions.AliasOrKeyErrors, actions.CryptoStateErrors,
+		[]string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, actions.DryRunErrors,
+	),
+	Handle: handleEncrypt,
 }
 
 func handleEncrypt(ctx context.Context, c *actions.Call) (err error) {
-	w := c.Crypto
-	w.Plaintext, w.IsText, err = readPlaintext(c)
+	cc := c.Crypto
+	cc.Plaintext, cc.IsText, err = readPlaintext(c)
 	if err != nil {
 		return err
 	}
-	w.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)
+	cc.Context, err = c.ParseEncryptionContext(actions.ContextPrefix)
 	if err != nil {
 		return err
 	}
-	return w.RunOnView(ctx, func(w *actions.CryptoCall, v *store.View) error {
-		if w.IsText && !actions.SupportsNewForms(v) {
-			return actions.AsDryRunError(w.Action, w.Params, wire.Invalid(paramPlaintext, actions.ReasonNotBase64))
+	return cc.RunOnView(ctx, func(cc *actions.CryptoCall, v *store.View) error {
+		if cc.IsText && !actions.SupportsNewForms(v) {
+			return actions.AsDryRunError(cc.Action, cc.Params, wire.Invalid(paramPlaintext, actions.ReasonNotBase64))
 		}
-		k, err := findSymmetricKey(w, v, "KeyId", w.Action.Permissions[0])
+		k, err := findSymmetricKey(cc, v, "KeyId", cc.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
-		return encryptAndRespond(w, v, k)
+		return encryptAndRespond(cc, v, k)
 	})
 }
 
@@ -74,10 +77,11 @@ func readPlaintext(c *actions.Call) (plaintext []byte, isText bool, err error) {
 	return append(c.Scratch(len(text)), text...), true, nil
 }
 
-var (
-	// Max is the highest limit that a region can configure. The handler applies the configured one.
-	plaintextParam = actions.ParamSpec{
-		Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
-		Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " + actions.Decimal(protocol.DefaultPlaintext) + " bytes, unless a setting of the region says otherwise; it is at most " + actions.Decimal(protocol.MaxPlaintext),
-	}
-)
+// plaintextParam's Max is the highest limit that a region can configure. The handler applies the configured one.
+var plaintextParam = actions.ParamSpec{
+	Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
+	Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " +
+		actions.Decimal(protocol.DefaultPlaintext) +
+		" bytes, unless a setting of the region says otherwise; it is at most " +
+		actions.Decimal(protocol.MaxPlaintext),
+}

@@ -14,10 +14,22 @@ import (
 
 // Parameters that name the public key to export to.
 var (
-	publicKeyParam       = actions.ParamSpec{Name: paramPublicKey, Type: actions.TypeBase64, Required: true, Note: "SubjectPublicKeyInfo in DER, Base64"}
-	wrappingSchemeParam  = actions.ParamSpec{Name: "WrappingAlgorithm", Required: true, Enum: encryptionSchemes, Note: "must fit the public key"}
-	wrappingKeySpecParam = actions.ParamSpec{Name: "WrappingKeySpec", Required: true, Enum: []string{actions.SpecRSA2048, actions.SpecSM2}, Note: "kind of the public key"}
-	exportErrors         = slices.Concat(actions.CryptoStateErrors, []string{protocol.CodeInvalidParameter}, actions.DryRunErrors, []string{protocol.CodeForbiddenExportNotAllowed})
+	publicKeyParam = actions.ParamSpec{
+		Name: paramPublicKey, Type: actions.TypeBase64, Required: true, Note: "SubjectPublicKeyInfo in DER, Base64",
+	}
+	wrappingSchemeParam = actions.ParamSpec{
+		Name: "WrappingAlgorithm", Required: true, Enum: encryptionSchemes, Note: "must fit the public key",
+	}
+	wrappingKeySpecParam = actions.ParamSpec{
+		Name:     "WrappingKeySpec",
+		Required: true,
+		Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
+		Note:     "kind of the public key",
+	}
+	exportErrors = slices.Concat(
+		actions.CryptoStateErrors, []string{protocol.CodeInvalidParameter}, actions.DryRunErrors,
+		[]string{protocol.CodeForbiddenExportNotAllowed},
+	)
 )
 
 // paramPublicKey is the parameter with the public key to export to.
@@ -78,7 +90,9 @@ func checkExportAllowedTo(c *actions.Call, v *store.View, hash [sha256.Size]byte
 // checkLength rejects a data key that is too long to encrypt under the target.
 func (t *exportTarget) checkLength(param string, bytes int) error {
 	if limit := t.public.Algorithm().MaxPlaintext(t.scheme); bytes > limit {
-		return wire.Invalid(param, "the public key and algorithm carry data keys of at most "+actions.Decimal(int64(limit))+" bytes")
+		return wire.Invalid(
+			param, "the public key and algorithm carry data keys of at most "+actions.Decimal(int64(limit))+" bytes",
+		)
 	}
 	return nil
 }

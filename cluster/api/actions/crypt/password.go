@@ -36,7 +36,8 @@ var getRandomPasswordAction = actions.Action{
 	Summary: "Makes a random password.",
 	Params: []actions.ParamSpec{
 		{Name: "PasswordLength", Type: actions.TypeString, Default: "32", Note: "8 to 128"},
-		trueOrFalseParam("ExcludeLowercase", "false"), trueOrFalseParam("ExcludeUppercase", "false"), trueOrFalseParam("ExcludeNumbers", "false"), trueOrFalseParam("ExcludePunctuation", "false"),
+		trueOrFalseParam("ExcludeLowercase", "false"), trueOrFalseParam("ExcludeUppercase", "false"),
+		trueOrFalseParam("ExcludeNumbers", "false"), trueOrFalseParam("ExcludePunctuation", "false"),
 		{Name: "ExcludeCharacters", Note: "printable ASCII"},
 		trueOrFalseParam("RequireEachIncludedType", "true"),
 	},
@@ -73,7 +74,9 @@ func handleGetRandomPassword(_ context.Context, c *actions.Call) error {
 
 func passwordLength(c *actions.Call) (int64, error) {
 	const name = "PasswordLength"
-	if problem := actions.IntegerProblem(c.Param(name), minPasswordLength, maxPasswordLength, maxPasswordLength); problem != "" {
+	if problem := actions.IntegerProblem(
+		c.Param(name), minPasswordLength, maxPasswordLength, maxPasswordLength,
+	); problem != "" {
 		return 0, wire.Invalid(name, problem)
 	}
 	return c.IntParam(name), nil

@@ -9,51 +9,55 @@ import (
 )
 
 // checkSymmetricKey rejects a key that the symmetric actions cannot use because of its state or its spec.
-func checkSymmetricKey(w *actions.CryptoCall, k *store.Key) error {
-	if err := w.CheckKeyState(k); err != nil {
+func checkSymmetricKey(cc *actions.CryptoCall, k *store.Key) error {
+	if err := cc.CheckKeyState(k); err != nil {
 		return err
 	}
 	switch {
 	case !actions.IsSymmetric(k):
-		return errUnsupported(w.Call, "key "+k.ID.String()+" is of spec "+k.Spec)
+		return errUnsupported(cc.Call, "key "+k.ID.String()+" is of spec "+k.Spec)
 	case k.Spec == actions.SpecSM4 && crypto.AlgorithmXSM4GCM.Available() != nil:
-		return errUnsupported(w.Call, "keys of spec "+k.Spec+" are not served in FIPS-only mode")
+		return errUnsupported(cc.Call, "keys of spec "+k.Spec+" are not served in FIPS-only mode")
 	}
 	return nil
 }
 
 // findSymmetricKey finds the symmetric key that a parameter names, and checks the permission and the key's state.
-func findSymmetricKey(w *actions.CryptoCall, v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
-	k, err := w.FindKey(v, param, permission)
+func findSymmetricKey(
+	cc *actions.CryptoCall, v *store.View, param string, permission protocol.Permission,
+) (*store.Key, error) {
+	k, err := cc.FindKey(v, param, permission)
 	if err != nil {
 		return nil, err
 	}
-	return k, checkSymmetricKey(w, k)
+	return k, checkSymmetricKey(cc, k)
 }
 
-// encryptAndRespond encrypts w.Plaintext under the key's primary version, with that version's stored algorithm, and
+// encryptAndRespond encrypts cc.Plaintext under the key's primary version, with that version's stored algorithm, and
 // writes the response. A dry run stops before encrypting.
-func encryptAndRespond(w *actions.CryptoCall, v *store.View, k *store.Key) error {
+func encryptAndRespond(cc *actions.CryptoCall, v *store.View, k *store.Key) error {
 	version, err := v.Version(k.ID, k.PrimaryVersion)
 	if err != nil {
 		return err
 	}
-	x, err := w.Config().Backend.Cipher(v, k, k.PrimaryVersion)
+	cipher, err := cc.Config().Backend.Cipher(v, k, k.PrimaryVersion)
 	if err != nil {
 		return err
 	}
-	if w.IsDryRun() {
+	if cc.IsDryRun() {
 		return actions.ErrDryRun()
 	}
-	region := w.Config().RegionID
-	header := crypto.Header{Algorithm: version.Algorithm, Region: region, KeyID: k.ID, VersionID: k.PrimaryVersion, Text: w.IsText}
-	buffer := w.Scratch(crypto.BlobBytes(region, len(w.Plaintext)))
-	blob, err := crypto.SealBlob(buffer, x, header, w.Context.ForEncryption(v), w.Plaintext)
+	region := cc.Config().RegionID
+	header := crypto.Header{
+		Algorithm: version.Algorithm, Region: region, KeyID: k.ID, VersionID: k.PrimaryVersion, Text: cc.IsText,
+	}
+	buffer := cc.Scratch(crypto.BlobBytes(region, len(cc.Plaintext)))
+	blob, err := crypto.SealBlob(buffer, cipher, header, cc.Context.ForEncryption(v), cc.Plaintext)
 	if err != nil {
 		return err
 	}
-	writeKeyVersion(w.Call, k.ID, k.PrimaryVersion)
-	w.Response.Base64("CiphertextBlob", blob)
+	writeKeyVersion(cc.Call, k.ID, k.PrimaryVersion)
+	cc.Response.Base64("CiphertextBlob", blob)
 	return nil
 }
 

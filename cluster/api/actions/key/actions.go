@@ -43,9 +43,7 @@ func Actions() []actions.Action {
 	}
 }
 
-var (
-	keyIDParam = actions.ParamSpec{Name: "KeyId", Type: actions.TypeKeyID, Required: true, Note: "key id or key ARN"}
-)
+var keyIDParam = actions.ParamSpec{Name: "KeyId", Type: actions.TypeKeyID, Required: true, Note: "key id or key ARN"}
 
 // keyErrors returns the error codes of an action that takes a key ID but no alias, followed by more.
 func keyErrors(more ...string) []string {

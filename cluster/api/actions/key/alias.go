@@ -17,8 +17,11 @@ var createAliasAction = actions.Action{
 	Summary: "Gives a key a name.",
 	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
 	States:  exceptPendingDeletion,
-	Errors:  keyErrors(protocol.CodeAliasAlreadyExists, protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded),
-	Handle:  handleCreateAlias,
+	Errors: keyErrors(
+		protocol.CodeAliasAlreadyExists, protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter,
+		protocol.CodeRejectedLimitExceeded,
+	),
+	Handle: handleCreateAlias,
 }
 
 func handleCreateAlias(ctx context.Context, c *actions.Call) error {
@@ -28,7 +31,8 @@ func handleCreateAlias(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	body := &storepb.CreateAlias{Name: alias, KeyId: actions.IDBytes(id), Limit: uint64(c.Config().Limits.Aliases)}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: body}}, actions.WriteSubject{Key: id, Alias: alias})
+	command := &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: body}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Alias: alias})
 	return err
 }
 
@@ -38,8 +42,10 @@ var updateAliasAction = actions.Action{
 	Summary: "Moves a name to another key. The permission is needed on both keys.",
 	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
 	States:  editStates,
-	Errors:  keyErrors(protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter),
-	Handle:  handleUpdateAlias,
+	Errors: keyErrors(
+		protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter,
+	),
+	Handle: handleUpdateAlias,
 }
 
 // handleUpdateAlias also requires the permission on the key that loses the alias, because moving an alias makes that
@@ -62,7 +68,8 @@ func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	body := &storepb.UpdateAlias{Name: alias, KeyId: actions.IDBytes(id)}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UpdateAlias{UpdateAlias: body}}, actions.WriteSubject{Key: id, Alias: alias})
+	command := &storepb.Command{Body: &storepb.Command_UpdateAlias{UpdateAlias: body}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Alias: alias})
 	return err
 }
 
@@ -157,6 +164,9 @@ func writeAliases(c *actions.Call, aliases []store.Alias, p listPage, total int)
 	writePage(c, p, total)
 }
 
-var (
-	aliasParam = actions.ParamSpec{Name: "AliasName", Type: actions.TypeAliasName, Required: true, Note: "alias/ and 1 to 255 of A-Z a-z 0-9 _ / -, not starting with alias/acs"}
-)
+var aliasParam = actions.ParamSpec{
+	Name:     "AliasName",
+	Type:     actions.TypeAliasName,
+	Required: true,
+	Note:     "alias/ and 1 to 255 of A-Z a-z 0-9 _ / -, not starting with alias/acs",
+}

@@ -18,20 +18,37 @@ import (
 var createKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateKey,
-	Summary: "Makes a key and, unless its material is to be imported, its first version. Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
+	Summary: "Makes a key and, unless its material is to be imported, its first version. " +
+		"Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
 	Params: []actions.ParamSpec{
 		descriptionParam,
 		{Name: "KeySpec", Default: actions.SpecAES256, Enum: actions.KeySpecNames},
-		{Name: "KeyUsage", Enum: []string{actions.UsageEncrypt, actions.UsageSign}, Note: "default: " + actions.UsageEncrypt + " where the spec can, else " + actions.UsageSign},
-		{Name: "Origin", Default: actions.OriginKMS, Enum: []string{actions.OriginKMS, actions.OriginExternal}, Note: "EXTERNAL with symmetric specs only; such a key starts as PendingImport"},
-		{Name: "ProtectionLevel", Default: actions.ProtectionSoftware, Enum: []string{actions.ProtectionSoftware, actions.ProtectionHSM}, Note: "HSM is refused"},
+		{
+			Name: "KeyUsage",
+			Enum: []string{actions.UsageEncrypt, actions.UsageSign},
+			Note: "default: " + actions.UsageEncrypt + " where the spec can, else " + actions.UsageSign,
+		},
+		{
+			Name:    "Origin",
+			Default: actions.OriginKMS,
+			Enum:    []string{actions.OriginKMS, actions.OriginExternal},
+			Note:    "EXTERNAL with symmetric specs only; such a key starts as PendingImport",
+		},
+		{
+			Name:    "ProtectionLevel",
+			Default: actions.ProtectionSoftware,
+			Enum:    []string{actions.ProtectionSoftware, actions.ProtectionHSM},
+			Note:    "HSM is refused",
+		},
 		autoRotationParam, rotationIntervalParam, tagsParam, actions.KeyPolicyParam,
 		instanceParam("DKMSInstanceId"),
 		{Name: "KeyStorageMechanism", Note: "ignored"},
 	},
 	ResponseFields: keyMetadataFields,
-	Errors:         []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
-	Handle:         handleCreateKey,
+	Errors: []string{
+		protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded,
+	},
+	Handle: handleCreateKey,
 }
 
 func handleCreateKey(ctx context.Context, c *actions.Call) error {
@@ -40,7 +57,7 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	body.Policy = c.Param(actions.ParamPolicy)
-	if err := authorizeTagsAndPolicy(c, ctx, body); err != nil {
+	if err := authorizeTagsAndPolicy(ctx, c, body); err != nil {
 		return err
 	}
 	if body.Policy != "" {
@@ -50,10 +67,10 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 		}
 	}
 	if body.Origin == actions.OriginKMS {
-		if err := checkLimitsForPair(c, ctx, body); err != nil {
+		if err := checkLimitsForPair(ctx, c, body); err != nil {
 			return err
 		}
-		if err := addMaterial(c, ctx, body); err != nil {
+		if err := addMaterial(ctx, c, body); err != nil {
 			return err
 		}
 	}
@@ -72,7 +89,7 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 
 // authorizeTagsAndPolicy authorizes a new key's tags and policy as if the caller set them afterwards, because both can
 // grant access. Policy conditions see the new tags.
-func authorizeTagsAndPolicy(c *actions.Call, ctx context.Context, body *storepb.CreateKey) error {
+func authorizeTagsAndPolicy(ctx context.Context, c *actions.Call, body *storepb.CreateKey) error {
 	tags := map[string]string{}
 	for _, tag := range body.Tags {
 		tags[tag.Key] = tag.Value
@@ -108,9 +125,13 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 	if actions.IsTrue(p.Value("EnableAutomaticRotation")) {
 		switch {
 		case body.Origin != actions.OriginKMS:
-			return nil, wire.Invalid("EnableAutomaticRotation", "keys of Origin "+actions.OriginExternal+" are not rotated automatically")
+			return nil, wire.Invalid(
+				"EnableAutomaticRotation", "keys of Origin "+actions.OriginExternal+" are not rotated automatically",
+			)
 		case !actions.AlgorithmOf(body.Spec).Symmetric():
-			return nil, wire.Invalid("EnableAutomaticRotation", "keys of spec "+body.Spec+" are not rotated automatically")
+			return nil, wire.Invalid(
+				"EnableAutomaticRotation", "keys of spec "+body.Spec+" are not rotated automatically",
+			)
 		}
 		interval, _ := actions.ParseDuration(p.Value("RotationInterval"))
 		body.RotationIntervalMs = interval.Milliseconds()
@@ -144,7 +165,7 @@ func checkNewKey(body *storepb.CreateKey) error {
 
 // checkLimitsForPair fails early if this node's state shows that an asymmetric key would exceed the region's limits, so
 // that no key pair is generated in vain. The limits are enforced when the command is applied.
-func checkLimitsForPair(c *actions.Call, ctx context.Context, body *storepb.CreateKey) error {
+func checkLimitsForPair(ctx context.Context, c *actions.Call, body *storepb.CreateKey) error {
 	if actions.AlgorithmOf(body.Spec).Symmetric() {
 		return nil
 	}
@@ -157,19 +178,22 @@ func checkLimitsForPair(c *actions.Call, ctx context.Context, body *storepb.Crea
 }
 
 // addMaterial generates the key's first version and adds it to the command.
-func addMaterial(c *actions.Call, ctx context.Context, body *storepb.CreateKey) (err error) {
+func addMaterial(ctx context.Context, c *actions.Call, body *storepb.CreateKey) (err error) {
 	version := crypto.NewVersionID()
 	algorithm := actions.AlgorithmOf(body.Spec)
 	body.VersionId = actions.IDBytes(version)
 	body.Algorithm = uint32(algorithm)
-	body.Wrapped, err = newMaterial(c, ctx, crypto.MaterialOf(c.Config().RegionID, crypto.KeyID(body.KeyId), version, algorithm))
+	body.Wrapped, err = newMaterial(
+		ctx, c, crypto.MaterialOf(c.Config().RegionID, crypto.KeyID(body.KeyId), version, algorithm),
+	)
 	return err
 }
 
-var (
-	descriptionParam = actions.ParamSpec{Name: "Description", Max: 8192}
-)
+var descriptionParam = actions.ParamSpec{Name: "Description", Max: 8192}
 
-var (
-	autoRotationParam = actions.ParamSpec{Name: "EnableAutomaticRotation", Type: actions.TypeBoolean, Default: "false", Note: "symmetric keys with Origin Aliyun_KMS only"}
-)
+var autoRotationParam = actions.ParamSpec{
+	Name:    "EnableAutomaticRotation",
+	Type:    actions.TypeBoolean,
+	Default: "false",
+	Note:    "symmetric keys with Origin Aliyun_KMS only",
+}

@@ -19,8 +19,9 @@ const deletedKeysPageSize = 100
 var listDeletedKeysAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionListDeletedKeys,
-	Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + actions.Decimal(deletedKeysPageSize) + " at a time in the order of their ids.",
-	Params:  []actions.ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
+	Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " +
+		actions.Decimal(deletedKeysPageSize) + " at a time in the order of their ids.",
+	Params: []actions.ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
 	ResponseFields: []actions.ResponseField{
 		{Path: "Keys.Key[].KeyId", Type: "string"},
 		{Path: "Keys.Key[].Description", Type: "string"},
@@ -62,13 +63,16 @@ func handleListDeletedKeys(ctx context.Context, c *actions.Call) error {
 }
 
 var undeleteKeyAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionUndeleteKey,
-	Summary:        "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
-	Params:         []actions.ParamSpec{keyIDParam},
-	ResponseFields: []actions.ResponseField{{Path: "KeyState", Type: "string", Note: "Disabled, or PendingImport without material"}},
-	Errors:         keyErrors(),
-	Handle:         handleUndeleteKey,
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionUndeleteKey,
+	Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, " +
+		"also beyond the region's limits.",
+	Params: []actions.ParamSpec{keyIDParam},
+	ResponseFields: []actions.ResponseField{
+		{Path: "KeyState", Type: "string", Note: "Disabled, or PendingImport without material"},
+	},
+	Errors: keyErrors(),
+	Handle: handleUndeleteKey,
 }
 
 func handleUndeleteKey(ctx context.Context, c *actions.Call) error {
@@ -76,7 +80,10 @@ func handleUndeleteKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	result, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: actions.IDBytes(id)}}}, actions.WriteSubject{Key: id})
+	command := &storepb.Command{
+		Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: actions.IDBytes(id)}},
+	}
+	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: id})
 	if errors.As(err, new(*cluster.LevelError)) { // below that feature level, no deleted key is kept
 		return c.ErrKeyNotFound(id.String())
 	}

@@ -29,7 +29,11 @@ func handleDescribeKey(ctx context.Context, c *actions.Call) error {
 // keyMetadataFields documents the object KeyMetadata.
 var keyMetadataFields = []actions.ResponseField{
 	{Path: "KeyMetadata.Arn", Type: "string", Note: "acs:kms:REGION:ACCOUNT:key/KEYID"},
-	{Path: "KeyMetadata.AutomaticRotation", Type: "string", Note: "Enabled, Disabled, or Suspended: on, but the key is not Enabled"},
+	{
+		Path: "KeyMetadata.AutomaticRotation",
+		Type: "string",
+		Note: "Enabled, Disabled, or Suspended: on, but the key is not Enabled",
+	},
 	{Path: "KeyMetadata.CreationDate", Type: "timestamp"},
 	{Path: "KeyMetadata.Creator", Type: "string", Note: "account id"},
 	{Path: "KeyMetadata.DeleteDate", Type: "string", Note: "timestamp while PendingDeletion, else empty"},
@@ -40,13 +44,29 @@ var keyMetadataFields = []actions.ResponseField{
 	{Path: "KeyMetadata.KeySpec", Type: "string"},
 	{Path: "KeyMetadata.KeyState", Type: "string", Note: "Enabled, Disabled, PendingDeletion or PendingImport"},
 	{Path: "KeyMetadata.KeyUsage", Type: "string", Note: actions.UsageEncrypt + " or " + actions.UsageSign},
-	{Path: "KeyMetadata.LastRotationDate", Type: "timestamp", Note: "creation of the newest version; of the key itself at first"},
-	{Path: "KeyMetadata.MaterialExpireTime", Type: "string", Note: "timestamp for imported material that expires, else empty"},
-	{Path: "KeyMetadata.NextRotationDate", Type: "timestamp", Note: "only if AutomaticRotation is Enabled or Suspended"},
+	{
+		Path: "KeyMetadata.LastRotationDate",
+		Type: "timestamp",
+		Note: "creation of the newest version; of the key itself at first",
+	},
+	{
+		Path: "KeyMetadata.MaterialExpireTime",
+		Type: "string",
+		Note: "timestamp for imported material that expires, else empty",
+	},
+	{
+		Path: "KeyMetadata.NextRotationDate",
+		Type: "timestamp",
+		Note: "only if AutomaticRotation is Enabled or Suspended",
+	},
 	{Path: "KeyMetadata.Origin", Type: "string", Note: actions.OriginKMS + " or " + actions.OriginExternal},
 	{Path: "KeyMetadata.PrimaryKeyVersion", Type: "string", Note: "symmetric keys only; empty while PendingImport"},
 	{Path: "KeyMetadata.ProtectionLevel", Type: "string", Note: actions.ProtectionSoftware},
-	{Path: "KeyMetadata.RotationInterval", Type: "string", Note: "seconds with an s, such as 604800s; only with NextRotationDate"},
+	{
+		Path: "KeyMetadata.RotationInterval",
+		Type: "string",
+		Note: "seconds with an s, such as 604800s; only with NextRotationDate",
+	},
 }
 
 // The API's values for a setting that is on, off or suspended.
@@ -58,34 +78,34 @@ const (
 
 // writeKeyMetadata writes the object KeyMetadata, as in the responses of CreateKey and DescribeKey.
 func writeKeyMetadata(c *actions.Call, k *store.Key) {
-	a := c.Response
-	a.Object("KeyMetadata")
-	a.Text("KeyId", k.ID.String())
-	a.Text("Arn", c.KeyARN(k.ID))
-	a.Text("KeyState", c.KeyState(k).String())
-	a.Text("KeySpec", k.Spec)
-	a.Text("KeyUsage", k.Usage)
-	a.Text("Origin", k.Origin)
-	a.Text("ProtectionLevel", k.ProtectionLevel)
-	a.Text("Description", k.Description)
-	a.Text("Creator", k.Creator)
-	a.Time("CreationDate", k.Created)
-	a.Time("DeleteDate", k.DeleteAt)
-	a.Time("MaterialExpireTime", k.MaterialExpires)
+	resp := c.Response
+	resp.Object("KeyMetadata")
+	resp.Text("KeyId", k.ID.String())
+	resp.Text("Arn", c.KeyARN(k.ID))
+	resp.Text("KeyState", c.KeyState(k).String())
+	resp.Text("KeySpec", k.Spec)
+	resp.Text("KeyUsage", k.Usage)
+	resp.Text("Origin", k.Origin)
+	resp.Text("ProtectionLevel", k.ProtectionLevel)
+	resp.Text("Description", k.Description)
+	resp.Text("Creator", k.Creator)
+	resp.Time("CreationDate", k.Created)
+	resp.Time("DeleteDate", k.DeleteAt)
+	resp.Time("MaterialExpireTime", k.MaterialExpires)
 	if actions.IsSymmetric(k) {
-		a.Text("PrimaryKeyVersion", primaryVersion(c, k))
+		resp.Text("PrimaryKeyVersion", primaryVersion(c, k))
 	}
-	a.Time("LastRotationDate", k.LastRotation)
-	a.Text("AutomaticRotation", automaticRotation(k))
+	resp.Time("LastRotationDate", k.LastRotation)
+	resp.Text("AutomaticRotation", automaticRotation(k))
 	if k.RotationInterval > 0 {
-		a.Text("RotationInterval", actions.Decimal(int64(k.RotationInterval/time.Second))+"s")
-		a.Time("NextRotationDate", k.NextRotation)
+		resp.Text("RotationInterval", actions.Decimal(int64(k.RotationInterval/time.Second))+"s")
+		resp.Time("NextRotationDate", k.NextRotation)
 	}
-	a.Text("DeletionProtection", enabledStatus(k.DeletionProtection))
+	resp.Text("DeletionProtection", enabledStatus(k.DeletionProtection))
 	if k.DeletionProtection {
-		a.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
+		resp.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
 	}
-	a.End()
+	resp.End()
 }
 
 // primaryVersion returns the ID of the key's primary version, or "" if the key has no material.

@@ -38,13 +38,21 @@ var importKeyMaterialAction = actions.Action{
 	Summary: "Gives a key of origin EXTERNAL its material; later the same material only.",
 	Params: []actions.ParamSpec{
 		keyIDParam,
-		{Name: "EncryptedKeyMaterial", Type: actions.TypeBase64, Required: true, Note: "the material, encrypted under the public key of GetParametersForImport"},
+		{
+			Name:     "EncryptedKeyMaterial",
+			Type:     actions.TypeBase64,
+			Required: true,
+			Note:     "the material, encrypted under the public key of GetParametersForImport",
+		},
 		{Name: "ImportToken", Type: actions.TypeBase64, Required: true},
 		{Name: "KeyMaterialExpireUnix", Type: actions.TypeLong, Default: "0", Note: "seconds since 1970; 0: never"},
 	},
 	States: exceptPendingDeletion,
-	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken, protocol.CodeInvalidKeyMaterial,
-		protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter),
+	Errors: keyErrors(
+		protocol.CodeUnsupportedOrigin, protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken,
+		protocol.CodeInvalidKeyMaterial,
+		protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter,
+	),
 	Handle: handleImportKeyMaterial,
 }
 
@@ -57,29 +65,29 @@ func handleImportKeyMaterial(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	im, err := findImport(c, ctx)
+	im, err := findImport(ctx, c)
 	if err != nil {
 		return err
 	}
 	if im.scheme() != crypto.RSAESPKCS1v15 {
-		return decryptAndImport(c, ctx, im, encrypted, expires)
+		return decryptAndImport(ctx, c, im, encrypted, expires)
 	}
-	if err := consumeToken(c, ctx, im); err != nil {
+	if err := consumeToken(ctx, c, im); err != nil {
 		return err
 	}
-	if err := decryptAndImport(c, ctx, im, encrypted, expires); err != nil {
+	if err := decryptAndImport(ctx, c, im, encrypted, expires); err != nil {
 		return errTokenConsumed(c, err)
 	}
 	return nil
 }
 
-func decryptAndImport(c *actions.Call, ctx context.Context, im *materialImport, encrypted []byte, expires int64) error {
-	material, err := decryptImport(c, ctx, im, encrypted)
+func decryptAndImport(ctx context.Context, c *actions.Call, im *materialImport, encrypted []byte, expires int64) error {
+	material, err := decryptImport(ctx, c, im, encrypted)
 	if err != nil {
 		return err
 	}
 	defer material.Wipe()
-	return importMaterial(c, ctx, im, material, expires)
+	return importMaterial(ctx, c, im, material, expires)
 }
 
 // errTokenConsumed adds to the error of a failed import that its token is used up. It replaces the codes that clients
@@ -100,7 +108,9 @@ func errTokenConsumed(c *actions.Call, err error) error {
 
 // importMaterial proposes the import. If a concurrent write invalidates the command, it reads the key again and builds
 // a new command.
-func importMaterial(c *actions.Call, ctx context.Context, im *materialImport, material crypto.Secret, expires int64) error {
+func importMaterial(
+	ctx context.Context, c *actions.Call, im *materialImport, material crypto.Secret, expires int64,
+) error {
 	propose := c.Propose
 	for {
 		body, err := importCommand(c, im, material)
@@ -130,10 +140,11 @@ func importMaterial(c *actions.Call, ctx context.Context, im *materialImport, ma
 // consumeToken consumes the token through the Raft log before the material is decrypted. Under PKCS #1 v1.5, whether a
 // ciphertext decrypts reveals something about its plaintext (a padding oracle). A token therefore allows one attempt,
 // even if requests go to several nodes concurrently.
-func consumeToken(c *actions.Call, ctx context.Context, im *materialImport) error {
-	_, err := c.ProposeWithoutNonce(ctx, &storepb.Command{Body: &storepb.Command_UseImportToken{UseImportToken: &storepb.UseImportToken{
+func consumeToken(ctx context.Context, c *actions.Call, im *materialImport) error {
+	command := &storepb.Command{Body: &storepb.Command_UseImportToken{UseImportToken: &storepb.UseImportToken{
 		KeyId: actions.IDBytes(im.key.ID), TokenHash: im.hash[:],
-	}}}, im.writeSubject())
+	}}}
+	_, err := c.ProposeWithoutNonce(ctx, command, im.writeSubject())
 	im.used = err == nil
 	return err
 }
@@ -142,8 +153,10 @@ func consumeToken(c *actions.Call, ctx context.Context, im *materialImport) erro
 // the state may change before the command is applied.
 func (im *materialImport) writeSubject() actions.WriteSubject {
 	return actions.WriteSubject{Key: im.key.ID, Errors: actions.ResultErrors{
-		storepb.Code_TOKEN_UNKNOWN:    wire.NewError(protocol.CodeInvalidImportToken),
-		storepb.Code_TOKEN_EXPIRED:    wire.NewError(protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout)),
+		storepb.Code_TOKEN_UNKNOWN: wire.NewError(protocol.CodeInvalidImportToken),
+		storepb.Code_TOKEN_EXPIRED: wire.NewError(
+			protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout),
+		),
 		storepb.Code_MATERIAL_DIFFERS: errDifferentMaterial(),
 		storepb.Code_IN_PAST:          wire.Invalid(paramMaterialExpire, "it must be later than now"),
 		storepb.Code_PRIMARY_CHANGED:  errPrimaryChanged,
@@ -168,7 +181,7 @@ func materialExpiry(c *actions.Call) (int64, error) {
 }
 
 // findImport finds the request's key and import token. A token of another key is treated as unknown.
-func findImport(c *actions.Call, ctx context.Context) (*materialImport, error) {
+func findImport(ctx context.Context, c *actions.Call) (*materialImport, error) {
 	raw, err := c.ReadBase64(paramImportToken)
 	if err != nil {
 		return nil, err
@@ -192,7 +205,7 @@ func findImport(c *actions.Call, ctx context.Context) (*materialImport, error) {
 }
 
 // decryptImport decrypts the material with the private key of the token.
-func decryptImport(c *actions.Call, ctx context.Context, im *materialImport, encrypted []byte) (crypto.Secret, error) {
+func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, encrypted []byte) (crypto.Secret, error) {
 	binding := importBinding(c, im.key.ID, im.hash, im.scheme())
 	private, err := c.Config().Backend.Unwrap(binding, im.token.Wrapped)
 	if err != nil {
@@ -212,9 +225,13 @@ func decryptImport(c *actions.Call, ctx context.Context, im *materialImport, enc
 	})
 	switch {
 	case errors.Is(err, crypto.ErrDecrypt):
-		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial, "it does not decrypt under the public key of the token, or is not "+actions.Decimal(int64(size))+" bytes long")
+		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial,
+			"it does not decrypt under the public key of the token, or is not "+actions.Decimal(int64(size))+
+				" bytes long")
 	case errors.Is(err, crypto.ErrNotApproved):
-		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not served in FIPS-only mode")
+		return nil, wire.NewError(
+			protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not served in FIPS-only mode",
+		)
 	}
 	return material, err
 }
@@ -258,7 +275,12 @@ func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) 
 		token = nil
 	}
 	return &storepb.ImportKeyMaterial{
-		KeyId: actions.IDBytes(k.ID), TokenHash: token, VersionId: actions.IDBytes(version), Algorithm: uint32(algorithm), Wrapped: wrapped, Fingerprint: fingerprint,
+		KeyId:       actions.IDBytes(k.ID),
+		TokenHash:   token,
+		VersionId:   actions.IDBytes(version),
+		Algorithm:   uint32(algorithm),
+		Wrapped:     wrapped,
+		Fingerprint: fingerprint,
 	}, nil
 }
 
@@ -276,10 +298,12 @@ var deleteKeyMaterialAction = actions.Action{
 }
 
 func handleDeleteKeyMaterial(ctx context.Context, c *actions.Call) error {
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		body := &storepb.DeleteKeyMaterial{KeyId: actions.IDBytes(id)}
-		return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}, actions.ResultErrors{
-			storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginKMS),
-		}
+		return &storepb.Command{
+				Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body},
+			}, actions.ResultErrors{
+				storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginKMS),
+			}
 	})
 }

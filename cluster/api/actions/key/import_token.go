@@ -46,9 +46,15 @@ var getParametersForImportAction = actions.Action{
 	Params: []actions.ParamSpec{
 		keyIDParam,
 		{Name: "WrappingAlgorithm", Required: true, Enum: []string{
-			string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256), string(crypto.SM2PKE),
+			string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256),
+			string(crypto.SM2PKE),
 		}, Note: string(crypto.SM2PKE) + " is refused"},
-		{Name: "WrappingKeySpec", Required: true, Enum: []string{actions.SpecRSA2048, actions.SpecSM2}, Note: actions.SpecSM2 + " is refused"},
+		{
+			Name:     "WrappingKeySpec",
+			Required: true,
+			Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
+			Note:     actions.SpecSM2 + " is refused",
+		},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "KeyId", Type: "string", Note: "id of the key"},
@@ -70,7 +76,7 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 	case scheme.Available() != nil:
 		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not served in FIPS-only mode")
 	}
-	k, err := findKeyForToken(c, ctx)
+	k, err := findKeyForToken(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -91,9 +97,17 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	result, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateImportToken{CreateImportToken: &storepb.CreateImportToken{
-		KeyId: actions.IDBytes(k.ID), TokenHash: hash[:], Wrapped: wrapped, Scheme: string(scheme), TtlMs: importTokenTTL.Milliseconds(), Limit: maxImportTokens,
-	}}}, actions.WriteSubject{Key: k.ID, Errors: actions.ResultErrors{storepb.Code_LIMIT: errTooManyTokens()}})
+	command := &storepb.Command{Body: &storepb.Command_CreateImportToken{CreateImportToken: &storepb.CreateImportToken{
+		KeyId:     actions.IDBytes(k.ID),
+		TokenHash: hash[:],
+		Wrapped:   wrapped,
+		Scheme:    string(scheme),
+		TtlMs:     importTokenTTL.Milliseconds(),
+		Limit:     maxImportTokens,
+	}}}
+	result, err := c.Propose(ctx, command, actions.WriteSubject{
+		Key: k.ID, Errors: actions.ResultErrors{storepb.Code_LIMIT: errTooManyTokens()},
+	})
 	if err != nil {
 		return err
 	}
@@ -110,7 +124,7 @@ func errTooManyTokens() *wire.Error {
 
 // findKeyForToken finds the request's key, and fails early if the region has reached its limit of tokens, so that no
 // key pair is generated in vain.
-func findKeyForToken(c *actions.Call, ctx context.Context) (found *store.Key, err error) {
+func findKeyForToken(ctx context.Context, c *actions.Call) (found *store.Key, err error) {
 	err = c.Read(ctx, func(v *store.View) error {
 		found, err = findExternalKey(c, v)
 		if err != nil {

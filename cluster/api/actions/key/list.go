@@ -15,7 +15,12 @@ var listKeysAction = actions.Action{
 	Summary: "Lists the keys of the region, page by page, in the order of their creation.",
 	Params: []actions.ParamSpec{
 		pageNumberParam, pageSizeParam,
-		{Name: "Filters", Type: actions.TypeJSON, Note: `list of {"Key":...,"Values":[...]}, at most 10 of 10 values; Key: KeyState, KeySpec, KeyUsage, ProtectionLevel, CreatorType`},
+		{
+			Name: "Filters",
+			Type: actions.TypeJSON,
+			Note: `list of {"Key":...,"Values":[...]}, at most 10 of 10 values; ` +
+				`Key: KeyState, KeySpec, KeyUsage, ProtectionLevel, CreatorType`,
+		},
 	},
 	ResponseFields: slices.Concat([]actions.ResponseField{
 		{Path: "Keys.Key[].KeyId", Type: "string"},
@@ -26,7 +31,7 @@ var listKeysAction = actions.Action{
 }
 
 func handleListKeys(ctx context.Context, c *actions.Call) error {
-	return listKeys(c, ctx, func(_ *store.View, k *store.Key) error {
+	return listKeys(ctx, c, func(_ *store.View, k *store.Key) error {
 		c.Response.Text("KeyId", k.ID.String())
 		c.Response.Text("KeyArn", c.KeyARN(k.ID))
 		return nil
@@ -34,13 +39,24 @@ func handleListKeys(ctx context.Context, c *actions.Call) error {
 }
 
 var describeKeysAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionDescribeKeys,
-	Summary:        "Lists the keys as ListKeys does, each with its metadata.",
-	Params:         []actions.ParamSpec{pageNumberParam, pageSizeParam, {Name: "Filters", Type: actions.TypeJSON, Note: "as for ListKeys"}},
-	ResponseFields: slices.Concat([]actions.ResponseField{{Path: "Keys.Key[].KeyMetadata", Type: "object", Note: "as DescribeKey answers it; without that permission KeyId and Arn alone"}}, pageFields),
-	Errors:         []string{protocol.CodeInvalidParameter},
-	Handle:         handleDescribeKeys,
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeKeys,
+	Summary: "Lists the keys as ListKeys does, each with its metadata.",
+	Params: []actions.ParamSpec{
+		pageNumberParam, pageSizeParam, {Name: "Filters", Type: actions.TypeJSON, Note: "as for ListKeys"},
+	},
+	ResponseFields: slices.Concat(
+		[]actions.ResponseField{
+			{
+				Path: "Keys.Key[].KeyMetadata",
+				Type: "object",
+				Note: "as DescribeKey answers it; without that permission KeyId and Arn alone",
+			},
+		},
+		pageFields,
+	),
+	Errors: []string{protocol.CodeInvalidParameter},
+	Handle: handleDescribeKeys,
 }
 
 // handleDescribeKeys lists keys with their metadata. For a key that the caller may not describe, it writes only the ID
@@ -58,11 +74,11 @@ func handleDescribeKeys(ctx context.Context, c *actions.Call) error {
 		c.Response.End()
 		return err
 	}
-	return c.RunLargeRead(ctx, func() error { return listKeys(c, ctx, describe) })
+	return c.RunLargeRead(ctx, func() error { return listKeys(ctx, c, describe) })
 }
 
 // listKeys writes one page of keys, and calls item to write the fields of each.
-func listKeys(c *actions.Call, ctx context.Context, item func(*store.View, *store.Key) error) error {
+func listKeys(ctx context.Context, c *actions.Call, item func(*store.View, *store.Key) error) error {
 	filters, err := parseFilters(c.Params.Value("Filters"))
 	if err != nil {
 		return err

@@ -88,7 +88,10 @@ func (fs keyFilters) storeFilter(now time.Time) *store.KeyFilter {
 		return &store.KeyFilter{States: []string{}}
 	}
 	return &store.KeyFilter{Now: now,
-		States: fs.allowedValues("KeyState"), Specs: fs.allowedValues("KeySpec"), Usages: fs.allowedValues("KeyUsage"), ProtectionLevels: fs.allowedValues("ProtectionLevel")}
+		States:           fs.allowedValues("KeyState"),
+		Specs:            fs.allowedValues("KeySpec"),
+		Usages:           fs.allowedValues("KeyUsage"),
+		ProtectionLevels: fs.allowedValues("ProtectionLevel")}
 }
 
 // allowedValues returns the intersection of all filters on a property, or nil if there is no such filter.

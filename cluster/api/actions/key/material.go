@@ -9,7 +9,7 @@ import (
 
 // newMaterial generates the material of a new key version, wraps it under the binding b and tests the result. Key
 // material leaves this node only in wrapped form.
-func newMaterial(c *actions.Call, ctx context.Context, b crypto.Binding) (wrapped []byte, err error) {
+func newMaterial(ctx context.Context, c *actions.Call, b crypto.Binding) (wrapped []byte, err error) {
 	var material crypto.Secret
 	if b.Algorithm.Symmetric() {
 		material = crypto.NewMaterial(b.Algorithm)
@@ -29,12 +29,12 @@ func newMaterial(c *actions.Call, ctx context.Context, b crypto.Binding) (wrappe
 	if err != nil {
 		return nil, err
 	}
-	return wrapped, selfCheck(c, ctx, b, wrapped)
+	return wrapped, selfCheck(ctx, c, b, wrapped)
 }
 
 // selfCheck verifies that wrapped material is usable. Testing a key pair is slow and takes a slot of the asymmetric
 // queue.
-func selfCheck(c *actions.Call, ctx context.Context, b crypto.Binding, wrapped []byte) error {
+func selfCheck(ctx context.Context, c *actions.Call, b crypto.Binding, wrapped []byte) error {
 	check := func() error { return c.Config().Backend.SelfCheck(b, wrapped) }
 	if b.Algorithm.Symmetric() {
 		return check()

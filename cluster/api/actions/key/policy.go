@@ -11,16 +11,16 @@ import (
 	"meridian/store/storepb"
 )
 
-// A key has a single policy, which is called "default".
-const (
-	defaultPolicyName = "default"
-)
+// defaultPolicyName is the name of a key's only policy.
+const defaultPolicyName = "default"
 
 var getKeyPolicyAction = actions.Action{
-	Version:        protocol.KMSVersion,
-	Name:           protocol.ActionGetKeyPolicy,
-	Summary:        "Returns the policy of a key.",
-	Params:         []actions.ParamSpec{keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Note: "there is no other"}},
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionGetKeyPolicy,
+	Summary: "Returns the policy of a key.",
+	Params: []actions.ParamSpec{
+		keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Note: "there is no other"},
+	},
 	ResponseFields: []actions.ResponseField{{Path: "Policy", Type: "string", Note: "JSON text"}},
 	Errors:         keyErrors(protocol.CodeForbiddenResourceNotFound),
 	Handle:         handleGetKeyPolicy,
@@ -42,7 +42,8 @@ func handleGetKeyPolicy(ctx context.Context, c *actions.Call) error {
 
 // defaultPolicy returns the policy that is shown for a key without its own. It grants users nothing.
 func defaultPolicy(c *actions.Call) string {
-	return `{"Version":"1","Statement":[{"Sid":"default","Effect":"Allow","Principal":{"RAM":["acs:ram::` + c.Config().Account +
+	return `{"Version":"1","Statement":[{"Sid":"default","Effect":"Allow","Principal":{"RAM":["acs:ram::` +
+		c.Config().Account +
 		`:*"]},"Action":["kms:*"],"Resource":["*"]}]}`
 }
 
@@ -50,10 +51,13 @@ var setKeyPolicyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionSetKeyPolicy,
 	Summary: "Replaces the policy of a key.",
-	Params:  []actions.ParamSpec{keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Enum: []string{defaultPolicyName}}, actions.Required(actions.KeyPolicyParam)},
-	States:  editStates,
-	Errors:  keyErrors(protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedPendingDeletion),
-	Handle:  handleSetKeyPolicy,
+	Params: []actions.ParamSpec{
+		keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Enum: []string{defaultPolicyName}},
+		actions.Required(actions.KeyPolicyParam),
+	},
+	States: editStates,
+	Errors: keyErrors(protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedPendingDeletion),
+	Handle: handleSetKeyPolicy,
 }
 
 func handleSetKeyPolicy(ctx context.Context, c *actions.Call) error {
@@ -66,6 +70,7 @@ func handleSetKeyPolicy(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}}, actions.WriteSubject{Key: id})
+	command := &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id})
 	return err
 }

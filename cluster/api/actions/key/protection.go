@@ -11,17 +11,19 @@ import (
 	"meridian/store/storepb"
 )
 
-// Parameters that name the key to protect.
-const (
-	paramProtectedARN = "ProtectedResourceArn"
-)
+// paramProtectedARN names the key to protect, as an alternative to KeyId.
+const paramProtectedARN = "ProtectedResourceArn"
 
 var setDeletionProtectionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionSetDeletionProtection,
 	Summary: "Turns protection against ScheduleKeyDeletion on or off.",
 	Params: []actions.ParamSpec{
-		{Name: "ProtectedResourceArn", Type: actions.TypeKeyID, Note: "key ARN; one of it and KeyId must be there, and both must name one key"},
+		{
+			Name: "ProtectedResourceArn",
+			Type: actions.TypeKeyID,
+			Note: "key ARN; one of it and KeyId must be there, and both must name one key",
+		},
 		{Name: "KeyId", Type: actions.TypeKeyID, Note: "key id or key ARN"},
 		{Name: "EnableDeletionProtection", Type: actions.TypeBoolean, Required: true},
 		{Name: "DeletionProtectionDescription", Max: 8192, Note: "kept while protection is on"},
@@ -46,7 +48,8 @@ func handleSetDeletionProtection(ctx context.Context, c *actions.Call) error {
 		Enabled:     actions.IsTrue(c.Params.Value("EnableDeletionProtection")),
 		Description: c.Params.Value("DeletionProtectionDescription"),
 	}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: body}}, actions.WriteSubject{Key: id})
+	command := &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: body}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id})
 	return err
 }
 
@@ -73,5 +76,9 @@ func protectedKeyParam(c *actions.Call) (param string, err error) {
 
 // instanceParam returns the spec of a parameter that names an Alibaba Cloud KMS instance. Meridian has no instances.
 func instanceParam(name string) actions.ParamSpec {
-	return actions.ParamSpec{Name: name, InvalidReason: "there are no instances here; leave it out", Note: "there are no instances: a value is refused"}
+	return actions.ParamSpec{
+		Name:          name,
+		InvalidReason: "there are no instances here; leave it out",
+		Note:          "there are no instances: a value is refused",
+	}
 }

@@ -14,10 +14,15 @@ var updateRotationPolicyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionUpdateRotationPolicy,
 	Summary: "Turns automatic rotation on or off.",
-	Params:  []actions.ParamSpec{keyIDParam, {Name: "EnableAutomaticRotation", Type: actions.TypeBoolean, Required: true}, rotationIntervalParam},
-	States:  actions.CryptoStates,
-	Errors: keyErrors(protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport, protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,
-		protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
+	Params: []actions.ParamSpec{
+		keyIDParam, {Name: "EnableAutomaticRotation", Type: actions.TypeBoolean, Required: true}, rotationIntervalParam,
+	},
+	States: actions.CryptoStates,
+	Errors: keyErrors(
+		protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport,
+		protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,
+		protocol.CodeInvalidParameter, protocol.CodeMissingParameter,
+	),
 	Handle: handleUpdateRotationPolicy,
 }
 
@@ -27,18 +32,22 @@ func handleUpdateRotationPolicy(ctx context.Context, c *actions.Call) error {
 		interval, _ := actions.ParseDuration(c.Params.Value("RotationInterval"))
 		milliseconds = interval.Milliseconds()
 	}
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		body := &storepb.UpdateRotationPolicy{KeyId: actions.IDBytes(id), IntervalMs: milliseconds}
-		return &storepb.Command{Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body}}, actions.ResultErrors{
-			storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginExternal),
-			storepb.Code_UNSUPPORTED_SPEC:   wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric"),
-		}
+		return &storepb.Command{
+				Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body},
+			}, actions.ResultErrors{
+				storepb.Code_UNSUPPORTED_ORIGIN: errUnsupportedOrigin(c, id, actions.OriginExternal),
+				storepb.Code_UNSUPPORTED_SPEC: wire.NewError(
+					protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric",
+				),
+			}
 	})
 }
 
-var (
-	rotationIntervalParam = actions.ParamSpec{
-		Name: "RotationInterval", Type: actions.TypeDuration, Required: true, OnlyIf: "EnableAutomaticRotation",
-		Min: 7 * actions.SecondsPerDay, Max: 730 * actions.SecondsPerDay, Note: "needed with EnableAutomaticRotation, otherwise ignored",
-	}
-)
+var rotationIntervalParam = actions.ParamSpec{
+	Name: "RotationInterval", Type: actions.TypeDuration, Required: true, OnlyIf: "EnableAutomaticRotation",
+	Min:  7 * actions.SecondsPerDay,
+	Max:  730 * actions.SecondsPerDay,
+	Note: "needed with EnableAutomaticRotation, otherwise ignored",
+}

@@ -20,8 +20,10 @@ var enableKeyAction = actions.Action{
 }
 
 func handleEnableKey(ctx context.Context, c *actions.Call) error {
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: actions.IDBytes(id)}}}, nil
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{
+			Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: actions.IDBytes(id)}},
+		}, nil
 	})
 }
 
@@ -36,8 +38,10 @@ var disableKeyAction = actions.Action{
 }
 
 func handleDisableKey(ctx context.Context, c *actions.Call) error {
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
-		return &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: actions.IDBytes(id)}}}, nil
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{
+			Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: actions.IDBytes(id)}},
+		}, nil
 	})
 }
 
@@ -49,13 +53,16 @@ var scheduleKeyDeletionAction = actions.Action{
 		keyIDParam, {Name: "PendingWindowInDays", Type: actions.TypeInteger, Required: true, Min: 7, Max: 366},
 	},
 	States: exceptPendingDeletion,
-	Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection, protocol.CodeInvalidParameter),
+	Errors: keyErrors(
+		protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection,
+		protocol.CodeInvalidParameter,
+	),
 	Handle: handleScheduleKeyDeletion,
 }
 
 func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
 	days := c.IntParam("PendingWindowInDays")
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: actions.IDBytes(id), Days: uint32(days)},
 		}}, nil
@@ -73,7 +80,7 @@ var cancelKeyDeletionAction = actions.Action{
 }
 
 func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
 			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id)},
 		}}, nil
@@ -85,7 +92,8 @@ var updateKeyDescriptionAction = actions.Action{
 	Name:    protocol.ActionUpdateKeyDescription,
 	Summary: "Replaces the description of a key.",
 	Params: []actions.ParamSpec{
-		keyIDParam, {Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
+		keyIDParam,
+		{Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
 	},
 	States: editStates,
 	Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedPendingDeletion),
@@ -94,7 +102,7 @@ var updateKeyDescriptionAction = actions.Action{
 
 func handleUpdateKeyDescription(ctx context.Context, c *actions.Call) error {
 	description := c.Params.Value("Description")
-	return changeKey(c, ctx, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{Body: &storepb.Command_UpdateKeyDescription{
 			UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: actions.IDBytes(id), Description: description},
 		}}, nil
@@ -103,21 +111,29 @@ func handleUpdateKeyDescription(ctx context.Context, c *actions.Call) error {
 
 // changeKey authorizes the action on the key that KeyId names, and proposes the command that change returns. It writes
 // no response fields.
-func changeKey(c *actions.Call, ctx context.Context, change func(crypto.KeyID) (*storepb.Command, actions.ResultErrors)) error {
+func changeKey(
+	ctx context.Context, c *actions.Call, change func(crypto.KeyID) (*storepb.Command, actions.ResultErrors),
+) error {
 	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}
-	command, refusals := change(id)
-	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Errors: refusals})
+	command, resultErrors := change(id)
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: id, Errors: resultErrors})
 	return err
 }
 
+// Rules for the key states in which changes to a key are rejected.
 var (
-	enableDisableStates   = actions.StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed}
+	enableDisableStates = actions.StateRule{
+		PendingDeletion: protocol.CodeRejectedStateModifiedFailed,
+		PendingImport:   protocol.CodeRejectedStateModifiedFailed,
+	}
 	exceptPendingDeletion = actions.StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed}
 	editStates            = actions.StateRule{PendingDeletion: protocol.CodeRejectedPendingDeletion}
 	onlyPendingDeletion   = actions.StateRule{
-		Enabled: protocol.CodeRejectedStateModifiedFailed, Disabled: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed,
+		Enabled:       protocol.CodeRejectedStateModifiedFailed,
+		Disabled:      protocol.CodeRejectedStateModifiedFailed,
+		PendingImport: protocol.CodeRejectedStateModifiedFailed,
 	}
 )

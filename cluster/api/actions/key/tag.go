@@ -16,8 +16,10 @@ var tagResourceAction = actions.Action{
 	Name:    protocol.ActionTagResource,
 	Summary: "Sets tags on one key; a tag that is there gets the new value.",
 	Params:  []actions.ParamSpec{actions.Required(tagsParam), taggedKeyParam, secretNameParam, certificateIDParam},
-	Errors:  keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter),
-	Handle:  handleTagResource,
+	Errors: keyErrors(
+		protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter,
+	),
+	Handle: handleTagResource,
 }
 
 func handleTagResource(ctx context.Context, c *actions.Call) error {
@@ -28,11 +30,11 @@ func handleTagResource(ctx context.Context, c *actions.Call) error {
 	if len(tags) == 0 {
 		return wire.Invalid("Tags", "it holds no tag")
 	}
-	id, err := authorizeTaggedKey(c, ctx)
+	id, err := authorizeTaggedKey(ctx, c)
 	if err != nil {
 		return err
 	}
-	return tagKeys(c, ctx, []crypto.KeyID{id}, tags)
+	return tagKeys(ctx, c, []crypto.KeyID{id}, tags)
 }
 
 var tagResourcesAction = actions.Action{
@@ -40,8 +42,10 @@ var tagResourcesAction = actions.Action{
 	Name:    protocol.ActionTagResources,
 	Summary: "Sets tags on several keys, on all or none.",
 	Params:  []actions.ParamSpec{regionParam, resourceTypeParam, resourceIDsParam, numberedTagsParam},
-	Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded},
-	Handle:  handleTagResources,
+	Errors: []string{
+		protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded,
+	},
+	Handle: handleTagResources,
 }
 
 func handleTagResources(ctx context.Context, c *actions.Call) error {
@@ -49,11 +53,11 @@ func handleTagResources(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	ids, err := authorizeResourceKeys(c, ctx)
+	ids, err := authorizeResourceKeys(ctx, c)
 	if err != nil {
 		return err
 	}
-	return tagKeys(c, ctx, ids, tags)
+	return tagKeys(ctx, c, ids, tags)
 }
 
 var untagResourceAction = actions.Action{
@@ -61,7 +65,8 @@ var untagResourceAction = actions.Action{
 	Name:    protocol.ActionUntagResource,
 	Summary: "Takes tags off one key; one that is not there is no error.",
 	Params: []actions.ParamSpec{
-		{Name: "TagKeys", Type: actions.TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKeyParam, secretNameParam, certificateIDParam,
+		{Name: "TagKeys", Type: actions.TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKeyParam,
+		secretNameParam, certificateIDParam,
 	},
 	Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
 	Handle: handleUntagResource,
@@ -72,11 +77,11 @@ func handleUntagResource(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	id, err := authorizeTaggedKey(c, ctx)
+	id, err := authorizeTaggedKey(ctx, c)
 	if err != nil {
 		return err
 	}
-	return untagKeys(c, ctx, []crypto.KeyID{id}, keys, false)
+	return untagKeys(ctx, c, []crypto.KeyID{id}, keys, false)
 }
 
 var untagResourcesAction = actions.Action{
@@ -106,33 +111,33 @@ func handleUntagResources(ctx context.Context, c *actions.Call) error {
 	if len(keys) == 0 && !all {
 		return wire.Missing("TagKey.1")
 	}
-	ids, err := authorizeResourceKeys(c, ctx)
+	ids, err := authorizeResourceKeys(ctx, c)
 	if err != nil {
 		return err
 	}
-	return untagKeys(c, ctx, ids, keys, all)
+	return untagKeys(ctx, c, ids, keys, all)
 }
 
 // authorizeTaggedKey returns the ID in the parameter KeyId, and authorizes the action on that key.
-func authorizeTaggedKey(c *actions.Call, ctx context.Context) (crypto.KeyID, error) {
+func authorizeTaggedKey(ctx context.Context, c *actions.Call) (crypto.KeyID, error) {
 	if c.Params.Value(actions.ParamKeyID) == "" {
 		return crypto.KeyID{}, wire.Missing(actions.ParamKeyID)
 	}
 	return c.AuthorizeKeyWrite(ctx, actions.ParamKeyID, c.Action.Permissions[0])
 }
 
-func tagKeys(c *actions.Call, ctx context.Context, ids []crypto.KeyID, tags []*storepb.Tag) error {
+func tagKeys(ctx context.Context, c *actions.Call, ids []crypto.KeyID, tags []*storepb.Tag) error {
 	body := &storepb.TagKeys{KeyIds: keyIDsToBytes(ids), Tags: tags, Limit: maxTags}
-	return proposeForKeys(c, ctx, &storepb.Command{Body: &storepb.Command_TagKeys{TagKeys: body}})
+	return proposeForKeys(ctx, c, &storepb.Command{Body: &storepb.Command_TagKeys{TagKeys: body}})
 }
 
-func untagKeys(c *actions.Call, ctx context.Context, ids []crypto.KeyID, tagKeys []string, all bool) error {
+func untagKeys(ctx context.Context, c *actions.Call, ids []crypto.KeyID, tagKeys []string, all bool) error {
 	body := &storepb.UntagKeys{KeyIds: keyIDsToBytes(ids), TagKeys: tagKeys, All: all}
-	return proposeForKeys(c, ctx, &storepb.Command{Body: &storepb.Command_UntagKeys{UntagKeys: body}})
+	return proposeForKeys(ctx, c, &storepb.Command{Body: &storepb.Command_UntagKeys{UntagKeys: body}})
 }
 
 // proposeForKeys proposes a command on several keys. If it fails, its result names the key that caused the failure.
-func proposeForKeys(c *actions.Call, ctx context.Context, command *storepb.Command) error {
+func proposeForKeys(ctx context.Context, c *actions.Call, command *storepb.Command) error {
 	_, err := c.Propose(ctx, command, actions.WriteSubject{})
 	return err
 }

@@ -60,7 +60,8 @@ var listTagResourcesAction = actions.Action{
 	Name:    protocol.ActionListTagResources,
 	Summary: "Lists tags by key, by tag, or both; 200 rows an answer. Keys that the caller may not see are left out.",
 	Params: []actions.ParamSpec{
-		regionParam, resourceTypeParam, actions.Optional(resourceIDsParam), actions.Optional(numberedTagsParam), {Name: paramNextToken, Note: "from the answer before; only for the same caller and query"},
+		regionParam, resourceTypeParam, actions.Optional(resourceIDsParam), actions.Optional(numberedTagsParam),
+		{Name: paramNextToken, Note: "from the answer before; only for the same caller and query"},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "TagResources.TagResource[].ResourceId", Type: "string"},
@@ -82,7 +83,9 @@ func handleListTagResources(ctx context.Context, c *actions.Call) error {
 		if err := authorizeTagQuery(c, v, query.Keys); err != nil {
 			return err
 		}
-		query.Shown = func(id crypto.KeyID) (bool, error) { return c.IsAllowedOnKey(v, c.Action.Permissions[0].Action, id) }
+		query.Shown = func(id crypto.KeyID) (bool, error) {
+			return c.IsAllowedOnKey(v, c.Action.Permissions[0].Action, id)
+		}
 		rows, next, more, err := v.TagRows(query)
 		if err != nil {
 			return err
@@ -118,7 +121,9 @@ func authorizeTagQuery(c *actions.Call, v *store.View, named []crypto.KeyID) err
 			return err
 		}
 	}
-	if len(named) > 0 || slices.ContainsFunc(c.Identity.Policies, func(p *policy.Policy) bool { return p.Offers(action) }) {
+	if len(named) > 0 || slices.ContainsFunc(c.Identity.Policies, func(p *policy.Policy) bool {
+		return p.Offers(action)
+	}) {
 		return nil
 	}
 	return c.Authorize(v, action, c.ARN(actions.KeyPrefix, "*"))
@@ -138,7 +143,9 @@ func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
 		return q, err
 	}
 	for _, tag := range tags {
-		q.Have = append(q.Have, store.TagMatch{Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == ""})
+		q.Have = append(q.Have, store.TagMatch{
+			Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == "",
+		})
 	}
 	q.Keys, err = parseListedKeys(c)
 	if err != nil {

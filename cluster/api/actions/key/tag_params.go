@@ -15,13 +15,29 @@ import (
 
 // Parameters of the tag actions.
 var (
-	taggedKeyParam     = actions.ParamSpec{Name: "KeyId", Type: actions.TypeKeyID, Note: "key id or key ARN; needed, since secrets and certificates are not served"}
+	taggedKeyParam = actions.ParamSpec{
+		Name: "KeyId",
+		Type: actions.TypeKeyID,
+		Note: "key id or key ARN; needed, since secrets and certificates are not served",
+	}
 	secretNameParam    = actions.ParamSpec{Name: "SecretName", InvalidReason: "secrets are not served here; send KeyId"}
-	certificateIDParam = actions.ParamSpec{Name: "CertificateId", InvalidReason: "certificates are not served here; send KeyId"}
-	regionParam        = actions.ParamSpec{Name: "RegionId", Note: "ignored"}
-	resourceTypeParam  = actions.ParamSpec{Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not served"}
-	resourceIDsParam   = actions.ParamSpec{Name: "ResourceId", Type: actions.TypeList, Required: true, Max: maxTaggedKeys, Note: "ResourceId.N: key ids or key ARNs"}
-	numberedTagsParam  = actions.ParamSpec{Name: "Tag", Type: actions.TypeStructList, Required: true, Max: maxTags, Note: "Tag.N.Key and Tag.N.Value"}
+	certificateIDParam = actions.ParamSpec{
+		Name: "CertificateId", InvalidReason: "certificates are not served here; send KeyId",
+	}
+	regionParam       = actions.ParamSpec{Name: "RegionId", Note: "ignored"}
+	resourceTypeParam = actions.ParamSpec{
+		Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not served",
+	}
+	resourceIDsParam = actions.ParamSpec{
+		Name:     "ResourceId",
+		Type:     actions.TypeList,
+		Required: true,
+		Max:      maxTaggedKeys,
+		Note:     "ResourceId.N: key ids or key ARNs",
+	}
+	numberedTagsParam = actions.ParamSpec{
+		Name: "Tag", Type: actions.TypeStructList, Required: true, Max: maxTags, Note: "Tag.N.Key and Tag.N.Value",
+	}
 )
 
 // Limits of the tags of one key; characters, not bytes.
@@ -154,7 +170,7 @@ func parseNumberedTags(c *actions.Call) ([]*storepb.Tag, error) {
 
 // authorizeResourceKeys returns the keys that ResourceId.N names by ID or ARN, without duplicates, and checks the
 // permission on each.
-func authorizeResourceKeys(c *actions.Call, ctx context.Context) (ids []crypto.KeyID, err error) {
+func authorizeResourceKeys(ctx context.Context, c *actions.Call) (ids []crypto.KeyID, err error) {
 	if err := checkResourceType(c); err != nil {
 		return nil, err
 	}
@@ -224,6 +240,6 @@ func tagKeyProblem(key string) string {
 
 const reasonTagCharacters = `only letters, digits, blanks and / \ _ - . + = : @ are allowed`
 
-var (
-	tagsParam = actions.ParamSpec{Name: "Tags", Type: actions.TypeJSON, Note: `list of {"TagKey":...,"TagValue":...}, at most 20`}
-)
+var tagsParam = actions.ParamSpec{
+	Name: "Tags", Type: actions.TypeJSON, Note: `list of {"TagKey":...,"TagValue":...}, at most 20`,
+}

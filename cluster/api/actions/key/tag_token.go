@@ -76,7 +76,9 @@ func tagTokenBinding(c *actions.Call) crypto.Binding {
 			hashText(query, p.Value)
 		}
 	}
-	return crypto.Binding{Region: c.Config().RegionID, Purpose: crypto.PurposePlace, Name: c.Action.Name + " " + string(query.Sum(nil))}
+	return crypto.Binding{
+		Region: c.Config().RegionID, Purpose: crypto.PurposePlace, Name: c.Action.Name + " " + string(query.Sum(nil)),
+	}
 }
 
 // hashText hashes text with a length prefix, so that different lists of strings never produce the same input.
@@ -109,5 +111,7 @@ func parseTagPosition(b []byte) (at store.TagPosition, err error) {
 	if n == 0 || n > len(b)-tagPositionHeaderBytes {
 		return at, fmt.Errorf("api: place with a tag key of %d bytes in a token", n)
 	}
-	return store.TagPosition{KeyID: crypto.KeyID(b[:len(at.KeyID)]), TagKey: string(b[tagPositionHeaderBytes : tagPositionHeaderBytes+n])}, nil
+	return store.TagPosition{
+		KeyID: crypto.KeyID(b[:len(at.KeyID)]), TagKey: string(b[tagPositionHeaderBytes : tagPositionHeaderBytes+n]),
+	}, nil
 }

@@ -21,14 +21,18 @@ import (
 const maxVersions = 50
 
 var createKeyVersionAction = actions.Action{
-	Version:        protocol.KMSVersion,
-	Name:           protocol.ActionCreateKeyVersion,
-	Summary:        "Adds a version: a symmetric key seals under it from then on, one of an asymmetric key can be named in calls.",
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionCreateKeyVersion,
+	Summary: "Adds a version: a symmetric key seals under it from then on, " +
+		"one of an asymmetric key can be named in calls.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
 	States:         actions.CryptoStates,
 	ResponseFields: versionFields("KeyVersion"),
 	Errors: slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors,
-		[]string{protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation, protocol.CodeRejectedLimitExceeded}),
+		[]string{
+			protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation,
+			protocol.CodeRejectedLimitExceeded,
+		}),
 	Handle: handleCreateKeyVersion,
 }
 
@@ -36,13 +40,13 @@ var createKeyVersionAction = actions.Action{
 // under the new version before every serving node can decrypt with it. The first command adds the version and is
 // acknowledged once all serving nodes have it. The second makes the version primary.
 func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
-	k, err := findKeyToRotate(c, ctx)
+	k, err := findKeyToRotate(ctx, c)
 	if err != nil {
 		return err
 	}
 	version := crypto.NewVersionID()
 	binding := crypto.MaterialOf(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
-	wrapped, err := newMaterial(c, ctx, binding)
+	wrapped, err := newMaterial(ctx, c, binding)
 	if err != nil {
 		return err
 	}
@@ -54,7 +58,9 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 		storepb.Code_TOO_SOON: errVersionTooRecent(c, k.ID),
 		// Another version is waiting to become primary. Only the request that added it, or eventually the leader, knows
 		// when all nodes have it.
-		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another version of key "+k.ID.String()+" is being made", time.Second),
+		storepb.Code_PRIMARY_CHANGED: wire.Throttled(
+			"another version of key "+k.ID.String()+" is being made", time.Second,
+		),
 	}})
 	if err != nil {
 		return err
@@ -64,7 +70,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 		return errors.New("api: the result of AddKeyVersion holds no key")
 	}
 	if binding.Algorithm.Symmetric() {
-		if err := switchPrimary(c, ctx, k.ID, version); err != nil {
+		if err := switchPrimary(ctx, c, k.ID, version); err != nil {
 			// The version exists and will become primary. If the call reported a failure, the caller would create
 			// another.
 			return fmt.Errorf("%w: switch to version %s of key %s: %v", cluster.ErrOutcomeUnknown, version, k.ID, err)
@@ -106,7 +112,9 @@ func checkRotationLimit(c *actions.Call, v *store.View) error {
 	if err := checkRegionVersionLimit(c, v); err != nil || int(v.Totals().Versions) < limit {
 		return err
 	}
-	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
+	return wire.NewError(
+		protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)",
+	)
 }
 
 func errVersionTooRecent(c *actions.Call, id crypto.KeyID) error {
@@ -118,7 +126,7 @@ func errVersionTooRecent(c *actions.Call, id crypto.KeyID) error {
 
 // findKeyToRotate finds and authorizes the request's key, and checks that its state, its origin and the limits allow a
 // new version.
-func findKeyToRotate(c *actions.Call, ctx context.Context) (found store.Key, err error) {
+func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err error) {
 	err = c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
 		if err := c.CheckKeyState(k); err != nil {
 			return err
@@ -138,7 +146,7 @@ func findKeyToRotate(c *actions.Call, ctx context.Context) (found store.Key, err
 // switchPrimary tests the version once more as it is stored, and makes it primary. The caller's AddKeyVersion must have
 // been acknowledged, so that every serving node has the version. If this node stops before the switch, the leader
 // completes it.
-func switchPrimary(c *actions.Call, ctx context.Context, id crypto.KeyID, version crypto.VersionID) error {
+func switchPrimary(ctx context.Context, c *actions.Call, id crypto.KeyID, version crypto.VersionID) error {
 	var wrapped []byte
 	var binding crypto.Binding
 	err := c.Read(ctx, func(v *store.View) error {
@@ -153,13 +161,15 @@ func switchPrimary(c *actions.Call, ctx context.Context, id crypto.KeyID, versio
 	if err != nil {
 		return err
 	}
-	if err := selfCheck(c, ctx, binding, wrapped); err != nil {
+	if err := selfCheck(ctx, c, binding, wrapped); err != nil {
 		return err
 	}
 	c.DropPreconditions() // the authorized write is done; the switch must follow regardless
-	_, err = c.ProposeWithoutNonce(ctx, keys.SwitchPrimary(binding), actions.WriteSubject{Key: id, Errors: actions.ResultErrors{
-		storepb.Code_PRIMARY_CHANGED: errPrimaryChanged,
-	}})
+	_, err = c.ProposeWithoutNonce(ctx, keys.SwitchPrimary(binding), actions.WriteSubject{
+		Key: id, Errors: actions.ResultErrors{
+			storepb.Code_PRIMARY_CHANGED: errPrimaryChanged,
+		},
+	})
 	if err != errPrimaryChanged {
 		return err
 	}

@@ -20,18 +20,28 @@ var createAccessKeyAction = actions.Action{
 	Summary: "Makes an access key. No other answer has its secret.",
 	Params: []actions.ParamSpec{
 		optionalUserParam,
-		{Name: paramDuration, Type: actions.TypeInteger, Min: 1, Max: protocol.MaxAccessKeyDays * actions.SecondsPerDay, Note: extensionNote + ": it ends then, and is none of the user's two"},
+		{
+			Name: paramDuration,
+			Type: actions.TypeInteger,
+			Min:  1,
+			Max:  protocol.MaxAccessKeyDays * actions.SecondsPerDay,
+			Note: extensionNote + ": it ends then, and is none of the user's two",
+		},
 		{Name: paramMinSignature, Default: "v1", Enum: []string{"v1", "v3"}, Note: extensionNote},
 	},
-	ResponseFields: nestFields("AccessKey", accessKeyFields, actions.ResponseField{Path: "AccessKeySecret", Type: "string"}),
-	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
-	Handle:         userWriteHandler(createAccessKey),
+	ResponseFields: nestFields(
+		"AccessKey", accessKeyFields, actions.ResponseField{Path: "AccessKeySecret", Type: "string"},
+	),
+	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
+	Handle: userWriteHandler(createAccessKey),
 }
 
 func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err error) {
 	id, secret := access.NewAccessKey()
 	defer secret.Wipe()
-	k := &storepb.AccessKey{Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == access.V3.String()}
+	k := &storepb.AccessKey{
+		Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == access.V3.String(),
+	}
 	if seconds := c.IntParam(paramDuration); seconds > 0 {
 		k.ExpiresMs = (c.Arrived.Unix() + 1 + seconds) * 1000
 	}
@@ -88,8 +98,10 @@ var updateAccessKeyAction = actions.Action{
 	Summary:        "Switches an access key off or on.",
 	Params:         []actions.ParamSpec{optionalUserParam, accessKeyParam, actions.Required(statusParam)},
 	ResponseFields: transferFields,
-	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter},
-	Handle:         userWriteHandler(updateAccessKey),
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter,
+	},
+	Handle: userWriteHandler(updateAccessKey),
 }
 
 func updateAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
@@ -140,7 +152,9 @@ var listAccessKeysAction = actions.Action{
 }
 
 func listAccessKeys(c *actions.Call, _ *store.View, u *storepb.User) error {
-	actions.WriteList(c, "AccessKeys", "AccessKey", u.AccessKeys, func(k *storepb.AccessKey) { writeAccessKeyFields(c, k) })
+	actions.WriteList(c, "AccessKeys", "AccessKey", u.AccessKeys, func(k *storepb.AccessKey) {
+		writeAccessKeyFields(c, k)
+	})
 	return nil
 }
 
@@ -181,7 +195,11 @@ var getAccessKeyLastUsedAction = actions.Action{
 	Params:  []actions.ParamSpec{optionalUserParam, accessKeyParam},
 	ResponseFields: []actions.ResponseField{
 		{Path: "AccessKeyLastUsed.LastUsedDate", Type: "string", Note: "a time, or empty"},
-		{Path: "AccessKeyLastUsed.KnownSince", Type: "timestamp", Note: extensionNote + ": its making, or the first start of the newest node"},
+		{
+			Path: "AccessKeyLastUsed.KnownSince",
+			Type: "timestamp",
+			Note: extensionNote + ": its making, or the first start of the newest node",
+		},
 		{Path: "SilentNodes.NodeId[]", Type: "string", Note: extensionNote + ": they may know of a later use"},
 	},
 	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
@@ -197,7 +215,7 @@ func handleGetAccessKeyLastUsed(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	responses, unreachable := queryNodes(c, ctx, access.Question{AccessKeyID: k.Id})
+	responses, unreachable := queryNodes(ctx, c, access.Question{AccessKeyID: k.Id})
 	var last, since time.Time
 	for _, a := range responses {
 		last = later(last, a.LastUsed)

@@ -106,13 +106,14 @@ func listPoliciesForUser(c *actions.Call, v *store.View, u *storepb.User) error 
 }
 
 var listEntitiesForPolicyAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionListEntitiesForPolicy,
-	Summary:        "Lists the users that have a policy.",
-	Params:         []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
-	ResponseFields: append(nestFields("Users.User[]", userFields[:3], attachDateField), groupsField, actions.ResponseField{Path: "Roles.Role[]", Type: "list", Note: "empty"}),
-	Errors:         []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
-	Handle:         policyReadHandler(listEntitiesForPolicy),
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionListEntitiesForPolicy,
+	Summary: "Lists the users that have a policy.",
+	Params:  []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
+	ResponseFields: append(nestFields("Users.User[]", userFields[:3], attachDateField), groupsField,
+		actions.ResponseField{Path: "Roles.Role[]", Type: "list", Note: "empty"}),
+	Errors: []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
+	Handle: policyReadHandler(listEntitiesForPolicy),
 }
 
 func listEntitiesForPolicy(c *actions.Call, v *store.View, p *storepb.NamedPolicy) error {

@@ -14,7 +14,9 @@ import (
 
 // queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
 // nodes that did not respond.
-func queryNodes(c *actions.Call, ctx context.Context, q access.Question) (responses map[string]access.Answer, unreachable []string) {
+func queryNodes(
+	ctx context.Context, c *actions.Call, q access.Question,
+) (responses map[string]access.Answer, unreachable []string) {
 	question, _ := json.Marshal(q) // cannot fail for strings
 	responses = map[string]access.Answer{}
 	for _, r := range c.Config().Backend.Recall(ctx, access.Topic, question) {
@@ -45,10 +47,18 @@ var explainRefusalAction = actions.Action{
 	}, nestFields("Permission", []actions.ResponseField{
 		{Path: "Action", Type: "string", Note: "only if one was missing"},
 		{Path: "Resource", Type: "string", Note: "as it was judged: the key behind an alias"},
-		{Path: "Decision", Type: "string", Note: "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly"},
+		{
+			Path: "Decision",
+			Type: "string",
+			Note: "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly",
+		},
 		{Path: "PolicyName", Type: "string", Note: "empty: the key's policy"},
 		{Path: "StatementNumber", Type: "integer", Note: "from 1; 0: none allows the user anything"},
-		{Path: "Statement", Type: "string", Note: "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key"},
+		{
+			Path: "Statement",
+			Type: "string",
+			Note: "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key",
+		},
 		{Path: "Mismatches.Mismatch[]", Type: "string", Note: "Action, Resource, or operator and key of a condition"},
 	})...),
 	Errors: []string{protocol.CodeForbiddenResourceNotFound},
@@ -57,34 +67,35 @@ var explainRefusalAction = actions.Action{
 
 func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 	id := strings.ToLower(c.Param("Request"))
-	responses, unreachable := queryNodes(c, ctx, access.Question{RequestID: id})
+	responses, unreachable := queryNodes(ctx, c, access.Question{RequestID: id})
 	for node, a := range responses {
 		if a.Refusal != nil {
-			return writeRejection(c, ctx, node, a.Refusal)
+			return writeRejection(ctx, c, node, a.Refusal)
 		}
 	}
 	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "refusal of request", actions.Quoted(id))
 	if len(unreachable) > 0 {
 		e.Message += " No answer came from " + strings.Join(unreachable, ", ") + "."
 	}
-	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.RefusalsKept) + " refusals of access keys that it knows."
+	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.RefusalsKept) +
+		" refusals of access keys that it knows."
 	return e
 }
 
-func writeRejection(c *actions.Call, ctx context.Context, node string, r *access.Refusal) error {
-	a := c.Response
-	a.Text("NodeId", node)
-	a.Time("Time", r.Time)
-	a.Time("CallerTime", r.Dated)
-	a.Text("AccessKeyId", r.AccessKeyID)
-	a.Text("Principal", r.Principal)
-	a.Text("Source", r.Source)
-	a.Text("Action", r.Action)
-	a.Text("RefusedWith", r.Code)
+func writeRejection(ctx context.Context, c *actions.Call, node string, r *access.Refusal) error {
+	resp := c.Response
+	resp.Text("NodeId", node)
+	resp.Time("Time", r.Time)
+	resp.Time("CallerTime", r.Dated)
+	resp.Text("AccessKeyId", r.AccessKeyID)
+	resp.Text("Principal", r.Principal)
+	resp.Text("Source", r.Source)
+	resp.Text("Action", r.Action)
+	resp.Text("RefusedWith", r.Code)
 	if r.Denial == nil {
 		return nil
 	}
-	return writeDenial(c, ctx, r.Denial)
+	return writeDenial(ctx, c, r.Denial)
 }
 
 // hideStatement removes the statement's text from a denial, unless the caller may read the policy that contains it.
@@ -102,25 +113,25 @@ func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
 	return err
 }
 
-func writeDenial(c *actions.Call, ctx context.Context, d *access.Denial) error {
+func writeDenial(ctx context.Context, c *actions.Call, d *access.Denial) error {
 	if err := c.WithAuthView(ctx, func(v *store.View) error { return hideStatement(c, v, d) }); err != nil {
 		return err
 	}
-	a := c.Response
+	resp := c.Response
 	decision := "NotAllowed"
 	if d.RootOnly {
 		decision = "RootOnly"
 	} else if d.Denied {
 		decision = "Denied"
 	}
-	a.Object("Permission")
-	a.Text("Action", d.Action)
-	a.Text("Resource", d.Resource)
-	a.Text("Decision", decision)
-	a.Text(actions.ParamPolicyName, d.Policy)
-	a.Number("StatementNumber", int64(d.Statement))
-	a.Text("Statement", d.Text)
+	resp.Object("Permission")
+	resp.Text("Action", d.Action)
+	resp.Text("Resource", d.Resource)
+	resp.Text("Decision", decision)
+	resp.Text(actions.ParamPolicyName, d.Policy)
+	resp.Number("StatementNumber", int64(d.Statement))
+	resp.Text("Statement", d.Text)
 	c.WriteStrings("Mismatches", "Mismatch", d.Mismatch)
-	a.End()
+	resp.End()
 	return nil
 }

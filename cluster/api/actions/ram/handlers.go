@@ -13,7 +13,9 @@ import (
 // readModifyWrite runs a read-modify-write of a user or policy: plan builds a command from a view, and the command is
 // proposed. limitErr is returned if the region has reached its limit of such records. A node runs these changes one at
 // a time, because concurrent changes to one record would conflict.
-func readModifyWrite(c *actions.Call, ctx context.Context, limitErr error, plan func(*store.View) (*storepb.Command, error)) error {
+func readModifyWrite(
+	ctx context.Context, c *actions.Call, limitErr error, plan func(*store.View) (*storepb.Command, error),
+) error {
 	if err := c.AwaitConsistency(ctx); err != nil {
 		return err
 	}
@@ -24,7 +26,9 @@ func readModifyWrite(c *actions.Call, ctx context.Context, limitErr error, plan 
 			return err
 		})
 		if err == nil {
-			_, err = c.Propose(ctx, command, actions.WriteSubject{Errors: actions.ResultErrors{storepb.Code_LIMIT: cmp.Or[error](limitErr, wire.Internal(c.RequestID))}})
+			_, err = c.Propose(ctx, command, actions.WriteSubject{
+				Errors: actions.ResultErrors{storepb.Code_LIMIT: cmp.Or[error](limitErr, wire.Internal(c.RequestID))},
+			})
 		}
 		return err
 	})
@@ -33,7 +37,9 @@ func readModifyWrite(c *actions.Call, ctx context.Context, limitErr error, plan 
 // scanHandler builds the handler of a read that may scan all users or policies.
 func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
-		return c.RunLargeRead(ctx, func() error { return c.Read(ctx, func(v *store.View) error { return respond(c, v) }) })
+		return c.RunLargeRead(ctx, func() error {
+			return c.Read(ctx, func(v *store.View) error { return respond(c, v) })
+		})
 	}
 }
 

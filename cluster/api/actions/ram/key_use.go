@@ -24,9 +24,17 @@ const (
 
 // usageCoverageFields documents the fields that say how complete a usage report is.
 var usageCoverageFields = []actions.ResponseField{
-	{Path: "KnownSince", Type: "timestamp", Note: "no use is missing from then on, but on silent nodes; empty: from the beginning"},
+	{
+		Path: "KnownSince",
+		Type: "timestamp",
+		Note: "no use is missing from then on, but on silent nodes; empty: from the beginning",
+	},
 	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer, or whose build does not count"},
-	{Path: "UsesTruncated", Type: "boolean", Note: "there are more than the " + actions.Decimal(usage.MaxRows) + " latest pairs of caller and key"},
+	{
+		Path: "UsesTruncated",
+		Type: "boolean",
+		Note: "there are more than the " + actions.Decimal(usage.MaxRows) + " latest pairs of caller and key",
+	},
 }
 
 // keyUsageWriter writes the response of DescribeKeyUse. The action's own permission reveals when the key was used.
@@ -42,8 +50,12 @@ type keyUsageWriter struct {
 var describeKeyUseAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionDescribeKeyUse,
-	Summary: "Says when a key was last used, and by whom in the last " + actions.Decimal(usage.Days) + " days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
-	Params:  []actions.ParamSpec{actions.AnyKeyParam, {Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also which policies name it"}},
+	Summary: "Says when a key was last used, and by whom in the last " + actions.Decimal(usage.Days) +
+		" days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
+	Params: []actions.ParamSpec{
+		actions.AnyKeyParam,
+		{Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also which policies name it"},
+	},
 	ResponseFields: slices.Concat([]actions.ResponseField{
 		{Path: "KeyId", Type: "string"},
 		{Path: "LastUsedDate", Type: "timestamp", Note: "empty: none is known"},
@@ -52,13 +64,29 @@ var describeKeyUseAction = actions.Action{
 		{Path: "Callers.Caller[].Principal", Type: "string", Note: "the latest first; only with ram:ListUsers"},
 		{Path: "Callers.Caller[].Calls", Type: "integer"},
 		{Path: "Callers.Caller[].LastUsedDate", Type: "timestamp"},
-		{Path: "KeyVersions.KeyVersion[].KeyVersionId", Type: "string", Note: "the newest first, " + actions.Decimal(usage.MaxRows) + " at most; only with kms:ListKeyVersions"},
+		{
+			Path: "KeyVersions.KeyVersion[].KeyVersionId",
+			Type: "string",
+			Note: "the newest first, " + actions.Decimal(usage.MaxRows) + " at most; only with kms:ListKeyVersions",
+		},
 		{Path: "KeyVersions.KeyVersion[].Number", Type: "integer", Note: "1 is the oldest"},
 		{Path: "KeyVersions.KeyVersion[].LastUsedDate", Type: "timestamp"},
 		{Path: "KeyVersions.KeyVersion[].NeverUsed", Type: "boolean"},
-		{Path: "KeyPolicyUsers.UserName[]", Type: "string", Note: "whom the key's own policy names; only with kms:GetKeyPolicy"},
-		{Path: "Policies.Policy[].PolicyName", Type: "string", Note: "only with ram:ListPolicies, and ram:GetPolicy on it"},
-		{Path: "Policies.Policy[].ByPattern", Type: "boolean", Note: "it names neither the key nor an alias of it, but covers the key, and a user has it"},
+		{
+			Path: "KeyPolicyUsers.UserName[]",
+			Type: "string",
+			Note: "whom the key's own policy names; only with kms:GetKeyPolicy",
+		},
+		{
+			Path: "Policies.Policy[].PolicyName",
+			Type: "string",
+			Note: "only with ram:ListPolicies, and ram:GetPolicy on it",
+		},
+		{
+			Path: "Policies.Policy[].ByPattern",
+			Type: "boolean",
+			Note: "it names neither the key nor an alias of it, but covers the key, and a user has it",
+		},
 		{Path: "Withheld.Permission[]", Type: "string", Note: "for want of which something is left out"},
 	}, usageCoverageFields),
 	Errors: actions.AliasOrKeyErrors,
@@ -159,7 +187,8 @@ func (u *keyUsageWriter) writeVersions() error {
 		versions, err = u.view.VersionList(u.key)
 	}
 	number := len(versions)
-	actions.WriteList(u.Call, "KeyVersions", "KeyVersion", versions[:min(number, usage.MaxRows)], func(version store.ListedVersion) {
+	newest := versions[:min(number, usage.MaxRows)]
+	actions.WriteList(u.Call, "KeyVersions", "KeyVersion", newest, func(version store.ListedVersion) {
 		u.Response.Text("KeyVersionId", version.ID.String())
 		u.Response.Number("Number", int64(number))
 		u.writeLastUse(u.report.LastUse(version.ID), version.Created)

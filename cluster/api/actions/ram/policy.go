@@ -51,12 +51,16 @@ func checkAttachable(v *store.View, name string) error {
 		return nil
 	}
 	e := wire.NewError(protocol.CodeEntityNotExistPolicy, policyType(true), name)
-	e.Message = fmt.Sprintf("The system policy %s needs feature level %d of the region (meridian cluster upgrade).", name, level)
+	e.Message = fmt.Sprintf(
+		"The system policy %s needs feature level %d of the region (meridian cluster upgrade).", name, level,
+	)
 	return e
 }
 
 // policyReadHandler builds the handler of a read of the policy that the request names.
-func policyReadHandler(respond func(*actions.Call, *store.View, *storepb.NamedPolicy) error) func(context.Context, *actions.Call) error {
+func policyReadHandler(
+	respond func(*actions.Call, *store.View, *storepb.NamedPolicy) error,
+) func(context.Context, *actions.Call) error {
 	return scanHandler(func(c *actions.Call, v *store.View) error {
 		p, err := findPolicy(c, v)
 		if err != nil {
@@ -67,9 +71,11 @@ func policyReadHandler(respond func(*actions.Call, *store.View, *storepb.NamedPo
 }
 
 // policyWriteHandler is like userWriteHandler, for a custom policy.
-func policyWriteHandler(edit func(*actions.Call, *store.View, *storepb.SetNamedPolicy) error) func(context.Context, *actions.Call) error {
+func policyWriteHandler(
+	edit func(*actions.Call, *store.View, *storepb.SetNamedPolicy) error,
+) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
-		return readModifyWrite(c, ctx, nil, func(v *store.View) (*storepb.Command, error) {
+		return readModifyWrite(ctx, c, nil, func(v *store.View) (*storepb.Command, error) {
 			p, err := findPolicy(c, v)
 			if err != nil {
 				return nil, err
@@ -89,7 +95,8 @@ var createPolicyAction = actions.Action{
 	ResponseFields: nestFields("Policy", policyFields),
 	Errors: []string{
 		protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeLimitExceededPolicy, protocol.CodeMalformedPolicyDocument,
-		protocol.CodeInvalidParameterPolicyDocumentLength, protocol.CodeInvalidParameterDescriptionLength, protocol.CodeInvalidParameterPolicyNameInvalidChars,
+		protocol.CodeInvalidParameterPolicyDocumentLength, protocol.CodeInvalidParameterDescriptionLength,
+		protocol.CodeInvalidParameterPolicyNameInvalidChars,
 		protocol.CodeInvalidParameterPolicyNameLength, protocol.CodeUnsupportedOperation,
 	},
 	Handle: handleCreatePolicy,
@@ -97,8 +104,15 @@ var createPolicyAction = actions.Action{
 
 func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 	now := c.Arrived.UnixMilli()
-	return readModifyWrite(c, ctx, wire.NewError(protocol.CodeLimitExceededPolicy, MaxPolicies), func(v *store.View) (*storepb.Command, error) {
-		p := &storepb.NamedPolicy{Name: c.Param(actions.ParamPolicyName), Description: c.Param("Description"), CreatedMs: now, UpdatedMs: now, DefaultVersion: 1}
+	limitErr := wire.NewError(protocol.CodeLimitExceededPolicy, MaxPolicies)
+	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
+		p := &storepb.NamedPolicy{
+			Name:           c.Param(actions.ParamPolicyName),
+			Description:    c.Param("Description"),
+			CreatedMs:      now,
+			UpdatedMs:      now,
+			DefaultVersion: 1,
+		}
 		if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), false); err != nil {
 			return nil, err
 		}
@@ -108,7 +122,11 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 		c.Response.Object("Policy")
 		writePolicyFields(c, p)
 		c.Response.End()
-		return &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: &storepb.SetNamedPolicy{Name: p.Name, Policy: p, Limit: MaxPolicies}}}, nil
+		return &storepb.Command{
+			Body: &storepb.Command_SetNamedPolicy{
+				SetNamedPolicy: &storepb.SetNamedPolicy{Name: p.Name, Policy: p, Limit: MaxPolicies},
+			},
+		}, nil
 	})
 }
 
@@ -130,7 +148,9 @@ func addPolicyVersion(c *actions.Call, v *store.View, p *storepb.NamedPolicy, do
 		p.Versions = slices.Delete(p.Versions, oldest, oldest+1)
 	}
 	p.LastVersion++
-	p.Versions = append(p.Versions, &storepb.PolicyVersion{Number: p.LastVersion, Document: document, CreatedMs: c.Arrived.UnixMilli()})
+	p.Versions = append(p.Versions, &storepb.PolicyVersion{
+		Number: p.LastVersion, Document: document, CreatedMs: c.Arrived.UnixMilli(),
+	})
 	return nil
 }
 
@@ -140,11 +160,16 @@ var createPolicyVersionAction = actions.Action{
 	Summary: "Gives a custom policy another version.",
 	Params: []actions.ParamSpec{
 		policyNameParam, documentParam, {Name: "SetAsDefault", Type: actions.TypeBoolean, Default: "false"},
-		{Name: "RotateStrategy", Default: "None", Enum: []string{"None", "DeleteOldestNonDefaultVersionWhenLimitExceeded"}},
+		{
+			Name:    "RotateStrategy",
+			Default: "None",
+			Enum:    []string{"None", "DeleteOldestNonDefaultVersionWhenLimitExceeded"},
+		},
 	},
 	ResponseFields: nestFields("PolicyVersion", policyVersionFields),
 	Errors: []string{
-		protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument, protocol.CodeInvalidParameterPolicyDocumentLength,
+		protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument,
+		protocol.CodeInvalidParameterPolicyDocumentLength,
 		protocol.CodeLimitExceededPolicyVersion,
 	},
 	Handle: policyWriteHandler(createPolicyVersion),
@@ -152,7 +177,9 @@ var createPolicyVersionAction = actions.Action{
 
 func createPolicyVersion(c *actions.Call, v *store.View, set *storepb.SetNamedPolicy) error {
 	p := set.Policy
-	if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), c.Param("RotateStrategy") != "None"); err != nil {
+	if err := addPolicyVersion(
+		c, v, p, c.Param(actions.ParamPolicyDocument), c.Param("RotateStrategy") != "None",
+	); err != nil {
 		return err
 	}
 	if actions.IsTrue(c.Param("SetAsDefault")) {
@@ -163,10 +190,12 @@ func createPolicyVersion(c *actions.Call, v *store.View, set *storepb.SetNamedPo
 }
 
 var updatePolicyDescriptionAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionUpdatePolicyDescription,
-	Summary:        "Changes the description of a custom policy.",
-	Params:         []actions.ParamSpec{policyNameParam, {Name: "NewDescription", Required: true, AllowEmpty: true, Max: 1024}},
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionUpdatePolicyDescription,
+	Summary: "Changes the description of a custom policy.",
+	Params: []actions.ParamSpec{
+		policyNameParam, {Name: "NewDescription", Required: true, AllowEmpty: true, Max: 1024},
+	},
 	ResponseFields: nestFields("Policy", policyFields),
 	Errors:         []string{protocol.CodeEntityNotExistPolicy},
 	Handle:         policyWriteHandler(updatePolicyDescription),
@@ -224,8 +253,11 @@ var deletePolicyVersionAction = actions.Action{
 	Name:    protocol.ActionDeletePolicyVersion,
 	Summary: "Deletes a version that does not count.",
 	Params:  []actions.ParamSpec{policyNameParam, versionIDParam},
-	Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion, protocol.CodeDeleteConflictPolicyVersionDefault},
-	Handle:  policyWriteHandler(deletePolicyVersion),
+	Errors: []string{
+		protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion,
+		protocol.CodeDeleteConflictPolicyVersionDefault,
+	},
+	Handle: policyWriteHandler(deletePolicyVersion),
 }
 
 func deletePolicyVersion(c *actions.Call, _ *store.View, set *storepb.SetNamedPolicy) error {
@@ -241,9 +273,15 @@ var deletePolicyAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDeletePolicy,
 	Summary: "Deletes a custom policy that no user has.",
-	Params:  []actions.ParamSpec{policyNameParam, {Name: "CascadingDelete", Type: actions.TypeBoolean, Default: "false", Note: "also if it has several versions"}},
-	Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeDeleteConflictPolicyUser, protocol.CodeDeleteConflictPolicyVersion},
-	Handle:  policyWriteHandler(deletePolicy),
+	Params: []actions.ParamSpec{
+		policyNameParam,
+		{Name: "CascadingDelete", Type: actions.TypeBoolean, Default: "false", Note: "also if it has several versions"},
+	},
+	Errors: []string{
+		protocol.CodeEntityNotExistPolicy, protocol.CodeDeleteConflictPolicyUser,
+		protocol.CodeDeleteConflictPolicyVersion,
+	},
+	Handle: policyWriteHandler(deletePolicy),
 }
 
 func deletePolicy(c *actions.Call, v *store.View, set *storepb.SetNamedPolicy) error {
@@ -276,13 +314,16 @@ func usersByPolicy(v *store.View) (map[string][]*storepb.User, error) {
 }
 
 var getPolicyAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionGetPolicy,
-	Summary:        "Returns a policy with the version that counts.",
-	Params:         []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
-	ResponseFields: append(nestFields("Policy", policyFields, attachmentCountField), nestFields("DefaultPolicyVersion", policyVersionFields)...),
-	Errors:         []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
-	Handle:         policyReadHandler(getPolicy),
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionGetPolicy,
+	Summary: "Returns a policy with the version that counts.",
+	Params:  []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
+	ResponseFields: append(
+		nestFields("Policy", policyFields, attachmentCountField),
+		nestFields("DefaultPolicyVersion", policyVersionFields)...,
+	),
+	Errors: []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
+	Handle: policyReadHandler(getPolicy),
 }
 
 func getPolicy(c *actions.Call, v *store.View, p *storepb.NamedPolicy) error {
@@ -301,8 +342,11 @@ var getPolicyVersionAction = actions.Action{
 	Summary:        "Returns a version.",
 	Params:         []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam), versionIDParam},
 	ResponseFields: nestFields("PolicyVersion", policyVersionFields),
-	Errors:         []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion, protocol.CodeInvalidParameterPolicyType},
-	Handle:         policyReadHandler(getPolicyVersion),
+	Errors: []string{
+		protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion,
+		protocol.CodeInvalidParameterPolicyType,
+	},
+	Handle: policyReadHandler(getPolicyVersion),
 }
 
 func getPolicyVersion(c *actions.Call, _ *store.View, p *storepb.NamedPolicy) error {
@@ -324,7 +368,9 @@ var listPolicyVersionsAction = actions.Action{
 }
 
 func listPolicyVersions(c *actions.Call, _ *store.View, p *storepb.NamedPolicy) error {
-	actions.WriteList(c, "PolicyVersions", "PolicyVersion", p.Versions, func(version *storepb.PolicyVersion) { writePolicyVersionFields(c, p, version) })
+	actions.WriteList(c, "PolicyVersions", "PolicyVersion", p.Versions, func(version *storepb.PolicyVersion) {
+		writePolicyVersionFields(c, p, version)
+	})
 	return nil
 }
 

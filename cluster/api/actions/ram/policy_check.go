@@ -59,15 +59,46 @@ type policyCheck struct {
 var checkPolicyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCheckPolicy,
-	Summary: "Says who would gain and lose what by a change. It shows rights on all keys; naming one takes kms:GetKeyPolicy on it.",
+	Summary: "Says who would gain and lose what by a change. It shows rights on all keys; " +
+		"naming one takes kms:GetKeyPolicy on it.",
 	Params: []actions.ParamSpec{
-		{Name: paramChange, Required: true, Enum: []string{changeDocument, changeAttach, changeDetach, changeKeyPolicy, changeJudge}},
-		{Name: actions.ParamPolicyName, Max: policyNameParam.Max, Punctuation: policyNameParam.Punctuation, Note: "for the first three"}, policyTypeParam,
-		{Name: actions.ParamPolicyDocument, Type: actions.TypeJSON, Max: protocol.MaxPolicyBytes, Note: "for PolicyVersion"},
-		{Name: actions.ParamUserName, Max: userParam.Max, Punctuation: userParam.Punctuation, Note: "for Attach and Detach; else it leaves all other users out"},
-		{Name: actions.ParamKeyID, Type: actions.TypeKeyID, Alias: true, Note: "for KeyPolicy; Judge without it is about all keys"},
+		{
+			Name:     paramChange,
+			Required: true,
+			Enum:     []string{changeDocument, changeAttach, changeDetach, changeKeyPolicy, changeJudge},
+		},
+		{
+			Name:        actions.ParamPolicyName,
+			Max:         policyNameParam.Max,
+			Punctuation: policyNameParam.Punctuation,
+			Note:        "for the first three",
+		},
+		policyTypeParam,
+		{
+			Name: actions.ParamPolicyDocument,
+			Type: actions.TypeJSON,
+			Max:  protocol.MaxPolicyBytes,
+			Note: "for PolicyVersion",
+		},
+		{
+			Name:        actions.ParamUserName,
+			Max:         userParam.Max,
+			Punctuation: userParam.Punctuation,
+			Note:        "for Attach and Detach; else it leaves all other users out",
+		},
+		{
+			Name:  actions.ParamKeyID,
+			Type:  actions.TypeKeyID,
+			Alias: true,
+			Note:  "for KeyPolicy; Judge without it is about all keys",
+		},
 		{Name: actions.ParamPolicy, Type: actions.TypeJSON, Max: actions.KeyPolicyParam.Max, Note: "for KeyPolicy"},
-		{Name: paramWithUses, Type: actions.TypeBoolean, Default: "false", Note: "asks all nodes which of the keys the users have used, as DescribeKeyUse does"},
+		{
+			Name:    paramWithUses,
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "asks all nodes which of the keys the users have used, as DescribeKeyUse does",
+		},
 	},
 	ResponseFields: slices.Concat(nestFields("Differences.Difference[]", []actions.ResponseField{
 		{Path: "UserName", Type: "string"},
@@ -75,11 +106,19 @@ var checkPolicyAction = actions.Action{
 		{Path: "Before", Type: "string", Note: "always, never, or conditions in words"},
 		{Path: "After", Type: "string", Note: "likewise"},
 		{Path: "ResourceCount", Type: "integer"},
-		{Path: "Resources.Resource[].Arn", Type: "string", Note: "the first " + actions.Decimal(maxExamples) + "; with a * those of such a name, also later ones"},
+		{
+			Path: "Resources.Resource[].Arn",
+			Type: "string",
+			Note: "the first " + actions.Decimal(maxExamples) + "; with a * those of such a name, also later ones",
+		},
 		{Path: "Resources.Resource[].AliasName", Type: "string", Note: "one of a key's, or empty"},
 		{Path: "KeyCount", Type: "integer", Note: "how many of the resources are keys that exist"},
 		{Path: "UsedKeyCount", Type: "integer", Note: "how many of those the user has used; with WithUses"},
-		{Path: "Uses.Use[].KeyId", Type: "string", Note: "the " + actions.Decimal(maxExamples) + " that it has used last, for whatever action"},
+		{
+			Path: "Uses.Use[].KeyId",
+			Type: "string",
+			Note: "the " + actions.Decimal(maxExamples) + " that it has used last, for whatever action",
+		},
 		{Path: "Uses.Use[].AliasName", Type: "string"},
 		{Path: "Uses.Use[].Calls", Type: "integer"},
 		{Path: "Uses.Use[].LastUsedDate", Type: "timestamp"},
@@ -87,9 +126,16 @@ var checkPolicyAction = actions.Action{
 		{Path: "KeysToJudge.Key[].KeyId", Type: "string", Note: "whose policy names users and is not judged"},
 		{Path: "KeysToJudge.Key[].Digest", Type: "string", Note: "for JudgeKeyPolicy"},
 		{Path: "KeysToJudge.Key[].UnknownUsers.UserName[]", Type: "string", Note: "who will gain nothing"},
-		{Path: "IsTruncated", Type: "boolean", Note: "there are more than " + actions.Decimal(protocol.MaxDifferences) + " differences or keys"},
+		{
+			Path: "IsTruncated",
+			Type: "boolean",
+			Note: "there are more than " + actions.Decimal(protocol.MaxDifferences) + " differences or keys",
+		},
 	}, usageCoverageFields),
-	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound},
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument,
+		protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound,
+	},
 	Handle: handleCheckPolicy,
 }
 
@@ -202,7 +248,9 @@ func (pc *policyCheck) readChange(v *store.View) error {
 		return err
 	}
 	if pc.changesKeyPolicies() && pc.Param(actions.ParamKeyID) != "" {
-		k, err := pc.FindKey(v, actions.ParamKeyID, protocol.Permission{Action: "kms:GetKeyPolicy", Resource: protocol.ResourceKey})
+		k, err := pc.FindKey(v, actions.ParamKeyID, protocol.Permission{
+			Action: "kms:GetKeyPolicy", Resource: protocol.ResourceKey,
+		})
 		if err != nil {
 			return err
 		}

@@ -43,7 +43,11 @@ func bindUnenforcedPolicy(c *actions.Call, v *store.View, id crypto.KeyID) (*bou
 	ids := principals.IDs()
 	p.Bind(c.Config().Account, ids)
 	return &boundKeyPolicy{
-		key: id, policy: p, command: &storepb.SetKeyPolicy{KeyId: actions.IDBytes(id), Policy: stored.Policy, Principals: principals, SeenAt: v.Index()},
+		key:    id,
+		policy: p,
+		command: &storepb.SetKeyPolicy{
+			KeyId: actions.IDBytes(id), Policy: stored.Policy, Principals: principals, SeenAt: v.Index(),
+		},
 		unknown: slices.DeleteFunc(names, func(name string) bool { return ids[name] != "" }),
 		digest:  fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", stored.Policy, ids))),
 	}, nil
@@ -53,9 +57,12 @@ var judgeKeyPolicyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionJudgeKeyPolicy,
 	Summary: "Has a key's policy judged from now on that was stored before there were users, in any state of the key.",
-	Params:  []actions.ParamSpec{{Name: actions.ParamKeyID, Type: actions.TypeKeyID, Required: true}, {Name: paramDigest, Required: true, Max: 64, Note: "from CheckPolicy"}},
-	Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation},
-	Handle:  handleJudgeKeyPolicy,
+	Params: []actions.ParamSpec{
+		{Name: actions.ParamKeyID, Type: actions.TypeKeyID, Required: true},
+		{Name: paramDigest, Required: true, Max: 64, Note: "from CheckPolicy"},
+	},
+	Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation},
+	Handle: handleJudgeKeyPolicy,
 }
 
 func handleJudgeKeyPolicy(ctx context.Context, c *actions.Call) error {
@@ -73,6 +80,7 @@ func handleJudgeKeyPolicy(ctx context.Context, c *actions.Call) error {
 	case bound == nil || bound.digest != c.Param(paramDigest):
 		return wire.Invalid(paramDigest, "the key's policy, or a user that it names, is no longer what was checked")
 	}
-	_, err = c.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: bound.command}}, actions.WriteSubject{Key: bound.key})
+	command := &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: bound.command}}
+	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: bound.key})
 	return err
 }

@@ -78,7 +78,12 @@ type impactRow struct {
 }
 
 func newPolicyImpact(c *actions.Call) policyImpact {
-	return policyImpact{call: c, recent: recentUses{Report: new(usage.Report)}, rows: map[impactRowKey]*impactRow{}, compared: map[comparison][]policy.Difference{}}
+	return policyImpact{
+		call:     c,
+		recent:   recentUses{Report: new(usage.Report)},
+		rows:     map[impactRowKey]*impactRow{},
+		compared: map[comparison][]policy.Difference{},
+	}
 }
 
 func (im *policyImpact) compareKeys(keys []checkedKey) {
@@ -130,11 +135,16 @@ func (im *policyImpact) compareFutureResources(holders []affectedUser) {
 	c := im.call
 	prefixes := map[protocol.Resource][]string{
 		protocol.ResourceAlias: {c.ARN(actions.AliasPrefix, "")}, protocol.ResourceUser: {c.UserARN("")},
-		protocol.ResourcePolicy: {strings.TrimSuffix(c.ResourceARN(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
+		protocol.ResourcePolicy: {
+			strings.TrimSuffix(c.ResourceARN(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/",
+		},
 	}
 	for i := range holders {
 		h := &holders[i]
-		for _, form := range []protocol.Resource{protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies, protocol.ResourceAll} {
+		for _, form := range []protocol.Resource{
+			protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies,
+			protocol.ResourceAll,
+		} {
 			im.compareFuture(h, form, c.ResourceARN(form))
 		}
 		im.compareFuture(h, protocol.ResourceKey, c.ARN(actions.KeyPrefix, "*"))
@@ -205,7 +215,9 @@ func (im *policyImpact) differences(h *affectedUser, key comparison) []policy.Di
 	differences = policy.Compare(before, after, im.call.PermissionsOn(key.form))
 	for i, d := range differences {
 		joined := []string{strings.Join(d.Actions, ",")}
-		differences[i] = policy.Difference{Actions: joined, Before: actions.Excerpt(d.Before), After: actions.Excerpt(d.After)}
+		differences[i] = policy.Difference{
+			Actions: joined, Before: actions.Excerpt(d.Before), After: actions.Excerpt(d.After),
+		}
 	}
 	if len(im.compared) == protocol.MaxDifferences {
 		clear(im.compared)
@@ -236,7 +248,10 @@ func (row *impactRow) addResource(resource string) {
 func (im *policyImpact) write(v *store.View) (err error) {
 	c := im.call
 	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b impactRowKey) int {
-		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.actions, b.actions), cmp.Compare(a.before, b.before), cmp.Compare(a.after, b.after))
+		return cmp.Or(
+			cmp.Compare(a.user, b.user), cmp.Compare(a.actions, b.actions), cmp.Compare(a.before, b.before),
+			cmp.Compare(a.after, b.after),
+		)
 	})
 	actions.WriteList(c, "Differences", "Difference", names, func(name impactRowKey) {
 		c.Response.Text(actions.ParamUserName, name.user)

@@ -28,19 +28,33 @@ const (
 	extensionNote = "Meridian's own"
 )
 
+// Parameter specs that several actions share.
 var (
-	userParam              = actions.ParamSpec{Name: actions.ParamUserName, Required: true, Max: 64, Punctuation: "._-"}
-	optionalUserParam      = actions.ParamSpec{Name: actions.ParamUserName, Max: 64, Punctuation: "._-", Note: "absent: the caller, if it is a user"}
-	accessKeyParam         = actions.ParamSpec{Name: actions.ParamAccessKeyID, Required: true, Max: 128}
-	statusParam            = actions.ParamSpec{Name: actions.ParamStatus, Enum: []string{statusActive, statusInactive}}
-	policyNameParam        = actions.ParamSpec{Name: actions.ParamPolicyName, Required: true, Max: 128, Punctuation: "-"}
-	policyTypeParam        = actions.ParamSpec{Name: actions.ParamPolicyType, Enum: []string{actions.PolicyTypeSystem, actions.PolicyTypeCustom}}
+	userParam         = actions.ParamSpec{Name: actions.ParamUserName, Required: true, Max: 64, Punctuation: "._-"}
+	optionalUserParam = actions.ParamSpec{
+		Name: actions.ParamUserName, Max: 64, Punctuation: "._-", Note: "absent: the caller, if it is a user",
+	}
+	accessKeyParam  = actions.ParamSpec{Name: actions.ParamAccessKeyID, Required: true, Max: 128}
+	statusParam     = actions.ParamSpec{Name: actions.ParamStatus, Enum: []string{statusActive, statusInactive}}
+	policyNameParam = actions.ParamSpec{
+		Name: actions.ParamPolicyName, Required: true, Max: 128, Punctuation: "-",
+	}
+	policyTypeParam = actions.ParamSpec{
+		Name: actions.ParamPolicyType, Enum: []string{actions.PolicyTypeSystem, actions.PolicyTypeCustom},
+	}
 	policyDescriptionParam = actions.ParamSpec{Name: "Description", Max: 1024}
-	documentParam          = actions.ParamSpec{Name: actions.ParamPolicyDocument, Type: actions.TypeJSON, Required: true, Max: protocol.MaxPolicyBytes}
-	versionIDParam         = actions.ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
-	markerParam            = actions.ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
-	maxItemsParam          = actions.ParamSpec{Name: "MaxItems", Type: actions.TypeInteger, Default: "100", Min: 1, Max: 1000}
-	attachParams           = []actions.ParamSpec{actions.Required(policyTypeParam), policyNameParam, userParam, {Name: "ResourceGroupId", InvalidReason: "there are no resource groups"}}
+	documentParam          = actions.ParamSpec{
+		Name: actions.ParamPolicyDocument, Type: actions.TypeJSON, Required: true, Max: protocol.MaxPolicyBytes,
+	}
+	versionIDParam = actions.ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
+	markerParam    = actions.ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
+	maxItemsParam  = actions.ParamSpec{
+		Name: "MaxItems", Type: actions.TypeInteger, Default: "100", Min: 1, Max: 1000,
+	}
+	attachParams = []actions.ParamSpec{
+		actions.Required(policyTypeParam), policyNameParam, userParam,
+		{Name: "ResourceGroupId", InvalidReason: "there are no resource groups"},
+	}
 )
 
 func userProfileParams(prefix string) (all []actions.ParamSpec) {
@@ -50,6 +64,7 @@ func userProfileParams(prefix string) (all []actions.ParamSpec) {
 	return all
 }
 
+// Response fields that several actions share.
 var (
 	userFields = []actions.ResponseField{
 		{Path: "UserId", Type: "string", Note: "digits"},
@@ -67,10 +82,18 @@ var (
 		{Path: "KeyMakingRate", Type: "integer"},
 		{Path: "WriteRate", Type: "integer"},
 		{Path: "OriginalUserId", Type: "string", Note: extensionNote + ": the id in the region that created the user"},
-		{Path: "ImportedFrom", Type: "string", Note: extensionNote + ": the regions that the user was imported from, separated by commas"},
+		{
+			Path: "ImportedFrom",
+			Type: "string",
+			Note: extensionNote + ": the regions that the user was imported from, separated by commas",
+		},
 	}
 	transferFields = []actions.ResponseField{
-		{Path: "ExportedTo.RegionId[]", Type: "string", Note: extensionNote + ": other regions that may have the access key"},
+		{
+			Path: "ExportedTo.RegionId[]",
+			Type: "string",
+			Note: extensionNote + ": other regions that may have the access key",
+		},
 		{Path: "ImportedFrom", Type: "string", Note: extensionNote},
 	}
 	accessKeyFields = slices.Concat([]actions.ResponseField{

@@ -16,7 +16,12 @@ import (
 )
 
 func rateParam(name, calls string) actions.ParamSpec {
-	return actions.ParamSpec{Name: name, Type: actions.TypeInteger, Max: 1_000_000, Note: "calls a second on each node, 0 for any number: " + calls}
+	return actions.ParamSpec{
+		Name: name,
+		Type: actions.TypeInteger,
+		Max:  1_000_000,
+		Note: "calls a second on each node, 0 for any number: " + calls,
+	}
 }
 
 // findUser returns the user that the request is about, without its expired access keys.
@@ -33,7 +38,9 @@ func findUser(c *actions.Call, v *store.View) (*storepb.User, error) {
 }
 
 // userReadHandler builds the handler of a read of the user that the request is about.
-func userReadHandler(respond func(*actions.Call, *store.View, *storepb.User) error) func(context.Context, *actions.Call) error {
+func userReadHandler(
+	respond func(*actions.Call, *store.View, *storepb.User) error,
+) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		return c.Read(ctx, func(v *store.View) error {
 			u, err := findUser(c, v)
@@ -47,9 +54,11 @@ func userReadHandler(respond func(*actions.Call, *store.View, *storepb.User) err
 
 // userWriteHandler builds the handler of a write to a user. edit receives a command that holds the user's current
 // record; it modifies the command and writes the response.
-func userWriteHandler(edit func(*actions.Call, *store.View, *storepb.SetUser) error) func(context.Context, *actions.Call) error {
+func userWriteHandler(
+	edit func(*actions.Call, *store.View, *storepb.SetUser) error,
+) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
-		return readModifyWrite(c, ctx, nil, func(v *store.View) (*storepb.Command, error) {
+		return readModifyWrite(ctx, c, nil, func(v *store.View) (*storepb.Command, error) {
 			u, err := findUser(c, v)
 			if err != nil {
 				return nil, err
@@ -70,7 +79,8 @@ var createUserAction = actions.Action{
 	Params:         append([]actions.ParamSpec{userParam}, userProfileParams("")...),
 	ResponseFields: nestFields("User", userFields),
 	Errors: []string{
-		protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser, protocol.CodeInvalidParameterUserNameInvalidChars,
+		protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser,
+		protocol.CodeInvalidParameterUserNameInvalidChars,
 		protocol.CodeInvalidParameterUserNameLength, protocol.CodeUnsupportedOperation,
 	},
 	Handle: handleCreateUser,
@@ -80,9 +90,11 @@ func handleCreateUser(ctx context.Context, c *actions.Call) error {
 	now := c.Arrived.UnixMilli()
 	u := &storepb.User{Id: newUserID(), Name: c.UserName(), CreatedMs: now, UpdatedMs: now}
 	copyUserProfile(c, u, "")
-	return readModifyWrite(c, ctx, wire.NewError(protocol.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
+	limitErr := wire.NewError(protocol.CodeLimitExceededUser, MaxUsers)
+	return readModifyWrite(ctx, c, limitErr, func(v *store.View) (*storepb.Command, error) {
 		writeUser(c, u)
-		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}}}, checkNameAvailable(v, u.Name)
+		set := &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}
+		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}}, checkNameAvailable(v, u.Name)
 	})
 }
 
@@ -96,7 +108,9 @@ func checkNameAvailable(v *store.View, name string) error {
 
 // copyUserProfile copies the descriptive parameters that were sent, including empty ones, to u.
 func copyUserProfile(c *actions.Call, u *storepb.User, prefix string) {
-	fields := map[string]*string{"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments}
+	fields := map[string]*string{
+		"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments,
+	}
 	for name, field := range fields {
 		if value, sent := c.Params.Get(prefix + name); sent {
 			*field = value
@@ -105,13 +119,18 @@ func copyUserProfile(c *actions.Call, u *storepb.User, prefix string) {
 }
 
 var updateUserAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionUpdateUser,
-	Summary:        "Changes the texts of a user that are sent. A new name needs the permission too; what policies of keys grant stays with the user.",
-	Params:         append([]actions.ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Punctuation: userParam.Punctuation}}, userProfileParams("New")...),
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionUpdateUser,
+	Summary: "Changes the texts of a user that are sent. A new name needs the permission too; " +
+		"what policies of keys grant stays with the user.",
+	Params: append(
+		[]actions.ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Punctuation: userParam.Punctuation}},
+		userProfileParams("New")...,
+	),
 	ResponseFields: nestFields("User", userFields),
 	Errors: []string{
-		protocol.CodeEntityNotExistUser, protocol.CodeEntityAlreadyExistsUser, protocol.CodeInvalidParameterNewUserNameInvalidChars,
+		protocol.CodeEntityNotExistUser, protocol.CodeEntityAlreadyExistsUser,
+		protocol.CodeInvalidParameterNewUserNameInvalidChars,
 		protocol.CodeInvalidParameterNewUserNameLength,
 	},
 	Handle: userWriteHandler(updateUser),
@@ -135,7 +154,8 @@ func updateUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 var restrictUserAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRestrictUser,
-	Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. What is absent stays.",
+	Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. " +
+		"What is absent stays.",
 	Params: []actions.ParamSpec{
 		userParam, statusParam,
 		rateParam("SymmetricRate", "the crypto actions that use no key pair"),
@@ -155,7 +175,12 @@ func restrictUser(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
 		set.Withdraws = status == statusInactive
 	}
 	r := cmp.Or(u.Rates, new(storepb.Rates))
-	fields := map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes}
+	fields := map[string]*uint32{
+		"SymmetricRate":  &r.Symmetric,
+		"AsymmetricRate": &r.Asymmetric,
+		"KeyMakingRate":  &r.KeyMaking,
+		"WriteRate":      &r.Writes,
+	}
 	for name, field := range fields {
 		if c.Param(name) != "" {
 			u.Rates = r
@@ -172,8 +197,11 @@ var deleteUserAction = actions.Action{
 	Name:    protocol.ActionDeleteUser,
 	Summary: "Deletes a user once its access keys are deleted and its policies detached.",
 	Params:  []actions.ParamSpec{userParam},
-	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey, protocol.CodeDeleteConflictUserPolicy},
-	Handle:  userWriteHandler(deleteUser),
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey,
+		protocol.CodeDeleteConflictUserPolicy,
+	},
+	Handle: userWriteHandler(deleteUser),
 }
 
 func deleteUser(_ *actions.Call, _ *store.View, set *storepb.SetUser) error {
@@ -239,7 +267,9 @@ var unbindMFADeviceAction = actions.Action{
 // notExistHandler builds the handler of an action on something that Meridian's users never have, such as a login
 // profile. It fails with code if the user exists.
 func notExistHandler(code string) func(context.Context, *actions.Call) error {
-	return userReadHandler(func(_ *actions.Call, _ *store.View, u *storepb.User) error { return wire.NewError(code, u.Name) })
+	return userReadHandler(func(_ *actions.Call, _ *store.View, u *storepb.User) error {
+		return wire.NewError(code, u.Name)
+	})
 }
 
 var listUsersAction = actions.Action{
@@ -264,23 +294,23 @@ func writeUser(c *actions.Call, u *storepb.User) {
 }
 
 func writeUserFields(c *actions.Call, u *storepb.User) {
-	a := c.Response
-	a.Text("UserId", u.Id)
-	a.Text("UserName", u.Name)
-	a.Text("DisplayName", u.DisplayName)
-	a.Text("MobilePhone", u.MobilePhone)
-	a.Text("Email", u.Email)
-	a.Text("Comments", u.Comments)
-	a.Time("CreateDate", time.UnixMilli(u.CreatedMs))
-	a.Time("UpdateDate", time.UnixMilli(u.UpdatedMs))
-	a.Text("LastLoginDate", "")
-	a.Text(actions.ParamStatus, activeStatus(u.Disabled))
-	a.Number("SymmetricRate", int64(u.Rates.GetSymmetric()))
-	a.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
-	a.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
-	a.Number("WriteRate", int64(u.Rates.GetWrites()))
-	a.Text("OriginalUserId", u.OriginalID())
-	a.Text("ImportedFrom", strings.Join(importSources(u), ","))
+	resp := c.Response
+	resp.Text("UserId", u.Id)
+	resp.Text("UserName", u.Name)
+	resp.Text("DisplayName", u.DisplayName)
+	resp.Text("MobilePhone", u.MobilePhone)
+	resp.Text("Email", u.Email)
+	resp.Text("Comments", u.Comments)
+	resp.Time("CreateDate", time.UnixMilli(u.CreatedMs))
+	resp.Time("UpdateDate", time.UnixMilli(u.UpdatedMs))
+	resp.Text("LastLoginDate", "")
+	resp.Text(actions.ParamStatus, activeStatus(u.Disabled))
+	resp.Number("SymmetricRate", int64(u.Rates.GetSymmetric()))
+	resp.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
+	resp.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
+	resp.Number("WriteRate", int64(u.Rates.GetWrites()))
+	resp.Text("OriginalUserId", u.OriginalID())
+	resp.Text("ImportedFrom", strings.Join(importSources(u), ","))
 }
 
 // importSources returns the regions that a user was imported from. Before feature level 7, only its policies and access

@@ -27,15 +27,25 @@ const (
 var exportUserAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionExportUser,
-	Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, and notes in the access keys where they went.",
+	Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, " +
+		"and notes in the access keys where they went.",
 	Params: []actions.ParamSpec{
-		userParam, {Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"}, actions.TransportVersionParam,
-		{Name: paramTransportKey, Type: actions.TypeBase64, Required: true, Max: crypto.TransportPublicBytes, Note: "as GetTransportKey answers it there; it has to be pinned, whatever export.allow says"},
+		userParam, {Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"},
+		actions.TransportVersionParam,
+		{
+			Name:     paramTransportKey,
+			Type:     actions.TypeBase64,
+			Required: true,
+			Max:      crypto.TransportPublicBytes,
+			Note:     "as GetTransportKey answers it there; it has to be pinned, whatever export.allow says",
+		},
 		{Name: actions.ParamWithAccessKeys, Type: actions.TypeBoolean, Default: "true"},
 	},
 	ResponseFields: []actions.ResponseField{{Path: "Parcel", Type: "base64", Note: "for ImportUser; it is not signed"}},
-	Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation},
-	Handle:         userWriteHandler(exportUser),
+	Errors: []string{
+		protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation,
+	},
+	Handle: userWriteHandler(exportUser),
 }
 
 // exportUser encrypts a user with its access keys and policies for another region. It is a write, so the bundle is
@@ -45,7 +55,12 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	if err != nil {
 		return err
 	}
-	p := &storepb.Parcel{Account: c.Config().Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: actions.IsTrue(c.Param(actions.ParamWithAccessKeys))}
+	p := &storepb.Parcel{
+		Account:        c.Config().Account,
+		MadeMs:         c.Arrived.UnixMilli(),
+		User:           proto.CloneOf(set.User),
+		WithAccessKeys: actions.IsTrue(c.Param(actions.ParamWithAccessKeys)),
+	}
 	defer wipeBundle(p)
 	// The history of transfers is specific to this region, and an older build would reject it.
 	p.User.Transfers = nil
@@ -62,9 +77,18 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 		return err
 	}
 	if len(plaintext) > batch.MaxBytes/2 {
-		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name,
+			"the keys that the user's policies name have too many aliases to travel with them")
 	}
-	message, err := public.Seal(crypto.Journey{From: c.Config().RegionID, To: c.Param(actions.ParamTo), Version: c.TransportVersion(), Purpose: crypto.CarriesUser}, plaintext)
+	message, err := public.Seal(
+		crypto.Journey{
+			From:    c.Config().RegionID,
+			To:      c.Param(actions.ParamTo),
+			Version: c.TransportVersion(),
+			Purpose: crypto.CarriesUser,
+		},
+		plaintext,
+	)
 	c.Response.Base64("Parcel", message)
 	return err
 }

@@ -26,22 +26,36 @@ var importUserAction = actions.Action{
 	Version:   protocol.MeridianVersion,
 	Name:      protocol.ActionImportUser,
 	TakesRows: true,
-	Summary:   "Says what a parcel of ExportUser changes here, and does it. The body is the parcel behind its length in four bytes; the answer has members.",
+	Summary: "Says what a parcel of ExportUser changes here, and does it. " +
+		"The body is the parcel behind its length in four bytes; the answer has members.",
 	Params: []actions.ParamSpec{
-		{Name: actions.ParamFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"}, actions.TransportVersionParam,
+		{Name: actions.ParamFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"},
+		actions.TransportVersionParam,
 		{Name: actions.ParamApply, Type: actions.TypeBoolean, Default: "false", Note: "without it nothing changes"},
-		{Name: paramRecreate, Type: actions.TypeBoolean, Default: "false", Note: "create the user although it was deleted in this region"},
+		{
+			Name:    paramRecreate,
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "create the user although it was deleted in this region",
+		},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "UserName", Type: "string"},
 		{Path: "ExportDate", Type: "timestamp"},
 		{Path: "Changes.Change[]", Type: "string", Note: "in words"},
 		{Path: "LeftOut.Item[]", Type: "string", Note: "what can't be mapped, or stays as it is here, and why"},
-		{Path: "Findings.Finding[]", Type: "string", Note: "the parts of its policies that can never match here, and the Denies on single keys that the import ends"},
+		{
+			Path: "Findings.Finding[]",
+			Type: "string",
+			Note: "the parts of its policies that can never match here, " +
+				"and the Denies on single keys that the import ends",
+		},
 	},
 	Errors: []string{
-		protocol.CodeEntityAlreadyExistsUser, protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument,
-		protocol.CodeLimitExceededUserPolicy, protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException,
+		protocol.CodeEntityAlreadyExistsUser, protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeEntityNotExistPolicy,
+		protocol.CodeMalformedPolicyDocument,
+		protocol.CodeLimitExceededUserPolicy, protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation,
+		protocol.CodeParseRequestParameterException,
 	},
 	Handle: handleImportUser,
 }
@@ -49,14 +63,15 @@ var importUserAction = actions.Action{
 // handleImportUser writes the policies first and the user last, so that repeating an interrupted import completes it.
 func handleImportUser(ctx context.Context, c *actions.Call) error {
 	if !actions.IsTrue(c.Param(actions.ParamApply)) {
-		_, err := planImport(c, ctx)
+		_, err := planImport(ctx, c)
 		return err
 	}
-	if _, err := c.Propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, actions.WriteSubject{}); err != nil {
+	command := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+	if _, err := c.Propose(ctx, command, actions.WriteSubject{}); err != nil {
 		return err
 	}
 	for c.Config().Now().Sub(c.Arrived) <= actions.MaxWait {
-		commands, err := planImport(c, ctx)
+		commands, err := planImport(ctx, c)
 		for i := 0; err == nil && i < len(commands); i++ {
 			_, err = c.ProposeWithoutNonce(ctx, commands[i], actions.WriteSubject{})
 		}
@@ -68,26 +83,26 @@ func handleImportUser(ctx context.Context, c *actions.Call) error {
 }
 
 // planImport writes the changes that the import would make to the response, and returns the commands that make them.
-func planImport(c *actions.Call, ctx context.Context) (commands []*storepb.Command, _ error) {
+func planImport(ctx context.Context, c *actions.Call) (commands []*storepb.Command, _ error) {
 	err := c.Read(ctx, func(v *store.View) error {
 		if err := actions.RequireFeatureLevel(v, store.AccessLevel); err != nil {
 			return err
 		}
-		a := &importPlan{Call: c, view: v, from: c.Param(actions.ParamFrom), bundle: new(storepb.Parcel)}
-		defer wipeBundle(a.bundle)
-		if err := a.decryptBundle(); err != nil {
+		imp := &importPlan{Call: c, view: v, from: c.Param(actions.ParamFrom), bundle: new(storepb.Parcel)}
+		defer wipeBundle(imp.bundle)
+		if err := imp.decryptBundle(); err != nil {
 			return err
 		}
-		c.Record.Param(actions.ParamUserName, a.bundle.User.Name)
-		if err := a.plan(); err != nil {
+		c.Record.Param(actions.ParamUserName, imp.bundle.User.Name)
+		if err := imp.plan(); err != nil {
 			return err
 		}
-		c.Response.Text(actions.ParamUserName, a.bundle.User.Name)
-		c.Response.Time("ExportDate", time.UnixMilli(a.bundle.MadeMs))
-		c.WriteStrings("Changes", "Change", a.changes)
-		c.WriteStrings("LeftOut", "Item", a.leftOut)
-		c.WriteStrings("Findings", "Finding", a.findings)
-		commands = a.commands
+		c.Response.Text(actions.ParamUserName, imp.bundle.User.Name)
+		c.Response.Time("ExportDate", time.UnixMilli(imp.bundle.MadeMs))
+		c.WriteStrings("Changes", "Change", imp.changes)
+		c.WriteStrings("LeftOut", "Item", imp.leftOut)
+		c.WriteStrings("Findings", "Finding", imp.findings)
+		commands = imp.commands
 		return nil
 	})
 	return commands, err
@@ -106,32 +121,33 @@ type importPlan struct {
 	findings         []string // the linter's findings in the rewritten policies, and the Denies that are lifted
 }
 
-func (a *importPlan) addChange(format string, args ...any) {
-	a.changes = append(a.changes, fmt.Sprintf(format, args...))
+func (imp *importPlan) addChange(format string, args ...any) {
+	imp.changes = append(imp.changes, fmt.Sprintf(format, args...))
 }
 
-func (a *importPlan) addLeftOut(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(a.leftOut, text) {
-		a.leftOut = append(a.leftOut, text)
+func (imp *importPlan) addLeftOut(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(imp.leftOut, text) {
+		imp.leftOut = append(imp.leftOut, text)
 	}
 }
 
 // decryptBundle decrypts and validates the bundle in the request body. It rejects fields that this build does not know.
-func (a *importPlan) decryptBundle() error {
-	if !crypto.ValidRegion(a.from) {
+func (imp *importPlan) decryptBundle() error {
+	if !crypto.ValidRegion(imp.from) {
 		return wire.Invalid(actions.ParamFrom, "it must be lower-case letters, digits and hyphens")
 	}
-	plaintext, err := a.DecryptMessage(a.view, batch.NewReader(a.Body), crypto.CarriesUser)
+	plaintext, err := imp.DecryptMessage(imp.view, batch.NewReader(imp.Body), crypto.CarriesUser)
 	if err != nil {
 		return err
 	}
 	defer plaintext.Wipe()
-	if proto.Unmarshal(plaintext, a.bundle) != nil || !isValidBundle(a.bundle) {
+	if proto.Unmarshal(plaintext, imp.bundle) != nil || !isValidBundle(imp.bundle) {
 		return wire.Unreadable("the message holds no user")
 	}
-	return protorange.Range(a.bundle.ProtoReflect(), func(at protopath.Values) error {
+	return protorange.Range(imp.bundle.ProtoReflect(), func(at protopath.Values) error {
 		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
-			return wire.NewError(protocol.CodeUnsupportedOperation, a.Action.Name, "the user has something that this build does not know; upgrade this region first")
+			return wire.NewError(protocol.CodeUnsupportedOperation, imp.Action.Name,
+				"the user has something that this build does not know; upgrade this region first")
 		}
 		return nil
 	})
@@ -158,9 +174,13 @@ func isValidBundle(p *storepb.Parcel) bool {
 			(at.System || named.Default() != nil && fits(policyDescriptionParam, named.Description))
 	}
 	for _, aliases := range p.GetAliases() {
-		ok = ok && !slices.ContainsFunc(aliases.GetNames(), func(name string) bool { return !actions.IsAliasName(name) })
+		ok = ok && !slices.ContainsFunc(aliases.GetNames(), func(name string) bool {
+			return !actions.IsAliasName(name)
+		})
 	}
-	return ok && !slices.ContainsFunc(p.GetKeyPolicies(), func(id string) bool { return wholeKeyID.FindString(id) != id })
+	return ok && !slices.ContainsFunc(p.GetKeyPolicies(), func(id string) bool {
+		return wholeKeyID.FindString(id) != id
+	})
 }
 
 func bundlePolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
@@ -172,87 +192,98 @@ func bundlePolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 	return nil
 }
 
-func (a *importPlan) plan() error {
-	deleted, err := a.view.DeletedUser(a.bundle.User.OriginalID())
+func (imp *importPlan) plan() error {
+	deleted, err := imp.view.DeletedUser(imp.bundle.User.OriginalID())
 	if err != nil {
 		return err
 	}
-	if deleted != nil && !actions.IsTrue(a.Param(paramRecreate)) {
-		a.addLeftOut("the user was deleted here, and stays deleted; --recreate creates it again")
+	if deleted != nil && !actions.IsTrue(imp.Param(paramRecreate)) {
+		imp.addLeftOut("the user was deleted here, and stays deleted; --recreate creates it again")
 		return nil
 	}
-	before, err := a.planUser()
+	before, err := imp.planUser()
 	if err != nil {
 		return err
 	}
 	if before == nil {
-		a.user.Transfers = proto.CloneOf(deleted).GetTransfers()
+		imp.user.Transfers = proto.CloneOf(deleted).GetTransfers()
 	}
-	if err := a.planRevision(); err != nil {
+	if err := imp.planRevision(); err != nil {
 		return err
 	}
-	if err := cmp.Or(a.planAccessKeys(), a.planPolicies()); err != nil {
+	if err := cmp.Or(imp.planAccessKeys(), imp.planPolicies()); err != nil {
 		return err
 	}
-	if !proto.Equal(before, a.user) {
-		a.user.UpdatedMs = a.Arrived.UnixMilli()
-		set := &storepb.SetUser{Name: a.user.Name, Revision: a.user.Revision, User: a.user, Limit: MaxUsers}
-		a.commands = append(a.commands, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}})
+	if !proto.Equal(before, imp.user) {
+		imp.user.UpdatedMs = imp.Arrived.UnixMilli()
+		set := &storepb.SetUser{Name: imp.user.Name, Revision: imp.user.Revision, User: imp.user, Limit: MaxUsers}
+		imp.commands = append(imp.commands, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}})
 	}
 	return nil
 }
 
-// planUser sets a.user and returns the existing user, or nil if there is none. It rejects a different user of the same
-// name, who must not get the imported access keys or lend them its permissions.
-func (a *importPlan) planUser() (*storepb.User, error) {
-	exported := a.bundle.User
-	now := a.Arrived.UnixMilli()
+// planUser sets imp.user and returns the existing user, or nil if there is none. It rejects a different user of the
+// same name, who must not get the imported access keys or lend them its permissions.
+func (imp *importPlan) planUser() (*storepb.User, error) {
+	exported := imp.bundle.User
+	now := imp.Arrived.UnixMilli()
 	first := exported.OriginalID()
-	before, err := a.view.User(exported.Name)
-	a.user = proto.CloneOf(before)
+	before, err := imp.view.User(exported.Name)
+	imp.user = proto.CloneOf(before)
 	switch {
 	case err != nil:
 		return nil, err
 	case before == nil:
-		a.user = &storepb.User{
+		imp.user = &storepb.User{
 			Id: newUserID(), FirstId: first, Name: exported.Name, CreatedMs: now, Rates: exported.Rates,
-			DisplayName: exported.DisplayName, MobilePhone: exported.MobilePhone, Email: exported.Email, Comments: exported.Comments,
+			DisplayName: exported.DisplayName,
+			MobilePhone: exported.MobilePhone,
+			Email:       exported.Email,
+			Comments:    exported.Comments,
 		}
-		a.addChange("the user is made")
+		imp.addChange("the user is made")
 	case before.OriginalID() != first:
-		return nil, errImportConflict(protocol.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", exported.Name, a.from)
+		return nil, errImportConflict(
+			protocol.CodeEntityAlreadyExistsUser,
+			"User %s of this region is another than that of %s; delete or rename one of them.", exported.Name, imp.from,
+		)
 	}
-	a.user.AccessKeys = slices.DeleteFunc(a.user.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(a.Arrived) })
-	if exported.Disabled && !a.user.Disabled {
-		a.user.Disabled = true
-		a.addChange("the user is disabled, as in %s", a.from)
-	} else if a.user.Disabled && !exported.Disabled {
-		a.addLeftOut("the user stays disabled")
+	imp.user.AccessKeys = slices.DeleteFunc(imp.user.AccessKeys, func(k *storepb.AccessKey) bool {
+		return k.Ended(imp.Arrived)
+	})
+	if exported.Disabled && !imp.user.Disabled {
+		imp.user.Disabled = true
+		imp.addChange("the user is disabled, as in %s", imp.from)
+	} else if imp.user.Disabled && !exported.Disabled {
+		imp.addLeftOut("the user stays disabled")
 	}
 	return before, nil
 }
 
 // planRevision rejects an export that is older than one that was imported before. Every export is a write to the user's
 // record in its region, so the record's revision orders the exports without a clock.
-func (a *importPlan) planRevision() error {
-	if !actions.HasFeatureLevel(a.view, store.PolicyLevel) {
-		a.addLeftOut("this region needs feature level %d to recognize an older export, or a policy or user that was removed here: "+
-			"check the changes yourself, or run meridian cluster upgrade first", store.PolicyLevel)
+func (imp *importPlan) planRevision() error {
+	if !actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
+		imp.addLeftOut(
+			"this region needs feature level %d to recognize an older export, "+
+				"or a policy or user that was removed here: "+
+				"check the changes yourself, or run meridian cluster upgrade first", store.PolicyLevel,
+		)
 		return nil
 	}
-	transfer := a.user.TransferWith(a.from)
-	if a.bundle.User.Revision < transfer.ImportedRevision {
+	transfer := imp.user.TransferWith(imp.from)
+	if imp.bundle.User.Revision < transfer.ImportedRevision {
 		return errImportConflict(protocol.CodeEntityAlreadyExistsUser,
-			"This region has imported a newer export of user %s; export the user again in %s.", a.user.Name, a.from)
+			"This region has imported a newer export of user %s; export the user again in %s.", imp.user.Name, imp.from)
 	}
-	transfer.ImportedRevision = a.bundle.User.Revision
+	transfer.ImportedRevision = imp.bundle.User.Revision
 	return nil
 }
 
 // localUserWarning returns a warning suffix for a change that grants something to a user created in this region,
 // because an export is not authenticated.
-func (a *importPlan) localUserWarning() string {
-	if a.user.FirstId == "" {
+func (imp *importPlan) localUserWarning() string {
+	if imp.user.FirstId == "" {
 		return protocol.ToLocalUser
 	}
 	return ""
@@ -266,25 +297,33 @@ func errImportConflict(code, format string, args ...any) error {
 
 // planAccessKeys adds the exported access keys, and disables those that were revoked in the source region. It never
 // undoes a revocation made in this region.
-func (a *importPlan) planAccessKeys() error {
-	for _, k := range a.user.AccessKeys {
-		exported := a.bundle.User.AccessKey(k.Id)
-		gone := exported == nil && a.bundle.WithAccessKeys && k.ImportedFrom == a.from && k.CreatedMs < a.bundle.MadeMs
+func (imp *importPlan) planAccessKeys() error {
+	for _, k := range imp.user.AccessKeys {
+		exported := imp.bundle.User.AccessKey(k.Id)
+		gone := exported == nil && imp.bundle.WithAccessKeys && k.ImportedFrom == imp.from &&
+			k.CreatedMs < imp.bundle.MadeMs
 		switch {
 		case !k.Inactive && (gone || exported.GetInactive()):
 			k.Inactive = true
-			a.addChange("access key %s is disabled: it no longer works in %s", k.Id, a.from)
-		case !k.Inactive && !a.bundle.WithAccessKeys && k.ImportedFrom == a.from:
-			a.addLeftOut("access key %s keeps working: an export without access keys does not show whether %s still has it", k.Id, a.from)
+			imp.addChange("access key %s is disabled: it no longer works in %s", k.Id, imp.from)
+		case !k.Inactive && !imp.bundle.WithAccessKeys && k.ImportedFrom == imp.from:
+			imp.addLeftOut(
+				"access key %s keeps working: an export without access keys does not show whether %s still has it",
+				k.Id, imp.from,
+			)
 		case k.Inactive && exported != nil && !exported.Inactive:
-			a.addLeftOut("access key %s stays disabled", k.Id)
-		case !k.Inactive && exported == nil && a.bundle.WithAccessKeys && k.ImportedFrom != "" && k.ImportedFrom != a.from:
-			a.addLeftOut("access key %s, which %s does not have, came from %s and goes on working", k.Id, a.from, k.ImportedFrom)
+			imp.addLeftOut("access key %s stays disabled", k.Id)
+		case !k.Inactive && exported == nil && imp.bundle.WithAccessKeys && k.ImportedFrom != "" &&
+			k.ImportedFrom != imp.from:
+			imp.addLeftOut(
+				"access key %s, which %s does not have, came from %s and goes on working", k.Id, imp.from,
+				k.ImportedFrom,
+			)
 		}
 	}
-	for _, exported := range a.bundle.User.AccessKeys {
-		if a.user.AccessKey(exported.Id) == nil && !exported.Ended(a.Arrived) {
-			if err := a.planAccessKey(exported); err != nil {
+	for _, exported := range imp.bundle.User.AccessKeys {
+		if imp.user.AccessKey(exported.Id) == nil && !exported.Ended(imp.Arrived) {
+			if err := imp.planAccessKey(exported); err != nil {
 				return err
 			}
 		}
@@ -292,20 +331,32 @@ func (a *importPlan) planAccessKeys() error {
 	return nil
 }
 
-func (a *importPlan) planAccessKey(exported *storepb.AccessKey) error {
-	k := &storepb.AccessKey{Id: exported.Id, Inactive: exported.Inactive, OnlyV3: exported.OnlyV3, CreatedMs: exported.CreatedMs, ExpiresMs: exported.ExpiresMs, ImportedFrom: a.from}
-	owner, spent, err := a.view.Owner(k.Id)
+func (imp *importPlan) planAccessKey(exported *storepb.AccessKey) error {
+	k := &storepb.AccessKey{
+		Id:           exported.Id,
+		Inactive:     exported.Inactive,
+		OnlyV3:       exported.OnlyV3,
+		CreatedMs:    exported.CreatedMs,
+		ExpiresMs:    exported.ExpiresMs,
+		ImportedFrom: imp.from,
+	}
+	owner, spent, err := imp.view.Owner(k.Id)
 	switch {
 	case err != nil:
 	case owner != nil:
-		err = errImportConflict(protocol.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
+		err = errImportConflict(
+			protocol.CodeEntityAlreadyExistsUser,
+			"Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name,
+		)
 	case spent:
-		a.addLeftOut("access key %s was deleted here, and stays so", k.Id)
-	case addAccessKey(a.user, k) != nil:
-		a.addLeftOut("access key %s: the user has as many as it may; delete one and import again", k.Id)
+		imp.addLeftOut("access key %s was deleted here, and stays so", k.Id)
+	case addAccessKey(imp.user, k) != nil:
+		imp.addLeftOut("access key %s: the user has as many as it may; delete one and import again", k.Id)
 	default:
-		a.addChange("access key %s is added (%s)%s", k.Id, activeStatus(k.Inactive), a.localUserWarning())
-		k.Wrapped, err = a.Config().Backend.Wrap(crypto.AccessKeyOf(a.Config().RegionID, a.user.Id, k.Id), a.bundle.Secrets[k.Id])
+		imp.addChange("access key %s is added (%s)%s", k.Id, activeStatus(k.Inactive), imp.localUserWarning())
+		k.Wrapped, err = imp.Config().Backend.Wrap(
+			crypto.AccessKeyOf(imp.Config().RegionID, imp.user.Id, k.Id), imp.bundle.Secrets[k.Id],
+		)
 	}
 	return err
 }

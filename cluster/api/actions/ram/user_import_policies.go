@@ -20,108 +20,127 @@ import (
 // planPolicies attaches the exported policies, except those that were detached in this region. It fails if a policy
 // cannot be imported, because omitting one with a Deny would widen the user's access. Policies attached in this region
 // stay.
-func (a *importPlan) planPolicies() error {
-	u := a.user
+func (imp *importPlan) planPolicies() error {
+	u := imp.user
 	for _, at := range slices.Clone(u.Policies) {
-		if at.ImportedFrom == a.from && a.bundle.User.Attachment(at.Name, at.System) == nil {
+		if at.ImportedFrom == imp.from && imp.bundle.User.Attachment(at.Name, at.System) == nil {
 			u.Policies = without(u.Policies, at)
-			a.addChange("policy %s is detached, as in %s", at.Name, a.from)
+			imp.addChange("policy %s is detached, as in %s", at.Name, imp.from)
 		}
 	}
-	for _, exported := range a.bundle.User.Policies {
+	for _, exported := range imp.bundle.User.Policies {
 		if slices.ContainsFunc(u.Detached, exported.SamePolicy) {
-			a.addLeftOut("policy %s stays detached, with whatever it allows or denies: it was detached here", exported.Name)
+			imp.addLeftOut(
+				"policy %s stays detached, with whatever it allows or denies: it was detached here", exported.Name,
+			)
 			continue
 		}
 		var err error
 		if exported.System {
-			_, err = loadPolicy(a.view, exported.Name, true)
-			err = cmp.Or(err, checkAttachable(a.view, exported.Name))
+			_, err = loadPolicy(imp.view, exported.Name, true)
+			err = cmp.Or(err, checkAttachable(imp.view, exported.Name))
 		} else {
-			err = a.planPolicy(bundlePolicy(a.bundle, exported.Name))
+			err = imp.planPolicy(bundlePolicy(imp.bundle, exported.Name))
 		}
 		if err != nil {
 			return err
 		}
 		if u.Attachment(exported.Name, exported.System) == nil {
-			u.Policies = append(u.Policies, &storepb.Attachment{Name: exported.Name, System: exported.System, AttachedMs: a.Arrived.UnixMilli(), ImportedFrom: a.from})
-			a.addChange("policy %s is attached%s", exported.Name, a.localUserWarning())
+			u.Policies = append(u.Policies, &storepb.Attachment{
+				Name:         exported.Name,
+				System:       exported.System,
+				AttachedMs:   imp.Arrived.UnixMilli(),
+				ImportedFrom: imp.from,
+			})
+			imp.addChange("policy %s is attached%s", exported.Name, imp.localUserWarning())
 		}
 	}
 	if countFunc(u.Policies, func(at *storepb.Attachment) bool { return !at.System }) > protocol.MaxUserPolicies {
 		return wire.NewError(protocol.CodeLimitExceededUserPolicy, protocol.MaxUserPolicies)
 	}
-	if keys := a.bundle.KeyPolicies; len(keys) > 0 {
-		a.addLeftOut("policies of keys stay in %s, where those of %d allow or deny the user something: %s", a.from, a.bundle.KeyPolicyCount, strings.Join(keys, ", "))
+	if keys := imp.bundle.KeyPolicies; len(keys) > 0 {
+		imp.addLeftOut(
+			"policies of keys stay in %s, where those of %d allow or deny the user something: %s", imp.from,
+			imp.bundle.KeyPolicyCount, strings.Join(keys, ", "),
+		)
 	}
 	return nil
 }
 
 // planPolicy creates or updates a custom policy. It replaces only a version that was imported from the same region, and
 // never with an older revision. Users share policies, so even a user's first export can hold an outdated one.
-func (a *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
-	document, mapped, err := a.rewrite(exported)
+func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
+	document, mapped, err := imp.rewrite(exported)
 	if err != nil {
 		return err
 	}
-	if err := a.lint(exported.Name, document); err != nil {
+	if err := imp.lint(exported.Name, document); err != nil {
 		return err
 	}
-	p, err := a.view.NamedPolicy(exported.Name)
+	p, err := imp.view.NamedPolicy(exported.Name)
 	if err != nil {
 		return err
 	}
-	now := a.Arrived.UnixMilli()
-	imported := p.Default().GetImportedFrom() == a.from && p.DefaultVersion == p.LastVersion
+	now := imp.Arrived.UnixMilli()
+	imported := p.Default().GetImportedFrom() == imp.from && p.DefaultVersion == p.LastVersion
 	switch {
 	case p.Default().GetDocument() == document:
-		if imported && exported.Revision > p.ImportedRevision && actions.HasFeatureLevel(a.view, store.PolicyLevel) {
-			a.storePolicy(p, exported)
+		if imported && exported.Revision > p.ImportedRevision && actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
+			imp.storePolicy(p, exported)
 		}
 		return nil
 	case p == nil && !access.IsReservedPolicyName(exported.Name):
 		p = &storepb.NamedPolicy{Name: exported.Name, Description: exported.Description, CreatedMs: now}
-		a.addChange("policy %s is made", p.Name)
+		imp.addChange("policy %s is made", p.Name)
 	case imported && exported.Revision < p.ImportedRevision:
-		a.addLeftOut("policy %s stays as a newer export has it", p.Name)
+		imp.addLeftOut("policy %s stays as a newer export has it", p.Name)
 		return nil
 	case imported:
-		lifted := a.liftedRestrictions(p.Default().Document, document)
+		lifted := imp.liftedRestrictions(p.Default().Document, document)
 		if len(lifted) > 0 && exported.Revision == p.ImportedRevision {
-			a.addLeftOut("policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s", p.Name, a.from, lifted[0])
+			imp.addLeftOut(
+				"policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s",
+				p.Name, imp.from, lifted[0],
+			)
 			return nil
 		}
 		for _, resource := range lifted {
-			a.findings = append(a.findings, actions.Excerpt("policy "+p.Name+" no longer denies anything on "+resource))
+			imp.findings = append(
+				imp.findings, actions.Excerpt("policy "+p.Name+" no longer denies anything on "+resource),
+			)
 		}
-		a.addChange("policy %s gets a new version, for all who have it", p.Name)
-	case a.user.Attachment(exported.Name, false) != nil:
-		a.addLeftOut("policy %s stays as it was changed here", exported.Name)
+		imp.addChange("policy %s gets a new version, for all who have it", p.Name)
+	case imp.user.Attachment(exported.Name, false) != nil:
+		imp.addLeftOut("policy %s stays as it was changed here", exported.Name)
 		return nil
 	default:
-		return errImportConflict(protocol.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", exported.Name, a.from)
+		return errImportConflict(
+			protocol.CodeEntityAlreadyExistsPolicy,
+			"Policy %s of this region is another than that of %s; give one of them another name.", exported.Name,
+			imp.from,
+		)
 	}
-	if err := addPolicyVersion(a.Call, a.view, p, document, true); err != nil {
+	if err := addPolicyVersion(imp.Call, imp.view, p, document, true); err != nil {
 		return err
 	}
 	p.DefaultVersion = p.LastVersion
 	p.UpdatedMs = now
-	p.Default().ImportedFrom = a.from
-	a.changes = append(a.changes, mapped...)
-	a.addChange("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
-	a.storePolicy(p, exported)
+	p.Default().ImportedFrom = imp.from
+	imp.changes = append(imp.changes, mapped...)
+	imp.addChange("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
+	imp.storePolicy(p, exported)
 	return nil
 }
 
 // liftedRestrictions returns the keys of this region that one document restricts and the next does not.
-func (a *importPlan) liftedRestrictions(before, after string) []string {
+func (imp *importPlan) liftedRestrictions(before, after string) []string {
 	restricted := func(document string) (keys []string) {
 		_, _ = policy.Rewrite(document, func(resource string, restricts bool) string { // both have been parsed before
 			_, id, _, named := cutKeyID(resource)
 			if !named || !restricts {
 				return resource
 			}
-			if _, err := a.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
+			if _, err := imp.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
 				keys = append(keys, resource)
 			}
 			return resource
@@ -132,27 +151,27 @@ func (a *importPlan) liftedRestrictions(before, after string) []string {
 	return slices.DeleteFunc(restricted(before), func(resource string) bool { return slices.Contains(kept, resource) })
 }
 
-func (a *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
-	if actions.HasFeatureLevel(a.view, store.PolicyLevel) {
+func (imp *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
+	if actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
 		p.ImportedRevision = exported.Revision
 	}
 	set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p, Limit: MaxPolicies}
-	a.commands = append(a.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
+	imp.commands = append(imp.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
 }
 
 // lint notes the linter's findings in a policy as this region gets it.
-func (a *importPlan) lint(name, document string) (failure error) {
+func (imp *importPlan) lint(name, document string) (failure error) {
 	p, err := catalog.ParsePolicy(name, document)
 	if err != nil {
 		return wire.NewError(protocol.CodeMalformedPolicyDocument, name+": "+err.Error())
 	}
 	catalog := catalog.PolicyCatalog()
-	catalog.Region = a.Config().RegionID
-	catalog.Account = a.Config().Account
-	catalog.Now = a.Arrived
+	catalog.Region = imp.Config().RegionID
+	catalog.Account = imp.Config().Account
+	catalog.Now = imp.Arrived
 	catalog.KeyExists = func(text string) bool {
 		id, _ := crypto.ParseKeyID(text) // the linter asks for valid ids only
-		_, err := a.view.Key(id)
+		_, err := imp.view.Key(id)
 		if errors.Is(err, store.ErrKeyNotFound) {
 			return false
 		}
@@ -160,22 +179,22 @@ func (a *importPlan) lint(name, document string) (failure error) {
 		return true
 	}
 	for _, finding := range catalog.Lint(p) {
-		a.findings = append(a.findings, actions.Excerpt("policy "+name+", "+finding.String()))
+		imp.findings = append(imp.findings, actions.Excerpt("policy "+name+", "+finding.String()))
 	}
 	return failure
 }
 
 // rewrite adapts a policy's resources to this region. It returns the new document and a description of each key that
 // was mapped through an alias. A resource that cannot be mapped stays unchanged and is reported.
-func (a *importPlan) rewrite(p *storepb.NamedPolicy) (document string, mapped []string, failed error) {
+func (imp *importPlan) rewrite(p *storepb.NamedPolicy) (document string, mapped []string, failed error) {
 	document, err := policy.Rewrite(p.Default().Document, func(resource string, restricts bool) string {
-		m, err := a.mapResource(resource)
+		m, err := imp.mapResource(resource)
 		failed = cmp.Or(failed, err)
 		switch {
 		case m.problem != "" && restricts:
-			a.addLeftOut("policy %s: %q is not mapped, and may FORBID NOTHING here: %s", p.Name, resource, m.problem)
+			imp.addLeftOut("policy %s: %q is not mapped, and may FORBID NOTHING here: %s", p.Name, resource, m.problem)
 		case m.problem != "":
-			a.addLeftOut("policy %s: %q is not mapped, and may allow nothing here: %s", p.Name, resource, m.problem)
+			imp.addLeftOut("policy %s: %q is not mapped, and may allow nothing here: %s", p.Name, resource, m.problem)
 		case m.alias != "":
 			mapped = append(mapped, "policy "+p.Name+" names "+m.alias+": "+m.resource)
 		}
@@ -185,10 +204,12 @@ func (a *importPlan) rewrite(p *storepb.NamedPolicy) (document string, mapped []
 		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": "+err.Error())
 	}
 	if strings.Contains(document, policy.KeyTag) {
-		a.addLeftOut("policy %s depends on tags, which stay with their keys", p.Name)
+		imp.addLeftOut("policy %s depends on tags, which stay with their keys", p.Name)
 	}
 	if len(document) > protocol.MaxPolicyBytes {
-		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": with the names of this region it has more than "+actions.Decimal(protocol.MaxPolicyBytes)+" bytes")
+		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument,
+			p.Name+": with the names of this region it has more than "+actions.Decimal(protocol.MaxPolicyBytes)+
+				" bytes")
 	}
 	return document, slices.Compact(slices.Sorted(slices.Values(mapped))), failed
 }

@@ -21,6 +21,7 @@ type resourceMapping struct {
 }
 
 var (
+	// wholeKeyID matches a complete key ID anywhere in a string.
 	wholeKeyID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	// regionIndependent matches the end of a resource that means the same in every region: everything, all keys, or any
 	// alias, user, policy or secret.
@@ -39,15 +40,15 @@ func cutKeyID(resource string) (before string, id crypto.KeyID, after string, na
 
 // mapResource replaces the source's region and account in a resource with this region's, and then maps the key. It
 // matches the colon-separated parts by value and not by position, because a * may span several parts.
-func (a *importPlan) mapResource(resource string) (resourceMapping, error) {
+func (imp *importPlan) mapResource(resource string) (resourceMapping, error) {
 	parts := strings.Split(resource, ":")
-	cfg := a.Config()
+	cfg := imp.Config()
 	hasLiteralRegion := len(parts) > 4 && !strings.ContainsAny(strings.Join(parts[:3], ""), "*?") && parts[2] != ""
-	if hasLiteralRegion && parts[2] != a.from {
+	if hasLiteralRegion && parts[2] != imp.from {
 		return resourceMapping{}, nil // the resource is in this region or in a third one
 	}
 	for i, part := range parts {
-		for _, name := range [][2]string{{a.from, cfg.RegionID}, {a.bundle.Account, cfg.Account}} {
+		for _, name := range [][2]string{{imp.from, cfg.RegionID}, {imp.bundle.Account, cfg.Account}} {
 			from, to := name[0], name[1]
 			switch {
 			case part == from:
@@ -57,12 +58,12 @@ func (a *importPlan) mapResource(resource string) (resourceMapping, error) {
 			}
 		}
 	}
-	return a.mapKey(strings.Join(parts, ":"))
+	return imp.mapKey(strings.Join(parts, ":"))
 }
 
 // mapKey replaces the ID of a source region's key with the ID of the local key that has the same alias. It fails if the
 // key's aliases lead to several local keys, or to none.
-func (a *importPlan) mapKey(resource string) (resourceMapping, error) {
+func (imp *importPlan) mapKey(resource string) (resourceMapping, error) {
 	before, id, after, named := cutKeyID(resource)
 	switch {
 	case !named && regionIndependent.MatchString(resource):
@@ -70,16 +71,16 @@ func (a *importPlan) mapKey(resource string) (resourceMapping, error) {
 	case !named:
 		return resourceMapping{problem: "it may name keys by a part of their ids"}, nil
 	}
-	if _, err := a.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
+	if _, err := imp.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
 		return resourceMapping{resource: resource}, err
 	}
-	aliases := a.bundle.Aliases[id.String()].GetNames()
+	aliases := imp.bundle.Aliases[id.String()].GetNames()
 	if len(aliases) == 0 {
-		return resourceMapping{problem: "no alias names that key in " + a.from}, nil
+		return resourceMapping{problem: "no alias names that key in " + imp.from}, nil
 	}
 	var m resourceMapping
 	for _, alias := range aliases {
-		id, err := a.view.Alias(alias)
+		id, err := imp.view.Alias(alias)
 		switch {
 		case errors.Is(err, store.ErrAliasNotFound):
 		case err != nil:
