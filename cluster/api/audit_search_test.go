@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cluster"
 )
 
 // searches returns the requests of the lines that a search finds.
@@ -94,4 +96,19 @@ func TestAuditActionsRefuse(t *testing.T) {
 		without.fails(t, "UnsupportedOperation", action, nil)
 	}
 	without.fails(t, "UnsupportedOperation", "RecordReport", params{"Digest": strings.Repeat("a", 64)})
+}
+
+// A search works without a quorum, but must say that it could not check the reasons for an empty result.
+func TestSearchWarnsIfStateIsUnreadable(t *testing.T) {
+	h := newHarness(t, Limits{})
+	search := params{"Who": "no-such-user"}
+	r := h.ok(t, "SearchAuditTrail", search)
+	if _, warned := r.body["Warning"]; warned || !strings.Contains(r.raw, `"no-such-user"`) {
+		t.Errorf("with a readable state, want the unknown caller and no Warning: %s", r.raw)
+	}
+	h.readErr = cluster.ErrUnavailable
+	r = h.ok(t, "SearchAuditTrail", search)
+	if !strings.Contains(r.text("Warning"), "did not check") || strings.Contains(r.raw, `"no-such-user"`) {
+		t.Errorf("with an unreadable state, want a Warning and no unknown caller: %s", r.raw)
+	}
 }

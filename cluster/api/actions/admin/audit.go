@@ -215,12 +215,16 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 	return nil
 }
 
+const warningNotChecked = "This node could not read the region's state, so it did not check whether the callers " +
+	"exist or whether the region was restored."
+
 // writeSearchWarnings writes possible reasons for an empty result: callers that do not exist, and a restore of the
-// region after since. A search must also work without a quorum, and then omits these reasons.
+// region after since. A search must also work without a quorum, so a failure to read the state does not fail it. The
+// response then has the field Warning, which says that these reasons were not checked.
 func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) {
 	var unknown []string
 	var restored time.Time
-	_ = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+	err := c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
 		region, _ := v.Region()
 		if region.Restored.After(since) {
 			restored = region.Restored
@@ -232,6 +236,9 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 	})
 	c.WriteStrings("UnknownCallers", "Who", unknown)
 	c.Response.Time("RestoreDate", restored)
+	if err != nil {
+		c.Response.Text("Warning", warningNotChecked)
+	}
 }
 
 // mayBeCaller reports whether a name, ARN or access key ID belongs to a current caller of the region. It returns true
