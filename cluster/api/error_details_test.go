@@ -1,0 +1,272 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+// errorCase is a request that fails, with the error that it must produce.
+type errorCase struct {
+	action string
+	params params
+	code   string
+	// details is the expected object Details, by the field names on the wire. If it is nil, the object must be absent.
+	details params
+	// phrases must occur in the message, in this order. Released clients ignore Details and match these phrases, so
+	// they must survive any rewording. A leading ^ anchors a phrase at the start of the message.
+	phrases []string
+	// clockOffset is how far the server's clock moves between signing and sending the request.
+	clockOffset time.Duration
+}
+
+// errorCases maps a name to a function that prepares the region and returns the failing request.
+var errorCases = map[string]func(t *testing.T, h *harness) errorCase{
+	"no details": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action: "DescribeKey", params: params{"KeyId": "alias/none"}, code: protocol.CodeForbiddenAliasNotFound,
+		}
+	},
+	"missing parameter": func(t *testing.T, h *harness) errorCase {
+		return errorCase{action: "DescribeKey", code: protocol.CodeMissingParameter, details: params{"Parameter": "KeyId"}}
+	},
+	"invalid parameter": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "Encrypt",
+			params:  params{"KeyId": h.newKey(t), "Plaintext": b64(strings.Repeat("a", protocol.MaxPlaintext+1))},
+			code:    protocol.CodeInvalidParameter,
+			details: params{"Parameter": "Plaintext"},
+			phrases: []string{"Plaintext"},
+		}
+	},
+	"missing parameter in a dry run": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "Encrypt",
+			params:  params{"Plaintext": b64("a"), "DryRun": "true"},
+			code:    protocol.CodeValidationError,
+			details: params{"Parameter": "KeyId"},
+		}
+	},
+	"disabled key":         keyStateCase("Disabled", protocol.CodeRejectedDisabled),
+	"key pending deletion": keyStateCase("PendingDeletion", protocol.CodeRejectedPendingDeletion),
+	"key pending import":   keyStateCase("PendingImport", protocol.CodeRejectedPendingImport),
+	"deletion protection": func(t *testing.T, h *harness) errorCase {
+		key := h.newKey(t)
+		h.ok(t, "SetDeletionProtection", params{"KeyId": key, "EnableDeletionProtection": "true"})
+		return errorCase{
+			action:  "ScheduleKeyDeletion",
+			params:  params{"KeyId": key, "PendingWindowInDays": "7"},
+			code:    protocol.CodeRejectedDeletionProtection,
+			details: params{"KeyId": key},
+			phrases: []string{asWord(key)},
+		}
+	},
+	"unknown key version": func(t *testing.T, h *harness) errorCase {
+		key := h.newKey(t)
+		return errorCase{
+			action:  "DescribeKeyVersion",
+			params:  params{"KeyId": key, "KeyVersionId": h.newestVersion(t, h.newKey(t))},
+			code:    protocol.CodeForbiddenKeyVersionNotFound,
+			details: params{"KeyId": key},
+			phrases: []string{asWord(key)},
+		}
+	},
+	"imported origin": func(t *testing.T, h *harness) errorCase {
+		key := h.importedKey(t)
+		return errorCase{
+			action:  "UpdateRotationPolicy",
+			params:  params{"KeyId": key, "EnableAutomaticRotation": "true", "RotationInterval": "30d"},
+			code:    protocol.CodeUnsupportedOrigin,
+			details: params{"KeyId": key, "KeyOrigin": "EXTERNAL"},
+			phrases: []string{"origin EXTERNAL"},
+		}
+	},
+	"generated origin": func(t *testing.T, h *harness) errorCase {
+		key := h.newKey(t)
+		return errorCase{
+			action:  "DeleteKeyMaterial",
+			params:  params{"KeyId": key},
+			code:    protocol.CodeUnsupportedOrigin,
+			details: params{"KeyId": key, "KeyOrigin": "Aliyun_KMS"},
+		}
+	},
+	"key of another region": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "DescribeKey",
+			params:  params{"KeyId": "acs:kms:cn-other-1:" + testAccount + ":alias/a"},
+			code:    protocol.CodeInvalidParameterWrongRegion,
+			details: params{"Parameter": "KeyId", "Region": testRegionID, "OwnerRegion": "cn-other-1"},
+		}
+	},
+	"ciphertext of another region": func(t *testing.T, h *harness) errorCase {
+		other := newHarnessOf(t, Limits{}, "cn-other-1", testAccount)
+		return errorCase{
+			action:  "Decrypt",
+			params:  params{"CiphertextBlob": other.encrypt(t, other.newKey(t), "a")},
+			code:    protocol.CodeInvalidParameterWrongRegion,
+			details: params{"Parameter": "CiphertextBlob", "Region": testRegionID, "OwnerRegion": "cn-other-1"},
+			phrases: []string{" sealed in cn-other-1 by key ", "This region, " + testRegionID + ", can't open it"},
+		}
+	},
+	"expired timestamp": func(t *testing.T, h *harness) errorCase {
+		serverTime := h.clock.now().Add(time.Hour).Format(wire.TimeLayout)
+		return errorCase{
+			action:      "ListKeys",
+			clockOffset: time.Hour,
+			code:        protocol.CodeInvalidTimeStampExpired,
+			details:     params{"ServerTime": serverTime},
+			phrases:     []string{"(" + serverTime + ")"},
+		}
+	},
+	"wrong encryption context": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "Decrypt",
+			params:  params{"CiphertextBlob": h.encrypt(t, h.newKey(t), "a"), "EncryptionContext": `{"a":"b"}`},
+			code:    protocol.CodeInvalidParameter,
+			details: params{"Reason": "InvalidCiphertext", "Parameter": "CiphertextBlob"},
+			phrases: []string{"^CiphertextBlob does not open"},
+		}
+	},
+	"ciphertext that is not Base64": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "Decrypt",
+			params:  params{"CiphertextBlob": "!"},
+			code:    protocol.CodeInvalidParameter,
+			details: params{"Parameter": "CiphertextBlob"},
+			phrases: []string{"of CiphertextBlob is not allowed"},
+		}
+	},
+	"invalid asymmetric ciphertext": func(t *testing.T, h *harness) errorCase {
+		pair := h.pair(t, "RSA_2048", "ENCRYPT/DECRYPT", "RSAES_OAEP_SHA_256")
+		return errorCase{
+			action:  "AsymmetricDecrypt",
+			params:  with(pair, "CiphertextBlob", b64(strings.Repeat("\x01", 256))),
+			code:    protocol.CodeInvalidParameter,
+			details: params{"Reason": "InvalidAsymmetricCiphertext", "Parameter": "CiphertextBlob"},
+			phrases: []string{"^CiphertextBlob does not decrypt"},
+		}
+	},
+	"feature level too low": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action: "TrustRegion",
+			params: params{
+				"Region":      "cn-other-1",
+				"Fingerprint": "sha256:" + strings.Repeat("0", 64),
+				"Endpoints":   "https://other.test:443",
+				"DryRun":      "true",
+			},
+			code:    protocol.CodeUnsupportedOperation,
+			details: params{"Reason": "FeatureLevelTooLow"},
+			phrases: []string{"needs feature level"},
+		}
+	},
+	"version too recent": func(t *testing.T, h *harness) errorCase {
+		h.server, h.identity = h.newServer(t, Limits{VersionInterval: time.Hour})
+		key := h.newKey(t)
+		return errorCase{
+			action:  "CreateKeyVersion",
+			params:  params{"KeyId": key},
+			code:    protocol.CodeRejectedUnsupportedOperation,
+			details: params{"Reason": "VersionTooRecent", "KeyId": key},
+			phrases: []string{"is younger than"},
+		}
+	},
+	"sealed node": func(t *testing.T, h *harness) errorCase {
+		key := h.newKey(t)
+		h.sealed = true
+		return errorCase{
+			action:  "Encrypt",
+			params:  params{"KeyId": key, "Plaintext": b64("a")},
+			code:    protocol.CodeServiceUnavailableTemporary,
+			details: params{"Reason": "Sealed"},
+		}
+	},
+	"no transport key": func(t *testing.T, h *harness) errorCase {
+		return errorCase{
+			action:  "GetTransportKey",
+			code:    protocol.CodeServiceUnavailableTemporary,
+			details: params{"Reason": "NoTransportKey"},
+		}
+	},
+	"unavailable without a reason": func(t *testing.T, h *harness) errorCase {
+		h.readErr = cluster.ErrUnavailable
+		return errorCase{action: "ListKeys", code: protocol.CodeServiceUnavailableTemporary}
+	},
+}
+
+// keyStateCase returns the case of encrypting under a key in the given state.
+func keyStateCase(state, code string) func(*testing.T, *harness) errorCase {
+	return func(t *testing.T, h *harness) errorCase {
+		key := h.keyIn(t, state)
+		return errorCase{
+			action:  "Encrypt",
+			params:  params{"KeyId": key, "Plaintext": b64("a")},
+			code:    code,
+			details: params{"KeyId": key},
+			phrases: []string{asWord(key)},
+		}
+	}
+}
+
+// asWord surrounds a key ID with spaces. Released clients find the ID by splitting the message at white space.
+func asWord(id string) string { return " " + id + " " }
+
+func TestErrorDetails(t *testing.T) {
+	for name, prepare := range errorCases {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t, Limits{})
+			tc := prepare(t, h)
+			for _, style := range []requestStyle{{method: http.MethodPost}, {method: http.MethodPost, xml: true}} {
+				t.Run(style.String(), func(t *testing.T) {
+					request := h.request(style, tc.action, tc.params)
+					h.clock.advance(tc.clockOffset)
+					defer h.clock.advance(-tc.clockOffset)
+					r := h.send(t, h.server, style, request)
+					if r.code != tc.code {
+						t.Fatalf("got %s, want code %s", r.raw, tc.code)
+					}
+					checkErrorDetails(t, r, tc.details)
+					checkPhrases(t, r.message(), tc.phrases)
+				})
+			}
+		})
+	}
+}
+
+func checkErrorDetails(t *testing.T, r reply, want params) {
+	t.Helper()
+	details, present := r.body["Details"]
+	if want == nil {
+		if present {
+			t.Errorf("want no Details in %s", r.raw)
+		}
+		return
+	}
+	wantObject := map[string]any{}
+	for name, value := range want {
+		wantObject[name] = value
+	}
+	if diff := cmp.Diff(any(wantObject), details); diff != "" {
+		t.Errorf("Details in %s (-want +got):\n%s", r.raw, diff)
+	}
+}
+
+func checkPhrases(t *testing.T, message string, phrases []string) {
+	t.Helper()
+	rest := "^" + message
+	for _, phrase := range phrases {
+		_, after, found := strings.Cut(rest, phrase)
+		if !found {
+			t.Errorf("released clients look for %q in the message %q", phrase, message)
+			return
+		}
+		rest = after
+	}
+}
