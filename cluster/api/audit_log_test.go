@@ -23,9 +23,9 @@ import (
 	"meridian/store"
 )
 
-// Every server of a harness writes a trail, and every answer that a test reads is looked for in it.
+// Every server of a harness writes an audit log, and every response that a test reads is checked against that log.
 
-// auditNode is the node of one server, as its recorder sees it.
+// auditNode is the fake node behind one server's audit recorder.
 type auditNode struct {
 	region   *testRegion
 	id, dir  string
@@ -36,7 +36,7 @@ type auditNode struct {
 	lines map[string][]auditRecord
 }
 
-// auditRecord is one of the trail, with the file that has it.
+// auditRecord is a record of the audit log, with the file that holds it.
 type auditRecord struct {
 	File                               auditlog.Kind
 	Event, Request, Action, Outcome    string
@@ -53,7 +53,7 @@ type auditRecordKey struct {
 	Rows, Refused int
 }
 
-// auditNodes has that of each recorder.
+// auditNodes maps each recorder to its node.
 var auditNodes sync.Map
 
 func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
@@ -111,7 +111,7 @@ func (n *auditNode) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*s
 	return err
 }
 
-// auditRecordsOf returns those of a request that a server has answered.
+// auditRecordsOf returns the audit records of a request that the server has responded to.
 func auditRecordsOf(tb testing.TB, s *Server, r reply) []auditRecord {
 	tb.Helper()
 	found, _ := auditNodes.Load(s.cfg.Audit)
@@ -131,7 +131,7 @@ func auditRecordsOf(tb testing.TB, s *Server, r reply) []auditRecord {
 	return n.lines[r.header.Get("X-Acs-Request-Id")]
 }
 
-// readOn takes the lines of a file that are new.
+// readOn reads the records that were appended to a file since the last call.
 func (n *auditNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	name := string(kind) + strconv.FormatUint(f.First, 10)
 	var text []byte
@@ -159,7 +159,8 @@ func (n *auditNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	return err
 }
 
-// checkAuditRecords demands one line of a request, or those of its commands and one behind them, with the outcome that it was told.
+// checkAuditRecords requires either one record for a request, or one for each of its commands and a final one. The outcome must match
+// the response.
 func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 	tb.Helper()
 	if _, ours := auditNodes.Load(s.cfg.Audit); !ours || s.cfg.Audit.Err() != nil {

@@ -21,7 +21,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// batches is a region that is both sides of a move, and a client that asks it.
+// batches is a region that acts as both source and destination of a migration, with a client for it.
 type batches struct {
 	*harness
 	client *client.Client
@@ -36,7 +36,7 @@ func newBatches(tb testing.TB) *batches {
 	return b
 }
 
-// serve has the client ask the harness' server.
+// serve points the client at the harness's server.
 func (b *batches) serve(tb testing.TB) {
 	tb.Helper()
 	listener := httptest.NewServer(b.server)
@@ -52,7 +52,7 @@ func (b *batches) serve(tb testing.TB) {
 	b.client = c
 }
 
-// as is the same region as a user asks it.
+// as returns a copy whose client signs as the given user.
 func (b *batches) as(tb testing.TB, user *harness) *batches {
 	tb.Helper()
 	other := &batches{harness: user, public: b.public}
@@ -73,7 +73,7 @@ func (b *batches) rotateTransport(tb testing.TB) {
 	b.public = k.PublicKey
 }
 
-// rows calls a batch action. Its parameters are those of a move within the region, with changes.
+// rows calls a batch action with the parameters of a migration within the region, plus changes.
 func (b *batches) rows(tb testing.TB, action string, body []byte, changes ...string) ([]byte, error) {
 	p := with(params{"From": testRegionID, "To": testRegionID, "TransportKeyVersion": "1"}, changes...)
 	response, err := b.client.CallRows(tb.Context(), action, p, body)
@@ -83,7 +83,7 @@ func (b *batches) rows(tb testing.TB, action string, body []byte, changes ...str
 // sealed is a row with a blob.
 type sealed struct{ blob, context string }
 
-// exportBody asks for rows to be exported.
+// exportBody builds the body of an export request.
 func (b *batches) exportBody(tb testing.TB, rows ...sealed) []byte {
 	return append(batch.AppendBytes(nil, b.public), sealedBody(tb, rows...)...)
 }
@@ -108,7 +108,7 @@ func canonicalOf(tb testing.TB, text string) []byte {
 	return c.Canonical()
 }
 
-// importBody asks for the data keys of a message to be sealed.
+// importBody builds the body of a request that imports a message's data keys.
 func importBody(tb testing.TB, message []byte, rows ...sealedFor) []byte {
 	body := batch.AppendMessage(nil, message)
 	for _, row := range rows {
@@ -121,17 +121,17 @@ func importBody(tb testing.TB, message []byte, rows ...sealedFor) []byte {
 	return body
 }
 
-// sealedFor is a row to be sealed.
+// sealedFor is a row of an import request.
 type sealedFor struct{ key, context string }
 
-// outcome is what came of a row.
+// outcome is the result of one row.
 type outcome struct {
 	tag  string
 	blob string // of ImportDataKeys, Base64
 	code string
 }
 
-// outcomes reads an answer.
+// outcomes parses the rows of a response.
 func outcomes(tb testing.TB, r *batch.Reader, blobs bool) (all []outcome) {
 	tb.Helper()
 	for r.More() {
@@ -151,7 +151,7 @@ func outcomes(tb testing.TB, r *batch.Reader, blobs bool) (all []outcome) {
 	return all
 }
 
-// export exports rows, and wants no error for the whole.
+// export exports rows, and requires the call as a whole to succeed.
 func (b *batches) export(tb testing.TB, body []byte, changes ...string) (message []byte, all []outcome) {
 	tb.Helper()
 	answer, err := b.rows(tb, "ExportDataKeys", body, changes...)

@@ -32,7 +32,7 @@ var returnedCodes = struct {
 	of map[string]map[string]bool
 }{of: map[string]map[string]bool{}}
 
-// checkCode notes the code of an answer, and complains about one that the action's entry does not list.
+// checkCode records a response's error code, and fails the test if the action's entry does not list it.
 func checkCode(tb testing.TB, action, code string) {
 	tb.Helper()
 	returnedCodes.Lock()
@@ -66,7 +66,7 @@ func TestMain(m *testing.M) {
 	os.Exit(result)
 }
 
-// wholeRun says that all tests of the package were run.
+// wholeRun reports whether all tests of the package were run.
 func wholeRun() bool {
 	for _, name := range []string{"test.run", "test.skip", "test.list", "test.fuzz", "test.fuzzworker"} {
 		if f := flag.Lookup(name); f != nil && f.Value.String() != f.DefValue {
@@ -76,7 +76,7 @@ func wholeRun() bool {
 	return !testing.Short()
 }
 
-// unseenCodes compares what the table lists with what was answered.
+// unseenCodes reports the error codes that the table lists but no test has seen.
 func unseenCodes() (faults []string) {
 	for _, a := range allActions() {
 		if a.Version == protocol.MeridianVersion { // most are called through the client, which notes nothing

@@ -48,7 +48,7 @@ var keySpecs = []keySpec{
 	{"EC_SM2", crypto.AlgorithmSM2, []string{usageEncrypt, usageSign}, false},
 }
 
-// documents is what testdata/actions.json says of answers and of states.
+// documents holds the response fields and key states that testdata/actions.json documents.
 type documents struct {
 	Actions []documentedAction
 	States  []map[string]any `json:"state_matrix"`
@@ -70,7 +70,7 @@ func readDocuments(tb testing.TB) (d documents) {
 	return d
 }
 
-// allActions are those of all tables. Where two have one name, tests call the second NAME@VERSION.
+// allActions returns the actions of all API versions. If two have the same name, the second is called NAME@VERSION.
 func allActions() []actions.Action {
 	all := actionTable.All()
 	for i, a := range all {
@@ -81,7 +81,7 @@ func allActions() []actions.Action {
 	return all
 }
 
-// entry is that of any action table, or nil.
+// entry returns the table entry of an action of any API version, or nil.
 func entry(action string) *actions.Action {
 	name, named, _ := strings.Cut(action, "@")
 	for _, version := range []string{named, protocol.KMSVersion, protocol.RAMVersion, protocol.STSVersion, protocol.MeridianVersion} {

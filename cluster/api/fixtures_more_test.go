@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// userFixture is a user with an access key and a policy of two versions, the second of which counts.
+// userFixture creates a user with an access key and a policy of two versions, the second of which is the default.
 func userFixture(more ...string) fixture {
 	return func(tb testing.TB, h *harness) params {
 		u := h.newUser(tb, allow("kms:ListKeys", "*"))
@@ -18,7 +18,7 @@ func userFixture(more ...string) fixture {
 	}
 }
 
-// after is a scene in which an action has been done.
+// after returns a fixture in which an action has already been performed.
 func after(s fixture, action string) fixture {
 	return func(tb testing.TB, h *harness) params {
 		p := s(tb, h)
@@ -37,8 +37,8 @@ func newPolicyFixture(testing.TB, *harness) params {
 	return params{"PolicyName": freshName(), "PolicyType": "Custom", "Description": "any", "PolicyDocument": document(allow("kms:*", "*"))}
 }
 
-// rowFixture is a batch of one row, whose key KeyId names for the tests alone. Its body is made of a blob, and of a message if
-// that carries anything.
+// rowFixture builds a batch of one row. KeyId names the row's key, only for the tests' use. The body is built from a blob and,
+// if the batch carries one, a message.
 func rowFixture(carries string, body func(tb testing.TB, message []byte, key string, row sealed) []byte) fixture {
 	return func(tb testing.TB, h *harness) params {
 		if h.call(tb, "GetTransportKey", nil).code != "" {
@@ -119,7 +119,8 @@ func forRootAlone(a *actions.Action) bool {
 	return len(a.Permissions) > 0 && a.Permissions[0].Resource == protocol.ResourceRegion
 }
 
-// fixtureOf is that of any action. For one of the root's it may be no more than parameters that pass the table.
+// fixtureOf returns the parameters for any action. For an action that only the root user may call, they may do no more than
+// pass validation.
 func fixtureOf(tb testing.TB, h *harness, a *actions.Action) params {
 	tb.Helper()
 	for _, all := range []map[string]fixture{fixtures, moreFixtures} {

@@ -8,13 +8,13 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// fixture prepares what an action needs and returns parameters with which it succeeds, all optional ones included. Each
-// call prepares anew: a write succeeds once.
+// fixture prepares the state that an action needs, and returns valid parameters, including all optional ones. It prepares new
+// state on each call, because a write may succeed only once.
 type fixture func(tb testing.TB, h *harness) params
 
 var fixtureCount int
 
-// freshAlias is an alias that no test used before.
+// freshAlias returns an alias that no test has used.
 func freshAlias() string {
 	fixtureCount++
 	return fmt.Sprintf("alias/conformance-%d", fixtureCount)

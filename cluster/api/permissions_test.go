@@ -13,7 +13,7 @@ import (
 	"meridian/crypto"
 )
 
-// These tests are driven by the action tables: a new action fails here until it has a permission and a scene.
+// These tests are driven by the action table: a new action fails here until it has a permission and a fixture.
 
 // eachAction runs f for the actions that need a permission.
 func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
@@ -26,7 +26,7 @@ func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 	}
 }
 
-// try is call, but takes the refusal of a batch's first row for the answer.
+// try is like call, but treats the error of a batch's first row as the response.
 func (h *harness) try(tb testing.TB, action string, p params) reply {
 	tb.Helper()
 	r := h.call(tb, action, p)
@@ -55,7 +55,7 @@ func deniedCode(a *actions.Action) string {
 	return forbidden
 }
 
-// expectDenied wants a request to be denied, and no more to be asked of the region than reads, which it returns.
+// expectDenied requires that a request is denied and causes only reads of the region, which it returns.
 func (h *harness) expectDenied(t *testing.T, a *actions.Action, p params) (r reply, steps []string) {
 	t.Helper()
 	h.ok(t, "GetCallerIdentity", nil) // has the node find the identity
@@ -66,13 +66,14 @@ func (h *harness) expectDenied(t *testing.T, a *actions.Action, p params) (r rep
 	return r, steps
 }
 
-// naming is a request about a key that exists, the same about one that does not, and the resources that refusals may name.
+// naming pairs a request for an existing key with the same request for a missing one, and lists the resources that their
+// denials may name.
 type naming struct {
 	there, absent         params
 	resource, absentNamed string
 }
 
-// namings are all the ways in which an action can name the key of its scene.
+// namings returns every form in which an action can name its fixture's key.
 func namings(t *testing.T, h *harness, a *actions.Action, p params) (all []naming) {
 	p = with(p, "ProtectedResourceArn", "-", "SourceKeyId", "-")
 	for _, spec := range a.Params {
@@ -121,7 +122,7 @@ func keyOfBlob(t *testing.T, p params) string {
 	return ""
 }
 
-// otherKeyIn has bytes name the absent key in place of one.
+// otherKeyIn replaces a key's ID in the given bytes with that of the missing key.
 func otherKeyIn(raw, key string) string {
 	id, _ := crypto.ParseKeyID(key)
 	absent, _ := crypto.ParseKeyID(absentKey)
@@ -173,10 +174,10 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 	})
 }
 
-// grant is a permission on what a request names.
+// grant is a permission on a resource that a request names.
 type grant struct{ action, resource string }
 
-// grantsFor are those that the table asks for a request.
+// grantsFor returns the permissions that the table requires for a request.
 func grantsFor(t *testing.T, h *harness, a *actions.Action, p params) (all []grant) {
 	words := strings.NewReplacer("REGION", testRegionID, "ACCOUNT", testAccount, "alias/NAME", p["AliasName"], "USERNAME", p["UserName"], "POLICYNAME", p["PolicyName"])
 	for _, need := range a.Permissions {

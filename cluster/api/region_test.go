@@ -24,8 +24,8 @@ const (
 	testAccount  = "1234567890123456"
 )
 
-// testRegion is a region of one node without a log: commands are applied to a real store at once, and material is
-// wrapped by a real keyring.
+// testRegion is a single-node region without Raft. It applies commands directly to a real store, and wraps key material with a
+// real keyring.
 type testRegion struct {
 	keepsLevel bool                                         // allowUsers does not raise the feature level
 	checkSpace func(*storepb.Command) (low bool, err error) // nil: there is space
@@ -176,7 +176,7 @@ func (r *testRegion) step(name string) {
 	}
 }
 
-// stepsOf returns what f asks of the region.
+// stepsOf returns the backend calls that f causes.
 func (r *testRegion) stepsOf(f func()) (steps []string) {
 	r.steps = &steps
 	f()
@@ -278,7 +278,7 @@ func (r *testRegion) PrivateKey(v *store.View, k *store.Key, version crypto.Vers
 	return ready(r, v, k, version, crypto.ParsePrivateKey)
 }
 
-// ready makes a key version ready to use, once.
+// ready unwraps a key version and caches the result.
 func ready[T any](r *testRegion, v *store.View, k *store.Key, version crypto.VersionID, make func(crypto.Algorithm, []byte) (T, error)) (key T, err error) {
 	if r.step("use material"); r.sealed {
 		return key, cluster.ErrSealed
@@ -387,7 +387,7 @@ func (r *testRegion) mustPropose(tb testing.TB, c *storepb.Command) {
 	}
 }
 
-// fallBehind keeps the node at the present state, as far as it reads without a lease.
+// fallBehind freezes the state that stale reads see.
 func (r *testRegion) fallBehind(tb testing.TB) {
 	tb.Helper()
 	v, err := r.store.Snapshot()

@@ -19,17 +19,17 @@ const (
 	forbidden = protocol.CodeForbiddenNoPermission
 )
 
-// freshName is one that no test used before.
+// freshName returns a name that no test has used.
 func freshName() string { return "n" + newNonce()[:12] }
 
-// root is the harness as the root signs.
+// root returns a copy of the harness that signs as the root user.
 func (h *harness) root() *harness {
 	root := *h
 	root.user, root.accessKey, root.secret = "", "", ""
 	return &root
 }
 
-// allowUsers gives the region the feature level for them. A real one has it.
+// allowUsers raises the region to the feature level that users need.
 func (h *harness) allowUsers(tb testing.TB) {
 	tb.Helper()
 	if h.testRegion != nil && h.level(tb) < store.FeatureLevel && !h.keepsLevel {
@@ -37,7 +37,7 @@ func (h *harness) allowUsers(tb testing.TB) {
 	}
 }
 
-// newUser is the harness as a new user signs, who has a policy of these statements if there are any.
+// newUser creates a user and returns a harness that signs as that user. The statements, if any, become the user's policy.
 func (h *harness) newUser(tb testing.TB, statements ...string) *harness {
 	tb.Helper()
 	u := h.userNamed(tb, freshName())
@@ -56,7 +56,7 @@ func (h *harness) userNamed(tb testing.TB, name string) *harness {
 	return u.newAccessKey(tb)
 }
 
-// newAccessKey is the harness as its user signs with another one.
+// newAccessKey creates another access key for the user, and returns a harness that signs with it.
 func (h *harness) newAccessKey(tb testing.TB, more ...string) *harness {
 	tb.Helper()
 	u := h.root()
@@ -65,12 +65,12 @@ func (h *harness) newAccessKey(tb testing.TB, more ...string) *harness {
 	return u
 }
 
-// named has the parameters that name the user, its access key, and its policy, which has the user's name.
+// named returns the parameters that name the user, its access key and its policy, which has the user's name.
 func (h *harness) named(more ...string) params {
 	return with(params{"UserName": h.user, "UserAccessKeyId": h.accessKey, "PolicyName": h.user, "PolicyType": "Custom"}, more...)
 }
 
-// may has the root make these the statements of the user's policy.
+// may replaces the statements of the user's policy, acting as the root user.
 func (h *harness) may(tb testing.TB, statements ...string) {
 	tb.Helper()
 	root, p := h.root(), h.named("PolicyDocument", document(statements...), "SetAsDefault", "true", "RotateStrategy", rotateOldest)
@@ -86,7 +86,7 @@ func document(statements ...string) string {
 	return `{"Version":"1","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
-// allow is a statement; actions and resources have blanks between them, more are other members.
+// allow returns an Allow statement. Actions and resources are separated by spaces, and more holds further JSON fields.
 func allow(actions, resources string, more ...string) string {
 	list := func(words string) string { return `["` + strings.ReplaceAll(words, " ", `","`) + `"]` }
 	return "{" + strings.Join(append([]string{`"Effect":"Allow"`, `"Action":` + list(actions), `"Resource":` + list(resources)}, more...), ",") + "}"
@@ -100,7 +100,7 @@ func when(operator, key, value string) string {
 	return fmt.Sprintf(`"Condition":{%q:{%q:%q}}`, operator, key, value)
 }
 
-// whom is the Principal of a key's policy: *, root or user/NAME.
+// whom returns the Principal of a key policy's statement, for *, root or user/NAME.
 func whom(name string) string { return `"Principal":{"RAM":["` + principal + name + `"]}` }
 
 func (h *harness) setKeyPolicy(tb testing.TB, key string, statements ...string) {

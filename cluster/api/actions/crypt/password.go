@@ -74,9 +74,8 @@ func handleGetRandomPassword(_ context.Context, c *actions.Call) error {
 
 func passwordLength(c *actions.Call) (int64, error) {
 	const name = "PasswordLength"
-	if problem := actions.IntegerProblem(
-		c.Param(name), minPasswordLength, maxPasswordLength, maxPasswordLength,
-	); problem != "" {
+	problem := actions.IntegerProblem(c.Param(name), minPasswordLength, maxPasswordLength, maxPasswordLength)
+	if problem != "" {
 		return 0, wire.Invalid(name, problem)
 	}
 	return c.IntParam(name), nil

@@ -177,9 +177,8 @@ var createPolicyVersionAction = actions.Action{
 
 func createPolicyVersion(c *actions.Call, v *store.View, set *storepb.SetNamedPolicy) error {
 	p := set.Policy
-	if err := addPolicyVersion(
-		c, v, p, c.Param(actions.ParamPolicyDocument), c.Param("RotateStrategy") != "None",
-	); err != nil {
+	rotate := c.Param("RotateStrategy") != "None"
+	if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), rotate); err != nil {
 		return err
 	}
 	if actions.IsTrue(c.Param("SetAsDefault")) {

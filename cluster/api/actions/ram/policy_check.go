@@ -158,10 +158,10 @@ func handleCheckPolicy(ctx context.Context, c *actions.Call) error {
 			err = pc.step(ctx, func(v *store.View) error { return list(v, at) })
 		}
 	}
-	for some := range slices.Chunk(pc.users, resourcesPerStep/10) {
+	for chunk := range slices.Chunk(pc.users, resourcesPerStep/10) {
 		if err == nil && !pc.changesKeyPolicies() {
 			err = c.RunLargeRead(ctx, func() error {
-				pc.compareFutureResources(some)
+				pc.compareFutureResources(chunk)
 				return nil
 			})
 		}
@@ -199,6 +199,7 @@ type listCursor struct {
 	from   string
 }
 
+// nextCursor returns the position after the page that the last step read.
 func (pc *policyCheck) nextCursor(at listCursor) listCursor {
 	next := listCursor{offset: at.offset + resourcesPerStep}
 	if n := len(pc.named); n > 0 {
@@ -223,6 +224,7 @@ func (pc *policyCheck) changesKeyPolicies() bool {
 	return pc.change == changeKeyPolicy || pc.change == changeJudge
 }
 
+// readParams checks that the change has the parameters it needs, and parses the proposed key policy, if any.
 func (pc *policyCheck) readParams(ctx context.Context) error {
 	for _, name := range requiredByChange[pc.change] {
 		if pc.Param(name) == "" {
@@ -280,23 +282,24 @@ func (pc *policyCheck) readAffectedUsers(v *store.View) error {
 		if pc.change == changeDocument && at < 0 {
 			continue
 		}
-		h := affectedUser{user: u}
-		h.before, err = access.Policies(v, u)
+		user := affectedUser{user: u}
+		user.before, err = access.Policies(v, u)
 		if err != nil {
 			return err
 		}
-		h.after = slices.Clone(h.before)
+		user.after = slices.Clone(user.before)
 		if at >= 0 {
-			h.after = slices.Delete(h.after, at, at+1)
+			user.after = slices.Delete(user.after, at, at+1)
 		}
 		if next != nil {
-			h.after = append(h.after, next)
+			user.after = append(user.after, next)
 		}
-		pc.addUser(h)
+		pc.addUser(user)
 	}
 	return nil
 }
 
+// readUsers returns the user that the request names, or else all users.
 func (pc *policyCheck) readUsers(v *store.View) ([]*storepb.User, error) {
 	if pc.Param(actions.ParamUserName) == "" {
 		return v.Users("", math.MaxInt)

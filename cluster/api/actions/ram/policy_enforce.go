@@ -65,6 +65,8 @@ var judgeKeyPolicyAction = actions.Action{
 	Handle: handleJudgeKeyPolicy,
 }
 
+// handleJudgeKeyPolicy starts enforcing a key policy that was stored before there were users. The digest from
+// CheckPolicy ensures that the policy and its users are still those that the caller reviewed.
 func handleJudgeKeyPolicy(ctx context.Context, c *actions.Call) error {
 	var bound *boundKeyPolicy
 	err := c.Read(ctx, func(v *store.View) error {

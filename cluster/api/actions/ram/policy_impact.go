@@ -44,11 +44,11 @@ type affectedUser struct {
 // maxCachedComparisons bounds affectedUser.rows.
 const maxCachedComparisons = 64
 
-func (im *policyImpact) addUser(h affectedUser) {
-	h.statements = im.comparer.AddHolder(h.user.Id, h.user.Name, h.before, h.after)
-	h.principal = policy.UserARN(im.call.Config().Account, h.user.Name)
-	h.rows = map[comparison][]*impactRow{}
-	im.users = append(im.users, h)
+func (im *policyImpact) addUser(user affectedUser) {
+	user.statements = im.comparer.AddHolder(user.user.Id, user.user.Name, user.before, user.after)
+	user.principal = policy.UserARN(im.call.Config().Account, user.user.Name)
+	user.rows = map[comparison][]*impactRow{}
+	im.users = append(im.users, user)
 }
 
 // checkedKey is a key with its policy before and after the change.
@@ -86,6 +86,7 @@ func newPolicyImpact(c *actions.Call) policyImpact {
 	}
 }
 
+// compareKeys adds each user's changed permissions on the keys to the result. It stops once the result is truncated.
 func (im *policyImpact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
 		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxDifferences
@@ -96,11 +97,11 @@ func (im *policyImpact) compareKeys(keys []checkedKey) {
 		im.comparer.SetResource(arn, k.tags, k.before, k.after)
 		uses := im.recent.byKey[k.id]
 		for i := range im.users {
-			h := &im.users[i]
-			for _, row := range im.changedRows(h, protocol.ResourceKey) {
+			user := &im.users[i]
+			for _, row := range im.changedRows(user, protocol.ResourceKey) {
 				row.addResource(arn)
 				row.keys++
-				if use, used := uses[h.principal]; used {
+				if use, used := uses[user.principal]; used {
 					row.addUse(use)
 				}
 			}
@@ -117,6 +118,7 @@ type namedResource struct {
 	arn  string
 }
 
+// compareNamed adds each user's changed permissions on the resources to the result.
 func (im *policyImpact) compareNamed(resources []namedResource) {
 	for _, r := range resources {
 		im.comparer.SetResource(r.arn, nil, nil, nil)
@@ -131,7 +133,7 @@ func (im *policyImpact) compareNamed(resources []namedResource) {
 // compareFutureResources compares resources that need not exist: the containers, key/*, and each name or pattern for
 // aliases, users and policies that a user's policies mention. A pattern with * stands for resources that are created
 // later.
-func (im *policyImpact) compareFutureResources(holders []affectedUser) {
+func (im *policyImpact) compareFutureResources(users []affectedUser) {
 	c := im.call
 	prefixes := map[protocol.Resource][]string{
 		protocol.ResourceAlias: {c.ARN(actions.AliasPrefix, "")}, protocol.ResourceUser: {c.UserARN("")},
@@ -139,19 +141,19 @@ func (im *policyImpact) compareFutureResources(holders []affectedUser) {
 			strings.TrimSuffix(c.ResourceARN(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/",
 		},
 	}
-	for i := range holders {
-		h := &holders[i]
+	for i := range users {
+		user := &users[i]
 		for _, form := range []protocol.Resource{
 			protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies,
 			protocol.ResourceAll,
 		} {
-			im.compareFuture(h, form, c.ResourceARN(form))
+			im.compareFuture(user, form, c.ResourceARN(form))
 		}
-		im.compareFuture(h, protocol.ResourceKey, c.ARN(actions.KeyPrefix, "*"))
+		im.compareFuture(user, protocol.ResourceKey, c.ARN(actions.KeyPrefix, "*"))
 		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
 			for _, prefix := range prefixes[form] {
-				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
-					im.compareFuture(h, form, prefix+name)
+				for _, name := range user.names(prefix[strings.LastIndex(prefix, ":"):]) {
+					im.compareFuture(user, form, prefix+name)
 				}
 			}
 		}
@@ -159,9 +161,9 @@ func (im *policyImpact) compareFutureResources(holders []affectedUser) {
 }
 
 // names returns "*" and every name that follows kind, such as ":alias/", in the user's policies.
-func (h *affectedUser) names(kind string) []string {
+func (user *affectedUser) names(kind string) []string {
 	names := []string{"*"}
-	for _, p := range slices.Concat(h.before, h.after) {
+	for _, p := range slices.Concat(user.before, user.after) {
 		for _, resource := range p.Resources() {
 			if _, name, found := strings.Cut(resource, kind); found {
 				names = append(names, name)
@@ -172,9 +174,9 @@ func (h *affectedUser) names(kind string) []string {
 }
 
 // compareFuture compares a resource that need not exist.
-func (im *policyImpact) compareFuture(h *affectedUser, form protocol.Resource, resource string) {
+func (im *policyImpact) compareFuture(user *affectedUser, form protocol.Resource, resource string) {
 	im.comparer.SetResource(resource, nil, nil, nil)
-	for _, row := range im.changedRows(h, form) {
+	for _, row := range im.changedRows(user, form) {
 		if !slices.Contains(row.resources, resource) { // otherwise it was already added as an existing resource
 			row.addResource(resource)
 		}
@@ -182,36 +184,36 @@ func (im *policyImpact) compareFuture(h *affectedUser, form protocol.Resource, r
 }
 
 // changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
-func (im *policyImpact) changedRows(h *affectedUser, form protocol.Resource) []*impactRow {
-	sums, changed := im.comparer.Sums(h.statements)
+func (im *policyImpact) changedRows(user *affectedUser, form protocol.Resource) []*impactRow {
+	sums, changed := im.comparer.Sums(user.statements)
 	if !changed {
 		return nil
 	}
 	key := comparison{form, sums}
-	rows, known := h.rows[key]
+	rows, known := user.rows[key]
 	if known {
 		return rows
 	}
-	for _, d := range im.differences(h, key) {
-		if row := im.row(impactRowKey{h.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
+	for _, d := range im.differences(user, key) {
+		if row := im.row(impactRowKey{user.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
 			rows = append(rows, row)
 		}
 	}
-	if len(h.rows) == maxCachedComparisons {
-		clear(h.rows)
+	if len(user.rows) == maxCachedComparisons {
+		clear(user.rows)
 	}
-	h.rows[key] = rows
+	user.rows[key] = rows
 	return rows
 }
 
 // differences compares a user's statements before and after the change, with caching. In each result, Actions has one
 // element: all actions joined by commas.
-func (im *policyImpact) differences(h *affectedUser, key comparison) []policy.Difference {
+func (im *policyImpact) differences(user *affectedUser, key comparison) []policy.Difference {
 	differences, known := im.compared[key]
 	if known {
 		return differences
 	}
-	before, after := im.comparer.Statements(h.statements)
+	before, after := im.comparer.Statements(user.statements)
 	differences = policy.Compare(before, after, im.call.PermissionsOn(key.form))
 	for i, d := range differences {
 		joined := []string{strings.Join(d.Actions, ",")}
@@ -245,6 +247,7 @@ func (row *impactRow) addResource(resource string) {
 	}
 }
 
+// write writes the response of CheckPolicy, with its rows sorted by user and actions.
 func (im *policyImpact) write(v *store.View) (err error) {
 	c := im.call
 	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b impactRowKey) int {

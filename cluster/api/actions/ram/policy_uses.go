@@ -24,8 +24,8 @@ func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err 
 	if len(keys) == 1 {
 		q.Key = &keys[0].id
 	} else {
-		for _, h := range im.users {
-			q.Who = append(q.Who, h.principal)
+		for _, user := range im.users {
+			q.Who = append(q.Who, user.principal)
 		}
 	}
 	im.recent.Report, err = usage.Gather(ctx, im.call.Config().Backend, q)

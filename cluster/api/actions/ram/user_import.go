@@ -125,6 +125,7 @@ func (imp *importPlan) addChange(format string, args ...any) {
 	imp.changes = append(imp.changes, fmt.Sprintf(format, args...))
 }
 
+// addLeftOut reports, once, something that the import does not change or cannot map.
 func (imp *importPlan) addLeftOut(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(imp.leftOut, text) {
 		imp.leftOut = append(imp.leftOut, text)
@@ -192,6 +193,8 @@ func bundlePolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 	return nil
 }
 
+// plan collects the commands of the import. A user that was deleted in this region stays deleted, unless the request
+// sets Recreate.
 func (imp *importPlan) plan() error {
 	deleted, err := imp.view.DeletedUser(imp.bundle.User.OriginalID())
 	if err != nil {
@@ -331,6 +334,7 @@ func (imp *importPlan) planAccessKeys() error {
 	return nil
 }
 
+// planAccessKey adds an exported access key that the user does not have yet, with its secret wrapped for this region.
 func (imp *importPlan) planAccessKey(exported *storepb.AccessKey) error {
 	k := &storepb.AccessKey{
 		Id:           exported.Id,
