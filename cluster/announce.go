@@ -16,7 +16,7 @@ import (
 // follower that has another entry there, or a newer term, refuses it. One that is
 // lost is made up for by the CommitTimeout.
 type announcer struct {
-	node *Node
+	raft *replica
 
 	mu     sync.Mutex
 	newest commit
@@ -32,22 +32,21 @@ type announced struct {
 	sending bool
 }
 
-func newAnnouncer(n *Node) *announcer {
-	return &announcer{node: n, peers: map[raft.ServerID]*announced{}}
+func newAnnouncer(r *replica) *announcer {
+	return &announcer{raft: r, peers: map[raft.ServerID]*announced{}}
 }
 
 // committed is called with an entry that this node is about to apply; where the
 // node does not lead, others tell. It does not block.
 func (a *announcer) committed(index, term uint64) {
-	n := a.node
-	if !n.running.Load() || n.raft.State() != raft.Leader {
+	if !a.raft.cfg.Life.Running.Load() || a.raft.State() != raft.Leader {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.newest = commit{index, term}
-	for _, s := range n.servers() {
-		if string(s.ID) == n.cfg.NodeID {
+	for _, s := range a.raft.servers() {
+		if string(s.ID) == a.raft.cfg.NodeID {
 			continue
 		}
 		p := a.peers[s.ID]
@@ -57,7 +56,7 @@ func (a *announcer) committed(index, term uint64) {
 		}
 		p.due = true
 		if !p.sending {
-			p.sending = n.spawn(func() { a.tell(s, p) })
+			p.sending = a.raft.cfg.Life.Go(func() { a.tell(s, p) })
 		}
 	}
 }
@@ -78,19 +77,18 @@ func (a *announcer) tell(s raft.Server, p *announced) {
 }
 
 func (a *announcer) send(s raft.Server, c commit) {
-	n := a.node
-	term := n.raft.CurrentTerm()
-	if !n.leading(term) {
+	term := a.raft.CurrentTerm()
+	if !a.raft.leading(term) {
 		return
 	}
-	self := n.raftNet.EncodePeer(raft.ServerID(n.cfg.NodeID), n.raftNet.LocalAddr())
+	self := a.raft.Net.EncodePeer(raft.ServerID(a.raft.cfg.NodeID), a.raft.Net.LocalAddr())
 	request := &raft.AppendEntriesRequest{
-		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.NodeID), Addr: self},
+		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.raft.cfg.NodeID), Addr: self},
 		Term:              term,
 		PrevLogEntry:      c.index,
 		PrevLogTerm:       c.term,
 		LeaderCommitIndex: c.index,
 	}
 	// Nobody waits for the answer, and Raft hears of a newer term by itself.
-	_ = n.raftNet.AppendEntries(s.ID, s.Address, request, new(raft.AppendEntriesResponse))
+	_ = a.raft.Net.AppendEntries(s.ID, s.Address, request, new(raft.AppendEntriesResponse))
 }

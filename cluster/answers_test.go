@@ -39,7 +39,7 @@ func TestAnswersOfTheLeader(t *testing.T) {
 // The writes that wait at the leader are bounded: at the bound one is taken, past
 // it none, and the refusal leaves the count as it was.
 func TestWaitingWritesAreBounded(t *testing.T) {
-	w := newWriter(new(Node))
+	w := newWriter(&Node{raft: new(replica)})
 	for i := range 4096 {
 		if a, ok := w.count(); !ok {
 			t.Fatalf("write %d: %v", i+1, a.reason)

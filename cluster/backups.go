@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -16,15 +17,20 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/join"
+	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
 // Backups makes those of a node, for callers and on schedule.
-type Backups struct {
-	node      *Node
+type backupService struct {
+	cfg       backupConfig
 	scheduler *backup.Scheduler
 
 	mu        sync.Mutex
@@ -32,33 +38,63 @@ type Backups struct {
 	streams   map[*io.PipeWriter]bool
 }
 
-// errReplacing ends a backup that would hold the leader's snapshot up.
-var errReplacing = fmt.Errorf("%w: the node catches up by a snapshot", ErrUnavailable)
+// Config holds the settings and dependencies of a Service.
+type backupConfig struct {
+	NodeID   string
+	Build    string
+	Schedule backup.Schedule // the schedule at start
+	Hold     time.Duration   // longest wait for a leader
+	Disk     disk.Limits
+	Settings func(withRootKey bool) (join.Settings, error) // the shared settings of the region; may be nil
+	Now      func() time.Time
+	Material *keys.Material
+	Life     *lifecycle.State
+	Events   eventLog
+	Logger   *slog.Logger
 
-func newBackups(n *Node) *Backups {
-	b := &Backups{node: n, streams: make(map[*io.PipeWriter]bool)}
+	// These are functions because the Service is created before the node opens its files.
+	Store      func() *store.Store
+	Members    func() *members.Book
+	Peers      func() *peerClients
+	StartIndex func() uint64 // the last index of the Raft log at start
+
+	Read             func(context.Context, func(*store.View) error) error // reads under a lease
+	ReadLinearizable func(context.Context, func(*store.View) error) error
+	Applied          func() uint64     // returns the applied index of the FSM
+	FailRead         func(error) error // stops the node because its state is corrupt, and returns the error for the caller
+	FailRolledBack   func()            // stops the node because its data directory was rolled back
+}
+
+// errReplacing ends a backup that would hold the leader's snapshot up.
+var errReplacing = fmt.Errorf("%w: the node catches up by a snapshot", nodeerr.ErrUnavailable)
+
+func newBackupService(cfg backupConfig) *backupService {
+	b := &backupService{cfg: cfg, streams: make(map[*io.PipeWriter]bool)}
 	b.scheduler = backup.NewScheduler(backup.Config{
-		Node: n.cfg.NodeID, Ring: n.Material, Logger: n.log, Now: n.cfg.Now, Room: b.room, Origin: b.origin, List: b.list, Others: b.others,
-		State: func() *store.Store { return n.store }, StartIndex: b.startIndex, CatchUp: b.committed, RolledBack: b.rolledBack,
-		Reconfigured: func() uint64 { return n.members.Index() },
+		Node:         cfg.NodeID,
+		Ring:         cfg.Material,
+		Logger:       cfg.Logger,
+		Now:          cfg.Now,
+		Room:         b.room,
+		Origin:       b.origin,
+		List:         b.list,
+		Others:       b.others,
+		State:        cfg.Store,
+		StartIndex:   b.startIndex,
+		CatchUp:      b.committed,
+		RolledBack:   b.rolledBack,
+		Reconfigured: func() uint64 { return cfg.Members().Index() },
 		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})
-	b.Schedule(n.cfg.Backups)
+	b.scheduler.Set(cfg.Schedule)
 	return b
 }
 
-// Backups returns what makes the node's backups.
-func (n *Node) Backups() *Backups { return n.backups }
-
-// Schedule sets which the node makes by itself.
-func (b *Backups) Schedule(s backup.Schedule) { b.scheduler.Set(s) }
-
 // Open returns a backup that has all which any node has answered before. Without a leader there is none, unless it may be stale.
 // Errors: those of Read, and ErrSealed.
-func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
-	n := b.node
+func (b *backupService) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	now, err := b.catchUp(ctx)
-	stale := mayBeStale && errors.Is(err, ErrUnavailable)
+	stale := mayBeStale && errors.Is(err, nodeerr.ErrUnavailable)
 	if err != nil && !stale {
 		return nil, err
 	}
@@ -68,40 +104,39 @@ func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 		return nil, err
 	}
 	m, err := b.manifest(v, now, stale)
-	if err == nil && n.spawn(func() { defer release(); b.write(w, m, v) }) {
+	if err == nil && b.cfg.Life.Go(func() { defer release(); b.write(w, m, v) }) {
 		return r, nil
 	}
 	release()
-	return nil, cmp.Or(err, ErrStopped)
+	return nil, cmp.Or(err, nodeerr.ErrStopped)
 }
 
 // catchUp returns a time, of which the state then has everything.
-func (b *Backups) catchUp(ctx context.Context) (time.Time, error) {
-	n := b.node
-	now := b.node.cfg.Now()
-	limit, cancel := context.WithTimeout(ctx, min(n.cfg.Timing.Hold, 4*time.Second)) // an election, and well within a client's patience
+func (b *backupService) catchUp(ctx context.Context) (time.Time, error) {
+	now := b.cfg.Now()
+	limit, cancel := context.WithTimeout(ctx, min(b.cfg.Hold, 4*time.Second)) // an election, and well within a client's patience
 	defer cancel()
-	err := n.ReadWith(limit, ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
+	err := b.cfg.ReadLinearizable(limit, func(*store.View) error { return nil })
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = ErrUnavailable
+		err = nodeerr.ErrUnavailable
 	}
 	return now, err
 }
 
 // lend opens the view for a stream, which is broken off when the node needs the view back. A slow reader costs no more than room:
 // bbolt keeps the pages that the view shows, and goes on reusing others.
-func (b *Backups) lend(w *io.PipeWriter) (v *store.View, release func(), err error) {
+func (b *backupService) lend(w *io.PipeWriter) (v *store.View, release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.suspended {
 		return nil, nil, errReplacing
 	}
-	v, err = b.node.store.Snapshot()
+	v, err = b.cfg.Store().Snapshot()
 	if err != nil {
 		return nil, nil, err
 	}
 	b.streams[w] = true
-	stop := context.AfterFunc(b.node.ctx, func() { w.CloseWithError(ErrStopped) })
+	stop := context.AfterFunc(b.cfg.Life.Ctx, func() { w.CloseWithError(nodeerr.ErrStopped) })
 	return v, func() {
 		stop()
 		v.Close()
@@ -112,7 +147,7 @@ func (b *Backups) lend(w *io.PipeWriter) (v *store.View, release func(), err err
 }
 
 // suspend breaks backups off and refuses new ones while the state is replaced, which waits for its readers.
-func (b *Backups) suspend() (resume func()) {
+func (b *backupService) suspend() (resume func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.suspended = true
@@ -127,62 +162,59 @@ func (b *Backups) suspend() (resume func()) {
 	}
 }
 
-func (b *Backups) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
-	n := b.node
+func (b *backupService) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
 	m = backup.ManifestOf(v, now)
-	m.Node, m.Build, m.Members = n.cfg.NodeID, n.cfg.Build, n.members.All()
+	m.Node, m.Build, m.Members = b.cfg.NodeID, b.cfg.Build, b.cfg.Members().All()
 	if stale {
 		m.StaleSince = v.LastStamp()
 	}
 	var settings join.Settings
-	if n.cfg.Settings != nil {
-		settings, err = n.cfg.Settings(false)
+	if b.cfg.Settings != nil {
+		settings, err = b.cfg.Settings(false)
 	}
-	return m, cmp.Or(err, m.SetSettings(n.Material, settings))
+	return m, cmp.Or(err, m.SetSettings(b.cfg.Material, settings))
 }
 
-func (b *Backups) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
-	n := b.node
-	err := backup.Write(wait.Throttle(n.ctx, w, backup.Burst, n.unserving), m, v, n.Material)
+func (b *backupService) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
+	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.Burst, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
 	w.CloseWithError(b.judge(err))
 }
 
 // judge ends the process if reading all of the state has found damage.
-func (b *Backups) judge(err error) error {
+func (b *backupService) judge(err error) error {
 	if errors.Is(err, store.ErrDamaged) {
-		return b.node.reader.failed(err)
+		return b.cfg.FailRead(err)
 	}
 	return err
 }
 
-func (b *Backups) origin(ctx context.Context) (o backup.Origin, err error) {
-	if b.node.Sealed() {
-		return o, ErrSealed
+func (b *backupService) origin(ctx context.Context) (o backup.Origin, err error) {
+	if b.cfg.Material.Sealed() {
+		return o, keys.ErrSealed
 	}
-	err = b.node.Read(ctx, func(v *store.View) error {
-		o = backup.OriginOf(v, b.node.cfg.Now())
+	err = b.cfg.Read(ctx, func(v *store.View) error {
+		o = backup.OriginOf(v, b.cfg.Now())
 		return nil
 	})
 	return o, err
 }
 
 // list is not made within a Read, which writes would overtake.
-func (b *Backups) list(ctx context.Context) (*backup.List, error) {
+func (b *backupService) list(ctx context.Context) (*backup.List, error) {
 	fresh, err := b.origin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return store.FromView(b.node.store, func(v *store.View) (*backup.List, error) {
+	return store.FromView(b.cfg.Store(), func(v *store.View) (*backup.List, error) {
 		l, err := backup.ListOf(v, fresh.Time)
-		l.Members = b.node.members.All()
+		l.Members = b.cfg.Members().All()
 		return l, b.judge(err)
 	})
 }
 
-func (b *Backups) others(ctx context.Context) map[string]protocol.BackupStatus {
-	n := b.node
+func (b *backupService) others(ctx context.Context) map[string]protocol.BackupStatus {
 	all := make(map[string]protocol.BackupStatus)
-	for _, m := range n.describeAll(ctx, n.members.Others(n.cfg.NodeID)) {
+	for _, m := range b.cfg.Peers().describeAll(ctx, b.cfg.Members().Others(b.cfg.NodeID)) {
 		if m.Status == nil {
 			continue
 		}
@@ -195,8 +227,8 @@ func (b *Backups) others(ctx context.Context) map[string]protocol.BackupStatus {
 }
 
 // room keeps backups well above the mark at which the node refuses writes, for they may be on its disk.
-func (b *Backups) room(dir string) error {
-	limits := &b.node.cfg.Disk
+func (b *backupService) room(dir string) error {
+	limits := &b.cfg.Disk
 	left, err := limits.Free(dir)
 	if err == nil && left < 2*limits.MinFree {
 		err = fmt.Errorf("%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there", dir, left>>20, 2*limits.MinFree>>20)

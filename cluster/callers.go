@@ -8,13 +8,24 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/members"
 )
+
+type callerPolicy struct {
+	NodeID     string
+	Region     string
+	Members    *members.Book
+	Life       *lifecycle.State
+	IsServer   func(id string) bool
+	ExtraCheck func(sender, method string) error
+}
 
 // Certificates outlive memberships: who holds one of the region's CA may connect,
 // and is asked here for more before a call of his does anything.
 
 // rule says whose calls of a method are answered.
-type rule func(n *Node, sender string) error
+type rule func(p *callerPolicy, sender string) error
 
 // admitted has a rule for every method of the service. Methods without one are
 // refused.
@@ -38,8 +49,8 @@ var admitted = map[string]rule{
 	clusterpb.Internode_Recall_FullMethodName:     member,
 }
 
-func (n *Node) admit(sender, method string) error {
-	if own := n.cfg.Transport.Admit; own != nil {
+func (p *callerPolicy) admit(sender, method string) error {
+	if own := p.ExtraCheck; own != nil {
 		if err := own(sender, method); err != nil {
 			return err
 		}
@@ -48,36 +59,36 @@ func (n *Node) admit(sender, method string) error {
 	if !ok {
 		return status.Errorf(codes.PermissionDenied, "%s is open to nobody, %s included", method, sender)
 	}
-	return holds(n, sender)
+	return holds(p, sender)
 }
 
 // configuredVoter admits the voters of bootstrap.voters, for what is said before
 // there are members. One that comes to a region that was formed without it is
 // told so: it has nothing to wait for.
-func configuredVoter(n *Node, sender string) error {
+func configuredVoter(p *callerPolicy, sender string) error {
 	switch {
-	case n.members.Removed(sender), n.running.Load() && !n.isMember(sender):
-		return status.Errorf(codes.FailedPrecondition, "region %s is already formed, %s is not a member", n.cfg.Region, sender)
-	case !n.members.Has(sender):
-		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, n.cfg.NodeID)
+	case p.Members.Removed(sender), p.Life.Running.Load() && !p.IsServer(sender):
+		return status.Errorf(codes.FailedPrecondition, "region %s is already formed, %s is not a member", p.Region, sender)
+	case !p.Members.Has(sender):
+		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, p.NodeID)
 	}
 	return nil
 }
 
-func anybody(*Node, string) error { return nil }
+func anybody(*callerPolicy, string) error { return nil }
 
 // member admits those of the Book, and the servers of Raft's latest configuration. A node that catches up has older ones for a while.
-func member(n *Node, sender string) error {
-	if n.members.Removed(sender) || !n.members.Has(sender) && (!n.running.Load() || !n.isMember(sender)) {
-		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, n.cfg.Region)
+func member(p *callerPolicy, sender string) error {
+	if p.Members.Removed(sender) || !p.Members.Has(sender) && (!p.Life.Running.Load() || !p.IsServer(sender)) {
+		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, p.Region)
 	}
 	return nil
 }
 
 // notRemoved admits also those that may have joined while this node was away.
-func notRemoved(n *Node, sender string) error {
-	if n.members.Removed(sender) {
-		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, n.cfg.Region)
+func notRemoved(p *callerPolicy, sender string) error {
+	if p.Members.Removed(sender) {
+		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, p.Region)
 	}
 	return nil
 }

@@ -3,13 +3,16 @@ package cluster
 import (
 	"testing"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/boottime"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
 )
 
 func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
@@ -34,11 +37,11 @@ func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
 }
 
 func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
-	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	book, err := members.OpenBook(raftlog.Values{StableStore: raft.NewInmemStore()}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: Config{NodeID: "a", Region: "r"}, members: book}
+	policy := &callerPolicy{NodeID: "a", Region: "r", Members: book, Life: new(lifecycle.State)}
 	for _, test := range []struct {
 		sender, method string
 		want           codes.Code
@@ -49,7 +52,7 @@ func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
 		{"c", clusterpb.Internode_FetchState_FullMethodName, codes.PermissionDenied},
 		{"b", "/meridian.cluster.v1.Internode/Unheard", codes.PermissionDenied},
 	} {
-		if err := n.admit(test.sender, test.method); status.Code(err) != test.want {
+		if err := policy.admit(test.sender, test.method); status.Code(err) != test.want {
 			t.Errorf("%s from %s: %v, want %v", test.method, test.sender, err, test.want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,8 +12,11 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/cluster/wait"
-	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -31,32 +35,66 @@ const lookEvery = time.Minute
 // certificates keeps a node's certificates fresh. It asks nobody: every node that is unsealed can open the authorities.
 type certificates struct {
 	authorities
-	node   *Node
+	env    certEnv
 	due    chan struct{}
-	status atomic.Pointer[protocol.CertificateStatus] // nil before the first look
+	status atomic.Pointer[protocol.CertificateStatus]
 
-	mu sync.Mutex // one look at a time
+	mu sync.Mutex
 }
 
-func newCertificates(n *Node) *certificates {
-	return &certificates{authorities: authorities{&n.cfg, n.Material}, node: n, due: make(chan struct{}, 1)}
+// Env holds the parts of a running node that a Rotator uses.
+type certEnv struct {
+	RetryInterval time.Duration // wait after a check that failed or could not run
+	CanCheck      func() bool   // true while the node is unsealed and has a lease
+	BeforeCheck   func() error  // runs before each periodic check
+	// ReadRoster reads the desired membership under a lease, from a state that has reached minIndex.
+	ReadRoster    func(ctx context.Context, minIndex uint64) (*storepb.Roster, error)
+	ReloadCA      func() error // makes the cluster transport read its CA file again
+	OnAPIRenewed  func()       // called after the API certificate has changed; may be nil
+	Life          *lifecycle.State
+	Members       *members.Book
+	Logger        *slog.Logger
+	LimitedLogger *slog.Logger // for messages that may repeat
+}
+
+type certConfig struct {
+	NodeID       string
+	Region       string
+	DataDir      string
+	NodeCertFile string
+	NodeCAFile   string
+	APICertFile  string           // empty if the API has no certificate
+	APICAFile    string           // where clients on this host find the API's CA; may be empty
+	Hosts        []string         // the names by which clients reach the API
+	Now          func() time.Time // the node's wall clock
+	CertNow      func() time.Time // the clock for the validity of certificates
+}
+
+// Wake makes Run check the certificates now.
+func (c *certificates) Wake() { wait.Signal(c.due) }
+
+// Status returns the result of the last check, or nil before the first.
+func (c *certificates) Status() *protocol.CertificateStatus { return c.status.Load() }
+
+func newCertificates(cfg *certConfig, ring keys.Ring, env certEnv) *certificates {
+	return &certificates{authorities: newAuthorities(cfg, ring), env: env, due: make(chan struct{}, 1)}
 }
 
 // renewers are those of a node's certificates, its own first.
-func (c *Config) renewers() (node, api *authority.Renewer) {
+func (c *certConfig) renewers() (node, api *authority.Renewer) {
 	node = &authority.Renewer{
-		Use: authority.Nodes, CertFile: c.Transport.CertFile, CAFile: c.Transport.CAFile, DataDir: c.DataDir,
+		Use: authority.Nodes, CertFile: c.NodeCertFile, CAFile: c.NodeCAFile, DataDir: c.DataDir,
 		Subject: authority.Subject{Node: c.NodeID, Region: c.Region},
 	}
 	return node, &authority.Renewer{
-		Use: authority.API, CertFile: c.Certificates.APIFile, CAFile: c.Certificates.CAFile, DataDir: c.DataDir,
-		Subject: authority.Subject{Node: c.NodeID, Hosts: c.Certificates.Hosts},
+		Use: authority.API, CertFile: c.APICertFile, CAFile: c.APICAFile, DataDir: c.DataDir,
+		Subject: authority.Subject{Node: c.NodeID, Hosts: c.Hosts},
 	}
 }
 
 // ready holds a node back that renews its certificates, until it has looked at them: it may have a new address.
 func (c *certificates) ready() error {
-	if c.status.Load() == nil && c.node.members.Key(c.node.cfg.NodeID) != nil {
+	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
 		wait.Signal(c.due)
 		return errors.New("cluster: the certificates are being looked at")
 	}
@@ -64,20 +102,19 @@ func (c *certificates) ready() error {
 }
 
 func (c *certificates) run() {
-	n := c.node
-	for pause := time.Duration(0); wait.Sleep(n.ctx, pause, c.due) == nil; {
-		pause = n.cfg.Timing.LeaseRenewal
-		if n.Sealed() || !n.leases.layer.Live() {
+	for pause := time.Duration(0); wait.Sleep(c.env.Life.Ctx, pause, c.due) == nil; {
+		pause = c.env.RetryInterval
+		if !c.env.CanCheck() {
 			continue
 		}
-		err := finishFounding(n)
+		err := c.env.BeforeCheck()
 		if err == nil {
-			_, err = c.look(n.ctx, new(clusterpb.CertifyRequest))
+			_, err = c.look(c.env.Life.Ctx, new(clusterpb.CertifyRequest))
 		}
 		if err == nil {
 			pause = lookEvery
-		} else if n.stopped() == nil {
-			n.calmLog.Warn("the certificates were not looked at", "error", err)
+		} else if c.env.Life.Err() == nil {
+			c.env.LimitedLogger.Warn("the certificates were not looked at", "error", err)
 		}
 	}
 }
@@ -86,40 +123,28 @@ func (c *certificates) run() {
 func (c *certificates) look(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.node
-	var roster *storepb.Roster
-	// Under a lease: a state that is being rebuilt goes through the authorities of the past.
-	err := n.ReadWith(ctx, ReadOptions{MinIndex: r.MinIndex}, func(v *store.View) (err error) {
-		roster, err = v.Roster()
-		return err
-	})
+	// The read needs a lease: a state that is being rebuilt passes through past CAs.
+	roster, err := c.env.ReadRoster(ctx, r.MinIndex)
 	if err != nil {
 		return nil, err
 	}
 	status := new(protocol.CertificateStatus)
-	answer := &clusterpb.CertifyResponse{Hosts: n.cfg.Certificates.Hosts}
-	node, api := n.cfg.renewers()
-	answer.NodeObstacle = textOf(writable(node, api))
+	answer := &clusterpb.CertifyResponse{Hosts: c.cfg.Hosts}
+	node, api := c.cfg.renewers()
+	answer.NodeObstacle = nodeerr.Message(writable(node, api))
 	answer.NodeCertificate, status.Node, err = c.lookAt(node, roster, r.Force)
 	if api.CertFile != "" {
 		var errAPI error
-		answer.ApiObstacle = textOf(writable(api, node))
+		answer.ApiObstacle = nodeerr.Message(writable(api, node))
 		answer.ApiCertificate, status.API, errAPI = c.lookAt(api, roster, r.Force)
 		err = cmp.Or(err, errAPI)
 	}
-	status.Error, answer.Error = textOf(err), textOf(err)
+	status.Error, answer.Error = nodeerr.Message(err), nodeerr.Message(err)
 	if err != nil {
-		n.calmLog.Error("a certificate is not renewed", "error", err)
+		c.env.LimitedLogger.Error("a certificate is not renewed", "error", err)
 	}
 	c.status.Store(status)
 	return answer, nil
-}
-
-func textOf(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
 }
 
 func writable(r, other *authority.Renewer) error {
@@ -145,27 +170,26 @@ func (c *certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, forc
 }
 
 func (c *certificates) renew(r *authority.Renewer, roster *storepb.Roster, force bool) (authority.Outcome, error) {
-	n := c.node
 	a, trusted, err := c.open(roster, r.Use)
 	if err != nil {
 		return authority.Fresh, err
 	}
-	outcome, err := r.Renew(a, trusted, n.cfg.Certificates.Now(), force)
+	outcome, err := r.Renew(a, trusted, c.cfg.CertNow(), force)
 	if outcome != authority.Renewed {
 		return outcome, err
 	}
-	n.log.Info("a certificate is renewed", "file", r.CertFile)
+	c.env.Logger.Info("a certificate is renewed", "file", r.CertFile)
 	if r.Use == authority.Nodes {
-		err = errors.Join(err, n.transport.ReloadCA())
-	} else if n.cfg.Certificates.Renewed != nil {
-		n.cfg.Certificates.Renewed()
+		err = errors.Join(err, c.env.ReloadCA())
+	} else if c.env.OnAPIRenewed != nil {
+		c.env.OnAPIRenewed()
 	}
 	return outcome, err
 }
 
 func (s *internode) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
-	if !s.node.running.Load() {
-		return nil, errForming
+	if !s.node.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.certificates.look(ctx, r)
 }

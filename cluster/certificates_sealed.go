@@ -23,7 +23,7 @@ func recordOf(r *storepb.Roster, use authority.Use) *storepb.Authority {
 
 // authorities seals and opens those of a roster.
 type authorities struct {
-	cfg  *Config
+	cfg  *certConfig
 	ring keys.Ring
 }
 
@@ -33,11 +33,11 @@ func (c authorities) issue(roster *storepb.Roster, use authority.Use, s authorit
 	if err != nil {
 		return join.Issued{}, err
 	}
-	return issueBy(a, trusted, s, c.cfg.Certificates.Now())
+	return issueBy(a, trusted, s, c.cfg.CertNow())
 }
 
-func newAuthority(cfg *Config, use authority.Use) (*authority.Authority, error) {
-	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.Certificates.Now())
+func newAuthority(cfg *certConfig, use authority.Use) (*authority.Authority, error) {
+	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.CertNow())
 }
 
 // seal makes the record of an authority.
@@ -92,3 +92,5 @@ func besideReady(record *storepb.Authority) (join.Issued, error) {
 	}
 	return join.Issued{Authority: authority.Fingerprint(chain[0])}, nil
 }
+
+func newAuthorities(cfg *certConfig, ring keys.Ring) authorities { return authorities{cfg, ring} }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/disk"
+	"meridian/cluster/raftlog"
 	"meridian/store/durable"
 )
 
@@ -31,7 +32,7 @@ type lockedFolder struct{ *os.File }
 func lockFolder(dir string) (lockedFolder, error) {
 	f, err := os.Open(dir)
 	if err == nil && !disk.TryLock(f) {
-		err = errors.Join(fmt.Errorf("%w: a start, a restore or a recover is at work in %s; wait for it", ErrInUse, dir), f.Close())
+		err = errors.Join(fmt.Errorf("%w: a start, a restore or a recover is at work in %s; wait for it", raftlog.ErrInUse, dir), f.Close())
 	}
 	return lockedFolder{f}, err
 }

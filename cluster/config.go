@@ -173,7 +173,7 @@ func (c *Config) address() string {
 }
 
 // transportBy is the Transport with what a Book knows.
-func (c *Config) transportBy(book *members.Book) transport.Config {
+func (c *dialer) transportBy(book *members.Book) transport.Config {
 	t := c.Transport
 	t.Region = c.Region
 	t.NodeID = c.NodeID
@@ -268,4 +268,6 @@ func CheckVoters(node string, voters []Voter) []error {
 var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 // ValidNodeID reports whether id may name a node.
-func ValidNodeID(id string) bool { return nodeID.MatchString(id) }
+func ValidNodeID(id string) bool { return validNodeID(id) }
+
+func validNodeID(id string) bool { return nodeID.MatchString(id) }

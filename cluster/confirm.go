@@ -9,6 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/members"
 	"meridian/cluster/wait"
 )
 
@@ -150,40 +153,39 @@ func (c *confirmer) confirmed(id raft.ServerID, round uint64, clock clockReading
 
 // confirmWith asks one voter for as long as the term is open: at most one
 // question is under way, and it carries all rounds that began before it.
-func (n *Node) confirmWith(t *openTerm, id raft.ServerID) {
+func (p *poller) confirmWith(ctx context.Context, id raft.ServerID) {
 	var asked uint64
-	pause := time.Duration(0)
+	retry := wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
 	for {
-		round, ok := t.confirm.next(t.ctx, asked)
-		if !ok || n.members.Removed(string(id)) {
+		round, ok := p.confirmer.next(ctx, asked)
+		if !ok || p.cfg.Members.Removed(string(id)) {
 			return
 		}
-		answer, clock, err := n.askTerm(t.ctx, id)
+		answer, clock, err := p.askTerm(ctx, id)
 		switch {
 		case err != nil: // the round stays open: ask again
-			pause = wait.NextPause(pause)
-			if wait.Sleep(t.ctx, pause, nil) != nil {
+			if !retry.Wait(ctx) {
 				return
 			}
-		case answer > t.number: // deposed: Raft will say so
+		case answer > p.term: // deposed: Raft will say so
 			asked = round
 		default:
 			asked = round
-			pause = 0
-			t.confirm.confirmed(id, round, clock)
+			retry.Reset()
+			p.confirmer.confirmed(id, round, clock)
 		}
 	}
 }
 
-func (n *Node) askTerm(ctx context.Context, id raft.ServerID) (uint64, clockReading, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
+func (p *poller) askTerm(ctx context.Context, id raft.ServerID) (uint64, clockReading, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Heartbeat)
 	defer cancel()
-	sent := n.cfg.Now()
-	answer, err := n.peer(string(id)).Confirm(ctx, &clusterpb.ConfirmRequest{})
+	sent := p.cfg.Now()
+	answer, err := p.cfg.Peers.client(string(id)).Confirm(ctx, &clusterpb.ConfirmRequest{})
 	if err != nil {
 		return 0, clockReading{}, err
 	}
-	received := n.cfg.Now()
+	received := p.cfg.Now()
 	middle := sent.Add(received.Sub(sent) / 2)
 	return answer.Term, clockReading{true, time.UnixMilli(answer.WallUnixMs).Sub(middle)}, nil
 }
@@ -192,8 +194,8 @@ func (n *Node) askTerm(ctx context.Context, id raft.ServerID) (uint64, clockRead
 // was given before.
 func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
 	n := s.node
-	if !n.running.Load() {
-		return nil, errForming
+	if !n.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
 	}
 	horizon, err := n.horizon.own()
 	if err != nil {
@@ -204,4 +206,28 @@ func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*
 		WallUnixMs:    n.cfg.Now().UnixMilli(),
 		HorizonUnixMs: horizon,
 	}, nil
+}
+
+type poller struct {
+	cfg       pollerConfig
+	term      uint64
+	confirmer *confirmer
+}
+
+type pollerConfig struct {
+	OtherVoters func() []raft.Server // of the latest Raft configuration
+	Heartbeat   time.Duration        // timeout of one Confirm RPC
+	Now         func() time.Time
+	Life        *lifecycle.State
+	Members     *members.Book
+	Peers       *peerClients
+}
+
+// ForTerm returns the Confirmer for a term that this node leads. Its goroutines run until ctx, the term's context, is done.
+func ForTerm(ctx context.Context, term uint64, cfg pollerConfig) *confirmer {
+	p := &poller{cfg: cfg, term: term}
+	p.confirmer = newConfirmer(cfg.OtherVoters, func(id raft.ServerID) {
+		cfg.Life.Go(func() { p.confirmWith(ctx, id) })
+	})
+	return p.confirmer
 }

@@ -54,7 +54,7 @@ func (r *diskReports) withSpace(nodes []raft.Server, since, now, silence lease.I
 // votersWithSpace is withSpace for the other voters of an open term.
 func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
 	n := w.node
-	return w.disks.withSpace(n.otherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
+	return w.disks.withSpace(n.raft.otherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
 }
 
 // blockingDisk returns the node whose disk is why this leader takes no writes,
@@ -65,7 +65,7 @@ func (w *writer) blockingDisk(t *openTerm) string {
 		return n.cfg.NodeID
 	}
 	free, full := w.votersWithSpace(t)
-	if full == "" || MajorityHasSpace(len(n.otherVoters())+1, len(free)+1) {
+	if full == "" || MajorityHasSpace(len(n.raft.otherVoters())+1, len(free)+1) {
 		return ""
 	}
 	return full
@@ -80,7 +80,7 @@ func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	switch id := n.cfg.NodeID; {
 	case !low || allowedOnLowDisk(c):
 		return low, nil
-	case n.term() != nil:
+	case n.leadership.term() != nil:
 		return low, &DiskFullError{Leader: id, Node: id}
 	case left < least/2:
 		return low, &DiskFullError{Node: id}
@@ -98,8 +98,8 @@ func MajorityHasSpace(voters, withSpace int) bool { return withSpace > voters/2 
 func (w *writer) leaveFullDisk(t *openTerm) {
 	n := w.node
 	free, _ := w.votersWithSpace(t)
-	if !n.disk.StaysLow() || len(free) <= (len(n.otherVoters())+1)/2 {
+	if !n.disk.StaysLow() || len(free) <= (len(n.raft.otherVoters())+1)/2 {
 		return
 	}
-	n.giveLeadership(t, free[0], "the disk of this leader stays nearly full")
+	n.raft.giveLeadership(t.ctx, free[0], "the disk of this leader stays nearly full")
 }

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
@@ -20,21 +21,21 @@ func newGate(n *Node) *members.Gate {
 		Self: n.cfg.NodeID, Address: n.cfg.address(), Via: n.cfg.Transport.Via, Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
 		Book: n.members, Log: n.raftLog, Logger: n.log, Connect: n.transport.Connect,
 		Leader: func() protocol.Peer {
-			if !n.running.Load() {
+			if !n.life.Running.Load() {
 				return protocol.Peer{}
 			}
 			_, id := n.raft.LeaderWithID()
 			return protocol.Peer{ID: string(id), Address: n.members.AddressOf(string(id))}
 		},
-		Barrier: n.barrier,
-		Go:      func(f func(context.Context)) { n.spawn(func() { f(n.ctx) }) },
+		Barrier: n.raft.barrier,
+		Go:      func(f func(context.Context)) { n.life.Go(func() { f(n.life.Ctx) }) },
 	})
 }
 
 // Enter answers the greeting of a node that starts, or hears no leader.
 func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
 	if !s.node.identity.isFormed() { // a folder that was wiped would testify that nothing has happened
-		return nil, errForming
+		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.gate.Load().Answer(ctx, transport.Sender(ctx), r)
 }
@@ -42,7 +43,7 @@ func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clus
 // Identify says which process of this node answers here.
 func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
 	if !s.node.identity.isFormed() { // nor does it make a copy of the node that has the data
-		return nil, errForming
+		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.gate.Load().Identify(), nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
@@ -15,10 +16,10 @@ import (
 var (
 	// ErrUnavailable: there was no leader for as long as a call is held. A
 	// write that fails with it has certainly not been started.
-	ErrUnavailable = errors.New("cluster: no leader could be reached in time")
+	ErrUnavailable = nodeerr.ErrUnavailable
 	// ErrOutcomeUnknown: the write may have taken effect or may still do so.
 	// Sending the same command id again tells.
-	ErrOutcomeUnknown = errors.New("cluster: the outcome of the write is not known")
+	ErrOutcomeUnknown = nodeerr.ErrOutcomeUnknown
 	// ErrThrottled: too many writes wait. Certainly not started.
 	ErrThrottled = errors.New("cluster: too many writes are waiting")
 	// ErrDiskFull: the leader's disk is nearly full, or those of so many nodes that
@@ -34,22 +35,22 @@ var (
 	ErrBehind = errors.New("cluster: the state has not reached the index asked for")
 	// ErrDiffers: a majority of the region has another state at the same index.
 	// The node stops, and fetches theirs when it starts again.
-	ErrDiffers = errors.New("cluster: the state differs from the other nodes'")
+	ErrDiffers = nodeerr.ErrDiffers
 	// ErrLogReplaced: the process ends so that Raft starts again from the leader's snapshot.
 	ErrLogReplaced = raftnet.ErrLogReplaced
 	// ErrForked: the node has applied writes that its region has lost. It ends, and leaves its data as it is.
 	ErrForked = raftnet.ErrForked
 	// ErrStopped: the node is shutting down, or stopped after a fault.
-	ErrStopped = errors.New("cluster: the node is stopped")
+	ErrStopped = nodeerr.ErrStopped
 )
 
 // Reasons for which Open refuses a data folder. Each error says what to do.
 var (
 	// ErrReplaced: the node id is known with other data: the folder was wiped
 	// or swapped. It must not vote again under this id.
-	ErrReplaced = errors.New("cluster: this node id belongs to other data")
+	ErrReplaced = nodeerr.ErrReplaced
 	// ErrNotMember: the region was formed without this node.
-	ErrNotMember = errors.New("cluster: this node is not a member of the region")
+	ErrNotMember = nodeerr.ErrNotMember
 	// ErrRemoved: the region goes on without this node.
 	ErrRemoved = members.ErrRemoved
 	// ErrOutgrown: the disk has gone back to when the node was the only voter.
@@ -58,9 +59,9 @@ var (
 	ErrCopy = members.ErrCopy
 	// ErrLogTail: the state is ahead of the Raft log, which lost its end or
 	// belongs to another node.
-	ErrLogTail = errors.New("cluster: the Raft log ends before the state")
+	ErrLogTail = nodeerr.ErrLogTail
 	// ErrLogGap: entries are missing between the newest snapshot and the log.
-	ErrLogGap = errors.New("cluster: the Raft log does not connect to the snapshot")
+	ErrLogGap = nodeerr.ErrLogGap
 	// ErrLogDamaged: what the Raft log on disk holds is not what was written to it.
 	ErrLogDamaged = raftlog.ErrLogDamaged
 	// ErrForeignData: state and Raft log are of different clusters, or of
@@ -68,6 +69,8 @@ var (
 	ErrForeignData = keys.ErrForeign
 	// ErrNoLog: there is a state file but no Raft log beside it.
 	ErrNoLog = raftlog.ErrNoLog
+	// ErrRolledBack: older than the list.
+	ErrRolledBack = nodeerr.ErrRolledBack
 	// ErrInUse: another process has the data folder open.
 	ErrInUse = raftlog.ErrInUse
 	// ErrDisk: the data folder cannot be written in time.

@@ -22,7 +22,9 @@ const ReadTries = readTries
 const JobBatch = jobs.Batch
 
 // NeedLevel refuses as a command does that needs a feature level.
-func (n *Node) NeedLevel(ctx context.Context, level uint32) error { return n.needLevel(ctx, level) }
+func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
+	return n.levels.needLevel(ctx, level)
+}
 
 // StateHash returns index and hash of the node's state as it is.
 func (n *Node) StateHash() (index uint64, hash [32]byte) {
@@ -34,12 +36,8 @@ func (n *Node) StateHash() (index uint64, hash [32]byte) {
 	}
 }
 
-// Pending is the number of answers that Raft still owes.
-func (n *Node) Pending() int {
-	n.futures.mu.Lock()
-	defer n.futures.mu.Unlock()
-	return n.futures.pending
-}
+// Pending is the number of Raft operations in flight.
+func (n *Node) Pending() int { return n.raft.Pending.Count() }
 
 // Configurations returns the indexes of the latest and of the applied
 // configuration, as the lease layer sees them.
@@ -75,8 +73,8 @@ func (n *Node) SendAgain(to *Node) (follows bool, err error) {
 		return false, err
 	}
 	var answer raft.AppendEntriesResponse
-	err = n.raftNet.AppendEntries(raft.ServerID(to.cfg.NodeID), to.raftNet.LocalAddr(), &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.NodeID), Addr: []byte(n.raftNet.LocalAddr())},
+	err = n.raft.Net.AppendEntries(raft.ServerID(to.cfg.NodeID), to.raft.Net.LocalAddr(), &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.NodeID), Addr: []byte(n.raft.Net.LocalAddr())},
 		Term:      n.raft.CurrentTerm(), PrevLogEntry: meta.Index, PrevLogTerm: meta.Term,
 	}, &answer)
 	return answer.Success, err
@@ -89,7 +87,7 @@ func (n *Node) TakeSnapshot() error { return n.raft.Snapshot().Error() }
 // for Raft's main goroutine, which nothing else asks for the configuration. Raft
 // does not tell, but for the length of that goroutine's queue.
 func (n *Node) SnapshotWaits() bool {
-	return reflect.ValueOf(n.raft).Elem().FieldByName("configurationsCh").Len() > 0
+	return reflect.ValueOf(n.raft.Raft).Elem().FieldByName("configurationsCh").Len() > 0
 }
 
 // LogBegins is the index of the first entry in the node's log.
@@ -150,7 +148,7 @@ func (n *Node) sendAll(commands ...[]byte) (outcomes []string) {
 	for _, data := range commands {
 		batch = append(batch, newProposal(data, time.Now().Add(n.cfg.Timing.Hold)))
 	}
-	for _, a := range n.writer.send(n.leaderWatch.current(), batch) {
+	for _, a := range n.writer.send(n.raft.knownLeader(), batch) {
 		outcomes = append(outcomes, a.outcome.String())
 	}
 	return outcomes
@@ -187,9 +185,7 @@ func (n *Node) Waiting() int64 { return n.writer.waiting.Load() }
 // LastStamp is the stamp of the newest write that was given to Raft, in Unix
 // milliseconds.
 func (n *Node) LastStamp() int64 {
-	n.writer.stamps.mu.Lock()
-	defer n.writer.stamps.mu.Unlock()
-	return n.writer.stamps.last
+	return n.writer.stamps.Last()
 }
 
 // Timeouts is how long Raft waits for a leader here.

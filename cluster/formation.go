@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -11,11 +12,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // formation is the first start of a node. A region is formed in three steps, each safe against a crash at any point.
@@ -28,7 +35,31 @@ import (
 //  2. The voters start Raft with the same configuration; one is elected.
 //  3. The leader makes the region (InitRegion), and every node registers its
 //     incarnation in the replicated state.
-type formation struct{ node *Node }
+type formation struct {
+	cfg formationConfig
+}
+
+// Config holds the settings and dependencies of a Formation.
+type formationConfig struct {
+	NodeID   string
+	Region   string
+	Account  string
+	Voters   []protocol.Peer // the voters that form the region, including this node
+	Propose  func(context.Context, *storepb.Command) (*storepb.Result, error)
+	Fail     func(error) // stops the node after a fatal error
+	Life     *lifecycle.State
+	Identity *identity
+	Log      *raftlog.Log
+	Store    *store.Store
+	Members  *members.Book
+	Peers    *peerClients
+	Keys     *keys.Keeper
+	Logger   *slog.Logger
+}
+
+func newFormation(cfg formationConfig) *formation {
+	return &formation{cfg: cfg}
+}
 
 const (
 	greetInterval = 200 * time.Millisecond
@@ -36,11 +67,10 @@ const (
 )
 
 // Greet answers a voter that is about to take part, or asks again.
-func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
-	n := s.node
+func (f *formation) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
 	sender := transport.Sender(ctx)
-	answer := &clusterpb.GreetResponse{Incarnation: n.identity.incarnation}
-	known, err := n.registered(sender)
+	answer := &clusterpb.GreetResponse{Incarnation: f.cfg.Identity.incarnation}
+	known, err := f.registered(sender)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +78,7 @@ func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clus
 		answer.Replaced = true
 		return answer, nil
 	}
-	answer.Accepted, err = n.identity.admitPeer(sender, r.Incarnation)
+	answer.Accepted, err = f.cfg.Identity.admitPeer(sender, r.Incarnation)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +88,8 @@ func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clus
 
 // registered returns the incarnation that the replicated state has for a node,
 // nil when it has none.
-func (n *Node) registered(id string) ([]byte, error) {
-	return store.FromView(n.store, func(v *store.View) ([]byte, error) {
+func (f *formation) registered(id string) ([]byte, error) {
+	return store.FromView(f.cfg.Store, func(v *store.View) ([]byte, error) {
 		record, _, err := v.Node(id)
 		return record.Incarnation, err
 	})
@@ -67,28 +97,27 @@ func (n *Node) registered(id string) ([]byte, error) {
 
 // form gives a node that has never taken part the voters of the region, once it has met them. One that has joined meets nobody, and
 // gets them from the leader.
-func (f formation) form(ctx context.Context) error {
-	n := f.node
-	if !n.identity.isFormed() {
+func (f *formation) form(ctx context.Context) error {
+	if !f.cfg.Identity.isFormed() {
 		if err := f.meet(ctx); err != nil {
 			return err
 		}
 	}
-	if n.members.Index() > 0 {
+	if f.cfg.Members.Index() > 0 {
 		return nil
 	}
 	cfg := raft.DefaultConfig()
-	cfg.LocalID = raft.ServerID(n.cfg.NodeID)
-	err := raft.BootstrapCluster(cfg, n.raftLog, n.raftLog, n.raftLog.Snapshots, addressBook, raft.Configuration{Servers: f.firstServers()})
+	cfg.LocalID = raft.ServerID(f.cfg.NodeID)
+	err := raft.BootstrapCluster(cfg, f.cfg.Log, f.cfg.Log, f.cfg.Log.Snapshots, addressBook, raft.Configuration{Servers: f.firstServers()})
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // it has them
 		return fmt.Errorf("forming the region: %w", err)
 	}
 	return nil
 }
 
-func (f formation) firstServers() (servers []raft.Server) {
-	for _, m := range f.node.members.All() {
-		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(f.node.members.Label(m.ID))})
+func (f *formation) firstServers() (servers []raft.Server) {
+	for _, m := range f.cfg.Members.All() {
+		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(f.cfg.Members.Label(m.ID))})
 	}
 	return servers
 }
@@ -97,49 +126,48 @@ func (f formation) firstServers() (servers []raft.Server) {
 // as formed. It returns ErrReplaced when one of them knows other data under this
 // node's id, ErrNotMember when the region was formed without it, and the error of
 // ctx.
-func (f formation) meet(ctx context.Context) error {
-	n := f.node
+func (f *formation) meet(ctx context.Context) error {
 	pending := make(map[string]string) // id: why not yet
-	var others []Voter
-	for _, v := range n.cfg.Voters {
-		if v.ID != n.cfg.NodeID {
+	var others []protocol.Peer
+	for _, v := range f.cfg.Voters {
+		if v.ID != f.cfg.NodeID {
 			others = append(others, v)
 			pending[v.ID] = "not asked yet"
 		}
 	}
-	n.setPhase(formingPhase(pending))
-	defer n.setPhase("")
+	f.cfg.Life.SetPhase(formingPhase(pending))
+	defer f.cfg.Life.SetPhase("")
 	for len(pending) > 0 {
 		for id, err := range f.greetAll(ctx, others, pending) {
 			if err == nil {
 				delete(pending, id)
 				continue
 			}
-			if errors.Is(err, ErrReplaced) {
-				return fmt.Errorf("%w: node %q knows node %q with another data folder; %s", ErrReplaced, id, n.cfg.NodeID, raftlog.StaysAway)
+			if errors.Is(err, nodeerr.ErrReplaced) {
+				return fmt.Errorf("%w: node %q knows node %q with another data folder; %s", nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.StaysAway)
 			}
 			if status.Code(err) == codes.FailedPrecondition {
-				return fmt.Errorf("%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, with --rejoin if it has had a node", ErrNotMember, id, status.Convert(err).Message())
+				return fmt.Errorf("%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, with --rejoin if it has had a node", nodeerr.ErrNotMember, id, status.Convert(err).Message())
 			}
 			reason, repair := transport.Explain(err)
 			if pending[id] != reason {
 				pending[id] = reason
-				n.log.Warn("forming the region: waits for a voter", "voter", id, "address", n.members.AddressOf(id), "error", reason, "repair", repair)
+				f.cfg.Logger.Warn("forming the region: waits for a voter", "voter", id, "address", f.cfg.Members.AddressOf(id), "error", reason, "repair", repair)
 			}
 		}
 		if len(pending) == 0 {
 			break
 		}
-		n.setPhase(formingPhase(pending))
+		f.cfg.Life.SetPhase(formingPhase(pending))
 		if err := wait.Sleep(ctx, greetInterval, nil); err != nil {
 			return fmt.Errorf("%s: %w", formingPhase(pending), err)
 		}
 	}
-	return n.identity.setFormed()
+	return f.cfg.Identity.setFormed()
 }
 
 // greetAll greets the voters that are pending, at the same time.
-func (f formation) greetAll(ctx context.Context, voters []Voter, pending map[string]string) map[string]error {
+func (f *formation) greetAll(ctx context.Context, voters []protocol.Peer, pending map[string]string) map[string]error {
 	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()
 	var (
@@ -162,18 +190,17 @@ func (f formation) greetAll(ctx context.Context, voters []Voter, pending map[str
 	return answers
 }
 
-func (f formation) greet(ctx context.Context, v Voter) error {
-	n := f.node
-	answer, err := n.peer(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: n.identity.incarnation})
+func (f *formation) greet(ctx context.Context, v protocol.Peer) error {
+	answer, err := f.cfg.Peers.client(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: f.cfg.Identity.incarnation})
 	switch {
 	case err != nil:
 		return err
 	case answer.Replaced:
-		return ErrReplaced
+		return nodeerr.ErrReplaced
 	case !answer.Accepted:
 		return fmt.Errorf("node %q did not record this node", v.ID)
 	}
-	accepted, err := n.identity.admitPeer(v.ID, answer.Incarnation)
+	accepted, err := f.cfg.Identity.admitPeer(v.ID, answer.Incarnation)
 	if err != nil {
 		return err
 	}

@@ -6,9 +6,16 @@ import (
 	"sync"
 	"time"
 
+	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
+
+type dialer struct {
+	NodeID    string
+	Region    string
+	Transport transport.Config
+}
 
 // watchEvery is the time between calls to the addresses of former nodes.
 const watchEvery = 4 * time.Second
@@ -20,7 +27,7 @@ type Sighting struct {
 }
 
 // Sight calls addresses, all at once, and returns the nodes there that have the name of the region.
-func (c *Config) Sight(ctx context.Context, addresses []string) []Sighting {
+func (c *dialer) Sight(ctx context.Context, addresses []string) []Sighting {
 	all := make([]Sighting, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
@@ -35,17 +42,16 @@ func (c *Config) Sight(ctx context.Context, addresses []string) []Sighting {
 
 // watchFormer looks out for the nodes from before a restore or a recover. They can't disturb this region, but its clients may be
 // calling them, and making keys that it will never have.
-func (m *Membership) watchFormer() {
-	n := m.node
-	for !n.Restored().IsZero() && wait.Sleep(n.ctx, watchEvery, nil) == nil {
-		s, err := store.FromView(n.store, m.surveyOf)
+func watchFormer(m *Membership, d *dialer, report func(id, address string)) {
+	for !m.cfg.Members.Restored().IsZero() && wait.Sleep(m.cfg.Life.Ctx, watchEvery, nil) == nil {
+		s, err := store.FromView(m.cfg.Store, m.surveyOf)
 		if err != nil {
 			continue // a joiner that has no state yet
 		}
-		for _, seen := range n.cfg.Sight(n.ctx, s.Watched()) {
+		for _, seen := range d.Sight(m.cfg.Life.Ctx, s.Watched()) {
 			// By a fresh roster: a joiner may have taken the address a moment ago.
-			if now, err := m.read(n.ctx); err == nil && !now.Seated(seen.ID, seen.key) {
-				n.gate.Load().Foreigner(seen.ID, seen.Address)
+			if now, err := m.read(m.cfg.Life.Ctx); err == nil && !now.Seated(seen.ID, seen.key) {
+				report(seen.ID, seen.Address)
 			}
 		}
 	}

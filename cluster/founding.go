@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
 	"meridian/cluster/members"
@@ -24,6 +25,12 @@ import (
 	"meridian/store/durable"
 	"meridian/store/storepb"
 )
+
+type hostConfig struct {
+	dirConfig
+	Address string // the address at which other nodes will dial this one
+	Certs   *certConfig
+}
 
 // Found and Joined ready a host for the first start of a node: they write its certificates, and a data folder that knows the members.
 // The configuration names none, so a node whose disk is lost refuses to start, and does not form a new region in place of its own.
@@ -36,12 +43,11 @@ type keyPair struct{ Chain, Key []byte }
 func foundingAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
 
 // Found makes the authorities of a new region, and readies its first node, which has these keys.
-func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
-	cfg.setDefaults()
+func bootstrapRegion(ctx context.Context, cfg hostConfig, nodeKey, apiKey crypto.PublicKey) error {
 	var f founding
-	node, api := cfg.renewers()
-	forNode, errNode := f.Nodes.make(&cfg, node, nodeKey)
-	forAPI, errAPI := f.API.make(&cfg, api, apiKey)
+	node, api := cfg.Certs.renewers()
+	forNode, errNode := f.Nodes.make(cfg.Certs, node, nodeKey)
+	forAPI, errAPI := f.API.make(cfg.Certs, api, apiKey)
 	plain, errPlain := json.Marshal(f)
 	defer clear(plain)
 	own, errOwn := authority.Decode(forNode.Certificate)
@@ -52,15 +58,15 @@ func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) er
 	if err != nil {
 		return err
 	}
-	seat := &storepb.Seat{Id: cfg.NodeID, Address: cfg.address(), Key: authority.Fingerprint(own[0])}
-	cfg.Voters = []Voter{{ID: cfg.NodeID, Address: cfg.NodeID}}
+	seat := &storepb.Seat{Id: cfg.NodeID, Address: cfg.Address, Key: authority.Fingerprint(own[0])}
+	cfg.FirstMembers = []protocol.Peer{{ID: cfg.NodeID, Address: cfg.NodeID, Voter: true}}
 	return ready(&cfg, forNode, forAPI, func(values raftlog.Values, book *members.Book) error {
 		return errors.Join(values.Save(identityFounding, wrapped), book.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{seat}}))
 	})
 }
 
 // make makes an authority, and the first certificate by it.
-func (p *keyPair) make(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
+func (p *keyPair) make(cfg *certConfig, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
 	a, err := newAuthority(cfg, r.Use)
 	if err == nil {
 		p.Key, err = a.Key()
@@ -70,12 +76,11 @@ func (p *keyPair) make(cfg *Config, r *authority.Renewer, key crypto.PublicKey) 
 	}
 	p.Chain = a.Chain()
 	r.Subject.Key = key
-	return issueBy(a, p.Chain, r.Subject, cfg.Certificates.Now())
+	return issueBy(a, p.Chain, r.Subject, cfg.CertNow())
 }
 
 // Joined readies the node that a member has admitted.
-func Joined(cfg Config, a *join.Answer) error {
-	cfg.setDefaults()
+func provisionJoiner(cfg hostConfig, a *join.Answer) error {
 	return ready(&cfg, a.Nodes, a.API, func(_ raftlog.Values, book *members.Book) error { return book.Merge(a.Book) })
 }
 
@@ -115,17 +120,17 @@ func NeedLog(dir string) error {
 	if present(dir, raftlog.File) || present(dir, successorDir) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", ErrNoLog, dir, raftlog.StaysAway)
+	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", raftlog.ErrNoLog, dir, raftlog.StaysAway)
 }
 
 // ready may be repeated until the node has started.
-func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, *members.Book) error) error {
+func ready(cfg *hostConfig, forNode, forAPI join.Issued, first func(raftlog.Values, *members.Book) error) error {
 	if err := furnish(cfg, forNode, forAPI); err != nil {
 		return err
 	}
 	return raftlog.Make(cfg.DataDir, func(stable raft.StableStore) error {
 		values := raftlog.Values{StableStore: stable}
-		book, err := members.OpenBook(values, cfg.firstMembers(), cfg.BootTime)
+		book, err := members.OpenBook(values, cfg.FirstMembers, cfg.BootTime)
 		if err != nil {
 			return err
 		}
@@ -134,11 +139,11 @@ func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, 
 }
 
 // furnish gives a new node its certificates, and a data folder without what a restore has left that was broken off.
-func furnish(cfg *Config, forNode, forAPI join.Issued) error {
+func furnish(cfg *hostConfig, forNode, forAPI join.Issued) error {
 	if err := cmp.Or(os.MkdirAll(cfg.DataDir, 0o700), Unused(cfg.DataDir)); err != nil {
 		return err
 	}
-	node, api := cfg.renewers()
+	node, api := cfg.Certs.renewers()
 	return cmp.Or(discardSuccessor(cfg.DataDir), install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir)))
 }
 
@@ -155,12 +160,13 @@ func install(r *authority.Renewer, issued join.Issued) (err error) {
 }
 
 // finishFounding moves the authorities into the state, on the first node of a region, which is alone until then.
-func finishFounding(n *Node) error {
+func finishFounding(m *Membership, id *identity, root seal.Provider) error {
+	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped
-	if err := n.identity.stable.Load(identityFounding, &wrapped); err != nil || wrapped == nil {
+	if err := id.stable.Load(identityFounding, &wrapped); err != nil || wrapped == nil {
 		return err
 	}
-	plain, err := n.cfg.Seal.Unwrap(n.ctx, *wrapped, foundingAAD(n.cfg.Region))
+	plain, err := root.Unwrap(ctx, *wrapped, foundingAAD(m.cfg.Region))
 	if err != nil {
 		return err
 	}
@@ -169,31 +175,31 @@ func finishFounding(n *Node) error {
 	if err := json.Unmarshal(plain, &f); err != nil {
 		return err
 	}
-	if _, err := n.Propose(n.ctx, &storepb.Command{Body: RaiseTo(store.RosterLevel)}); err != nil {
+	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: RaiseTo(store.RosterLevel)}); err != nil {
 		return err
 	}
-	if err := n.membership.edit(n.ctx, false, func(s *Survey) error { return f.enter(n, s) }); err != nil {
+	if err := m.edit(ctx, false, func(s *Survey) error { return m.enter(s, &f) }); err != nil {
 		return err
 	}
-	return n.identity.stable.Save(identityFounding, nil)
+	return id.stable.Save(identityFounding, nil)
 }
 
-func (f *founding) enter(n *Node, s *Survey) error {
+func (m *Membership) enter(s *Survey, f *founding) error {
 	if s.Nodes != nil {
 		return nil
 	}
-	seat := s.Seat(n.cfg.NodeID)
-	seat.Address, seat.Key = n.members.AddressOf(seat.Id), n.members.Key(seat.Id)
+	seat := s.Seat(m.cfg.NodeID)
+	seat.Address, seat.Key = m.cfg.Members.AddressOf(seat.Id), m.cfg.Members.Key(seat.Id)
 	var errNodes, errAPI error
-	s.Nodes, errNodes = f.Nodes.seal(n)
-	s.Api, errAPI = f.API.seal(n)
+	s.Nodes, errNodes = f.Nodes.seal(m.cfg.Certificates.authorities)
+	s.Api, errAPI = f.API.seal(m.cfg.Certificates.authorities)
 	return errors.Join(errNodes, errAPI)
 }
 
-func (p *keyPair) seal(n *Node) (*storepb.Authority, error) {
+func (p *keyPair) seal(sealed authorities) (*storepb.Authority, error) {
 	a, err := authority.Parse(p.Chain, p.Key, nil)
 	if err != nil {
 		return nil, err
 	}
-	return n.certificates.seal(a)
+	return sealed.seal(a)
 }

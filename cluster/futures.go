@@ -74,3 +74,10 @@ func (f *futures) give(ctx context.Context, start func() raft.Future) error {
 		return start().Error()
 	})
 }
+
+// Count returns the number of operations in flight.
+func (f *futures) Count() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.pending
+}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 )
@@ -15,8 +17,7 @@ import (
 // heal brings the state to where Raft can go on from it, before Raft runs. It
 // takes the nearest source: the state itself, this node's snapshot, another
 // node. Raft's term, vote and log stay as they are.
-func (o *opening) heal(ctx context.Context) error {
-	n := o.node
+func (o *opening) heal(ctx context.Context, clients *peerClients) error {
 	var last recovery
 	for {
 		step, err := o.next()
@@ -25,14 +26,14 @@ func (o *opening) heal(ctx context.Context) error {
 		}
 		switch step {
 		case keepState:
-			return errors.Join(n.raftLog.DropIfReplaced(), o.describeLog(), o.findMembers(), o.healed(last))
+			return errors.Join(o.Log.DropIfReplaced(), o.describeLog(), o.findMembers(), o.healed(last))
 		case restoreSnapshot:
 			err = o.restoreNewest()
 		case labelState:
-			n.log.Warn("no snapshot connects the log to the state: one is made of the state", "applied", o.applied, "log_begins", o.first)
-			err = snapshotState(n.ctx, n.store, n.raftLog.Snapshots, n.unserving)
+			o.cfg.Logger.Warn("no snapshot connects the log to the state: one is made of the state", "applied", o.applied, "log_begins", o.first)
+			err = snapshotState(o.env.Life.Ctx, o.Store, o.Log.Snapshots, o.env.Life.IsIdle)
 		case fetchState:
-			if err = o.seed(ctx); err == nil {
+			if err = o.seed(ctx, clients); err == nil {
 				o.distrusted = false
 			}
 		}
@@ -48,7 +49,6 @@ func (o *opening) heal(ctx context.Context) error {
 
 // healed notes what heal has done, the costliest step of it.
 func (o *opening) healed(last recovery) error {
-	n := o.node
 	source := last.String()
 	if last == keepState {
 		source = ""
@@ -57,10 +57,10 @@ func (o *opening) healed(last recovery) error {
 		}
 	}
 	if source != "" {
-		n.metrics.rebuilt(source, n.cfg.Now())
-		n.log.Info("the state is rebuilt", "from", source, "applied", o.applied)
+		o.env.Metrics.rebuilt(source, o.cfg.Now())
+		o.cfg.Logger.Info("the state is rebuilt", "from", source, "applied", o.applied)
 	}
-	return n.disk.Unmark(differsMarker)
+	return o.env.Disk.Unmark(differsMarker)
 }
 
 // String is what the state came from.
@@ -71,22 +71,21 @@ func (r recovery) String() string {
 // restoreNewest takes this node's newest snapshot for the state, checked to the
 // last record. One that does not pass is set aside.
 func (o *opening) restoreNewest() error {
-	n := o.node
-	meta, _, err := n.raftLog.Snapshots.Newest()
+	meta, _, err := o.Log.Snapshots.Newest()
 	if err != nil {
 		return err
 	}
-	_, content, err := n.raftLog.Snapshots.Open(meta.ID) // reads all of it
+	_, content, err := o.Log.Snapshots.Open(meta.ID) // reads all of it
 	if err == nil {
-		n.log.Info("the state is restored from a snapshot", "snapshot", meta.ID)
-		err = n.store.Restore(content)
+		o.cfg.Logger.Info("the state is restored from a snapshot", "snapshot", meta.ID)
+		err = o.Store.Restore(content)
 		content.Close()
 		switch {
 		case err == nil:
 			o.stateLost = false
 			return nil
 		case errors.Is(err, store.ErrForeignSnapshot):
-			return fmt.Errorf("%w: %w; %s", ErrForeignData, err, raftlog.StaysAway)
+			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.StaysAway)
 		case !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, store.ErrDamaged):
 			return fmt.Errorf("restoring snapshot %s: %w", meta.ID, err)
 		}
@@ -107,7 +106,7 @@ func snapshotState(ctx context.Context, s *store.Store, to *raftlog.Snapshots, i
 		return err
 	}
 	if len(configuration) == 0 {
-		return fmt.Errorf("%w: the state at %d knows no members", ErrLogGap, sn.Index())
+		return fmt.Errorf("%w: the state at %d knows no members", nodeerr.ErrLogGap, sn.Index())
 	}
 	sink, err := to.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, addressBook)
 	if err != nil {
@@ -115,10 +114,6 @@ func snapshotState(ctx context.Context, s *store.Store, to *raftlog.Snapshots, i
 	}
 	return machineSnapshot{sn, ctx, idle}.Persist(sink)
 }
-
-// unserving says that nobody is served now, before the node takes part or while
-// it stops.
-func (n *Node) unserving() bool { return !n.running.Load() || n.stopping.Load() }
 
 // addressBook writes addresses as they are, which is all that the label of a
 // snapshot needs of a Raft transport.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/members"
 	"meridian/store"
 )
 
@@ -22,9 +25,25 @@ const stampLead = 3 * clockTolerance
 // certificate can speak as a leader, so followers judge the stamps of entries before Raft sees them; and a leader gives none that
 // they would refuse. Times are Unix milliseconds.
 type horizon struct {
-	node      *Node
-	promised  highWater // by this node. It holds when the clock is set back: a leader counts on it
-	confirmed highWater // by a majority of the voters
+	cfg       horizonConfig
+	promised  highWater
+	confirmed highWater
+}
+
+// Config holds the settings and dependencies of a Guard.
+type horizonConfig struct {
+	NodeID        string
+	Heartbeat     time.Duration // timeout for asking the voters
+	Now           func() time.Time
+	Life          *lifecycle.State
+	Store         *store.Store
+	Members       *members.Book
+	Peers         *peerClients
+	LimitedLogger *slog.Logger // for messages that may repeat
+}
+
+func newHorizon(cfg horizonConfig) *horizon {
+	return &horizon{cfg: cfg}
 }
 
 type highWater struct{ atomic.Int64 }
@@ -38,18 +57,18 @@ func (w *highWater) raise(to int64) int64 {
 }
 
 // guarded reports whether the region has store.GuardLevel.
-func (n *Node) guarded() (bool, error) {
-	region, _, err := n.store.Region()
+func guarded(s *store.Store) (bool, error) {
+	region, _, err := s.Region()
 	return region.FeatureLevel >= store.GuardLevel, err
 }
 
 func (h *horizon) byClock() int64 {
-	return h.promised.raise(h.node.cfg.Now().Add(stampLead).UnixMilli())
+	return h.promised.raise(h.cfg.Now().Add(stampLead).UnixMilli())
 }
 
 // own returns the latest stamp that this node confirms. One that its state has reached moves nothing.
 func (h *horizon) own() (int64, error) {
-	last, err := store.FromView(h.node.store, lastStamp)
+	last, err := store.FromView(h.cfg.Store, lastStamp)
 	return max(h.byClock(), last.UnixMilli()), err
 }
 
@@ -57,21 +76,20 @@ var errNoClocks = errors.New("cluster: no majority of the voters has told its ti
 
 // limit returns a stamp if a majority confirms it, else the latest that one does. It asks only where it has to.
 func (h *horizon) limit(ctx context.Context, stamp int64) (int64, error) {
-	n := h.node
 	if stamp <= h.confirmed.Load() {
 		return stamp, nil
 	}
-	if on, err := n.guarded(); !on {
+	if on, err := guarded(h.cfg.Store); !on {
 		return stamp, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, h.cfg.Heartbeat)
 	defer cancel()
-	voters := slices.DeleteFunc(n.members.All(), func(m protocol.Peer) bool { return !m.Voter })
+	voters := slices.DeleteFunc(h.cfg.Members.All(), func(m protocol.Peer) bool { return !m.Voter })
 	answers := make(chan int64, len(voters))
 	told := make([]int64, len(voters))
 	reached := int64(0)
 	for _, v := range voters {
-		n.spawn(func() { answers <- h.of(ctx, v.ID) })
+		h.cfg.Life.Go(func() { answers <- h.of(ctx, v.ID) })
 	}
 	for left := len(voters); left > 0 && reached < stamp; left-- {
 		select {
@@ -89,8 +107,8 @@ func (h *horizon) limit(ctx context.Context, stamp int64) (int64, error) {
 
 // of returns the latest stamp that a voter confirms, 0 if it does not say.
 func (h *horizon) of(ctx context.Context, id string) int64 {
-	if id != h.node.cfg.NodeID {
-		if answer, err := h.node.peer(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
+	if id != h.cfg.NodeID {
+		if answer, err := h.cfg.Peers.client(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
 			return max(answer.HorizonUnixMs, 0)
 		}
 	} else if own, err := h.own(); err == nil {
@@ -113,7 +131,7 @@ func (h *horizon) judge(ctx context.Context, entries []*raft.Log) error {
 	limit, err := h.limit(ctx, latest)
 	if err == nil && limit < latest {
 		err = fmt.Errorf("cluster: no majority of the voters' clocks confirms the stamp %s", time.UnixMilli(latest).UTC().Format(time.RFC3339))
-		h.node.calmLog.Error("entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err)
+		h.cfg.LimitedLogger.Error("entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err)
 	}
 	return err
 }

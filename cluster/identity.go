@@ -9,9 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/raftlog"
-
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/keys"
+	"meridian/cluster/raftlog"
 )
 
 // Names in the data folder.
@@ -74,17 +75,17 @@ func loadIdentity(stable raft.StableStore, node, region string) (*identity, erro
 		return nil, err
 	}
 	if name == nil {
-		return nil, fmt.Errorf("%w: %s is empty or new; %s", ErrNoLog, raftlog.File, raftlog.StaysAway)
+		return nil, fmt.Errorf("%w: %s is empty or new; %s", raftlog.ErrNoLog, raftlog.File, raftlog.StaysAway)
 	}
 	if want := region + "/" + node; string(name) != want {
-		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", ErrForeignData, name, want)
+		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", keys.ErrForeign, name, want)
 	}
 	id.incarnation, err = id.stable.Bytes(identityIncarnation)
 	if err != nil {
 		return nil, err
 	}
 	if len(id.incarnation) != incarnationBytes {
-		return nil, fmt.Errorf("%w: %s has no incarnation", ErrForeignData, raftlog.File)
+		return nil, fmt.Errorf("%w: %s has no incarnation", keys.ErrForeign, raftlog.File)
 	}
 	formed, err := id.stable.Bytes(identityFormed)
 	id.formed = len(formed) > 0
@@ -92,21 +93,11 @@ func loadIdentity(stable raft.StableStore, node, region string) (*identity, erro
 	return id, err
 }
 
-// Process is the number of this process among those that ran on the node's data folder.
-func (n *Node) Process() uint64 { return n.gate.Load().Start() }
-
 // raiseSnapshotFloor records that this node has vouched for a log up to a
 // snapshot's label, before the snapshot is taken away.
 func (id *identity) raiseSnapshotFloor(label uint64) error {
 	return id.stable.Raise(identityFloor, label)
 }
-
-// FirstStart reports whether no process before this one can have served from
-// the node's data folder.
-func (n *Node) FirstStart() bool { return !n.identity.started }
-
-// Restored is when the region was last restored or recovered; zero: never.
-func (n *Node) Restored() time.Time { return n.members.Restored() }
 
 func (id *identity) isFormed() bool {
 	id.mu.Lock()
@@ -164,7 +155,7 @@ func (id *identity) bindCluster(clusterID, dataEpoch []byte) error {
 		return nil
 	}
 	if len(known) > 0 {
-		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", ErrForeignData, known, bound)
+		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", keys.ErrForeign, known, bound)
 	}
 	return id.stable.Set([]byte(identityCluster), bound)
 }

@@ -1,24 +1,24 @@
 package cluster
 
 import (
-	"time"
-
-	"github.com/hashicorp/go-hclog"
-
 	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"meridian/cluster/disk"
+	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
 )
 
 // openLog opens the Raft log of node a of region r1.
 func openLog(t *testing.T, dir string) *raftlog.Log {
 	t.Helper()
-	var limits Disk
+	var limits disk.Limits
 	limits.SetDefaults()
 	log, err := raftlog.Open(dir, firstIdentity("a", "r1"), raftlog.Options{
 		Limits: limits, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(err error) { t.Error(err) },
@@ -76,7 +76,7 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := openIdentity(t, dir)
-	if first, later := (&Node{identity: id}).FirstStart(), (&Node{identity: again}).FirstStart(); !first || later {
+	if first, later := !id.started, !again.started; !first || later {
 		t.Errorf("first start: %v, and after a restart %v", first, later)
 	}
 	if !again.isFormed() || !bytes.Equal(again.incarnation, id.incarnation) {
@@ -85,7 +85,7 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	if bound, err := again.stable.Bytes(identityCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
 		t.Errorf("bound to %x, %v", bound, err)
 	}
-	if err := again.bindCluster(bytes.Repeat([]byte{9}, 16), epoch); !errors.Is(err, ErrForeignData) {
+	if err := again.bindCluster(bytes.Repeat([]byte{9}, 16), epoch); !errors.Is(err, keys.ErrForeign) {
 		t.Errorf("bound to another cluster: %v", err)
 	}
 	info, err := os.Stat(filepath.Join(dir, raftlog.File))

@@ -49,3 +49,6 @@ func (w *indexWatch) wait(ctx context.Context, index uint64) error {
 	}
 	return nil
 }
+
+// Load returns the published index.
+func (w *indexWatch) load() uint64 { return w.value.Load() }

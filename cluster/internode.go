@@ -3,15 +3,25 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
-	"meridian/store"
+	"meridian/cluster/transport"
 )
+
+type peerClients struct {
+	self        string
+	transport   *transport.Transport
+	localStatus func() protocol.NodeStatus
+}
+
+func newPeerClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *peerClients {
+	return &peerClients{self: self, transport: t, localStatus: localStatus}
+}
 
 // internode answers the other nodes of the region. Who may ask for what is
 // settled before, by admitted.
@@ -22,8 +32,8 @@ type internode struct {
 
 // peer returns the client for calls to another node. All of them fail once the
 // transport is closed.
-func (n *Node) peer(id string) clusterpb.InternodeClient {
-	conn, err := n.transport.Client(id)
+func (c *peerClients) client(id string) clusterpb.InternodeClient {
+	conn, err := c.transport.Client(id)
 	if err != nil {
 		return clusterpb.NewInternodeClient(noConnection{err})
 	}
@@ -41,26 +51,30 @@ func (c noConnection) NewStream(context.Context, *grpc.StreamDesc, string, ...gr
 	return nil, c.reason
 }
 
-var errForming = status.Error(codes.Unavailable, "the node does not take part in Raft yet")
-
-// isPassing tells errors that an election, a stop or a peer that is away explain.
-func isPassing(err error) bool {
-	for _, passing := range []error{errNotLeading, errNoLeader, ErrStopped, store.ErrClosed, context.Canceled, context.DeadlineExceeded} {
-		if errors.Is(err, passing) {
-			return true
-		}
-	}
-	switch status.Code(err) { // of a call to another node
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
-		return true
-	}
-	return false
-}
-
 func (s *internode) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
 	data, err := json.Marshal(s.node.Status())
 	if err != nil {
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 	return &clusterpb.DescribeResponse{StatusJson: data}, nil
+}
+
+// Greet serves the handshake between the voters that form a region.
+func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
+	return s.node.formation.Greet(ctx, r)
+}
+
+// CompareState returns this node's state hash at the sender's index.
+func (s *internode) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+	return s.node.comparer.CompareState(ctx, r)
+}
+
+// Recall serves a query for node-local data.
+func (s *internode) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
+	return s.node.queries.serveRecall(ctx, r)
+}
+
+// FetchState streams a snapshot to a node that has lost its state.
+func (s *internode) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+	return s.node.snapshots.FetchState(r, stream)
 }

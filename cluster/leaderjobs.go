@@ -10,20 +10,20 @@ import (
 
 // runLeaderJobs makes the region if need be, then looks for what is due, for as
 // long as the term is open.
-func (n *Node) runLeaderJobs(t *openTerm) {
+func (l *leadership) runLeaderJobs(t *openTerm) {
+	n := l.node
 	defer n.metrics.notLeading()
-	clocks := clockWatch{node: n, term: t}
-	clocks.agreedTime()
-	if !n.keepMakingRegion(t.ctx) {
+	t.clocks.agreedTime()
+	if !n.formation.keepMakingRegion(t.ctx) {
 		return
 	}
-	due := n.jobsOf(t)
+	due := l.jobsOf(t)
 	complain := func(what string, err error) {
 		if err != nil && t.ctx.Err() == nil {
 			n.log.Warn(what, "error", err)
 		}
 	}
-	complain("the feature level was not raised", n.raiseSettledLevel(t))
+	complain("the feature level was not raised", n.levels.raiseSettledLevel(t.ctx))
 	complain("no transport key yet", due.EnsureTransportKey())
 	ticker := time.NewTicker(n.cfg.Timing.Jobs)
 	defer ticker.Stop()
@@ -36,23 +36,25 @@ func (n *Node) runLeaderJobs(t *openTerm) {
 		}
 		n.writer.leaveFullDisk(t)
 		if !n.disk.Low() {
-			complain("the feature level was not raised", n.raiseSettledLevel(t))
+			complain("the feature level was not raised", n.levels.raiseSettledLevel(t.ctx))
 		}
-		complain("work that is due was not finished", due.Do(clocks.agreedTime()))
+		complain("work that is due was not finished", due.Do(t.clocks.agreedTime()))
 	}
 }
 
-func (n *Node) jobsOf(t *openTerm) *jobs.Jobs {
+func (l *leadership) jobsOf(t *openTerm) *jobs.Jobs {
+	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
 		Region: n.cfg.Region, KeyVersions: n.cfg.KeyVersions, KeyLimit: n.cfg.Keys, Hold: n.cfg.Timing.Hold, BootTime: n.cfg.BootTime,
 		Logger: n.log, Metrics: n.metrics.jobs, Store: n.store, Keys: n.Material, Propose: n.Propose, DiskLow: n.disk.Low,
-		Released: func(ctx context.Context, index uint64) error { return n.released(ctx, t.number, index) },
+		Released: func(ctx context.Context, index uint64) error { return l.released(ctx, t.number, index) },
 	})
 }
 
 // released waits until no node can answer from before an index, which this node
 // has applied.
-func (n *Node) released(ctx context.Context, term, index uint64) error {
+func (l *leadership) released(ctx context.Context, term, index uint64) error {
+	n := l.node
 	done := make(chan error, 1)
 	n.leases.layer.Await(term, index, func(err error) { done <- err })
 	n.leases.tick()
@@ -65,19 +67,19 @@ func (n *Node) released(ctx context.Context, term, index uint64) error {
 }
 
 // keepMakingRegion tries until there is a region, and says whether there is.
-func (n *Node) keepMakingRegion(ctx context.Context) bool {
+func (f *formation) keepMakingRegion(ctx context.Context) bool {
 	retry := wait.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
-	defer n.setPhase("")
+	defer f.cfg.Life.SetPhase("")
 	for {
-		err := n.makeRegion(ctx)
+		err := f.makeRegion(ctx)
 		if err == nil {
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
-		n.setPhase("forming: the region cannot be made: " + err.Error())
-		n.log.Error("the region could not be made", "error", err)
+		f.cfg.Life.SetPhase("forming: the region cannot be made: " + err.Error())
+		f.cfg.Logger.Error("the region could not be made", "error", err)
 		if !retry.Wait(ctx) {
 			return false
 		}

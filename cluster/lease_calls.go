@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/transport"
 )
 
@@ -14,8 +15,8 @@ import (
 func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
 	sender := transport.Sender(ctx)
 	n := s.node
-	if !n.running.Load() {
-		return nil, errForming
+	if !n.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
 	}
 	if r.Applied > n.Applied() {
 		// Who has more than was committed is of another history, and ends at the next entries (ErrForked).
@@ -40,7 +41,7 @@ func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 
 func (s *internode) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
 	sender := transport.Sender(ctx)
-	if s.node.running.Load() {
+	if s.node.life.Running.Load() {
 		s.node.leases.layer.OnAck(lease.NodeID(sender), lease.Ack{Applied: r.Applied})
 	}
 	return &clusterpb.AckResponse{}, nil
@@ -48,7 +49,7 @@ func (s *internode) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterp
 
 func (s *internode) Left(ctx context.Context, r *clusterpb.LeftRequest) (*clusterpb.LeftResponse, error) {
 	sender := transport.Sender(ctx)
-	if s.node.running.Load() {
+	if s.node.life.Running.Load() {
 		s.node.leases.layer.OnLeft(lease.NodeID(sender), lease.Left{Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}})
 	}
 	return &clusterpb.LeftResponse{}, nil

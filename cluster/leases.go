@@ -52,7 +52,7 @@ func newLeases(n *Node) (*leases, error) {
 // longer than Timing.LeaseWait: a node that is cut off refuses, so that its
 // caller asks another.
 func (l *leases) admit(ctx context.Context, again bool) error {
-	if !again && l.layer.Promising(l.node.machine.applied.value.Load()) {
+	if !again && l.layer.Promising(l.node.machine.applied.load()) {
 		return nil
 	}
 	return l.await(ctx)
@@ -80,7 +80,7 @@ func (l *leases) await(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			if err := n.stopped(); err != nil {
+			if err := n.life.Err(); err != nil {
 				return err
 			}
 			n.metrics.leaseRefusals.Inc()
@@ -145,7 +145,7 @@ func (l *leases) leaderChanged() {
 // renew sends one renewal; it is not repeated if it is lost.
 func (l *leases) renew(ctx context.Context) {
 	n := l.node
-	leader := n.leaderWatch.current()
+	leader := n.raft.knownLeader()
 	if leader.id == n.cfg.NodeID {
 		l.layer.SelfGrant()
 		if l.layer.OpenedTerm() != 0 {
@@ -156,7 +156,7 @@ func (l *leases) renew(ctx context.Context) {
 	if !ok || leader.id == "" || leader.id == n.cfg.NodeID {
 		return
 	}
-	n.spawn(func() {
+	n.life.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
 		defer cancel()
 		g, err := l.askRenewal(ctx, leader, m)
@@ -177,7 +177,7 @@ func (l *leases) renew(ctx context.Context) {
 
 func (l *leases) askRenewal(ctx context.Context, leader *knownLeader, m lease.Renew) (*clusterpb.RenewResponse, error) {
 	n := l.node
-	return n.peer(leader.id).Renew(ctx, &clusterpb.RenewRequest{
+	return n.peers.client(leader.id).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
 		EchoTerm: m.Echo.Term, EchoSent: int64(m.Echo.Sent), Age: int64(m.Age),
 		DiskLow: n.disk.Low(),
@@ -193,7 +193,7 @@ func (l *leases) renewed(leader protocol.Peer, g *clusterpb.RenewResponse, err e
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
 		reason, _ := transport.Explain(err)
 		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.ID, leader.Address, reason)
-		if l.unanswered.Swap(&text) == nil && n.ctx.Err() == nil {
+		if l.unanswered.Swap(&text) == nil && n.life.Ctx.Err() == nil {
 			n.log.Warn("a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err)
 		}
 		return
@@ -215,14 +215,14 @@ func (l *leases) sendAcks(ctx context.Context) {
 			return
 		case <-l.acks:
 		}
-		leader := n.leaderWatch.current()
+		leader := n.raft.knownLeader()
 		if leader.id == "" || leader.id == n.cfg.NodeID {
 			continue
 		}
 		ctx, end := leader.bind(ctx)
 		call, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
 		// A lost ack is made up for by the next one, or by a renewal.
-		_, _ = n.peer(leader.id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.value.Load()})
+		_, _ = n.peers.client(leader.id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.load()})
 		cancel()
 		end()
 	}
@@ -245,7 +245,7 @@ func (l *leases) leave(ctx context.Context) {
 	if leader.id == "" || leader.id == n.cfg.NodeID {
 		return
 	}
-	_, err := n.peer(leader.id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
+	_, err := n.peers.client(leader.id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
 	if err != nil {
 		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
 	}
@@ -259,7 +259,7 @@ func (l *leases) successor(ctx context.Context) *knownLeader {
 	defer cancel()
 	const lookInterval = 2 * time.Millisecond
 	for {
-		leader := n.leaderWatch.current()
+		leader := n.raft.knownLeader()
 		switch {
 		case leader.id != "" && leader.id != n.cfg.NodeID, n.raft.State() == raft.Leader:
 			return leader
@@ -277,14 +277,14 @@ type leaseSurroundings struct{ n *Node }
 func (s leaseSurroundings) Boot() lease.Instant { return s.n.cfg.BootTime() }
 func (s leaseSurroundings) Wall() time.Duration { return time.Duration(s.n.cfg.Now().UnixNano()) }
 func (s leaseSurroundings) Term() uint64        { return s.n.raft.CurrentTerm() }
-func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.value.Load() }
+func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.load() }
 
 func (s leaseSurroundings) Configuration() (lease.Members, lease.Instant) {
 	return s.n.members.Applied()
 }
 
 func (s leaseSurroundings) Leading() uint64 {
-	if t := s.n.raft.CurrentTerm(); s.n.leading(t) {
+	if t := s.n.raft.CurrentTerm(); s.n.raft.leading(t) {
 		return t
 	}
 	return 0
@@ -294,5 +294,5 @@ func (s leaseSurroundings) Latest() lease.Members {
 	// The log has shown what is newer than the state; after a start, or when a
 	// snapshot came, the state's own is the latest.
 	applied, _ := s.n.members.Applied()
-	return members.BySuffrage(s.n.servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
+	return members.BySuffrage(s.n.raft.servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
 }

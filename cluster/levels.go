@@ -5,15 +5,34 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/store"
 	"meridian/store/storepb"
 )
+
+type levelChecker struct {
+	cfg levelConfig
+}
+
+// Config holds the settings and dependencies of a Checker.
+type levelConfig struct {
+	Members  func(context.Context) ([]protocol.MemberStatus, error) // asks every member for its status
+	BuildAge func() time.Duration                                   // how long this node has run builds that support its feature level
+	Propose  func(context.Context, *storepb.Command) (*storepb.Result, error)
+	Store    *store.Store
+	Logger   *slog.Logger
+}
+
+func newLevelChecker(cfg levelConfig) *levelChecker {
+	return &levelChecker{cfg: cfg}
+}
 
 // levelSettled is how long each member runs a build before the region uses what
 // came with it by itself. Until then an operator can go back to the build before.
@@ -34,21 +53,21 @@ type Levels struct {
 
 // Levels asks every member which levels its build knows. ErrUnavailable: no
 // majority answered.
-func (n *Node) Levels(ctx context.Context) (Levels, error) {
-	region, ok, err := n.store.Region()
+func (c *levelChecker) Levels(ctx context.Context) (Levels, error) {
+	region, ok, err := c.cfg.Store.Region()
 	if err != nil {
 		return Levels{}, err
 	}
 	if !ok {
-		return Levels{}, fmt.Errorf("%w: the region has not been made yet", ErrUnavailable)
+		return Levels{}, fmt.Errorf("%w: the region has not been made yet", nodeerr.ErrUnavailable)
 	}
-	members, err := n.Members(ctx)
+	members, err := c.cfg.Members(ctx)
 	if err != nil {
 		return Levels{}, err
 	}
 	l := levelsOf(region.FeatureLevel, members)
 	if !l.quorum {
-		return l, fmt.Errorf("%w: no majority of the voters answered, %s did not", ErrUnavailable, strings.Join(l.Silent, ", "))
+		return l, fmt.Errorf("%w: no majority of the voters answered, %s did not", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "))
 	}
 	return l, nil
 }
@@ -97,26 +116,26 @@ func (l *Levels) settled() bool {
 
 // raiseSettledLevel raises the region's level once every member has run a build
 // that knows it for long enough.
-func (n *Node) raiseSettledLevel(t *openTerm) error {
-	region, ok, err := n.store.Region()
-	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || n.buildAge() < levelSettled {
+func (c *levelChecker) raiseSettledLevel(ctx context.Context) error {
+	region, ok, err := c.cfg.Store.Region()
+	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < levelSettled {
 		return err
 	}
-	l, err := n.Levels(t.ctx)
-	if err != nil && !errors.Is(err, ErrUnavailable) {
+	l, err := c.Levels(ctx)
+	if err != nil && !errors.Is(err, nodeerr.ErrUnavailable) {
 		return err
 	}
 	if err != nil || !l.settled() {
 		return nil // another time
 	}
-	result, err := n.Propose(t.ctx, &storepb.Command{Body: RaiseTo(l.Common)})
+	result, err := c.cfg.Propose(ctx, &storepb.Command{Body: RaiseTo(l.Common)})
 	switch {
 	case err != nil:
 		return fmt.Errorf("raising the feature level: %w", err)
 	case result.Code != storepb.Code_OK:
 		return fmt.Errorf("raising the feature level: %s %s", result.Code, result.What)
 	}
-	n.log.Info("the region has a new feature level: older builds can't take part any more", "level", l.Common, "before", l.Region)
+	c.cfg.Logger.Info("the region has a new feature level: older builds can't take part any more", "level", l.Common, "before", l.Region)
 	return nil
 }
 
@@ -145,16 +164,16 @@ func (e *LevelError) Error() string {
 
 // needLevel returns a *LevelError unless the region has a feature level. What
 // this node's state has is in the log before any command that it proposes.
-func (n *Node) needLevel(ctx context.Context, needed uint32) error {
+func (c *levelChecker) needLevel(ctx context.Context, needed uint32) error {
 	if needed <= store.FirstFeatureLevel {
 		return nil
 	}
-	region, _, err := n.store.Region()
+	region, _, err := c.cfg.Store.Region()
 	if err != nil || region.FeatureLevel >= needed {
 		return err
 	}
-	l, err := n.Levels(ctx)
-	if err != nil && !errors.Is(err, ErrUnavailable) {
+	l, err := c.Levels(ctx)
+	if err != nil && !errors.Is(err, nodeerr.ErrUnavailable) {
 		return err
 	}
 	l.Region = region.FeatureLevel
@@ -198,6 +217,4 @@ func (id *identity) noteBuild(start uint64, level uint32, now, written time.Time
 	return time.Unix(note.Since, 0), id.stable.Set([]byte(identityBuild), text)
 }
 
-// buildAge is for how long only builds have run on the folder that know this one's
-// feature level.
-func (n *Node) buildAge() time.Duration { return n.cfg.Now().Sub(n.identity.buildSince) }
+func (id *identity) buildAge(now time.Time) time.Duration { return now.Sub(id.buildSince) }

@@ -42,7 +42,7 @@ type machine struct {
 	// reseated is called when the roster may have changed.
 	reseated func()
 	members  *members.Book
-	backups  *Backups
+	backups  *backupService
 
 	ctx  context.Context // ends with the node
 	idle func() bool     // nobody is served, so that snapshots need not rest

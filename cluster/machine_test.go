@@ -29,11 +29,11 @@ func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
 		}
 		t.Cleanup(func() { _ = s.Close() })
 	}
-	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, nil, boottime.Now)
+	book, err := members.OpenBook(raftlog.Values{StableStore: raft.NewInmemStore()}, nil, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &machine{backups: newBackups(new(Node)), ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
+	return &machine{backups: newBackups(new(Node)).service, ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
 		found: func([]byte, []byte) error { return nil }, changed: func(...crypto.KeyID) {},
 		reseated: func() {}, moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
 }
@@ -52,8 +52,8 @@ func TestFaultInApplyStopsTheMachine(t *testing.T) {
 	if answer := m.ApplyBatch([]*raft.Log{good})[0]; answer != nil {
 		t.Fatalf("configuration: %v", answer)
 	}
-	if m.applied.value.Load() != 1 {
-		t.Errorf("applied %d, want 1", m.applied.value.Load())
+	if m.applied.load() != 1 {
+		t.Errorf("applied %d, want 1", m.applied.load())
 	}
 	bad := &raft.Log{Index: 2, Term: 1, Data: []byte("\x08\x63")} // version 99
 	late := noConfiguration(3)
@@ -66,8 +66,8 @@ func TestFaultInApplyStopsTheMachine(t *testing.T) {
 	if len(faults) != 1 || !errors.Is(faults[0], store.ErrUnknownCommand) {
 		t.Errorf("faults %v, want ErrUnknownCommand once", faults)
 	}
-	if applied, _ := m.store.Applied(); applied != 1 || m.applied.value.Load() != 1 {
-		t.Errorf("applied %d, published %d after the fault", applied, m.applied.value.Load())
+	if applied, _ := m.store.Applied(); applied != 1 || m.applied.load() != 1 {
+		t.Errorf("applied %d, published %d after the fault", applied, m.applied.load())
 	}
 	if _, err := m.Snapshot(); err == nil {
 		t.Error("a snapshot of a state that cannot be trusted")

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
 	"meridian/store/bounded"
@@ -19,19 +20,19 @@ import (
 // lock that keeps the node from starting.
 const membersFile = "members.json"
 
-func (n *Node) keepMembersFile() {
+func (o *opening) keepMembersFile() {
 	var written []byte
 	for {
-		text := n.members.Tell()
+		text := o.Members.Tell()
 		if !bytes.Equal(text, written) {
-			if err := durable.WriteFile(filepath.Join(n.cfg.DataDir, membersFile), text, 0o600); err != nil {
-				n.log.Warn("the list of members for meridian status is not written", "error", err)
+			if err := durable.WriteFile(filepath.Join(o.cfg.DataDir, membersFile), text, 0o600); err != nil {
+				o.cfg.Logger.Warn("the list of members for meridian status is not written", "error", err)
 			}
 			written = text
 		}
 		select {
-		case <-n.members.Changed():
-		case <-n.ctx.Done():
+		case <-o.Members.Changed():
+		case <-o.env.Life.Ctx.Done():
 			return
 		}
 	}
@@ -41,25 +42,21 @@ func (n *Node) keepMembersFile() {
 // with an error.
 func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
-	text, err := bounded.ReadFile(filepath.Join(cfg.DataDir, membersFile), bounded.Settings)
+	book, err := readMembersFile(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	book, err := members.ReadBook(text)
-	if err != nil {
-		return nil, err
-	}
-	return askMembers(ctx, &cfg, book, book.All())
+	return cfg.dialer().askMembers(ctx, book, book.All())
 }
 
 // askMembers asks all members but the node of cfg, which does not run.
-func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
-	connect, err := transport.Caller(cfg.transportBy(book))
+func (c *dialer) askMembers(ctx context.Context, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
+	connect, err := transport.Caller(c.transportBy(book))
 	if err != nil {
 		return nil, err
 	}
 	ask := func(id string) (*protocol.NodeStatus, error) {
-		if id == cfg.NodeID {
+		if id == c.NodeID {
 			return nil, errors.New("it is this host's node")
 		}
 		conn, err := connect(id, "")
@@ -74,9 +71,17 @@ func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []prot
 	for i, m := range all {
 		wg.Go(func() {
 			status, err := ask(m.ID)
-			answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: textOf(err)}
+			answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: nodeerr.Message(err)}
 		})
 	}
 	wg.Wait()
 	return answers, nil
+}
+
+func readMembersFile(dir string) (*members.Book, error) {
+	text, err := bounded.ReadFile(filepath.Join(dir, membersFile), bounded.Settings)
+	if err != nil {
+		return nil, err
+	}
+	return members.ReadBook(text)
 }

@@ -27,7 +27,7 @@ type Certified struct {
 func (m *Membership) certify(ctx context.Context, some []roster.Node, force bool) []Certified {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	request := &clusterpb.CertifyRequest{MinIndex: m.node.Applied(), Force: force}
+	request := &clusterpb.CertifyRequest{MinIndex: m.cfg.Applied(), Force: force}
 	all := make([]Certified, len(some))
 	var wg sync.WaitGroup
 	for i, one := range some {
@@ -38,13 +38,12 @@ func (m *Membership) certify(ctx context.Context, some []roster.Node, force bool
 }
 
 func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.CertifyRequest) Certified {
-	n := m.node
 	c := Certified{ID: id}
 	var err error
-	if id == n.cfg.NodeID {
-		c.answer, err = n.certificates.look(ctx, r)
+	if id == m.cfg.NodeID {
+		c.answer, err = m.cfg.Certificates.look(ctx, r)
 	} else {
-		c.answer, err = n.peer(id).Certify(ctx, r)
+		c.answer, err = m.cfg.Peers.client(id).Certify(ctx, r)
 	}
 	if err != nil {
 		c.Error, _ = transport.Explain(err)
@@ -82,7 +81,7 @@ type Import struct {
 
 // ImportAuthority makes an authority the region's, and has the members take certificates from it.
 func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified, error) {
-	if err := i.Authority.Usable(m.node.cfg.Now()); err != nil {
+	if err := i.Authority.Usable(m.cfg.Now()); err != nil {
 		return nil, roster.Refuse("the authority will not do: %v", err)
 	}
 	var all []roster.Node
@@ -136,11 +135,11 @@ func (m *Membership) nodesAuthority(s *Survey, a *authority.Authority, answers [
 			s.Seat(c.ID).Key = authority.Fingerprint(c.Node)
 		}
 	}
-	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: m.node.cfg.NodeID, Region: m.node.cfg.Region}
+	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: m.cfg.NodeID, Region: m.cfg.Region}
 	if _, err := a.Issue(probe, s.Now, authority.Lifetime); err != nil {
 		return nil, roster.Refuse("the authority can't vouch for nodes (%v): import it for the API alone, with --for api", err)
 	}
-	return m.node.certificates.seal(a)
+	return m.cfg.Certificates.seal(a)
 }
 
 func (m *Membership) apiAuthority(s *Survey, i Import, answers []Certified) (*storepb.Authority, error) {
@@ -166,7 +165,7 @@ func (m *Membership) apiAuthority(s *Survey, i Import, answers []Certified) (*st
 		return nil, roster.Refuse("clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
 			"give them the new root first and add --clients-trust-it, or import it for the nodes alone, with --for nodes")
 	}
-	record, err := m.node.certificates.seal(a)
+	record, err := m.cfg.Certificates.seal(a)
 	if err == nil {
 		record.Previous = previous
 	}
@@ -178,7 +177,7 @@ func (m *Membership) succeed(s *Survey, next *authority.Authority, probe authori
 	if s.Api == nil {
 		return next.Signed, nil, nil
 	}
-	old, _, err := m.node.certificates.open(s.Roster, authority.API)
+	old, _, err := m.cfg.Certificates.open(s.Roster, authority.API)
 	if err != nil {
 		return nil, nil, err
 	}

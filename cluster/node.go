@@ -3,16 +3,14 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
@@ -23,93 +21,69 @@ import (
 
 // Node is one member of a region.
 type Node struct {
+	// Material gives access to key material while the node is unsealed.
+	*keys.Material
+
 	cfg     Config
 	log     *slog.Logger
-	calmLog *slog.Logger // for lines that repeat
+	calmLog *slog.Logger // rate-limited, for messages that may repeat
 	started time.Time
+	life    lifecycle.State
+	down    sync.Once
 	metrics *metrics
+	status  readiness
+	events  eventLog
+	keys    *keys.Keeper
 
+	// The data directory and its contents.
 	disk       *disk.Folder
+	data       *opening
 	raftLog    *raftlog.Log
-	endAtStart protocol.LogPosition // of that
+	endAtStart protocol.LogPosition // the end of the Raft log when it was opened
 	identity   *identity
 	members    *members.Book
-	gate       atomic.Pointer[members.Gate] // metrics may ask before it is there
 	store      *store.Store
+
+	// Connections to the other nodes.
+	transport *transport.Transport
+	peers     *peerClients
+	gate      atomic.Pointer[members.Gate] // atomic because metrics may be scraped before it is set
+
+	// Consensus, writes and reads.
+	raft       *replica
 	machine    *machine
-	transport  *transport.Transport
-	raftNet    *raft.NetworkTransport
-	raft       *raft.Raft
-	running    atomic.Bool // raft may be used by calls from outside
+	leadership leadership
+	writer     *writer
+	reader     *reader
+	leases     *leases
+	horizon    *horizon
+	unheard    *unheard
 
-	leaderWatch *leaderWatch
-	open        atomic.Pointer[openTerm]
-	writer      *writer
-	horizon     *horizon
-	reader      *reader
-	unheard     *unheard
-	futures     futures
-	leases      *leases
-
-	membership   *Membership
-	certificates *certificates
-	backups      *Backups
-
-	*keys.Material // as far as it can be used now
-	keys           *keys.Keeper
-
-	seeking  atomic.Bool // waits for another node's state
-	giving   atomic.Bool // gives its state to another node
-	comparer *comparer
-
-	phase    atomic.Pointer[string] // of the start, "" once it is over
-	fault    atomic.Pointer[error]
-	memories sync.Map // Topic to Memory
-	stopping atomic.Bool
-
-	ctx    context.Context
-	cancel context.CancelFunc
-	spawns sync.Mutex // guards wg.Add against Wait
-	closed bool
-	wg     sync.WaitGroup
-	down   sync.Once
-}
-
-// spawn runs f in a goroutine that the node waits for when it stops. It reports
-// false, and runs nothing, once the node is stopping.
-func (n *Node) spawn(f func()) bool {
-	n.spawns.Lock()
-	defer n.spawns.Unlock()
-	if n.closed {
-		return false
-	}
-	n.wg.Go(f)
-	return true
+	// Services that run on top of those.
+	backups           *Backups
+	certificates      *certificates
+	comparer          *comparer
+	formation         *formation
+	joins             *joins
+	levels            *levelChecker
+	membership        *Membership
+	membershipChanged chan struct{} // wakes the leader's membership reconciler
+	queries           *queries
+	snapshots         *snapshotter
 }
 
 // keep runs a part of the node until that stops; its error ends the process.
 func (n *Node) keep(run func(context.Context) error) {
-	n.spawn(func() {
-		if err := run(n.ctx); err != nil {
+	n.life.Go(func() {
+		if err := run(n.life.Ctx); err != nil {
 			n.fail(err)
 		}
 	})
 }
 
-// stopped returns why the node takes no work, nil while it does.
-func (n *Node) stopped() error {
-	if fault := n.fault.Load(); fault != nil {
-		return fmt.Errorf("%w: %w", ErrStopped, *fault)
-	}
-	if n.stopping.Load() {
-		return ErrStopped
-	}
-	return nil
-}
-
 // fail ends the process after a fault of storage. The first fault counts.
 func (n *Node) fail(reason error) {
-	if !n.fault.CompareAndSwap(nil, &reason) {
+	if !n.life.SetFatal(reason) {
 		return
 	}
 	n.log.Error("the node stops", "error", reason)
@@ -141,7 +115,7 @@ const withdrawLimit = 300 * time.Millisecond
 // withdraw gives up the lease of a node with a fault: it answers nothing from
 // now on, and no write waits for it.
 func (n *Node) withdraw() {
-	if !n.running.Load() {
+	if !n.life.Running.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawLimit)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -14,7 +15,6 @@ import (
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
 	"meridian/cluster/transport"
-	"meridian/cluster/wait"
 	"meridian/store"
 )
 
@@ -29,7 +29,6 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	cfg.setDefaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
-	n.comparer = &comparer{node: n, due: make(chan struct{}, 1)}
 	var err error
 	n.keys, err = keys.New(keys.Config{
 		Region: cfg.Region, Account: cfg.Account, Seal: cfg.Seal, Logger: cfg.Logger, State: func() *store.Store { return n.store },
@@ -38,9 +37,14 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.Material = &n.keys.Material
-	n.membership, n.certificates, n.backups = newMembership(n), newCertificates(n), newBackups(n)
-	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.calmLog = newCalmLogger(n.log, time.Now, func() bool { return n.stopping.Load() || n.ctx.Err() != nil })
+	n.life.Init(cfg.Phase)
+	n.status.node = n
+	n.leadership.node = n
+	n.events.Logger = n.log
+	n.events.Recorder, _ = cfg.Recorder.(EventRecorder)
+	n.raft = newReplica(replicaConfig{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
+	n.backups = newBackups(n)
+	n.calmLog = newCalmLogger(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
 	if err := n.start(ctx); err != nil {
 		n.close()
 		return nil, err
@@ -54,46 +58,33 @@ func (n *Node) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.spawn(func() { n.disk.Run(n.ctx) })
+	n.life.Go(func() { n.disk.Run(n.life.Ctx) })
 	n.metrics = newMetrics(n)
-	n.writer, n.horizon, n.unheard = newWriter(n), &horizon{node: n}, &unheard{node: n}
-
-	if err := n.metrics.register(n.cfg.Metrics); err != nil {
+	n.writer = newWriter(n)
+	if err := n.metrics.all.register(n.cfg.Metrics); err != nil {
 		return err
 	}
-	data := &opening{node: n}
-	if err := data.openData(ctx); err != nil {
-		return err
-	}
-	n.endAtStart, err = n.raftLog.End()
-	if err != nil {
+	if err := n.openData(ctx); err != nil {
 		return err
 	}
 	if err := n.openTransport(); err != nil {
 		return err
 	}
-	if err := data.heal(ctx); err != nil {
+	if err := n.data.heal(ctx, n.peers); err != nil {
 		return err
 	}
-	if err := n.checkRollback(ctx); err != nil {
+	if err := n.data.checkRollback(ctx, n.endAtStart.Index); err != nil {
 		return err
 	}
-	if err := (formation{n}).form(ctx); err != nil {
+	if err := n.formation.form(ctx); err != nil {
 		return err
 	}
-	if err := n.gate.Load().Enter(ctx, func(why string) { n.setPhase("waiting: " + why) }); err != nil {
+	if err := n.gate.Load().Enter(ctx, func(why string) { n.life.SetPhase("waiting: " + why) }); err != nil {
 		return err
 	}
-	n.setPhase("")
-	n.machine = &machine{
-		store: n.store, watch: n.disk.Watchdog, fail: n.fail, handed: data.snapshotFSM,
-		found: n.identity.bindCluster, changed: n.keys.Changed, moved: func() { n.leases.moved() }, members: n.members, backups: n.backups,
-		reseated:  func() { wait.Signal(n.membership.changed); wait.Signal(n.certificates.due) },
-		committed: newAnnouncer(n).committed,
-		ctx:       n.ctx, idle: n.unserving,
-	}
-	n.machine.applied.advance(data.applied)
-	if err := n.openLeases(&data.dataAtStart); err != nil {
+	n.life.SetPhase("")
+	n.machine = newFSM(n)
+	if err := n.openLeases(); err != nil {
 		return err
 	}
 	if n.cfg.Recorder != nil {
@@ -101,28 +92,53 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
-	n.recordEvents()
+	if n.gate.Load().RolledBack() != 0 {
+		n.events.recordEvent(Event{Action: ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
+	}
+	n.events.recordEvents(n.cfg.DataDir)
 	if err := n.startRaft(); err != nil {
 		return err
 	}
 	n.keys.Look()
-	if err := n.checkAfterCrash(); err != nil {
+	if err := n.data.checkAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
 		return err
 	}
 	n.keep(n.keys.Run)
 	n.keep(n.gate.Load().Stay)
-	n.spawn(n.keepRegistered)
-	n.spawn(n.certificates.run)
-	n.spawn(n.keepSnapshots)
-	n.spawn(n.comparer.run)
-	n.spawn(func() { n.backups.scheduler.Run(n.ctx) })
-	n.spawn(n.membership.watchFormer)
-	n.spawn(n.keepMembersFile)
+	n.life.Go(n.formation.keepRegistered)
+	n.life.Go(n.certificates.run)
+	n.life.Go(n.snapshots.keepSnapshots)
+	n.life.Go(n.comparer.run)
+	n.life.Go(func() { n.backups.service.scheduler.Run(n.life.Ctx) })
+	n.life.Go(func() { watchFormer(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
+	n.life.Go(n.data.keepMembersFile)
 	return nil
 }
 
+// openData opens the files in the data directory.
+func (n *Node) openData(ctx context.Context) error {
+	n.data = newOpening(n.cfg.dirConfig(), dirEnv{
+		Disk:           n.disk,
+		Life:           &n.life,
+		Fail:           n.fail,
+		Metrics:        n.metrics.rebuild,
+		ObserveStorage: n.metrics.storage,
+	})
+	err := n.data.openData(ctx)
+	// These are set even after an error, so that close releases the files that were opened.
+	n.raftLog = n.data.Log
+	n.identity = n.data.Identity
+	n.members = n.data.Members
+	n.store = n.data.Store
+	if err != nil {
+		return err
+	}
+	n.endAtStart, err = n.raftLog.End()
+	return err
+}
+
 // openLeases makes the lease layer of this process.
-func (n *Node) openLeases(d *dataAtStart) error {
+func (n *Node) openLeases() error {
 	written, err := store.FromView(n.store, lastStamp)
 	if err != nil {
 		return err
@@ -131,14 +147,8 @@ func (n *Node) openLeases(d *dataAtStart) error {
 	if err != nil {
 		return err
 	}
-	if d.last > 0 {
-		// Below a snapshot's label the log may have a gap: a snapshot that came
-		// from elsewhere can lie beyond its end.
-		applied, _ := n.members.Applied()
-		from := max(d.first, d.snapshot+1, applied.Index+1)
-		if err := n.raftLog.FindConfigurations(from, d.last); err != nil {
-			return err
-		}
+	if err := n.data.FindConfigurations(); err != nil {
+		return err
 	}
 	n.leases, err = newLeases(n)
 	if err != nil {
@@ -149,12 +159,20 @@ func (n *Node) openLeases(d *dataAtStart) error {
 }
 
 func (n *Node) openTransport() error {
-	cfg := n.cfg.transportBy(n.members)
+	cfg := n.cfg.dialer().transportBy(n.members)
 	cfg.Logger = n.calmLog
-	cfg.Join = joins{n}.serve
+	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.serve(ctx, conn) }
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
-	cfg.Admit = n.admit
+	policy := &callerPolicy{
+		NodeID:     n.cfg.NodeID,
+		Region:     n.cfg.Region,
+		Members:    n.members,
+		Life:       &n.life,
+		IsServer:   n.raft.isMember,
+		ExtraCheck: n.cfg.Transport.Admit,
+	}
+	cfg.Admit = policy.admit
 	cfg.Panicked = n.panicked
 	var err error
 	n.transport, err = transport.Open(cfg)
@@ -164,6 +182,7 @@ func (n *Node) openTransport() error {
 	n.members.Gone = n.transport.Disconnect
 	n.members.Barred = n.transport.Expel
 	n.gate.Store(newGate(n))
+	n.wireParts()
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
 	n.transport.Start()
 	if n.cfg.Listening != nil {
@@ -197,7 +216,7 @@ func (n *Node) startRaft() error {
 	cfg.Logger = logger
 	cfg.NotifyCh = notify
 
-	n.raftNet = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	n.raft.Net = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.transport.Raft(),
 		MaxPool: raftnet.KeptStreams,
 		Timeout: 10 * time.Second,
@@ -212,9 +231,9 @@ func (n *Node) startRaft() error {
 		return err
 	}
 	var running atomic.Pointer[raft.Raft]
-	peers := raftnet.New(n.raftNet, raftnet.Config{
+	peers := raftnet.New(n.raft.Net, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
-		Applied: func() (protocol.LogPosition, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
+		Applied: func() (protocol.LogPosition, uint64) { return n.raft.lastApplied(n.store, logs), n.raft.CurrentTerm() },
 		Member:  n.members.Has,
 		Judge:   n.horizon.judge,
 		Voters:  func() ([]raft.ServerID, uint64) { return votersOf(running.Load()) },
@@ -223,30 +242,30 @@ func (n *Node) startRaft() error {
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
 		},
 	})
-	n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers)
+	n.raft.Raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers)
 	if err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
 	if err := n.outgrown(); err != nil { // a heartbeat timeout before Raft would campaign
 		return err
 	}
-	running.Store(n.raft)
-	n.leaderWatch = newLeaderWatch(n.ctx, n.raft.LeaderWithID, n.leases.leaderChanged)
-	n.observeRaft()
-	n.spawn(func() { n.lead(n.ctx, notify) })
-	n.spawn(func() { n.leases.run(n.ctx) })
-	n.spawn(func() { n.leases.sendAcks(n.ctx) })
-	n.running.Store(true)
+	running.Store(n.raft.Raft)
+	n.raft.watchLeader(n.leases.leaderChanged)
+	n.raft.observeRaft(n.metrics.down)
+	n.life.Go(func() { n.leadership.lead(n.life.Ctx, notify) })
+	n.life.Go(func() { n.leases.run(n.life.Ctx) })
+	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
+	n.life.Running.Store(true)
 	n.keep(peers.Run)
 	n.keep(n.watchOutgrown)
 	return nil
 }
 
 // lastApplied is the last entry that the state has, or that Raft has passed on to it.
-func (n *Node) lastApplied(logs raft.LogStore) protocol.LogPosition {
-	index, term := n.store.Applied()
+func (r *replica) lastApplied(state *store.Store, logs raft.LogStore) protocol.LogPosition {
+	index, term := state.Applied()
 	var entry raft.Log
-	if passed := n.raft.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
+	if passed := r.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
 		index = entry.Index
 		term = entry.Term
 	}

@@ -5,19 +5,76 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
+	"time"
 
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/crypto/seal"
 	"meridian/store"
 )
 
 // opening is the start of a node on its data folder, until Raft can go on from there: it opens the files, sets aside what is
 // damaged, and heals the state.
 type opening struct {
-	node *Node
+	Log      *raftlog.Log
+	Identity *identity
+	Members  *members.Book
+	Store    *store.Store
+	seeking  atomic.Bool
+
+	cfg *dirConfig
+	env dirEnv
 	dataAtStart
+}
+
+type dirConfig struct {
+	NodeID       string
+	Region       string
+	Account      string
+	DataDir      string
+	FirstMembers []protocol.Peer // the voters that form a new region; empty for any other node
+	Disk         disk.Limits
+	BackupDir    string        // holds the list of destroyed keys; may be empty
+	Seal         seal.Provider // holds the root key; may be nil
+	Logger       *slog.Logger
+	Now          func() time.Time
+	BootTime     func() time.Duration
+}
+
+// Env holds the parts of a starting node that a Dir uses.
+type dirEnv struct {
+	Disk           *disk.Folder
+	Life           *lifecycle.State
+	Fail           func(error) // stops the node after a fatal error
+	Metrics        *rebuildMetrics
+	ObserveStorage func(operation string, took time.Duration) // records the latency of the Raft log
+}
+
+func newOpening(cfg *dirConfig, env dirEnv) *opening { return &opening{cfg: cfg, env: env} }
+
+// SnapshotApplied returns the applied index of the state in the newest snapshot, as of the end of Repair.
+func (o *opening) SnapshotApplied() uint64 { return o.snapshotFSM }
+
+// Applied returns the applied index of the state, as of the end of Repair.
+func (o *opening) Applied() uint64 { return o.applied }
+
+// FindConfigurations scans the Raft log for configuration entries that the state has not applied yet.
+func (o *opening) FindConfigurations() error {
+	if o.last == 0 {
+		return nil
+	}
+	// The log may have a gap below a snapshot's index: a snapshot from another node can lie beyond the end of the log.
+	applied, _ := o.Members.Applied()
+	return o.Log.FindConfigurations(max(o.first, o.snapshot+1, applied.Index+1), o.last)
 }
 
 // openData opens the files, and describes what they hold.
@@ -34,36 +91,33 @@ func (o *opening) openData(ctx context.Context) error {
 
 // findMembers takes them from the state, for a folder of the first release has them nowhere else.
 func (o *opening) findMembers() error {
-	n := o.node
-	switch err := loadMembers(n.members, n.store); {
+	switch err := loadMembers(o.Members, o.Store); {
 	case err != nil:
 		return err
-	case n.members.Removed(n.cfg.NodeID):
-		return ErrRemoved
-	case len(n.members.All()) == 0:
-		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", ErrNotMember)
+	case o.Members.Removed(o.cfg.NodeID):
+		return members.ErrRemoved
+	case len(o.Members.All()) == 0:
+		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", nodeerr.ErrNotMember)
 	}
 	return nil
 }
 
 func (o *opening) describeLog() (err error) {
-	n := o.node
-	o.first, err = n.raftLog.FirstIndex()
+	o.first, err = o.Log.FirstIndex()
 	if err != nil {
 		return err
 	}
-	o.last, err = n.raftLog.LastIndex()
+	o.last, err = o.Log.LastIndex()
 	if err != nil {
 		return err
 	}
-	o.term, err = n.identity.stable.Term()
+	o.term, err = o.Identity.stable.Term()
 	return err
 }
 
 // openLog opens Raft's log, and reads whose it is.
 func (o *opening) openLog() error {
-	n := o.node
-	folder, err := lockFolder(n.cfg.DataDir)
+	folder, err := lockFolder(o.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -71,23 +125,23 @@ func (o *opening) openLog() error {
 	if err := folder.changeOver(); err != nil {
 		return err
 	}
-	if !present(n.cfg.DataDir, raftlog.File) && present(n.cfg.DataDir, stateFile) {
-		return fmt.Errorf("%w: %s holds %s but no %s; %s", ErrNoLog, n.cfg.DataDir, stateFile, raftlog.File, raftlog.StaysAway)
+	if !present(o.cfg.DataDir, raftlog.File) && present(o.cfg.DataDir, stateFile) {
+		return fmt.Errorf("%w: %s holds %s but no %s; %s", raftlog.ErrNoLog, o.cfg.DataDir, stateFile, raftlog.File, raftlog.StaysAway)
 	}
-	if err := NeedLog(n.cfg.DataDir); err != nil && len(n.cfg.Voters) == 0 {
+	if err := NeedLog(o.cfg.DataDir); err != nil && len(o.cfg.FirstMembers) == 0 {
 		return err
 	}
-	n.raftLog, err = raftlog.Open(n.cfg.DataDir, firstIdentity(n.cfg.NodeID, n.cfg.Region), raftlog.Options{
-		Limits: n.cfg.Disk, Logger: newRaftLogger(n.log), Watch: n.disk.Watchdog, Fail: n.fail, Observe: n.metrics.storage,
+	o.Log, err = raftlog.Open(o.cfg.DataDir, firstIdentity(o.cfg.NodeID, o.cfg.Region), raftlog.Options{
+		Limits: o.cfg.Disk, Logger: newRaftLogger(o.cfg.Logger), Watch: o.env.Disk.Watchdog, Fail: o.env.Fail, Observe: o.env.ObserveStorage,
 	})
 	if err != nil {
 		return err
 	}
-	n.identity, err = loadIdentity(n.raftLog, n.cfg.NodeID, n.cfg.Region)
+	o.Identity, err = loadIdentity(o.Log, o.cfg.NodeID, o.cfg.Region)
 	if err != nil {
 		return err
 	}
-	n.members, err = members.OpenBook(n.identity.stable, n.cfg.firstMembers(), n.cfg.BootTime)
+	o.Members, err = members.OpenBook(o.Identity.stable, o.cfg.FirstMembers, o.cfg.BootTime)
 	return err
 }
 
@@ -99,24 +153,23 @@ const readersLost = 2
 // openState opens the state file. One that is damaged, or that an earlier run
 // found so, is set aside, and an empty one made in its place.
 func (o *opening) openState(ctx context.Context) (err error) {
-	n := o.node
-	path := filepath.Join(n.cfg.DataDir, stateFile)
+	path := filepath.Join(o.cfg.DataDir, stateFile)
 	if err := o.obeyMarkers(path); err != nil {
 		return err
 	}
-	suspect, err := n.disk.Marked(suspectMarker)
+	suspect, err := o.env.Disk.Marked(suspectMarker)
 	if err != nil {
 		return err
 	}
-	ended, err := n.disk.CountUp(readingMarker)
+	ended, err := o.env.Disk.CountUp(readingMarker)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.disk.Unmark(readingMarker)) }()
+	defer func() { err = errors.Join(err, o.env.Disk.Unmark(readingMarker)) }()
 	switch {
 	case ended >= readersLost:
-		n.log.Error("the last runs ended while they read the state file: it is set aside and rebuilt", "runs", ended)
-		if err := n.disk.SetAside(path, stateFile, "damaged", n.cfg.Now()); err != nil {
+		o.cfg.Logger.Error("the last runs ended while they read the state file: it is set aside and rebuilt", "runs", ended)
+		if err := o.env.Disk.SetAside(path, stateFile, "damaged", o.cfg.Now()); err != nil {
 			return err
 		}
 	case ended > 0:
@@ -125,69 +178,67 @@ func (o *opening) openState(ctx context.Context) (err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		o.stateLost = true
 	}
-	cfg := store.Config{Path: path, MaxSize: n.cfg.Disk.MaxStateSize, Logger: n.log}
-	n.store, err = store.Open(cfg)
+	cfg := store.Config{Path: path, MaxSize: o.cfg.Disk.MaxStateSize, Logger: o.cfg.Logger}
+	o.Store, err = store.Open(cfg)
 	if err == nil {
 		err = o.examineState(ctx, suspect)
 	}
 	if errors.Is(err, store.ErrDamaged) {
-		n.log.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
-		if n.store != nil {
-			_ = n.store.Close() // what it holds does not count any more
+		o.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
+		if o.Store != nil {
+			_ = o.Store.Close() // what it holds does not count any more
 		}
-		if err := n.disk.SetAside(path, stateFile, "damaged", n.cfg.Now()); err != nil {
+		if err := o.env.Disk.SetAside(path, stateFile, "damaged", o.cfg.Now()); err != nil {
 			return err
 		}
 		o.stateLost = true
-		n.store, err = store.Open(cfg)
+		o.Store, err = store.Open(cfg)
 	}
 	if err != nil {
 		return err
 	}
-	return n.disk.Unmark(suspectMarker)
+	return o.env.Disk.Unmark(suspectMarker)
 }
 
 // obeyMarkers sets aside what an earlier run found wrong with the state.
 func (o *opening) obeyMarkers(path string) error {
-	n := o.node
-	differs, err := n.disk.Marked(differsMarker)
+	differs, err := o.env.Disk.Marked(differsMarker)
 	if err != nil {
 		return err
 	}
 	if differs {
-		n.log.Error("the state differed from the other nodes': it is set aside and fetched from them")
+		o.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
 		o.distrusted = true
 		o.stateLost = true
-		if err := n.disk.SetAside(path, stateFile, "differing", n.cfg.Now()); err != nil {
+		if err := o.env.Disk.SetAside(path, stateFile, "differing", o.cfg.Now()); err != nil {
 			return err
 		}
 		return o.setSnapshotsAside()
 	}
-	bad, err := n.disk.Marked(damagedMarker)
+	bad, err := o.env.Disk.Marked(damagedMarker)
 	if err != nil || !bad {
 		return err
 	}
-	n.log.Error("the state file was found damaged: it is set aside and rebuilt")
+	o.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
 	o.stateLost = true
-	return errors.Join(n.disk.SetAside(path, stateFile, "damaged", n.cfg.Now()), n.disk.Unmark(damagedMarker))
+	return errors.Join(o.env.Disk.SetAside(path, stateFile, "damaged", o.cfg.Now()), o.env.Disk.Unmark(damagedMarker))
 }
 
 // examineState reads what the start needs, and all of it after a run that ended
 // while it applied an entry: on a damaged page bbolt panics, again at each start.
 func (o *opening) examineState(ctx context.Context, suspect bool) error {
-	n := o.node
 	if suspect {
-		n.log.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
-		if err := n.checkState(ctx); err != nil {
+		o.cfg.Logger.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
+		if err := o.checkState(ctx); err != nil {
 			return err
 		}
 	}
-	v, err := n.store.View()
+	v, err := o.Store.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if _, _, err := v.Node(n.cfg.NodeID); err != nil {
+	if _, _, err := v.Node(o.cfg.NodeID); err != nil {
 		return err
 	}
 	_, _, err = v.Configuration()
@@ -197,14 +248,13 @@ func (o *opening) examineState(ctx context.Context, suspect bool) error {
 // findSnapshot finds the newest snapshot that can be read, as far as its ends
 // tell, and sets others aside.
 func (o *opening) findSnapshot() error {
-	n := o.node
 	var err error
-	o.floor, err = n.identity.stable.Number(identityFloor)
+	o.floor, err = o.Identity.stable.Number(identityFloor)
 	if err != nil {
 		return err
 	}
 	for {
-		newest, inside, err := n.raftLog.Snapshots.Newest()
+		newest, inside, err := o.Log.Snapshots.Newest()
 		if newest == nil {
 			o.snapshot = 0
 			o.snapshotFSM = 0
@@ -228,24 +278,23 @@ func (o *opening) findSnapshot() error {
 
 // setSnapshotAside takes a snapshot away from Raft, but not what it stood for.
 func (o *opening) setSnapshotAside(id string, label uint64, why string, cause error) error {
-	n := o.node
-	n.log.Error("a snapshot is set aside", "snapshot", id, "error", cause)
-	if err := n.identity.raiseSnapshotFloor(label); err != nil {
+	o.cfg.Logger.Error("a snapshot is set aside", "snapshot", id, "error", cause)
+	if err := o.Identity.raiseSnapshotFloor(label); err != nil {
 		return err
 	}
 	// Out of Raft's folder, where it would still be found.
-	return n.disk.SetAside(n.raftLog.Snapshots.Path(id), "snapshot", why, n.cfg.Now())
+	return o.env.Disk.SetAside(o.Log.Snapshots.Path(id), "snapshot", why, o.cfg.Now())
 }
 
 // setSnapshotsAside takes all snapshots away.
 func (o *opening) setSnapshotsAside() error {
 	for {
-		newest, _, err := o.node.raftLog.Snapshots.Newest()
+		newest, _, err := o.Log.Snapshots.Newest()
 		if newest == nil {
 			return err
 		}
 		o.floorTerm = max(o.floorTerm, newest.Term)
-		if err := o.setSnapshotAside(newest.ID, newest.Index, "differing", ErrDiffers); err != nil {
+		if err := o.setSnapshotAside(newest.ID, newest.Index, "differing", nodeerr.ErrDiffers); err != nil {
 			return err
 		}
 	}
@@ -254,13 +303,12 @@ func (o *opening) setSnapshotsAside() error {
 // describeState reads whose state it is and how far, and refuses another
 // region's or node's.
 func (o *opening) describeState() (err error) {
-	n := o.node
-	o.logCluster, err = n.identity.stable.Bytes(identityCluster)
+	o.logCluster, err = o.Identity.stable.Bytes(identityCluster)
 	if err != nil {
 		return err
 	}
-	o.applied, o.appliedTerm = n.store.Applied()
-	v, err := n.store.View()
+	o.applied, o.appliedTerm = o.Store.Applied()
+	v, err := o.Store.View()
 	if err != nil {
 		return err
 	}
@@ -270,16 +318,16 @@ func (o *opening) describeState() (err error) {
 		return nil
 	}
 	o.stateCluster = region.Identity()
-	if region.Region != n.cfg.Region || region.Account != n.cfg.Account {
+	if region.Region != o.cfg.Region || region.Account != o.cfg.Account {
 		return fmt.Errorf("%w: the state is of region %q, account %q; configured are %q and %q",
-			ErrForeignData, region.Region, region.Account, n.cfg.Region, n.cfg.Account)
+			keys.ErrForeign, region.Region, region.Account, o.cfg.Region, o.cfg.Account)
 	}
-	node, ok, err := v.Node(n.cfg.NodeID)
+	node, ok, err := v.Node(o.cfg.NodeID)
 	if err != nil {
 		return err
 	}
-	if ok && string(node.Incarnation) != string(n.identity.incarnation) {
-		return fmt.Errorf("%w: the state beside %s is of another data folder of node %q", ErrReplaced, raftlog.File, n.cfg.NodeID)
+	if ok && string(node.Incarnation) != string(o.Identity.incarnation) {
+		return fmt.Errorf("%w: the state beside %s is of another data folder of node %q", nodeerr.ErrReplaced, raftlog.File, o.cfg.NodeID)
 	}
 	return nil
 }

@@ -199,7 +199,7 @@ func TestDueWorkNeedsClocksThatAgree(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				done := make(chan error, 1)
-				go func() { done <- c.clocksAgree(ctx, t.Context(), clockTolerance) }()
+				go func() { done <- c.clocksAgree(ctx, t.Context(), 5*time.Minute) }()
 				synctest.Wait()
 				for i, clock := range test.clocks {
 					if clock.known {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -12,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/wait"
 )
 
 // readIndex is freshness through the leader: it proves that it still leads and
@@ -39,14 +38,14 @@ type readRound struct {
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	n := r.node
 	caller := ctx
-	if len(n.otherVoters()) == 0 && n.term() != nil {
+	if len(n.raft.otherVoters()) == 0 && n.leadership.term() != nil {
 		// The only voter: nobody else can lead, and every acknowledged write is in
 		// the state already.
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
-	var pause time.Duration
+	retry := newRetryBackoff()
 	for {
 		index, err := r.shared(ctx)
 		if err == nil {
@@ -55,11 +54,10 @@ func (r *readIndex) admit(ctx context.Context, _ bool) error {
 		if err == nil {
 			return nil
 		}
-		if n.ctx.Err() != nil {
+		if n.life.Ctx.Err() != nil {
 			return ErrStopped
 		}
-		pause = wait.NextPause(pause)
-		if wait.Sleep(ctx, pause, n.leaderWatch.current().ctx.Done()) != nil {
+		if !retry.WaitOr(ctx, n.raft.knownLeader().ctx.Done()) {
 			if caller.Err() != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, caller.Err())
 			}
@@ -79,7 +77,7 @@ func (r *readIndex) shared(ctx context.Context) (uint64, error) {
 	}
 	round := r.waiting
 	if !r.running {
-		if !r.node.spawn(r.run) {
+		if !r.node.life.Go(r.run) {
 			r.mu.Unlock()
 			return 0, ErrStopped
 		}
@@ -116,47 +114,45 @@ func (r *readIndex) run() {
 // ask does one round: here when this node leads, else at the leader.
 func (r *readIndex) ask() (uint64, error) {
 	n := r.node
-	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Timing.Heartbeat)
+	ctx, cancel := context.WithTimeout(n.life.Ctx, 2*n.cfg.Timing.Heartbeat)
 	defer cancel()
-	leader := n.leaderWatch.current()
+	leader := n.raft.knownLeader()
 	switch leader.id {
 	case "":
-		return 0, errNoLeader
+		return 0, nodeerr.ErrNoLeader
 	case n.cfg.NodeID:
 		return r.leaderIndex(ctx)
 	}
 	ctx, end := leader.bind(ctx)
 	defer end()
-	answer, err := n.peer(leader.id).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
+	answer, err := n.peers.client(leader.id).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil {
 		return 0, err
 	}
 	if !answer.Leading {
-		return 0, errNotLeading
+		return 0, nodeerr.ErrNotLeader
 	}
 	return answer.Index, nil
 }
-
-var errNoLeader = errors.New("cluster: no leader is known")
 
 // leaderIndex returns an index that covers every write acknowledged before the
 // call, and whatever a read on any node has shown before it. Order matters: the index is read first, and then the
 // proof that no later leader existed at that moment.
 func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	n := r.node
-	t := n.term()
+	t := n.leadership.term()
 	if t == nil {
-		return 0, errNotLeading
+		return 0, nodeerr.ErrNotLeader
 	}
 	index, err = r.committedIndex()
 	if err != nil {
 		return 0, err
 	}
 	if err := t.confirm.quorum(ctx, t.ctx); err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotLeading, err)
+		return 0, fmt.Errorf("%w: %w", nodeerr.ErrNotLeader, err)
 	}
-	if !n.leading(t.number) {
-		return 0, errNotLeading
+	if !n.raft.leading(t.number) {
+		return 0, nodeerr.ErrNotLeader
 	}
 	return index, nil
 }
@@ -167,7 +163,7 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 func (r *readIndex) committedIndex() (uint64, error) {
 	n := r.node
 	committed := n.raft.CommitIndex()
-	applied := n.machine.applied.value.Load()
+	applied := n.machine.applied.load()
 	for i := committed; i > applied; i-- {
 		var entry raft.Log
 		if err := n.raftLog.GetLog(i, &entry); err != nil {
@@ -181,18 +177,18 @@ func (r *readIndex) committedIndex() (uint64, error) {
 			return i, nil
 		}
 	}
-	return max(applied, n.machine.applied.value.Load()), nil
+	return max(applied, n.machine.applied.load()), nil
 }
 
 func (s *internode) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
 	n := s.node
-	if !n.running.Load() || n.stopped() != nil || n.term() == nil {
+	if !n.life.Running.Load() || n.life.Err() != nil || n.leadership.term() == nil {
 		return &clusterpb.ReadIndexResponse{}, nil
 	}
 	index, err := n.reader.byLeader.shared(ctx)
 	switch {
 	case err == nil:
-	case isPassing(err):
+	case nodeerr.IsTransient(err):
 		return &clusterpb.ReadIndexResponse{}, nil
 	default:
 		n.calmLog.Error("a read index was not found out", "error", err)

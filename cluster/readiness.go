@@ -46,7 +46,8 @@ func (n *Node) removed() bool {
 }
 
 // obstacle returns why the node may not take part, nil if nothing is known.
-func (n *Node) obstacle() *members.Obstacle {
+func (r readiness) obstacle() *members.Obstacle {
+	n := r.node
 	if gate := n.gate.Load(); gate != nil {
 		return gate.Obstacle()
 	}
@@ -54,16 +55,17 @@ func (n *Node) obstacle() *members.Obstacle {
 }
 
 // refusals returns why the node refuses now, without waiting for anything.
-func (n *Node) refusals() []string {
-	obstacle := n.obstacle()
+func (r readiness) refusals() []string {
+	n := r.node
+	obstacle := r.obstacle()
 	switch {
-	case n.fault.Load() != nil:
+	case n.life.Failed():
 		return []string{protocol.RefusesFault}
-	case n.stopping.Load():
+	case n.life.Stopping.Load():
 		return []string{protocol.RefusesStopping}
-	case !n.running.Load() && obstacle != nil:
+	case !n.life.Running.Load() && obstacle != nil:
 		return []string{obstacle.Reason, protocol.RefusesStarting}
-	case !n.running.Load():
+	case !n.life.Running.Load():
 		return []string{protocol.RefusesStarting}
 	case n.removed():
 		return []string{protocol.RefusesRemoved}
@@ -100,7 +102,7 @@ func (r readiness) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByC
 
 // Collect implements prometheus.Collector.
 func (r readiness) Collect(to chan<- prometheus.Metric) {
-	why := r.node.refusals()
+	why := r.refusals()
 	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, flag(len(why) == 0))
 	for _, reason := range []string{
 		protocol.RefusesStarting, protocol.RefusesStopping, protocol.RefusesFault, protocol.RefusesRemoved, protocol.RefusesNoLease, protocol.RefusesBehind, protocol.RefusesNoRegion, protocol.RefusesSealed, protocol.RefusesAPI,

@@ -28,10 +28,10 @@ type ReadOptions struct {
 // Applied returns the FSM index: that of the last command or configuration that
 // new reads show.
 func (n *Node) Applied() uint64 {
-	if !n.running.Load() {
+	if !n.life.Running.Load() {
 		return 0
 	}
-	return n.machine.applied.value.Load()
+	return n.machine.applied.load()
 }
 
 // readTries bounds how often a read does its work. One that takes longer than a
@@ -67,7 +67,7 @@ type freshness interface {
 type atOnce struct{ *leases }
 
 func (l atOnce) admit(context.Context, bool) error {
-	if !l.layer.Promising(l.node.machine.applied.value.Load()) {
+	if !l.layer.Promising(l.node.machine.applied.load()) {
 		return ErrUnavailable
 	}
 	return nil
@@ -78,7 +78,7 @@ type stale struct{ node *Node }
 func (stale) check(uint64) bool { return true }
 
 func (s stale) admit(context.Context, bool) error {
-	if !s.node.running.Load() {
+	if !s.node.life.Running.Load() {
 		return ErrUnavailable
 	}
 	return nil
@@ -110,13 +110,13 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		if err := ctx.Err(); err != nil {
 			return err // nobody waits for the answer any more
 		}
-		if n.fault.Load() != nil || n.stopping.Load() {
-			return n.stopped()
+		if n.life.Failed() || n.life.Stopping.Load() {
+			return n.life.Err()
 		}
 		if err := fresh.admit(ctx, try > 0); err != nil {
 			return err
 		}
-		if o.MinIndex > n.machine.applied.value.Load() {
+		if o.MinIndex > n.machine.applied.load() {
 			if err := r.reach(ctx, o.MinIndex); err != nil {
 				return err
 			}
@@ -155,10 +155,10 @@ func (r *reader) reach(ctx context.Context, index uint64) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := n.stopped(); err != nil {
+	if err := n.life.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.machine.applied.value.Load(), index)
+	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.machine.applied.load(), index)
 }
 
 // failed sorts an error of the store itself: damage ends the process.

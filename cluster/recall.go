@@ -6,7 +6,24 @@ import (
 	"sync"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/members"
 )
+
+type queries struct {
+	cfg      queriesConfig
+	handlers sync.Map // Topic to Handler
+}
+
+// Config holds the settings and dependencies of a Service.
+type queriesConfig struct {
+	NodeID  string
+	Members *members.Book
+	Peers   *peerClients
+}
+
+func newQueries(cfg queriesConfig) *queries {
+	return &queries{cfg: cfg}
+}
 
 // Topic names one of a node's memories.
 type Topic string
@@ -15,7 +32,7 @@ type Topic string
 type Memory func(ctx context.Context, question []byte) (answer []byte, err error)
 
 // SetMemory gives the node its own of a topic.
-func (n *Node) SetMemory(topic Topic, m Memory) { n.memories.Store(topic, m) }
+func (q *queries) SetMemory(topic Topic, m Memory) { q.handlers.Store(topic, m) }
 
 // Recalled is what a member said to a question.
 type Recalled struct {
@@ -25,23 +42,23 @@ type Recalled struct {
 }
 
 // MemberIDs returns those of the region's nodes, this one among them.
-func (n *Node) MemberIDs() (ids []string) {
-	for _, m := range n.members.All() {
+func (q *queries) MemberIDs() (ids []string) {
+	for _, m := range q.cfg.Members.All() {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
 // Recall asks the memories of all members at once, and waits for each at most two seconds.
-func (n *Node) Recall(ctx context.Context, topic Topic, question []byte) []Recalled {
+func (q *queries) Recall(ctx context.Context, topic Topic, question []byte) []Recalled {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	ids := n.MemberIDs()
+	ids := q.MemberIDs()
 	all := make([]Recalled, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
-			answer, err := n.RecallAt(ctx, id, topic, question)
+			answer, err := q.RecallAt(ctx, id, topic, question)
 			all[i] = Recalled{id, answer, err}
 		})
 	}
@@ -50,14 +67,14 @@ func (n *Node) Recall(ctx context.Context, topic Topic, question []byte) []Recal
 }
 
 // RecallAt asks one member. Question and answer have less than transport.MaxMessage bytes.
-func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, question []byte) ([]byte, error) {
-	if id == n.cfg.NodeID {
-		if m, ok := n.memories.Load(topic); ok {
+func (q *queries) RecallAt(ctx context.Context, id string, topic Topic, question []byte) ([]byte, error) {
+	if id == q.cfg.NodeID {
+		if m, ok := q.handlers.Load(topic); ok {
 			return m.(Memory)(ctx, question)
 		}
 		return nil, errNoMemory(id, topic)
 	}
-	r, err := n.peer(id).Recall(ctx, &clusterpb.RecallRequest{Topic: string(topic), Question: question})
+	r, err := q.cfg.Peers.client(id).Recall(ctx, &clusterpb.RecallRequest{Topic: string(topic), Question: question})
 	if err == nil && r.Topic != string(topic) {
 		return nil, errNoMemory(id, topic)
 	}
@@ -68,7 +85,7 @@ func errNoMemory(id string, topic Topic) error {
 	return fmt.Errorf("cluster: node %s starts, or keeps no %q", id, topic)
 }
 
-func (s *internode) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
-	answer, err := s.node.RecallAt(ctx, s.node.cfg.NodeID, Topic(r.Topic), r.Question)
+func (q *queries) serveRecall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
+	answer, err := q.RecallAt(ctx, q.cfg.NodeID, Topic(r.Topic), r.Question)
 	return &clusterpb.RecallResponse{Topic: r.Topic, Answer: answer}, err
 }

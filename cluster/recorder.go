@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,6 +17,11 @@ import (
 	"meridian/store/bounded"
 	"meridian/store/storepb"
 )
+
+type eventLog struct {
+	Recorder EventRecorder // nil: events are dropped
+	Logger   *slog.Logger
+}
 
 // Principal is who asks for what the region does itself.
 const Principal = "meridian"
@@ -59,34 +65,30 @@ const eventsFile = "unrecorded-events.json"
 
 // recordEvents records the events from before this start. A full disk must not stop a node, so a failure leaves the
 // file for the next start.
-func (n *Node) recordEvents() {
-	if n.gate.Load().RolledBack() != 0 {
-		n.recordEvent(Event{ActionRollback, map[string]string{"NodeId": n.cfg.NodeID}})
-	}
-	path := filepath.Join(n.cfg.DataDir, eventsFile)
+func (l eventLog) recordEvents(dataDir string) {
+	path := filepath.Join(dataDir, eventsFile)
 	text, err := bounded.ReadFile(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	var events []Event
 	err = cmp.Or(err, json.Unmarshal(text, &events))
-	if err == nil && !slices.ContainsFunc(events, func(e Event) bool { return !n.recordEvent(e) }) {
+	if err == nil && !slices.ContainsFunc(events, func(e Event) bool { return !l.recordEvent(e) }) {
 		err = os.Remove(path)
 	}
 	if err != nil {
-		n.log.Error("the restore or recover has no audit record", "error", err)
+		l.Logger.Error("the restore or recover has no audit record", "error", err)
 	}
 }
 
 // recordEvent reports whether the event needs no further attempt.
-func (n *Node) recordEvent(e Event) bool {
-	recorder, ok := n.cfg.Recorder.(EventRecorder)
-	if !ok {
+func (l eventLog) recordEvent(e Event) bool {
+	if l.Recorder == nil {
 		return true
 	}
-	err := recorder.Happened(e)
+	err := l.Recorder.Happened(e)
 	if err != nil {
-		n.log.Error("an event has no audit record", "action", e.Action, "error", err)
+		l.Logger.Error("an event has no audit record", "action", e.Action, "error", err)
 	}
 	return err == nil
 }
@@ -101,7 +103,8 @@ func (n *Node) Watched(name string, call func() error) error {
 }
 
 // holdRecorded is writer.hold. A request has its own lines, and the stamp of an idle region changes nothing.
-func (n *Node) holdRecorded(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
+func (w *writer) holdRecorded(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
+	n := w.node
 	if n.cfg.Recorder != nil && c.Origin.RequestId == "" && c.GetUseNonce() == nil {
 		ended, refused := n.cfg.Recorder.Proposes(c)
 		if refused != nil {
@@ -109,7 +112,7 @@ func (n *Node) holdRecorded(ctx context.Context, c *storepb.Command) (result *st
 		}
 		defer func() { ended(result, err) }()
 	}
-	return n.writer.hold(ctx, c)
+	return w.hold(ctx, c)
 }
 
 // stepNames are what the trail calls the steps.
@@ -117,9 +120,9 @@ var stepNames = map[roster.Step]string{
 	roster.Add: "AddMember", roster.Promote: "PromoteMember", roster.Demote: "DemoteMember", roster.Remove: "RemoveMember", roster.HandOver: "HandOver",
 }
 
-func (n *Node) stepRecorded(step roster.Step, member string, take func() error) (err error) {
-	if n.cfg.Recorder != nil {
-		ended, refused := n.cfg.Recorder.Steps(stepNames[step], member)
+func (w *steward) stepRecorded(step roster.Step, member string, take func() error) (err error) {
+	if w.own.RecordStep != nil {
+		ended, refused := w.own.RecordStep(stepNames[step], member)
 		if refused != nil {
 			return refused
 		}

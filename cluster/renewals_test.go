@@ -10,11 +10,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
 )
 
 func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 	var lines bytes.Buffer
-	n := &Node{ctx: t.Context(), log: slog.New(slog.NewTextHandler(&lines, nil))}
+	n := &Node{log: slog.New(slog.NewTextHandler(&lines, nil))}
+	n.life.Init(nil)
+	n.status.node = n
 	n.metrics = newMetrics(n)
 	l := &leases{node: n}
 	gone := errors.New("nobody there")
@@ -49,10 +52,10 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 }
 
 func TestPassingErrorsAreNoFaults(t *testing.T) {
-	if isPassing(errors.New("the disk is on fire")) {
+	if nodeerr.IsTransient(errors.New("the disk is on fire")) {
 		t.Error("any error is explained by an election")
 	}
-	if !isPassing(errors.Join(errNotLeading)) || !isPassing(errForming) {
+	if !nodeerr.IsTransient(errors.Join(nodeerr.ErrNotLeader)) || !nodeerr.IsTransient(nodeerr.ErrNotRunning) {
 		t.Error("an election is a fault")
 	}
 }

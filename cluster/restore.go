@@ -30,14 +30,13 @@ type Restore struct {
 }
 
 // PlanRestore refuses what would not do. apiKey is nil where the API has a ready certificate.
-func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
-	cfg.setDefaults()
+func prepareRestore(ctx context.Context, cfg recoveryConfig, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
 	var addresses []string
 	former := slices.Concat(b.Members, b.Sequel.Members)
 	for _, m := range former {
 		addresses = append(addresses, m.Address)
 	}
-	if seen := cfg.Sight(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))); len(seen) > 0 {
+	if seen := cfg.Dialer.Sight(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))); len(seen) > 0 {
 		return nil, fmt.Errorf("%s still answers for region %s at %s, and a restore would make a second one. If it serves, join it; if it has its data, `meridian recover` there loses less; else stop it first",
 			seen[0].ID, cfg.Region, seen[0].Address)
 	}
@@ -48,12 +47,11 @@ func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, ap
 }
 
 // PlanDrill is PlanRestore for a node that knows nothing of the region's others, and has no certificate that they would take.
-func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
-	cfg.setDefaults()
+func prepareDrill(cfg recoveryConfig, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	return planRestore(&cfg, b, formerRegion(new(storepb.Roster), nil), nodeKey, nil)
 }
 
-func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
+func planRestore(cfg *recoveryConfig, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
 	r := &Restore{backup: b, successor: successor{cfg: cfg, action: ActionRestore}}
 	r.inherit(&b.Manifest, b.Changes, b.Sequel)
 	r.compare(b.Inventory)
@@ -66,7 +64,7 @@ func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey,
 }
 
 func (r *Restore) certifyNode(key crypto.PublicKey) (err error) {
-	node, _ := r.cfg.renewers()
+	node, _ := r.cfg.Certs.renewers()
 	r.forNode, _, err = r.certify(&r.roster.Nodes, node, key)
 	if err != nil {
 		return err
@@ -83,7 +81,7 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 		r.forAPI, err = besideReady(r.roster.Api)
 		return err
 	}
-	_, api := r.cfg.renewers()
+	_, api := r.cfg.Certs.renewers()
 	var fresh bool
 	r.forAPI, fresh, err = r.certify(&r.roster.Api, api, key)
 	if fresh {
@@ -95,14 +93,14 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 
 // certify has an authority of the roster issue a certificate. It is a fresh one if the region was formed by hand, or its own has ended.
 func (r *Restore) certify(record **storepb.Authority, of *authority.Renewer, key crypto.PublicKey) (issued join.Issued, fresh bool, err error) {
-	sealed := authorities{r.cfg, r.backup.Ring()}
+	sealed := newAuthorities(r.cfg.Certs, r.backup.Ring())
 	fresh = *record == nil
 	if !fresh {
 		a, _, err := sealed.open(r.roster.Roster, of.Use) // Unopened tells of one that does not
-		fresh = err != nil || !r.cfg.Certificates.Now().Before(a.End())
+		fresh = err != nil || !r.cfg.Certs.CertNow().Before(a.End())
 	}
 	if fresh {
-		a, err := newAuthority(r.cfg, of.Use)
+		a, err := newAuthority(r.cfg.Certs, of.Use)
 		if err == nil {
 			*record, err = sealed.seal(a)
 		}
@@ -117,7 +115,7 @@ func (r *Restore) certify(record **storepb.Authority, of *authority.Renewer, key
 
 // Do writes the certificates and the data, from the backup's file. It may be repeated until ChangeOver, or the node's start.
 func (r *Restore) Do(ctx context.Context, file io.Reader) error {
-	if err := furnish(r.cfg, r.forNode, r.forAPI); err != nil {
+	if err := furnish(&r.cfg.hostConfig, r.forNode, r.forAPI); err != nil {
 		return err
 	}
 	folder, err := lockFolder(r.cfg.DataDir)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/keys"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -18,9 +19,6 @@ import (
 // keys in backups.to: if that list is of a later state than the node's own, the node refuses to serve until
 // `meridian recover` has applied the list.
 
-// ErrRolledBack says that the data directory of a region's only voter is older than the list of destroyed keys.
-var ErrRolledBack = errors.New("cluster: the data directory has gone back in time")
-
 const (
 	// rolledBackMarker records a rollback that was found while the node ran. Its writes may have hidden it since.
 	rolledBackMarker = "rolled-back"
@@ -28,28 +26,27 @@ const (
 	listTimeout = 5 * time.Second
 )
 
-func (c *Config) listPath() string { return backup.Folder(c.Backups.To).Lists(c.Region) }
+func (c *dirConfig) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
 
-func (c *Config) errRolledBack() error {
+func (c *dirConfig) errRolledBack() error {
 	return fmt.Errorf("%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
 		"since would work again. Put the current data back if it exists. Otherwise `meridian recover` applies that list. "+
-		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", ErrRolledBack, c.listPath())
+		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", nodeerr.ErrRolledBack, c.listPath())
 }
 
-func (n *Node) isOnlyMember() bool { return len(n.members.Others(n.cfg.NodeID)) == 0 }
-
 // checkRollback runs before Raft starts.
-func (n *Node) checkRollback(ctx context.Context) error {
-	if present(n.cfg.DataDir, rolledBackMarker) || n.isOnlyMember() && n.cfg.listIsAhead(ctx, n.store, n.endAtStart.Index) {
-		return n.cfg.errRolledBack()
+func (o *opening) checkRollback(ctx context.Context, logEnd uint64) error {
+	isOnlyMember := len(o.Members.Others(o.cfg.NodeID)) == 0
+	if present(o.cfg.DataDir, rolledBackMarker) || isOnlyMember && o.cfg.listIsAhead(ctx, o.Store, logEnd) {
+		return o.cfg.errRolledBack()
 	}
 	return nil
 }
 
 // listIsAhead compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
 // must not keep a region from serving.
-func (c *Config) listIsAhead(ctx context.Context, state *store.Store, logEnd uint64) bool {
-	if c.Backups.To == "" || c.Seal == nil {
+func (c *dirConfig) listIsAhead(ctx context.Context, state *store.Store, logEnd uint64) bool {
+	if c.BackupDir == "" || c.Seal == nil {
 		return false
 	}
 	ahead, err := c.compareWithList(ctx, state, logEnd)
@@ -59,7 +56,7 @@ func (c *Config) listIsAhead(ctx context.Context, state *store.Store, logEnd uin
 	return ahead
 }
 
-func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
+func (c *dirConfig) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	region, formed, err := state.Region()
@@ -100,27 +97,31 @@ func (s *Survivor) findRollback() {
 	})
 }
 
-func (b *Backups) startIndex(dir string) (index uint64, alone bool) {
-	return b.node.endAtStart.Index, b.aloneSinceStart() && dir == b.node.cfg.Backups.To
+func (b *backupService) startIndex(dir string) (index uint64, alone bool) {
+	return b.cfg.StartIndex(), b.aloneSinceStart() && dir == b.cfg.Schedule.To
 }
 
-func (b *Backups) committed(ctx context.Context) (uint64, error) {
+func (b *backupService) committed(ctx context.Context) (uint64, error) {
 	_, err := b.catchUp(ctx)
-	return b.node.Applied(), err
+	return b.cfg.Applied(), err
 }
 
-func (b *Backups) aloneSinceStart() bool {
-	n := b.node
-	return n.isOnlyMember() && n.endAtStart.Index > 0 && n.members.Index() <= n.endAtStart.Index
+func (b *backupService) aloneSinceStart() bool {
+	isOnlyMember := len(b.cfg.Members().Others(b.cfg.NodeID)) == 0
+	return isOnlyMember && b.cfg.StartIndex() > 0 && b.cfg.Members().Index() <= b.cfg.StartIndex()
 }
 
 // rolledBack handles a rollback that the scheduler has found, and reports whether the node goes on.
-func (b *Backups) rolledBack(listIndex uint64) bool {
-	n := b.node
+func (b *backupService) rolledBack(listIndex uint64) bool {
 	if b.aloneSinceStart() {
-		n.fail(errors.Join(n.cfg.errRolledBack(), n.disk.MarkInTime(rolledBackMarker)))
+		b.cfg.FailRolledBack()
 		return false
 	}
-	n.recordEvent(Event{ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})
+	b.cfg.Events.recordEvent(Event{ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})
 	return true
+}
+
+// MarkRolledBack leaves a marker that blocks the next start, and returns the error with which the node must stop.
+func (o *opening) MarkRolledBack() error {
+	return errors.Join(o.cfg.errRolledBack(), o.env.Disk.MarkInTime(rolledBackMarker))
 }

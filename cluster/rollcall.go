@@ -35,7 +35,7 @@ type Holding struct {
 func (h Holding) missing() bool { return h.Log.Index == 0 }
 
 // NewRollCall goes by what the members have answered the node of cfg, and calls those once more that have not.
-func NewRollCall(ctx context.Context, cfg *Config, answers []protocol.MemberStatus) *RollCall {
+func newRollCall(ctx context.Context, cfg *dialer, answers []protocol.MemberStatus) *RollCall {
 	c := &RollCall{Self: cfg.NodeID}
 	var silent []string
 	for _, m := range answers {

@@ -16,50 +16,50 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 	"meridian/cluster/wait"
 )
 
-const (
-	// fetchStall bounds the wait for the next piece of a state, and for the
-	// first while the sender makes a snapshot.
-	fetchStall = 30 * time.Second
-	// fetchChunk is the size of a piece, in bytes.
-	fetchChunk = 256 << 10
-)
+// fetchStall bounds the wait for the next piece of a state, and for the
+// first while the sender makes a snapshot.
+const fetchStall = 30 * time.Second
+
+// fetchChunk is the size of a piece, in bytes.
+const fetchChunk = 256 << 10
 
 // seed gets a snapshot of another node that covers what this node's log does
 // not, and keeps it as a snapshot of its own. It asks all of them, for as long
 // as ctx allows: until one is there the node takes no part in the region.
-func (o *opening) seed(ctx context.Context) error {
-	n := o.node
-	others := n.members.Others(n.cfg.NodeID)
+func (o *opening) seed(ctx context.Context, clients *peerClients) error {
+	others := o.Members.Others(o.cfg.NodeID)
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", ErrLogGap, o.first)
+		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", nodeerr.ErrLogGap, o.first)
 	}
-	n.metrics.seeding.Set(1)
-	defer n.metrics.seeding.Set(0)
-	n.seeking.Store(true)
-	defer n.seeking.Store(false)
-	n.setPhase("rebuilding: asks the other nodes for the state")
-	defer n.setPhase("")
+	o.env.Metrics.seeding.Set(1)
+	defer o.env.Metrics.seeding.Set(0)
+	o.seeking.Store(true)
+	defer o.seeking.Store(false)
+	o.env.Life.SetPhase("rebuilding: asks the other nodes for the state")
+	defer o.env.Life.SetPhase("")
 	retry := wait.Backoff{Least: 200 * time.Millisecond, Most: 5 * time.Second}
 	var reported time.Time
 	for {
 		reasons := make(map[string]error) // id: why not from there
 		for _, i := range mathrand.Perm(len(others)) {
 			v := others[i]
-			err := o.fetchFrom(ctx, v)
+			err := o.fetchFrom(ctx, clients.client(v.ID))
 			if err == nil {
-				n.log.Info("a state was fetched", "from", v.ID)
+				o.cfg.Logger.Info("a state was fetched", "from", v.ID)
 				return nil
 			}
 			reasons[v.ID] = err
 		}
 		phase := seekingPhase(reasons)
-		n.setPhase(phase)
+		o.env.Life.SetPhase(phase)
 		if time.Since(reported) > reportEvery {
 			reported = time.Now()
-			n.log.Error("the state is lost and no other node gives one yet", "must_cover", o.needs(), "phase", phase)
+			o.cfg.Logger.Error("the state is lost and no other node gives one yet", "must_cover", o.needs(), "phase", phase)
 		}
 		if !retry.Wait(ctx) {
 			return fmt.Errorf("waiting for a state from %v: %w", reasons, ctx.Err())
@@ -69,13 +69,12 @@ func (o *opening) seed(ctx context.Context) error {
 
 // fetchFrom takes the state of one node into this node's snapshots. What it
 // holds is checked when it is restored.
-func (o *opening) fetchFrom(ctx context.Context, v PeerStatus) error {
-	n := o.node
+func (o *opening) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(fetchStall, func() { cancel(errors.New("it does not go on sending")) })
 	defer stall.Stop()
-	stream, err := n.peer(v.ID).FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: o.needs()})
+	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: o.needs()})
 	if err != nil {
 		return err
 	}
@@ -88,10 +87,10 @@ func (o *opening) fetchFrom(ctx context.Context, v PeerStatus) error {
 	if err != nil {
 		return err
 	}
-	if err := n.identity.bindCluster(h.ClusterId, h.DataEpoch); err != nil {
+	if err := o.Identity.bindCluster(h.ClusterId, h.DataEpoch); err != nil {
 		return err
 	}
-	sink, err := n.raftLog.Snapshots.Create(raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, addressBook)
+	sink, err := o.Log.Snapshots.Create(raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, addressBook)
 	if err != nil {
 		return err
 	}
@@ -107,7 +106,7 @@ func acceptHeader(h *clusterpb.StateHeader, d *dataAtStart) (c raft.Configuratio
 	case h == nil:
 		return c, errors.New("no header")
 	case len(h.ClusterId) == 0 || d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
-		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", ErrForeignData, h.ClusterId, h.DataEpoch)
+		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", keys.ErrForeign, h.ClusterId, h.DataEpoch)
 	case h.Index < d.needs():
 		return c, fmt.Errorf("it is at %d", h.Index)
 	case len(h.Configuration) == 0:
@@ -148,33 +147,32 @@ func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse
 // FetchState gives this node's state to one that lost its own. The snapshot is
 // on disk before the first byte leaves: a slow receiver keeps no transaction
 // open.
-func (s *internode) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
-	n := s.node
-	if !n.running.Load() || n.stopped() != nil {
-		return errForming
+func (s *snapshotter) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+	if !s.cfg.Life.Running.Load() || s.cfg.Life.Err() != nil {
+		return nodeerr.ErrNotRunning
 	}
-	if !n.giving.CompareAndSwap(false, true) {
+	if !s.giving.CompareAndSwap(false, true) {
 		return status.Error(codes.ResourceExhausted, "the node gives its state to another one")
 	}
-	defer n.giving.Store(false)
-	err := n.giveState(stream, r.MinIndex)
+	defer s.giving.Store(false)
+	err := s.giveState(stream, r.MinIndex)
 	if err != nil {
-		n.log.Warn("a state was not given", "error", err)
+		s.cfg.Logger.Warn("a state was not given", "error", err)
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	return nil
 }
 
-func (n *Node) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], covering uint64) error {
-	meta, err := n.snapshotCovering(stream.Context(), covering)
+func (s *snapshotter) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], covering uint64) error {
+	meta, err := s.snapshotCovering(stream.Context(), covering)
 	if err != nil {
 		return err
 	}
-	region, ok, err := n.store.Region()
+	region, ok, err := s.cfg.Store.Region()
 	if err != nil || !ok {
-		return errors.Join(err, errForming)
+		return errors.Join(err, nodeerr.ErrNotRunning)
 	}
-	meta, content, err := n.raftLog.Snapshots.Open(meta.ID)
+	meta, content, err := s.cfg.Log.Snapshots.Open(meta.ID)
 	if err != nil {
 		return err
 	}
@@ -202,19 +200,19 @@ func (n *Node) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateR
 
 // snapshotCovering returns a snapshot of the state as it is now, or at least one
 // whose label is not below an index.
-func (n *Node) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
-	meta, inside, err := n.raftLog.Snapshots.Newest()
-	if err != nil || meta == nil || meta.Index < index || inside < n.machine.applied.value.Load() {
-		if err := n.futures.give(ctx, func() raft.Future { return n.raft.Snapshot() }); err != nil {
-			n.log.Info("raft made no snapshot", "error", err)
+func (s *snapshotter) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
+	meta, inside, err := s.cfg.Log.Snapshots.Newest()
+	if err != nil || meta == nil || meta.Index < index || inside < s.cfg.Applied() {
+		if err := s.cfg.TakeSnapshot(ctx); err != nil {
+			s.cfg.Logger.Info("raft made no snapshot", "error", err)
 		}
-		meta, _, err = n.raftLog.Snapshots.Newest()
+		meta, _, err = s.cfg.Log.Snapshots.Newest()
 	}
 	if err != nil || meta == nil || meta.Index < index {
 		// Raft makes none while it replays its log, and has no leader for that
 		// if the node that asks is needed for one.
-		made := snapshotState(n.ctx, n.store, n.raftLog.Snapshots, n.unserving)
-		meta, _, err = n.raftLog.Snapshots.Newest()
+		made := snapshotState(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
+		meta, _, err = s.cfg.Log.Snapshots.Newest()
 		if err != nil || meta == nil {
 			return nil, errors.Join(errors.New("this node has no snapshot to give"), made, err)
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -8,8 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/raftlog"
 	"meridian/store"
 )
 
@@ -27,10 +32,21 @@ func TestSnapshotFolderThatCannotBeReadIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.DiscardHandler)
-	raftLog := openLog(t, dir)
+	var limits disk.Limits
+	limits.SetDefaults()
+	raftLog, err := raftlog.Open(dir, func(raft.StableStore) error { return nil }, raftlog.Options{
+		Limits: limits, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil),
+		Fail: func(err error) { t.Error(err) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer func() { _ = raftLog.Close() }()
-	n := &Node{log: log, ctx: t.Context(), store: s, raftLog: raftLog, machine: &machine{}}
-	n.futures.close(time.Second) // Raft makes none
+	n := newSnapshotter(snapshotterConfig{
+		Logger: log, Life: &lifecycle.State{Ctx: t.Context()}, Store: s, Log: raftLog,
+		Applied:      func() uint64 { return 0 },
+		TakeSnapshot: func(context.Context) error { return raft.ErrRaftShutdown },
+	})
 	meta, err := n.snapshotCovering(t.Context(), 1)
 	if err != nil || meta.Index != 1 {
 		t.Fatalf("snapshot %+v, %v", meta, err)

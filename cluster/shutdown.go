@@ -15,16 +15,16 @@ const transferLimit = 2 * time.Second
 // if the log has grown, Raft stopped, files closed. When ctx ends, what remains
 // of the first steps is left out; the files are closed in any case.
 func (n *Node) Shutdown(ctx context.Context) error {
-	n.stopping.Store(true)
-	if n.running.Load() && n.fault.Load() == nil {
-		n.handOver(ctx)
+	n.life.Stopping.Store(true)
+	if n.life.Running.Load() && !n.life.Failed() {
+		n.raft.handOver(ctx)
 		n.leases.leave(ctx)
 		// The log of a quiet region never reaches the threshold: this trims it.
-		if err := n.snapshotIfChanged(ctx); err != nil {
+		if err := n.snapshots.snapshotIfChanged(ctx); err != nil {
 			n.log.Warn("no snapshot at stop", "error", err)
 		}
 	}
-	clean := n.fault.Load() == nil
+	clean := !n.life.Failed()
 	err := n.close()
 	if err == nil && clean {
 		err = n.disk.Unmark(runningMarker)
@@ -35,45 +35,42 @@ func (n *Node) Shutdown(ctx context.Context) error {
 // Abort stops the node at once, as a crash would: its connections break, nothing
 // is handed over, and the next start counts as one after a crash.
 func (n *Node) Abort() error {
-	n.stopping.Store(true)
+	n.life.Stopping.Store(true)
 	return n.close()
 }
 
 // handOver gives leadership to another voter, so that an orderly stop costs no
 // election timeout.
-func (n *Node) handOver(ctx context.Context) {
-	if n.raft.State() != raft.Leader || len(n.otherVoters()) == 0 {
+func (r *replica) handOver(ctx context.Context) {
+	if r.State() != raft.Leader || len(r.otherVoters()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)
 	defer cancel()
-	if err := n.futures.give(ctx, n.raft.LeadershipTransfer); err != nil {
-		n.log.Warn("leadership was not handed over", "error", err)
+	if err := r.Pending.give(ctx, r.LeadershipTransfer); err != nil {
+		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
 	}
 }
 
 // close stops everything that was started, in reverse. It may be called again.
 func (n *Node) close() (err error) {
 	n.down.Do(func() {
-		n.running.Store(false)
-		n.cancel()
+		n.life.Running.Store(false)
+		n.life.Cancel()
 		// Connections first: Raft waits for requests that are under way.
-		if n.raftNet != nil {
-			_ = n.raftNet.Close()
+		if n.raft.Net != nil {
+			_ = n.raft.Net.Close()
 		}
 		if n.transport != nil {
 			err = errors.Join(err, n.transport.Close())
 		}
-		n.futures.close(drainLimit)
-		if n.raft != nil {
+		n.raft.Pending.close(drainLimit)
+		if n.raft.Raft != nil {
 			err = errors.Join(err, n.raft.Shutdown().Error())
 		}
-		n.spawns.Lock()
-		n.closed = true
-		n.spawns.Unlock()
-		n.wg.Wait()
+		n.life.Wait()
 		if n.metrics != nil && n.cfg.Metrics != nil {
-			n.cfg.Metrics.Unregister(n.metrics.all)
+			n.cfg.Metrics.Unregister(n.metrics.all.Registry)
 		}
 		n.keys.Close()
 		if n.store != nil {

@@ -110,3 +110,10 @@ func stampOf(command []byte) (unixMs int64) {
 		command = command[size:]
 	}
 }
+
+// Last returns the highest timestamp assigned so far, in Unix milliseconds.
+func (s *stamps) Last() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last
+}

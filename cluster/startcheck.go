@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
 )
 
@@ -68,13 +70,13 @@ func (d *dataAtStart) refuse() error {
 	end := max(d.last, d.snapshot, d.floor)
 	switch {
 	case d.logCluster != nil && d.stateCluster != nil && !bytes.Equal(d.logCluster, d.stateCluster):
-		return fmt.Errorf("%w: the log is of cluster %x, the state of cluster %x; %s", ErrForeignData, d.logCluster, d.stateCluster, raftlog.StaysAway)
+		return fmt.Errorf("%w: the log is of cluster %x, the state of cluster %x; %s", keys.ErrForeign, d.logCluster, d.stateCluster, raftlog.StaysAway)
 	case d.applied > end:
-		return fmt.Errorf("%w: the state has applied %d, log and snapshot end at %d; %s", ErrLogTail, d.applied, end, raftlog.StaysAway)
+		return fmt.Errorf("%w: the state has applied %d, log and snapshot end at %d; %s", nodeerr.ErrLogTail, d.applied, end, raftlog.StaysAway)
 	case d.appliedTerm > max(d.term, d.floorTerm):
-		return fmt.Errorf("%w: the state has applied an entry of term %d, log and snapshot know of term %d only; %s", ErrLogTail, d.appliedTerm, max(d.term, d.floorTerm), raftlog.StaysAway)
+		return fmt.Errorf("%w: the state has applied an entry of term %d, log and snapshot know of term %d only; %s", nodeerr.ErrLogTail, d.appliedTerm, max(d.term, d.floorTerm), raftlog.StaysAway)
 	case d.logCluster != nil && end == 0:
-		return fmt.Errorf("%w: it is empty, yet the node has taken part in a region; %s", ErrLogTail, raftlog.StaysAway)
+		return fmt.Errorf("%w: it is empty, yet the node has taken part in a region; %s", nodeerr.ErrLogTail, raftlog.StaysAway)
 	}
 	return nil
 }

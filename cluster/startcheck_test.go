@@ -3,6 +3,9 @@ package cluster
 import (
 	"errors"
 	"testing"
+
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 )
 
 func TestStartCheck(t *testing.T) {
@@ -30,11 +33,11 @@ func TestStartCheck(t *testing.T) {
 		{"lost snapshot was beyond the log, state reaches it", dataAtStart{first: 1, last: 4, applied: 10, floor: 10}, labelState, nil},
 		{"state differed", dataAtStart{stateLost: true, distrusted: true, first: 1, last: 20}, fetchState, nil},
 
-		{"log lost its tail", dataAtStart{first: 5, last: 15, applied: 18, snapshot: 10, snapshotFSM: 9, floor: 10}, keepState, ErrLogTail},
-		{"log emptied", dataAtStart{applied: 18, snapshot: 10, snapshotFSM: 9, floor: 10}, keepState, ErrLogTail},
-		{"log emptied, state lost", dataAtStart{stateLost: true, logCluster: one}, keepState, ErrLogTail},
-		{"log of an earlier term", dataAtStart{first: 5, last: 20, applied: 18, appliedTerm: 7, term: 6, floorTerm: 5}, keepState, ErrLogTail},
-		{"log of another cluster", dataAtStart{first: 1, last: 20, applied: 18, logCluster: one, stateCluster: other}, keepState, ErrForeignData},
+		{"log lost its tail", dataAtStart{first: 5, last: 15, applied: 18, snapshot: 10, snapshotFSM: 9, floor: 10}, keepState, nodeerr.ErrLogTail},
+		{"log emptied", dataAtStart{applied: 18, snapshot: 10, snapshotFSM: 9, floor: 10}, keepState, nodeerr.ErrLogTail},
+		{"log emptied, state lost", dataAtStart{stateLost: true, logCluster: one}, keepState, nodeerr.ErrLogTail},
+		{"log of an earlier term", dataAtStart{first: 5, last: 20, applied: 18, appliedTerm: 7, term: 6, floorTerm: 5}, keepState, nodeerr.ErrLogTail},
+		{"log of another cluster", dataAtStart{first: 1, last: 20, applied: 18, logCluster: one, stateCluster: other}, keepState, keys.ErrForeign},
 	}
 	for _, test := range tests {
 		step, err := test.data.next()

@@ -4,14 +4,19 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/wait"
+	"meridian/store"
 )
 
 // Nodes of a region that have applied the same entries have the same state, and
@@ -31,8 +36,29 @@ const (
 
 // comparer compares this node's state with the others'.
 type comparer struct {
-	node *Node
-	due  chan struct{} // signalled when a comparison is due at once
+	cfg comparerConfig
+	due chan struct{}
+}
+
+// Config holds the settings and dependencies of a Checker.
+type comparerConfig struct {
+	NodeID        string
+	StateCheck    time.Duration                                 // mean interval between comparisons
+	Servers       func() []raft.Server                          // of the latest Raft configuration
+	Applied       func() uint64                                 // returns the applied index of the FSM
+	WaitApplied   func(ctx context.Context, index uint64) error // waits until the FSM has applied index
+	Fail          func(error)                                   // stops the node after a fatal error
+	Now           func() time.Time
+	Life          *lifecycle.State
+	Store         *store.Store
+	Peers         *peerClients
+	Metrics       *comparerMetrics
+	Logger        *slog.Logger
+	LimitedLogger *slog.Logger // for messages that may repeat
+}
+
+func newComparer(cfg comparerConfig) *comparer {
+	return &comparer{cfg: cfg, due: make(chan struct{}, 1)}
 }
 
 // stateAt is what a node says about its state at an index.
@@ -76,14 +102,13 @@ func judge(own [32]byte, others []stateAt) (v verdict, differs bool) {
 
 // run compares for as long as the node runs.
 func (c *comparer) run() {
-	n := c.node
-	every := n.cfg.Timing.StateCheck
+	every := c.cfg.StateCheck
 	timer := time.NewTimer(wait.Jitter(min(every, firstComparison)))
 	defer timer.Stop()
 	var last time.Time
 	for {
 		select {
-		case <-n.ctx.Done():
+		case <-c.cfg.Life.Ctx.Done():
 			return
 		case <-c.due:
 			// Two nodes that differ would ask each other for ever.
@@ -93,28 +118,27 @@ func (c *comparer) run() {
 		case <-timer.C:
 		}
 		last = time.Now()
-		c.compareState(n.ctx)
+		c.compareState(c.cfg.Life.Ctx)
 		timer.Reset(wait.Jitter(every))
 	}
 }
 
 // compareState compares once, at the index that this node's state is at.
 func (c *comparer) compareState(ctx context.Context) {
-	n := c.node
-	index := n.Applied()
-	own, ok := n.store.HashAt(index)
-	region, formed, err := n.store.Region()
+	index := c.cfg.Applied()
+	own, ok := c.cfg.Store.HashAt(index)
+	region, formed, err := c.cfg.Store.Region()
 	if !ok || !formed || err != nil {
 		return
 	}
 	question := &clusterpb.CompareStateRequest{Index: index, Hash: own[:], DataEpoch: region.DataEpoch}
-	servers := n.servers()
+	servers := c.cfg.Servers()
 	var others []stateAt
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var names []string // of those that differ
 	for _, server := range servers {
-		if string(server.ID) == n.cfg.NodeID {
+		if string(server.ID) == c.cfg.NodeID {
 			continue
 		}
 		wg.Go(func() {
@@ -132,14 +156,14 @@ func (c *comparer) compareState(ctx context.Context) {
 		return
 	}
 	v, differs := judge(own, others)
-	n.metrics.compared(v, differs, n.cfg.Now())
+	c.cfg.Metrics.compared(v, differs, c.cfg.Now())
 	switch {
 	case v == outvoted:
-		n.fail(fmt.Errorf("%w at index %d, where a majority with %v agrees; it is fetched from them at the next start", ErrDiffers, index, names))
+		c.cfg.Fail(fmt.Errorf("%w at index %d, where a majority with %v agrees; it is fetched from them at the next start", nodeerr.ErrDiffers, index, names))
 	case differs && v == agreed:
-		n.log.Error("the state of a node differs from this one's and the majority's", "index", index, "nodes", names)
+		c.cfg.Logger.Error("the state of a node differs from this one's and the majority's", "index", index, "nodes", names)
 	case differs:
-		n.log.Error("the states of nodes differ, and no majority tells which is right: none of them is given up", "index", index, "nodes", names)
+		c.cfg.Logger.Error("the states of nodes differ, and no majority tells which is right: none of them is given up", "index", index, "nodes", names)
 	}
 }
 
@@ -147,7 +171,7 @@ func (c *comparer) compareState(ctx context.Context) {
 func (c *comparer) askState(ctx context.Context, id string, question *clusterpb.CompareStateRequest) stateAt {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	answer, err := c.node.peer(id).CompareState(ctx, question)
+	answer, err := c.cfg.Peers.client(id).CompareState(ctx, question)
 	if err != nil || !answer.Known || len(answer.Hash) != len(stateAt{}.hash) || !bytes.Equal(answer.DataEpoch, question.DataEpoch) {
 		return stateAt{}
 	}
@@ -155,27 +179,26 @@ func (c *comparer) askState(ctx context.Context, id string, question *clusterpb.
 }
 
 // CompareState tells this node's state hash at the sender's index.
-func (s *internode) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
-	n := s.node
-	if !n.running.Load() || n.stopped() != nil {
-		return nil, errForming
+func (c *comparer) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+	if !c.cfg.Life.Running.Load() || c.cfg.Life.Err() != nil {
+		return nil, nodeerr.ErrNotRunning
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUp)
 	defer cancel()
-	if n.machine.applied.wait(ctx, r.Index) != nil {
+	if c.cfg.WaitApplied(ctx, r.Index) != nil {
 		return &clusterpb.CompareStateResponse{}, nil
 	}
-	hash, known := n.store.HashAt(r.Index)
-	region, formed, err := n.store.Region()
-	if err != nil && !isPassing(err) {
-		n.calmLog.Error("the state was not compared with another node's", "error", err)
+	hash, known := c.cfg.Store.HashAt(r.Index)
+	region, formed, err := c.cfg.Store.Region()
+	if err != nil && !nodeerr.IsTransient(err) {
+		c.cfg.LimitedLogger.Error("the state was not compared with another node's", "error", err)
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 	if !known || !formed || err != nil {
 		return &clusterpb.CompareStateResponse{}, nil
 	}
 	if bytes.Equal(region.DataEpoch, r.DataEpoch) && !bytes.Equal(hash[:], r.Hash) {
-		wait.Signal(n.comparer.due)
+		wait.Signal(c.due)
 	}
 	return &clusterpb.CompareStateResponse{Known: true, Hash: hash[:], DataEpoch: region.DataEpoch}, nil
 }

@@ -23,12 +23,12 @@ func (n *Node) Status() protocol.NodeStatus {
 		NodeID: n.cfg.NodeID, Region: n.cfg.Region, Role: "forming", Started: n.started,
 		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
 		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
-		Refuses: n.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
-		Certificates: n.certificates.status.Load(), Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
-		DataEpoch: dataEpochIn(n.members), LogEnd: n.logEnd(), Backups: n.backups.scheduler.Status(),
+		Refuses: n.status.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
+		Certificates: n.certificates.Status(), Disk: n.status.diskStatus(), Strays: n.gate.Load().Strays(),
+		DataEpoch: dataEpochIn(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.scheduler.Status(),
 	}
-	s.RootKeys = n.rootKeysFingerprint()
-	if o := n.obstacle(); o != nil {
+	s.RootKeys = n.status.rootKeysFingerprint()
+	if o := n.status.obstacle(); o != nil {
 		s.Obstacle = o.Text
 	}
 	if slices.Contains(s.Refuses, protocol.RefusesAPI) {
@@ -36,18 +36,17 @@ func (n *Node) Status() protocol.NodeStatus {
 			s.APIError = err.Error()
 		}
 	}
-	if phase := n.phase.Load(); phase != nil {
-		s.Phase = *phase
+	s.Phase = n.life.Phase()
+	if err := n.life.FatalError(); err != nil {
+		s.Healthy = false
+		s.Fault = err.Error()
 	}
-	if fault := n.fault.Load(); fault != nil {
-		s.Healthy, s.Fault = false, (*fault).Error()
-	}
-	if n.running.Load() {
-		s.BuildAge = n.buildAge()
-		n.raftStatus(&s)
-	} else if n.stopping.Load() {
+	if n.life.Running.Load() {
+		s.BuildAge = n.identity.buildAge(n.cfg.Now())
+		n.status.raftStatus(&s)
+	} else if n.life.Stopping.Load() {
 		s.Role = "stopped"
-	} else if n.seeking.Load() {
+	} else if n.data.seeking.Load() {
 		s.Role = "rebuilding"
 	} else if s.Obstacle != "" {
 		s.Role = "waiting"
@@ -55,7 +54,8 @@ func (n *Node) Status() protocol.NodeStatus {
 	return s
 }
 
-func (n *Node) rootKeysFingerprint() string {
+func (r readiness) rootKeysFingerprint() string {
+	n := r.node
 	if n.cfg.RootKeys == nil || n.cfg.RootKeys() == nil {
 		return ""
 	}
@@ -70,8 +70,9 @@ func dataEpochIn(book *members.Book) string {
 }
 
 // logEnd does not ask the disk, which may hang.
-func (n *Node) logEnd() protocol.LogPosition {
-	if !n.running.Load() {
+func (r readiness) logEnd() protocol.LogPosition {
+	n := r.node
+	if !n.life.Running.Load() {
 		return n.endAtStart
 	}
 	stats := n.raft.Stats()
@@ -86,21 +87,24 @@ func (n *Node) logEnd() protocol.LogPosition {
 	return last("last_snapshot")
 }
 
-func (n *Node) diskStatus() protocol.DiskStatus {
+func (r readiness) diskStatus() protocol.DiskStatus {
+	n := r.node
 	left, least := n.disk.Room()
 	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: least, Low: n.disk.Low()}
 }
 
 // leadingStatus goes by what a write goes by: the open term and the room for it.
-func (n *Node) leadingStatus() *protocol.LeadingStatus {
-	t := n.term()
+func (r readiness) leadingStatus() *protocol.LeadingStatus {
+	n := r.node
+	t := n.leadership.term()
 	if t == nil {
 		return &protocol.LeadingStatus{}
 	}
 	return &protocol.LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
 }
 
-func (n *Node) raftStatus(s *protocol.NodeStatus) {
+func (r readiness) raftStatus(s *protocol.NodeStatus) {
+	n := r.node
 	if region, ok, err := n.store.Region(); err == nil && ok {
 		s.ClusterID = hex.EncodeToString(region.ClusterID)
 		s.FeatureLevel = region.FeatureLevel
@@ -109,10 +113,10 @@ func (n *Node) raftStatus(s *protocol.NodeStatus) {
 	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
-	s.Applied = n.machine.applied.value.Load()
+	s.Applied = n.machine.applied.load()
 	switch n.raft.State() {
 	case raft.Leader:
-		s.Role, s.Leading = "leader", n.leadingStatus()
+		s.Role, s.Leading = "leader", r.leadingStatus()
 	case raft.Candidate:
 		s.Role = "candidate"
 	case raft.Shutdown:
@@ -126,5 +130,5 @@ func (n *Node) raftStatus(s *protocol.NodeStatus) {
 			s.LastContact = time.Since(contact).Round(time.Millisecond).String()
 		}
 	}
-	s.Peers = n.members.Located(members.Of(n.servers()))
+	s.Peers = n.members.Located(members.Of(n.raft.servers()))
 }

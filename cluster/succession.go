@@ -31,6 +31,13 @@ import (
 	"meridian/store/storepb"
 )
 
+type recoveryConfig struct {
+	hostConfig
+	Dialer      *dialer
+	Lease       time.Duration // length of a read lease
+	LeaseMargin time.Duration // allowance for clocks that run at different rates
+}
+
 // indexStep is how far above the last known index the log of a successor begins, so that it meets the min-index of answers that are lost.
 const indexStep = 1 << 32
 
@@ -85,7 +92,7 @@ func Told(dir string) error { return os.RemoveAll(filepath.Join(dir, untoldFile)
 
 // successor is the first node of a region that is restored or recovered, while its files are made.
 type successor struct {
-	cfg *Config
+	cfg *recoveryConfig
 	Succession
 	roster *roster.Region // as it is to be
 	later  backup.Sequel
@@ -146,7 +153,7 @@ func (s *successor) takeOver(r *roster.Region) {
 			s.Former = append(s.Former, m.ID)
 		}
 	}
-	r.Succeed(s.cfg.NodeID, s.cfg.address())
+	r.Succeed(s.cfg.NodeID, s.cfg.Address)
 }
 
 // build writes the node's files into an empty folder; fill gives it the former state.
@@ -197,7 +204,7 @@ func (s *successor) makeLog(ctx context.Context, dir string, state *store.Store)
 	if err != nil {
 		return err
 	}
-	log, id, err := openIdleLog(s.cfg, dir)
+	log, id, err := openIdleLog(&s.cfg.dirConfig, dir)
 	if err != nil {
 		return err
 	}
@@ -214,7 +221,7 @@ func (s *successor) makeLog(ctx context.Context, dir string, state *store.Store)
 }
 
 // openIdleLog opens the log of a node that does not run, whose errors are only returned.
-func openIdleLog(cfg *Config, dir string) (*raftlog.Log, *identity, error) {
+func openIdleLog(cfg *dirConfig, dir string) (*raftlog.Log, *identity, error) {
 	unheeded := func(error) {}
 	log, err := raftlog.Open(dir, firstIdentity(cfg.NodeID, cfg.Region), raftlog.Options{
 		Limits: cfg.Disk, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(0, unheeded), Fail: unheeded,

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
@@ -21,7 +22,7 @@ import (
 
 // Survivor is the data folder of a node that is stopped, and can't start until Close.
 type Survivor struct {
-	cfg        Config
+	cfg        recoveryConfig
 	folder     lockedFolder
 	log        *raftlog.Log
 	book       *members.Book
@@ -33,8 +34,7 @@ type Survivor struct {
 }
 
 // OpenSurvivor opens the folder of a node; withoutLog, its state file alone. Errors: ErrInUse, and those by which Open refuses one.
-func OpenSurvivor(cfg Config, withoutLog bool) (s *Survivor, err error) {
-	cfg.setDefaults()
+func openSurvivor(cfg recoveryConfig, withoutLog bool) (s *Survivor, err error) {
 	if !HasData(cfg.DataDir) && !present(cfg.DataDir, successorDir) {
 		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, elsewhere)
 	}
@@ -60,7 +60,7 @@ func (s *Survivor) open() (err error) {
 	case s.withoutLog:
 		err = s.openStandIn()
 	case !present(s.folder.path(raftlog.File)):
-		err = s.unusableLog(ErrNoLog)
+		err = s.unusableLog(raftlog.ErrNoLog)
 	default:
 		err = s.unusableLog(s.openLog(s.cfg.DataDir))
 	}
@@ -68,7 +68,7 @@ func (s *Survivor) open() (err error) {
 	case err != nil:
 		return err
 	case s.book.Removed(s.cfg.NodeID):
-		return ErrRemoved
+		return members.ErrRemoved
 	case s.end.Index == 0:
 		return fmt.Errorf("%s has none of the region's data: %s", s.cfg.NodeID, elsewhere)
 	case present(s.cfg.DataDir, differsMarker):
@@ -79,11 +79,11 @@ func (s *Survivor) open() (err error) {
 
 func (s *Survivor) openLog(dir string) (err error) {
 	var id *identity
-	s.log, id, err = openIdleLog(&s.cfg, dir)
+	s.log, id, err = openIdleLog(&s.cfg.dirConfig, dir)
 	if err != nil {
 		return err
 	}
-	s.book, err = members.OpenBook(id.stable, s.cfg.firstMembers(), s.cfg.BootTime)
+	s.book, err = members.OpenBook(id.stable, s.cfg.FirstMembers, s.cfg.BootTime)
 	if err == nil {
 		s.end, err = s.log.End()
 	}
@@ -106,7 +106,7 @@ func (s *Survivor) openStandIn() error {
 
 // unusableLog gives an error of the log the advice for a node that has no others.
 func (s *Survivor) unusableLog(err error) error {
-	if err == nil || errors.Is(err, ErrInUse) || errors.Is(err, ErrForeignData) || errors.As(err, new(syscall.Errno)) {
+	if err == nil || errors.Is(err, raftlog.ErrInUse) || errors.Is(err, keys.ErrForeign) || errors.As(err, new(syscall.Errno)) {
 		return err
 	}
 	return fmt.Errorf("%s. Recover on another node, or give up the last writes that %s has not applied: --without-log",
@@ -147,7 +147,7 @@ func (s *Survivor) Close() error {
 
 // RollCall asks the other members in the node's name.
 func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
-	answers, err := askMembers(ctx, &s.cfg, s.book, s.members)
+	answers, err := s.cfg.Dialer.askMembers(ctx, s.book, s.members)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
 			own.Error = ""
 		}
 	}
-	return NewRollCall(ctx, &s.cfg, answers), ctx.Err()
+	return newRollCall(ctx, s.cfg.Dialer, answers), ctx.Err()
 }
 
 // ResetTime makes Recover set the region's time back to this host's clock. It is the way back after the clock of a
@@ -170,7 +170,7 @@ func (s *Survivor) ResetTime() { s.resetTime = true }
 // lists may be nil; else the Config needs its Seal.
 func (s *Survivor) Recover(ctx context.Context, lost []string, lists *backup.Lists) error {
 	// A leader may have counted on this node until it stopped, and until a lease later have granted more.
-	if err := wait.Sleep(ctx, 2*(s.cfg.Timing.Lease+s.cfg.Timing.LeaseMargin), nil); err != nil {
+	if err := wait.Sleep(ctx, 2*(s.cfg.Lease+s.cfg.LeaseMargin), nil); err != nil {
 		return err
 	}
 	return s.folder.decide(func(dir string) error {

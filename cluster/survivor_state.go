@@ -122,7 +122,7 @@ func (s *Survivor) checkState(v *store.View) error {
 	region, _ := v.Region()
 	bound, err := raftlog.Values{StableStore: s.log}.Bytes(identityCluster)
 	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
-		return fmt.Errorf("%w: its state is not of the region of its log; %s", ErrForeignData, elsewhere)
+		return fmt.Errorf("%w: its state is not of the region of its log; %s", keys.ErrForeign, elsewhere)
 	}
 	if behind := checkClock(s.cfg.Now(), v.LastStamp()); behind != nil && !s.resetTime {
 		return fmt.Errorf("%w. If the clock is right now and was ahead before, add --reset-time", behind)

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/wait"
 )
@@ -21,22 +24,36 @@ const (
 // goes by what a leader sends. But a lease is asked for by whoever holds it, so that no node of the region would answer anything
 // for as long as this one leads. Afterwards it campaigns late, but not never: it may be the only one that a majority votes for.
 type unheard struct {
-	node *Node
+	cfg unheardConfig
 
 	mu    sync.Mutex
-	times int         // it gave leadership up since it was last heard
-	late  *time.Timer // until it campaigns as usual; nil: it does
+	times int
+	late  *time.Timer
+}
+
+// Config holds the settings and dependencies of a CheckQuorum.
+type unheardConfig struct {
+	Raft         *replica
+	Heartbeat    time.Duration // Raft's normal heartbeat and election timeout
+	LeaseRenewal time.Duration // interval at which followers renew their leases
+	HasLease     func() bool   // true while a majority reaches this leader
+	Address      func() string // the address at which the other nodes dial this one
+	StepDowns    prometheus.Counter
+	Logger       *slog.Logger
+}
+
+func newUnheard(cfg unheardConfig) *unheard {
+	return &unheard{cfg: cfg}
 }
 
 // watch looks for as long as a term is open, and gives leadership to each of the others in turn, for one may be no better.
-func (u *unheard) watch(t *openTerm) {
-	n := u.node
+func (u *unheard) watch(ctx context.Context) {
 	// Followers that renew their leases rarely get the time for three renewals, or leadership would never settle.
-	limit := max(unheardLimit, int(3*n.cfg.Timing.LeaseRenewal/n.cfg.Timing.Heartbeat))
+	limit := max(unheardLimit, int(3*u.cfg.LeaseRenewal/u.cfg.Heartbeat))
 	// Looks are counted, and no clock is read: a host that slept has heard nobody for long, and that means nothing.
-	for next, silent := 0, 0; wait.Sleep(t.ctx, n.cfg.Timing.Heartbeat, nil) == nil; {
-		others := n.otherVoters()
-		if len(others) == 0 || n.leases.layer.Live() {
+	for next, silent := 0, 0; wait.Sleep(ctx, u.cfg.Heartbeat, nil) == nil; {
+		others := u.cfg.Raft.otherVoters()
+		if len(others) == 0 || u.cfg.HasLease() {
 			silent = 0
 			u.wasHeard()
 			continue
@@ -49,8 +66,8 @@ func (u *unheard) watch(t *openTerm) {
 		to := others[next%len(others)]
 		next++
 		why := "no majority reaches this leader, and nobody gets a lease: check whether the others can connect to its address"
-		if n.giveLeadership(t, to, why, "address", n.members.AddressOf(n.cfg.NodeID)) {
-			n.metrics.unheard.Inc()
+		if u.cfg.Raft.giveLeadership(ctx, to, why, "address", u.cfg.Address()) {
+			u.cfg.StepDowns.Inc()
 			u.campaignLate()
 		}
 	}
@@ -66,7 +83,7 @@ func (u *unheard) wasHeard() {
 func (u *unheard) campaignLate() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	heartbeat := u.node.cfg.Timing.Heartbeat
+	heartbeat := u.cfg.Heartbeat
 	u.reload(lateTimeouts * heartbeat)
 	late := min(lateLeast*heartbeat<<u.times, lateMost*heartbeat)
 	u.late = time.AfterFunc(late, u.campaignAsUsual)
@@ -80,26 +97,26 @@ func (u *unheard) campaignAsUsual() {
 	if u.late != nil {
 		u.late.Stop()
 		u.late = nil
-		u.reload(u.node.cfg.Timing.Heartbeat)
+		u.reload(u.cfg.Heartbeat)
 	}
 }
 
 func (u *unheard) reload(timeout time.Duration) {
-	c := u.node.raft.ReloadableConfig()
+	c := u.cfg.Raft.ReloadableConfig()
 	c.HeartbeatTimeout = timeout
 	c.ElectionTimeout = timeout
-	if err := u.node.raft.ReloadConfig(c); err != nil {
-		u.node.log.Error("Raft's timeouts stay as they are", "error", err)
+	if err := u.cfg.Raft.ReloadConfig(c); err != nil {
+		u.cfg.Logger.Error("Raft's timeouts stay as they are", "error", err)
 	}
 }
 
 // giveLeadership gives leadership to another voter, and reports whether it did.
-func (n *Node) giveLeadership(t *openTerm, to raft.Server, why string, more ...any) bool {
-	n.log.Warn("leadership is handed over", append([]any{"why", why, "to", string(to.ID)}, more...)...)
-	err := n.futures.give(t.ctx, func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, to.Address) })
-	if err != nil && t.ctx.Err() == nil {
-		n.log.Warn("leadership was not handed over", "error", err)
+func (r *replica) giveLeadership(ctx context.Context, to raft.Server, why string, more ...any) bool {
+	r.cfg.Logger.Warn("leadership is handed over", append([]any{"why", why, "to", string(to.ID)}, more...)...)
+	err := r.Pending.give(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
+	if err != nil && ctx.Err() == nil {
+		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
 		return false
 	}
-	return n.ctx.Err() == nil // the term has ended, by this or because the node stops
+	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by this or because the node stops
 }

@@ -3,87 +3,111 @@ package cluster
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
 
+type snapshotter struct {
+	cfg    snapshotterConfig
+	giving atomic.Bool
+}
+
+// Config holds the settings and dependencies of a Service.
+type snapshotterConfig struct {
+	SnapshotMaxAge time.Duration               // longest time between snapshots of a state that changes
+	TakeSnapshot   func(context.Context) error // has Raft take a snapshot
+	Applied        func() uint64               // returns the applied index of the FSM
+	Life           *lifecycle.State
+	Log            *raftlog.Log
+	Store          *store.Store
+	Logger         *slog.Logger
+}
+
+func newSnapshotter(cfg snapshotterConfig) *snapshotter {
+	return &snapshotter{cfg: cfg}
+}
+
 // checkAfterCrash marks the node as running. If the marker of the last run is still
 // there, that run did not stop cleanly, and the whole state is checked in the
 // background, a while after the start so that answers come first.
-func (n *Node) checkAfterCrash() error {
-	crashed, err := n.disk.Marked(runningMarker)
+func (o *opening) checkAfterCrash(delay time.Duration) error {
+	crashed, err := o.env.Disk.Marked(runningMarker)
 	if err != nil {
 		return err
 	}
 	if !crashed {
-		return n.disk.Mark(runningMarker)
+		return o.env.Disk.Mark(runningMarker)
 	}
-	n.spawn(func() {
-		if wait.Sleep(n.ctx, n.cfg.Timing.CheckDelay, nil) != nil {
+	o.env.Life.Go(func() {
+		if wait.Sleep(o.env.Life.Ctx, delay, nil) != nil {
 			return
 		}
 		started := time.Now()
-		switch err := n.checkWithMarker(n.ctx); {
-		case n.ctx.Err() != nil:
+		switch err := o.checkWithMarker(o.env.Life.Ctx); {
+		case o.env.Life.Ctx.Err() != nil:
 		case errors.Is(err, store.ErrDamaged):
-			n.fail(err)
+			o.env.Fail(err)
 		case err != nil:
-			n.log.Warn("the state was not checked after an unclean stop", "error", err)
+			o.cfg.Logger.Warn("the state was not checked after an unclean stop", "error", err)
 		default:
-			n.log.Info("the state was checked after an unclean stop", "took", time.Since(started))
+			o.cfg.Logger.Info("the state was checked after an unclean stop", "took", time.Since(started))
 		}
 	})
 	return nil
 }
 
 // checkWithMarker is checkState with a marker, for the next start, that it is under way.
-func (n *Node) checkWithMarker(ctx context.Context) error {
-	call := n.disk.Enter("marker: state is read")
-	_, err := n.disk.CountUp(readingMarker)
-	n.disk.Leave(call)
+func (o *opening) checkWithMarker(ctx context.Context) error {
+	call := o.env.Disk.Enter("marker: state is read")
+	_, err := o.env.Disk.CountUp(readingMarker)
+	o.env.Disk.Leave(call)
 	if err != nil {
 		return err
 	}
-	err = n.checkState(ctx)
-	call = n.disk.Enter("marker: state was read")
-	defer n.disk.Leave(call)
-	return errors.Join(err, n.disk.Unmark(readingMarker))
+	err = o.checkState(ctx)
+	call = o.env.Disk.Enter("marker: state was read")
+	defer o.env.Disk.Leave(call)
+	return errors.Join(err, o.env.Disk.Unmark(readingMarker))
 }
 
 // checkState checks the whole state, but for the file's own structure where the
 // disk has no room for the copy that takes.
-func (n *Node) checkState(ctx context.Context) error {
-	size, err := n.store.Size()
+func (o *opening) checkState(ctx context.Context) error {
+	size, err := o.Store.Size()
 	if err != nil {
 		return err
 	}
-	free, err := n.cfg.Disk.Free(n.cfg.DataDir)
+	free, err := o.cfg.Disk.Free(o.cfg.DataDir)
 	if err != nil {
 		return err
 	}
-	if free < uint64(size)+n.cfg.Disk.MinFree {
-		n.log.Warn("the disk has no room to check the structure of the state file: only its records are checked", "free_bytes", free, "needed_bytes", size)
-		return n.store.CheckRecords(ctx)
+	if free < uint64(size)+o.cfg.Disk.MinFree {
+		o.cfg.Logger.Warn("the disk has no room to check the structure of the state file: only its records are checked", "free_bytes", free, "needed_bytes", size)
+		return o.Store.CheckRecords(ctx)
 	}
-	return n.store.Check(ctx)
+	return o.Store.Check(ctx)
 }
 
 // keepSnapshots makes a snapshot at least every SnapshotMaxAge: Raft's own
 // threshold is never reached in a quiet region, and its log would grow for ever.
-func (n *Node) keepSnapshots() {
-	ticker := time.NewTicker(n.cfg.Timing.SnapshotMaxAge)
+func (s *snapshotter) keepSnapshots() {
+	ticker := time.NewTicker(s.cfg.SnapshotMaxAge)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			if err := n.snapshotIfChanged(n.ctx); err != nil && n.ctx.Err() == nil {
-				n.log.Warn("no snapshot by time", "error", err)
+			if err := s.snapshotIfChanged(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
+				s.cfg.Logger.Warn("no snapshot by time", "error", err)
 			}
-		case <-n.ctx.Done():
+		case <-s.cfg.Life.Ctx.Done():
 			return
 		}
 	}
@@ -91,15 +115,15 @@ func (n *Node) keepSnapshots() {
 
 // snapshotIfChanged makes a snapshot unless the newest one holds the state as it
 // is.
-func (n *Node) snapshotIfChanged(ctx context.Context) error {
-	newest, inside, err := n.raftLog.Snapshots.Newest()
-	if err == nil && newest != nil && inside >= n.machine.applied.value.Load() {
+func (s *snapshotter) snapshotIfChanged(ctx context.Context) error {
+	newest, inside, err := s.cfg.Log.Snapshots.Newest()
+	if err == nil && newest != nil && inside >= s.cfg.Applied() {
 		return nil
 	}
 	if err != nil {
-		n.log.Warn("the newest snapshot cannot be used: another is made", "error", err)
+		s.cfg.Logger.Warn("the newest snapshot cannot be used: another is made", "error", err)
 	}
-	err = n.futures.give(ctx, func() raft.Future { return n.raft.Snapshot() })
+	err = s.cfg.TakeSnapshot(ctx)
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}

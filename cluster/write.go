@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -25,7 +26,7 @@ const maxWaiting = 4096
 // once. Errors: ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRefused say that
 // it has not been started; ErrOutcomeUnknown says that nobody can tell yet.
 func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
-	if err := n.stopped(); err != nil {
+	if err := n.life.Err(); err != nil {
 		return nil, err
 	}
 	if n.removed() {
@@ -44,14 +45,14 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := checkFit(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := n.needLevel(ctx, store.LevelOf(c)); err != nil {
+	if err := n.levels.needLevel(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
 	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
 	started := time.Now()
-	result, err := n.holdRecorded(ctx, c)
+	result, err := n.writer.holdRecorded(ctx, c)
 	if err != nil && caller.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, caller.Err())
 	}
@@ -100,11 +101,11 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	var pause time.Duration
+	retry := newRetryBackoff()
 	var doubt error // why an attempt's outcome is unknown
 	var a attempt
 	for tried := false; ; tried = true {
-		leader := n.leaderWatch.current()
+		leader := n.raft.knownLeader()
 		// A write that was not begun until now is not sent again so late that the
 		// leader's answer may miss the end of the wait: that would make it unknown.
 		if !tried || leader.id == n.cfg.NodeID || time.Until(deadline(ctx)) > answerTime {
@@ -120,10 +121,9 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 				return nil, a.reason
 			}
 		}
-		pause = wait.NextPause(pause)
-		stopped := n.ctx.Err() != nil
+		stopped := n.life.Ctx.Err() != nil
 		switch {
-		case !stopped && wait.Sleep(ctx, pause, leader.ctx.Done()) == nil:
+		case !stopped && retry.WaitOr(ctx, leader.ctx.Done()):
 		case doubt != nil:
 			return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, doubt)
 		case stopped:
@@ -142,7 +142,7 @@ func (w *writer) propose(ctx context.Context, leader *knownLeader, c *storepb.Co
 	p := newProposal(data, deadline(ctx))
 	switch leader.id {
 	case "":
-		return attempt{outcome: notLeader, reason: errNoLeader}
+		return attempt{outcome: notLeader, reason: nodeerr.ErrNoLeader}
 	case n.cfg.NodeID:
 		if a, ok := w.submit(p, c); !ok {
 			return a
@@ -151,11 +151,16 @@ func (w *writer) propose(ctx context.Context, leader *knownLeader, c *storepb.Co
 		p.to = leader
 		w.queue.add(p)
 	}
-	return p.wait(ctx, n.ctx)
+	return p.wait(ctx, n.life.Ctx)
 }
 
 // deadline is that of a write, which always has one.
 func deadline(ctx context.Context) time.Time {
 	d, _ := ctx.Deadline()
 	return d
+}
+
+// newRetryBackoff returns the backoff between attempts of a read or write that waits for a leader.
+func newRetryBackoff() wait.Backoff {
+	return wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
 }

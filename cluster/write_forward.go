@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/crypto"
@@ -48,7 +49,7 @@ func (w *writer) forward(leader *knownLeader) {
 		return
 	}
 	w.calls.Add(1)
-	w.node.spawn(func() { // or the node has stopped, which ends every wait
+	w.node.life.Go(func() { // or the node has stopped, which ends every wait
 		attempts := w.send(leader, batch)
 		w.calls.Add(-1)
 		for i, a := range attempts {
@@ -73,7 +74,7 @@ func (w *writer) send(leader *knownLeader, batch []*proposal) []attempt {
 	ctx, cancel := context.WithDeadline(leader.ctx, last)
 	defer cancel()
 	ctx, sent := transport.WatchSend(ctx)
-	answer, err := w.node.peer(leader.id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
+	answer, err := w.node.peers.client(leader.id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
 	switch {
 	case status.Code(err) == codes.PermissionDenied: // before anything was done
 		return all(attempt{outcome: refused, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
@@ -108,7 +109,7 @@ func attemptOf(leader string, p *clusterpb.Proposed) attempt {
 			return attempt{outcome: unknown, reason: fmt.Errorf("result of the leader: %w", err)}
 		}
 	case notLeader:
-		a.reason = errNotLeading
+		a.reason = nodeerr.ErrNotLeader
 	case throttled:
 		a.reason = ErrThrottled
 	case diskIsFull:
@@ -139,7 +140,7 @@ func (s *internode) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*
 	}
 	for i, p := range proposals {
 		if p != nil {
-			answer.Proposed[i] = p.wait(ctx, n.ctx).proposed()
+			answer.Proposed[i] = p.wait(ctx, n.life.Ctx).proposed()
 		}
 	}
 	return answer, nil

@@ -7,24 +7,25 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/internal/nodeerr"
 	"meridian/store/storepb"
 )
 
 // submit gives a proposal its place before Raft, or says why it has none.
 func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	n := w.node
-	t := n.term()
+	t := n.leadership.term()
 	if t == nil {
-		return attempt{outcome: notLeader, reason: errNotLeading}, false
+		return attempt{outcome: notLeader, reason: nodeerr.ErrNotLeader}, false
 	}
-	if err := n.stopped(); err != nil {
+	if err := n.life.Err(); err != nil {
 		return attempt{outcome: notLeader, reason: err}, false
 	}
 	if full := w.blockingDisk(t); full != "" && !allowedOnLowDisk(c) {
 		return attempt{outcome: diskIsFull, reason: &DiskFullError{Leader: n.cfg.NodeID, Node: full}}, false
 	}
 	if c.GetScheduleKeyDeletion() != nil {
-		if err := n.mayBeginWait(t); err != nil {
+		if err := t.clocks.mayBeginWait(); err != nil {
 			return attempt{outcome: notLeader, reason: err}, false
 		}
 	}
@@ -41,7 +42,7 @@ func (w *writer) count() (a attempt, ok bool) {
 		w.waiting.Add(-1)
 		return attempt{outcome: throttled, reason: ErrThrottled}, false
 	}
-	if !w.node.futures.begin() {
+	if !w.node.raft.Pending.begin() {
 		w.waiting.Add(-1)
 		return attempt{outcome: notLeader, reason: ErrStopped}, false
 	}
@@ -53,7 +54,7 @@ func (w *writer) count() (a attempt, ok bool) {
 // the other nodes, and the next batch does not.
 func (w *writer) commit(batch []*proposal) {
 	n := w.node
-	stamp, unconfirmed := w.stamps.next(func(wanted int64) (int64, error) { return n.horizon.limit(n.ctx, wanted) })
+	stamp, unconfirmed := w.stamps.next(func(wanted int64) (int64, error) { return n.horizon.limit(n.life.Ctx, wanted) })
 	futures := make([]raft.ApplyFuture, len(batch))
 	for i, p := range batch {
 		if p.taken.Swap(true) { // nobody waits for it
@@ -89,7 +90,7 @@ func (w *writer) commit(batch []*proposal) {
 
 // answered ends a proposal.
 func (w *writer) answered(p *proposal, a attempt) {
-	w.node.futures.end()
+	w.node.raft.Pending.end()
 	w.waiting.Add(-1)
 	p.done <- a
 }

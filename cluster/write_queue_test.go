@@ -142,7 +142,8 @@ func TestBatchesAreBounded(t *testing.T) {
 
 // Its caller was told that it was not begun.
 func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
-	w := &writer{node: &Node{closed: true}}
+	w := &writer{node: new(Node)}
+	w.node.life.Wait() // starts no more goroutines
 	p := &proposal{to: new(knownLeader)}
 	p.taken.Store(true)
 	w.queue.waiting = []*proposal{p}

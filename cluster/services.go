@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"meridian/cluster/backup"
+)
+
+// Backups makes the backups of a node, on request and on a schedule.
+type Backups struct{ service *backupService }
+
+// Backups returns the node's backup service.
+func (n *Node) Backups() *Backups { return n.backups }
+
+// Schedule replaces the schedule of automatic backups.
+func (b *Backups) Schedule(s backup.Schedule) { b.service.scheduler.Set(s) }
+
+// Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
+func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
+	return b.service.Open(ctx, mayBeStale)
+}
+
+// Membership returns the operations that inspect and change the region's members.
+func (n *Node) Membership() *Membership { return n.membership }
+
+// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the voters responds.
+func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Levels(ctx) }
+
+// SetMemory registers this node's handler for peer queries on a topic.
+func (n *Node) SetMemory(topic Topic, handler Memory) { n.queries.SetMemory(topic, handler) }
+
+// MemberIDs returns the ids of the region's members, including this node.
+func (n *Node) MemberIDs() []string { return n.queries.MemberIDs() }
+
+// Recall sends a peer query to all members concurrently, including this node, and waits at most two seconds.
+func (n *Node) Recall(ctx context.Context, topic Topic, query []byte) []Recalled {
+	return n.queries.Recall(ctx, topic, query)
+}
+
+// RecallAt sends a peer query to one member. Query and response must be smaller than transport.MaxMessage.
+func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
+	return n.queries.RecallAt(ctx, id, topic, query)
+}
+
+// Process is the number of this process among those that ran on the node's data folder.
+func (n *Node) Process() uint64 { return n.gate.Load().Start() }
+
+// FirstStart reports whether no process before this one can have served from
+// the node's data folder.
+func (n *Node) FirstStart() bool { return !n.identity.started }
+
+// Restored is when the region was last restored or recovered; zero: never.
+func (n *Node) Restored() time.Time { return n.members.Restored() }

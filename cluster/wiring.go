@@ -1,0 +1,238 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"meridian/cluster/members"
+	"meridian/cluster/wait"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// wireParts creates the parts that need the data directory and the transport. It starts none of them.
+//
+// The FSM, the leases and the reader do not exist yet, so the parts reach them through closures, which they call only once the node is running.
+func (n *Node) wireParts() {
+	n.peers = newPeerClients(n.cfg.NodeID, n.transport, n.Status)
+	n.queries = newQueries(queriesConfig{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
+	n.horizon = newHorizon(horizonConfig{
+		NodeID:        n.cfg.NodeID,
+		Heartbeat:     n.cfg.Timing.Heartbeat,
+		Now:           n.cfg.Now,
+		Life:          &n.life,
+		Store:         n.store,
+		Members:       n.members,
+		Peers:         n.peers,
+		LimitedLogger: n.calmLog,
+	})
+	n.unheard = newUnheard(unheardConfig{
+		Raft:         n.raft,
+		Heartbeat:    n.cfg.Timing.Heartbeat,
+		LeaseRenewal: n.cfg.Timing.LeaseRenewal,
+		HasLease:     func() bool { return n.leases.layer.Live() },
+		Address:      func() string { return n.members.AddressOf(n.cfg.NodeID) },
+		StepDowns:    n.metrics.unheard,
+		Logger:       n.log,
+	})
+	n.snapshots = newSnapshotter(snapshotterConfig{
+		SnapshotMaxAge: n.cfg.Timing.SnapshotMaxAge,
+		TakeSnapshot:   n.raft.takeSnapshot,
+		Applied:        func() uint64 { return n.machine.applied.load() },
+		Life:           &n.life,
+		Log:            n.raftLog,
+		Store:          n.store,
+		Logger:         n.log,
+	})
+	n.comparer = newComparer(comparerConfig{
+		NodeID:        n.cfg.NodeID,
+		StateCheck:    n.cfg.Timing.StateCheck,
+		Servers:       n.raft.servers,
+		Applied:       n.Applied,
+		WaitApplied:   func(ctx context.Context, index uint64) error { return n.machine.applied.wait(ctx, index) },
+		Fail:          n.fail,
+		Now:           n.cfg.Now,
+		Life:          &n.life,
+		Store:         n.store,
+		Peers:         n.peers,
+		Metrics:       n.metrics.stateCheck,
+		Logger:        n.log,
+		LimitedLogger: n.calmLog,
+	})
+	n.levels = newLevelChecker(levelConfig{
+		Members:  n.Members,
+		BuildAge: func() time.Duration { return n.identity.buildAge(n.cfg.Now()) },
+		Propose:  n.Propose,
+		Store:    n.store,
+		Logger:   n.log,
+	})
+	n.formation = newFormation(formationConfig{
+		NodeID:   n.cfg.NodeID,
+		Region:   n.cfg.Region,
+		Account:  n.cfg.Account,
+		Voters:   n.cfg.firstMembers(),
+		Propose:  n.Propose,
+		Fail:     n.fail,
+		Life:     &n.life,
+		Identity: n.identity,
+		Log:      n.raftLog,
+		Store:    n.store,
+		Members:  n.members,
+		Peers:    n.peers,
+		Keys:     n.keys,
+		Logger:   n.log,
+	})
+	n.certificates = newCertRotator(n)
+	n.membershipChanged = make(chan struct{}, 1)
+	n.membership = newMembership(membershipConfig{
+		NodeID:       n.cfg.NodeID,
+		Region:       n.cfg.Region,
+		Heartbeat:    n.cfg.Timing.Heartbeat,
+		Hold:         n.cfg.Timing.Hold,
+		LeaseMargin:  n.cfg.Timing.LeaseMargin,
+		Now:          n.cfg.Now,
+		Read:         n.Read,
+		Propose:      n.Propose,
+		Applied:      n.Applied,
+		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.reach(ctx, index) },
+		Life:         &n.life,
+		Raft:         n.raft,
+		Store:        n.store,
+		Members:      n.members,
+		Transport:    n.transport,
+		Peers:        n.peers,
+		Keys:         n.keys,
+		Certificates: n.certificates,
+		Levels:       n.levels,
+		Logger:       n.log,
+	})
+	n.joins = newJoins(n.membership, n.cfg.Build, n.cfg.Settings)
+}
+
+// newCertRotator creates the part that renews the node's certificates.
+func newCertRotator(n *Node) *certificates {
+	readRoster := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
+		err = n.ReadWith(ctx, ReadOptions{MinIndex: minIndex}, func(v *store.View) (err error) {
+			desired, err = v.Roster()
+			return err
+		})
+		return desired, err
+	}
+	return newCertificates(n.cfg.certConfig(), n.Material, certEnv{
+		RetryInterval: n.cfg.Timing.LeaseRenewal,
+		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
+		BeforeCheck:   func() error { return finishFounding(n.membership, n.identity, n.cfg.Seal) },
+		ReadRoster:    readRoster,
+		ReloadCA:      n.transport.ReloadCA,
+		OnAPIRenewed:  n.cfg.Certificates.Renewed,
+		Life:          &n.life,
+		Members:       n.members,
+		Logger:        n.log,
+		LimitedLogger: n.calmLog,
+	})
+}
+
+// newBackups creates the backup service. It runs before the files are opened, because the metrics need its status.
+func newBackups(n *Node) *Backups {
+	return &Backups{service: newBackupService(backupConfig{
+		NodeID:     n.cfg.NodeID,
+		Build:      n.cfg.Build,
+		Schedule:   n.cfg.Backups,
+		Hold:       n.cfg.Timing.Hold,
+		Disk:       n.cfg.Disk,
+		Settings:   n.cfg.Settings,
+		Now:        n.cfg.Now,
+		Material:   n.Material,
+		Life:       &n.life,
+		Events:     n.events,
+		Logger:     n.log,
+		Store:      func() *store.Store { return n.store },
+		Members:    func() *members.Book { return n.members },
+		Peers:      func() *peerClients { return n.peers },
+		StartIndex: func() uint64 { return n.endAtStart.Index },
+		Read:       n.Read,
+		ReadLinearizable: func(ctx context.Context, f func(*store.View) error) error {
+			return n.ReadWith(ctx, ReadOptions{Linearizable: true}, f)
+		},
+		Applied:        n.Applied,
+		FailRead:       func(err error) error { return n.reader.failed(err) },
+		FailRolledBack: func() { n.fail(n.data.MarkRolledBack()) },
+	})}
+}
+
+// newFSM creates the state machine on top of the repaired state.
+func newFSM(n *Node) *machine {
+	m := &machine{
+		store:   n.store,
+		watch:   n.disk.Watchdog,
+		fail:    n.fail,
+		handed:  n.data.SnapshotApplied(),
+		found:   n.identity.bindCluster,
+		changed: n.keys.Changed,
+		moved:   func() { n.leases.moved() },
+		members: n.members,
+		backups: n.backups.service,
+		reseated: func() {
+			wait.Signal(n.membershipChanged)
+			n.certificates.Wake()
+		},
+		committed: newAnnouncer(n.raft).committed,
+		ctx:       n.life.Ctx,
+		idle:      n.life.IsIdle,
+	}
+	m.applied.advance(n.data.Applied())
+	return m
+}
+
+// dirConfig returns the settings that concern the data directory.
+func (c *Config) dirConfig() *dirConfig {
+	return &dirConfig{
+		NodeID:       c.NodeID,
+		Region:       c.Region,
+		Account:      c.Account,
+		DataDir:      c.DataDir,
+		FirstMembers: c.firstMembers(),
+		Disk:         c.Disk,
+		BackupDir:    c.Backups.To,
+		Seal:         c.Seal,
+		Logger:       c.Logger,
+		Now:          c.Now,
+		BootTime:     c.BootTime,
+	}
+}
+
+// certConfig returns the settings that concern certificates.
+func (c *Config) certConfig() *certConfig {
+	return &certConfig{
+		NodeID:       c.NodeID,
+		Region:       c.Region,
+		DataDir:      c.DataDir,
+		NodeCertFile: c.Transport.CertFile,
+		NodeCAFile:   c.Transport.CAFile,
+		APICertFile:  c.Certificates.APIFile,
+		APICAFile:    c.Certificates.CAFile,
+		Hosts:        c.Certificates.Hosts,
+		Now:          c.Now,
+		CertNow:      c.Certificates.Now,
+	}
+}
+
+// dialer returns the settings for connecting to other nodes.
+func (c *Config) dialer() *dialer {
+	return &dialer{NodeID: c.NodeID, Region: c.Region, Transport: c.Transport}
+}
+
+// hostConfig returns the settings for preparing this host for a node's first start.
+func (c *Config) hostConfig() hostConfig {
+	return hostConfig{dirConfig: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
+}
+
+// recoveryConfig returns the settings for a restore or a recovery.
+func (c *Config) recoveryConfig() recoveryConfig {
+	return recoveryConfig{
+		hostConfig:  c.hostConfig(),
+		Dialer:      c.dialer(),
+		Lease:       c.Timing.Lease,
+		LeaseMargin: c.Timing.LeaseMargin,
+	}
+}
