@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"regexp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,8 +15,8 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/peers"
 	"meridian/cluster/join"
-	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/cluster/transport"
 	"meridian/crypto"
@@ -172,18 +171,6 @@ func (c *Config) address() string {
 	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
 }
 
-// transportBy is the Transport with what a Book knows.
-func (c *dialer) transportBy(book *members.Book) transport.Config {
-	t := c.Transport
-	t.Region = c.Region
-	t.NodeID = c.NodeID
-	t.Label = book.Label(c.NodeID)
-	t.Locate = book.Locate
-	t.Key = book.Pin
-	t.Identity = book.Identity
-	return t
-}
-
 func (c *Config) firstMembers() (first []protocol.Peer) {
 	for _, v := range c.Voters {
 		first = append(first, protocol.Peer{ID: v.ID, Address: v.Address, Voter: true})
@@ -264,10 +251,14 @@ func CheckVoters(node string, voters []Voter) []error {
 	return errs
 }
 
-// nodeID is 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit.
-var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
-
 // ValidNodeID reports whether id may name a node.
-func ValidNodeID(id string) bool { return validNodeID(id) }
+func ValidNodeID(id string) bool { return peers.ValidNodeID(id) }
 
-func validNodeID(id string) bool { return nodeID.MatchString(id) }
+// Certificates says what a node renews besides its own certificate, where the region has the authority.
+type Certificates struct {
+	APIFile string           // the certificate of the API; empty: it has none
+	CAFile  string           // where clients on this host find its authority; empty: nowhere
+	Hosts   []string         // by which clients call
+	Renewed func()           // is told when APIFile has changed; may be nil
+	Now     func() time.Time // default: Config.Now
+}

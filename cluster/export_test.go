@@ -23,7 +23,7 @@ const JobBatch = jobs.Batch
 
 // NeedLevel refuses as a command does that needs a feature level.
 func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
-	return n.levels.needLevel(ctx, level)
+	return n.levels.NeedLevel(ctx, level)
 }
 
 // StateHash returns index and hash of the node's state as it is.
@@ -148,7 +148,7 @@ func (n *Node) sendAll(commands ...[]byte) (outcomes []string) {
 	for _, data := range commands {
 		batch = append(batch, newProposal(data, time.Now().Add(n.cfg.Timing.Hold)))
 	}
-	for _, a := range n.writer.send(n.raft.knownLeader(), batch) {
+	for _, a := range n.writer.send(n.raft.KnownLeader(), batch) {
 		outcomes = append(outcomes, a.outcome.String())
 	}
 	return outcomes

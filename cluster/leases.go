@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
+	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
@@ -52,7 +53,7 @@ func newLeases(n *Node) (*leases, error) {
 // longer than Timing.LeaseWait: a node that is cut off refuses, so that its
 // caller asks another.
 func (l *leases) admit(ctx context.Context, again bool) error {
-	if !again && l.layer.Promising(l.node.machine.applied.load()) {
+	if !again && l.layer.Promising(l.node.machine.applied.Load()) {
 		return nil
 	}
 	return l.await(ctx)
@@ -72,7 +73,7 @@ func (l *leases) await(ctx context.Context) error {
 	defer ticker.Stop()
 	for {
 		floor, ok := l.layer.Floor()
-		if ok && n.machine.applied.wait(ctx, floor) == nil {
+		if ok && n.machine.applied.Wait(ctx, floor) == nil {
 			if l.layer.Live() {
 				return nil
 			}
@@ -145,26 +146,26 @@ func (l *leases) leaderChanged() {
 // renew sends one renewal; it is not repeated if it is lost.
 func (l *leases) renew(ctx context.Context) {
 	n := l.node
-	leader := n.raft.knownLeader()
-	if leader.id == n.cfg.NodeID {
+	leader := n.raft.KnownLeader()
+	if leader.Id == n.cfg.NodeID {
 		l.layer.SelfGrant()
 		if l.layer.OpenedTerm() != 0 {
 			return
 		}
 	}
 	m, ok := l.layer.Renew()
-	if !ok || leader.id == "" || leader.id == n.cfg.NodeID {
+	if !ok || leader.Id == "" || leader.Id == n.cfg.NodeID {
 		return
 	}
 	n.life.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
 		defer cancel()
 		g, err := l.askRenewal(ctx, leader, m)
-		l.renewed(protocol.Peer{ID: leader.id, Address: n.members.AddressOf(leader.id)}, g, err)
+		l.renewed(protocol.Peer{ID: leader.Id, Address: n.members.AddressOf(leader.Id)}, g, err)
 		if err != nil || !g.Granted {
 			return
 		}
-		n.gate.Load().Applied(leader.id, g.MinView)
+		n.gate.Load().Applied(leader.Id, g.MinView)
 		l.layer.OnGrant(lease.Grant{
 			Term: g.Term, Sent: lease.Instant(g.Sent), Name: lease.Name{Start: g.Start, Seq: g.Seq},
 			MinView: g.MinView, Length: time.Duration(g.Length),
@@ -175,9 +176,9 @@ func (l *leases) renew(ctx context.Context) {
 	})
 }
 
-func (l *leases) askRenewal(ctx context.Context, leader *knownLeader, m lease.Renew) (*clusterpb.RenewResponse, error) {
+func (l *leases) askRenewal(ctx context.Context, leader *raftnode.KnownLeader, m lease.Renew) (*clusterpb.RenewResponse, error) {
 	n := l.node
-	return n.peers.client(leader.id).Renew(ctx, &clusterpb.RenewRequest{
+	return n.peers.Client(leader.Id).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
 		EchoTerm: m.Echo.Term, EchoSent: int64(m.Echo.Sent), Age: int64(m.Age),
 		DiskLow: n.disk.Low(),
@@ -215,14 +216,14 @@ func (l *leases) sendAcks(ctx context.Context) {
 			return
 		case <-l.acks:
 		}
-		leader := n.raft.knownLeader()
-		if leader.id == "" || leader.id == n.cfg.NodeID {
+		leader := n.raft.KnownLeader()
+		if leader.Id == "" || leader.Id == n.cfg.NodeID {
 			continue
 		}
-		ctx, end := leader.bind(ctx)
+		ctx, end := leader.Bind(ctx)
 		call, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
 		// A lost ack is made up for by the next one, or by a renewal.
-		_, _ = n.peers.client(leader.id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.load()})
+		_, _ = n.peers.Client(leader.Id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.Load()})
 		cancel()
 		end()
 	}
@@ -242,10 +243,10 @@ func (l *leases) leave(ctx context.Context) {
 	n := l.node
 	leader := l.successor(ctx)
 	left := l.layer.Leave()
-	if leader.id == "" || leader.id == n.cfg.NodeID {
+	if leader.Id == "" || leader.Id == n.cfg.NodeID {
 		return
 	}
-	_, err := n.peers.client(leader.id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
+	_, err := n.peers.Client(leader.Id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
 	if err != nil {
 		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
 	}
@@ -253,18 +254,18 @@ func (l *leases) leave(ctx context.Context) {
 
 // successor waits, as long as an election usually takes, until another node than
 // this one is known to lead. A node that goes on leading has none.
-func (l *leases) successor(ctx context.Context) *knownLeader {
+func (l *leases) successor(ctx context.Context) *raftnode.KnownLeader {
 	n := l.node
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.Timing.Heartbeat)
 	defer cancel()
 	const lookInterval = 2 * time.Millisecond
 	for {
-		leader := n.raft.knownLeader()
+		leader := n.raft.KnownLeader()
 		switch {
-		case leader.id != "" && leader.id != n.cfg.NodeID, n.raft.State() == raft.Leader:
+		case leader.Id != "" && leader.Id != n.cfg.NodeID, n.raft.State() == raft.Leader:
 			return leader
 		}
-		if wait.Sleep(ctx, lookInterval, leader.ctx.Done()) != nil {
+		if wait.Sleep(ctx, lookInterval, leader.Ctx.Done()) != nil {
 			return leader
 		}
 	}
@@ -277,14 +278,14 @@ type leaseSurroundings struct{ n *Node }
 func (s leaseSurroundings) Boot() lease.Instant { return s.n.cfg.BootTime() }
 func (s leaseSurroundings) Wall() time.Duration { return time.Duration(s.n.cfg.Now().UnixNano()) }
 func (s leaseSurroundings) Term() uint64        { return s.n.raft.CurrentTerm() }
-func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.load() }
+func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.Load() }
 
 func (s leaseSurroundings) Configuration() (lease.Members, lease.Instant) {
 	return s.n.members.Applied()
 }
 
 func (s leaseSurroundings) Leading() uint64 {
-	if t := s.n.raft.CurrentTerm(); s.n.raft.leading(t) {
+	if t := s.n.raft.CurrentTerm(); s.n.raft.Leading(t) {
 		return t
 	}
 	return 0
@@ -294,5 +295,5 @@ func (s leaseSurroundings) Latest() lease.Members {
 	// The log has shown what is newer than the state; after a start, or when a
 	// snapshot came, the state's own is the latest.
 	applied, _ := s.n.members.Applied()
-	return members.BySuffrage(s.n.raft.servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
+	return members.BySuffrage(s.n.raft.Servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -10,7 +11,19 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/certs"
+	"meridian/cluster/internal/clockguard"
+	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/events"
+	"meridian/cluster/internal/featurelevel"
+	"meridian/cluster/internal/formation"
 	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/membership"
+	"meridian/cluster/internal/peerquery"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/internal/raftnode"
+	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
@@ -30,46 +43,46 @@ type Node struct {
 	started time.Time
 	life    lifecycle.State
 	down    sync.Once
-	metrics *metrics
+	metrics *nodeMetrics
 	status  readiness
-	events  eventLog
+	events  events.EventLog
 	keys    *keys.Keeper
 
 	// The data directory and its contents.
 	disk       *disk.Folder
-	data       *opening
+	data       *datadir.Opening
 	raftLog    *raftlog.Log
 	endAtStart protocol.LogPosition // the end of the Raft log when it was opened
-	identity   *identity
+	identity   *datadir.Identity
 	members    *members.Book
 	store      *store.Store
 
 	// Connections to the other nodes.
 	transport *transport.Transport
-	peers     *peerClients
+	peers     *peers.PeerClients
 	gate      atomic.Pointer[members.Gate] // atomic because metrics may be scraped before it is set
 
 	// Consensus, writes and reads.
-	raft       *replica
+	raft       *raftnode.Replica
 	machine    *machine
 	leadership leadership
 	writer     *writer
 	reader     *reader
 	leases     *leases
-	horizon    *horizon
-	unheard    *unheard
+	horizon    *clockguard.Horizon
+	unheard    *raftnode.Unheard
 
 	// Services that run on top of those.
 	backups           *Backups
-	certificates      *certificates
-	comparer          *comparer
-	formation         *formation
-	joins             *joins
-	levels            *levelChecker
-	membership        *Membership
+	certificates      *certs.Certificates
+	comparer          *statecheck.Comparer
+	formation         *formation.RegionFormer
+	joins             *membership.Joins
+	levels            *featurelevel.LevelChecker
+	membership        *membership.Membership
 	membershipChanged chan struct{} // wakes the leader's membership reconciler
-	queries           *queries
-	snapshots         *snapshotter
+	queries           *peerquery.Queries
+	snapshots         *snapshot.Snapshotter
 }
 
 // keep runs a part of the node until that stops; its error ends the process.
@@ -100,11 +113,11 @@ func (n *Node) fail(reason error) {
 func markerFor(reason error) string {
 	switch {
 	case errors.Is(reason, ErrDiffers):
-		return differsMarker
+		return datadir.DiffersMarker
 	case errors.Is(reason, store.ErrDamaged):
-		return damagedMarker
+		return datadir.DamagedMarker
 	case errors.Is(reason, errPanic), errors.Is(reason, errApply) && !errors.Is(reason, store.ErrUnknownCommand):
-		return suspectMarker
+		return datadir.SuspectMarker
 	}
 	return ""
 }
@@ -123,3 +136,14 @@ func (n *Node) withdraw() {
 	// A call that panicked may hold the lease's lock for ever.
 	_ = wait.InTime(ctx, func() error { n.leases.leave(ctx); return nil })
 }
+
+// Certificates outlive memberships: who holds one of the region's CA may connect,
+// and is asked here for more before a call of his does anything.
+
+// errPanic is a defect that a call brought out, or a damaged page of the state,
+// at which bbolt panics.
+var errPanic = errors.New("cluster: a call could not be answered")
+
+// panicked ends the process: what the call was changing, the lease among it, may
+// be half done, and a node that cannot vouch for that must not answer.
+func (n *Node) panicked(reason error) { n.fail(fmt.Errorf("%w: %w", errPanic, reason)) }

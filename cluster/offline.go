@@ -6,45 +6,110 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/internal/provision"
+	"meridian/cluster/internal/recovery"
 	"meridian/cluster/join"
+	"meridian/cluster/roster"
 )
 
 // Found bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are issued for nodeKey and apiKey.
 func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
-	return bootstrapRegion(ctx, cfg.hostConfig(), nodeKey, apiKey)
+	return provision.BootstrapRegion(ctx, cfg.hostConfig(), nodeKey, apiKey)
 }
 
 // Joined prepares this host for the first start of a node that a member has admitted with the given response.
 func Joined(cfg Config, response *join.Answer) error {
 	cfg.setDefaults()
-	return provisionJoiner(cfg.hostConfig(), response)
+	return provision.ProvisionJoiner(cfg.hostConfig(), response)
 }
 
 // PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. apiKey is nil if the API has an externally issued certificate.
 func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
-	return prepareRestore(ctx, cfg.recoveryConfig(), b, nodeKey, apiKey)
+	return recovery.PrepareRestore(ctx, cfg.recoveryConfig(), b, nodeKey, apiKey)
 }
 
 // PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they would accept.
 func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
-	return prepareDrill(cfg.recoveryConfig(), b, nodeKey)
+	return recovery.PrepareDrill(cfg.recoveryConfig(), b, nodeKey)
 }
 
 // OpenSurvivor opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
 func OpenSurvivor(cfg Config, withoutLog bool) (*Survivor, error) {
 	cfg.setDefaults()
-	return openSurvivor(cfg.recoveryConfig(), withoutLog)
+	return recovery.OpenSurvivor(cfg.recoveryConfig(), withoutLog)
 }
 
 // NewRollCall builds the recovery preflight from the statuses that the node of cfg has collected. It probes the addresses of the members that did not respond.
 func NewRollCall(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RollCall {
-	return newRollCall(ctx, cfg.dialer(), statuses)
+	return recovery.NewRollCall(ctx, cfg.dialer(), statuses)
 }
 
 // Sight probes addresses concurrently and returns the nodes there that claim to belong to a region of this name.
 func (c *Config) Sight(ctx context.Context, addresses []string) []Sighting {
 	return c.dialer().Sight(ctx, addresses)
+}
+
+// Sighting is a node that [Config.Sight] found at an address.
+type Sighting = peers.Sighting
+
+// Restore is a plan to start a new one-node region from a backup. Nothing is written before its Do method is called.
+type Restore = recovery.Restore
+
+// Survivor is the locked data directory of a stopped node, opened to recover a region that has lost its quorum.
+type Survivor = recovery.Survivor
+
+// RollCall is the recovery preflight: the log position of each member, and whether this node may continue alone.
+type RollCall = recovery.RollCall
+
+// Holding is the log position and condition of one member in a [RollCall].
+type Holding = recovery.Holding
+
+// Succession is the report of a restore or a recovery.
+type Succession = recovery.Succession
+
+// FormerPrefix begins the name of the subdirectory that keeps a node's files from before a recovery.
+const FormerPrefix = datadir.FormerPrefix
+
+// RestoredName returns the id for the node on which a backup is restored, chosen as for a joining node.
+func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
+	return recovery.RestoredName(b, a)
+}
+
+// ChangeOver moves the files of a finished restore or recovery into place, as the node's next start would.
+func ChangeOver(dir string) error { return datadir.ChangeOver(dir) }
+
+// Untold returns the report of a restore or recovery in dir that has not been shown to the operator yet, because its
+// command was interrupted or is still running. It returns nil if there is none.
+func Untold(dir string) (*Succession, error) { return recovery.Untold(dir) }
+
+// Told records that the report has been shown. Call it after ChangeOver.
+func Told(dir string) error { return recovery.Told(dir) }
+
+// HasData reports whether a node has ever started on a data directory.
+func HasData(dir string) bool { return datadir.HasData(dir) }
+
+// Unused returns an error if a node has ever started on a data directory, so that a new node must not use it.
+func Unused(dir string) error { return datadir.Unused(dir) }
+
+// InUse reports whether a node is running on a data directory.
+func InUse(dir string) bool { return datadir.InUse(dir) }
+
+// NeedLog returns ErrNoLog if a data directory has neither a Raft log nor a pending restore or recovery. Only a node
+// that is to form a region may start on such a directory.
+func NeedLog(dir string) error { return datadir.NeedLog(dir) }
+
+// AskOthers asks the other members for their status in the name of a node that is down. That node is in the result,
+// with an error.
+func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
+	cfg.setDefaults()
+	book, err := datadir.ReadMembersFile(cfg.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	return cfg.dialer().AskMembers(ctx, book, book.All())
 }

@@ -11,8 +11,15 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/events"
+	"meridian/cluster/internal/logging"
+	"meridian/cluster/internal/membership"
+	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/raftnet"
+	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/keys"
 	"meridian/cluster/transport"
 	"meridian/store"
@@ -41,10 +48,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.status.node = n
 	n.leadership.node = n
 	n.events.Logger = n.log
-	n.events.Recorder, _ = cfg.Recorder.(EventRecorder)
-	n.raft = newReplica(replicaConfig{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
+	n.events.Recorder, _ = cfg.Recorder.(events.EventRecorder)
+	n.raft = raftnode.NewReplica(raftnode.ReplicaConfig{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
 	n.backups = newBackups(n)
-	n.calmLog = newCalmLogger(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
+	n.calmLog = logging.NewCalmLogger(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
 	if err := n.start(ctx); err != nil {
 		n.close()
 		return nil, err
@@ -61,7 +68,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.life.Go(func() { n.disk.Run(n.life.Ctx) })
 	n.metrics = newMetrics(n)
 	n.writer = newWriter(n)
-	if err := n.metrics.all.register(n.cfg.Metrics); err != nil {
+	if err := n.metrics.all.Publish(n.cfg.Metrics); err != nil {
 		return err
 	}
 	if err := n.openData(ctx); err != nil {
@@ -70,13 +77,13 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openTransport(); err != nil {
 		return err
 	}
-	if err := n.data.heal(ctx, n.peers); err != nil {
+	if err := n.data.Heal(ctx, n.peers); err != nil {
 		return err
 	}
-	if err := n.data.checkRollback(ctx, n.endAtStart.Index); err != nil {
+	if err := n.data.CheckRollback(ctx, n.endAtStart.Index); err != nil {
 		return err
 	}
-	if err := n.formation.form(ctx); err != nil {
+	if err := n.formation.Form(ctx); err != nil {
 		return err
 	}
 	if err := n.gate.Load().Enter(ctx, func(why string) { n.life.SetPhase("waiting: " + why) }); err != nil {
@@ -93,38 +100,38 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	if n.gate.Load().RolledBack() != 0 {
-		n.events.recordEvent(Event{Action: ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
+		n.events.RecordEvent(events.Event{Action: events.ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
 	}
-	n.events.recordEvents(n.cfg.DataDir)
+	n.events.RecordEvents(n.cfg.DataDir)
 	if err := n.startRaft(); err != nil {
 		return err
 	}
 	n.keys.Look()
-	if err := n.data.checkAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
+	if err := n.data.CheckAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
 		return err
 	}
 	n.keep(n.keys.Run)
 	n.keep(n.gate.Load().Stay)
-	n.life.Go(n.formation.keepRegistered)
-	n.life.Go(n.certificates.run)
-	n.life.Go(n.snapshots.keepSnapshots)
-	n.life.Go(n.comparer.run)
-	n.life.Go(func() { n.backups.service.scheduler.Run(n.life.Ctx) })
-	n.life.Go(func() { watchFormer(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
-	n.life.Go(n.data.keepMembersFile)
+	n.life.Go(n.formation.KeepRegistered)
+	n.life.Go(n.certificates.Run)
+	n.life.Go(n.snapshots.KeepSnapshots)
+	n.life.Go(n.comparer.Run)
+	n.life.Go(func() { n.backups.service.Scheduler.Run(n.life.Ctx) })
+	n.life.Go(func() { membership.WatchFormer(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
+	n.life.Go(n.data.KeepMembersFile)
 	return nil
 }
 
 // openData opens the files in the data directory.
 func (n *Node) openData(ctx context.Context) error {
-	n.data = newOpening(n.cfg.dirConfig(), dirEnv{
+	n.data = datadir.NewOpening(n.cfg.dirConfig(), datadir.DirEnv{
 		Disk:           n.disk,
 		Life:           &n.life,
 		Fail:           n.fail,
 		Metrics:        n.metrics.rebuild,
 		ObserveStorage: n.metrics.storage,
 	})
-	err := n.data.openData(ctx)
+	err := n.data.OpenData(ctx)
 	// These are set even after an error, so that close releases the files that were opened.
 	n.raftLog = n.data.Log
 	n.identity = n.data.Identity
@@ -139,11 +146,11 @@ func (n *Node) openData(ctx context.Context) error {
 
 // openLeases makes the lease layer of this process.
 func (n *Node) openLeases() error {
-	written, err := store.FromView(n.store, lastStamp)
+	written, err := store.FromView(n.store, clockguard.LastStamp)
 	if err != nil {
 		return err
 	}
-	n.identity.buildSince, err = n.identity.noteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written)
+	n.identity.BuildSince, err = n.identity.NoteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written)
 	if err != nil {
 		return err
 	}
@@ -159,20 +166,20 @@ func (n *Node) openLeases() error {
 }
 
 func (n *Node) openTransport() error {
-	cfg := n.cfg.dialer().transportBy(n.members)
+	cfg := n.cfg.dialer().TransportBy(n.members)
 	cfg.Logger = n.calmLog
-	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.serve(ctx, conn) }
+	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.Serve(ctx, conn) }
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
-	policy := &callerPolicy{
+	policy := &peers.CallerPolicy{
 		NodeID:     n.cfg.NodeID,
 		Region:     n.cfg.Region,
 		Members:    n.members,
 		Life:       &n.life,
-		IsServer:   n.raft.isMember,
+		IsServer:   n.raft.IsMember,
 		ExtraCheck: n.cfg.Transport.Admit,
 	}
-	cfg.Admit = policy.admit
+	cfg.Admit = policy.Admit
 	cfg.Panicked = n.panicked
 	var err error
 	n.transport, err = transport.Open(cfg)
@@ -196,7 +203,7 @@ func (n *Node) ReloadAuthority() error { return n.transport.ReloadCA() }
 
 func (n *Node) startRaft() error {
 	t := n.cfg.Timing
-	logger := newRaftLogger(n.calmLog)
+	logger := logging.NewRaftLogger(n.calmLog)
 	notify := make(chan bool, 64)
 	cfg := raft.DefaultConfig()
 	cfg.ProtocolVersion = 3
@@ -233,10 +240,10 @@ func (n *Node) startRaft() error {
 	var running atomic.Pointer[raft.Raft]
 	peers := raftnet.New(n.raft.Net, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
-		Applied: func() (protocol.LogPosition, uint64) { return n.raft.lastApplied(n.store, logs), n.raft.CurrentTerm() },
+		Applied: func() (protocol.LogPosition, uint64) { return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm() },
 		Member:  n.members.Has,
-		Judge:   n.horizon.judge,
-		Voters:  func() ([]raft.ServerID, uint64) { return votersOf(running.Load()) },
+		Judge:   n.horizon.Judge,
+		Voters:  func() ([]raft.ServerID, uint64) { return raftnode.VotersOf(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
@@ -250,8 +257,8 @@ func (n *Node) startRaft() error {
 		return err
 	}
 	running.Store(n.raft.Raft)
-	n.raft.watchLeader(n.leases.leaderChanged)
-	n.raft.observeRaft(n.metrics.down)
+	n.raft.WatchLeader(n.leases.leaderChanged)
+	n.raft.ObserveRaft(n.metrics.down)
 	n.life.Go(func() { n.leadership.lead(n.life.Ctx, notify) })
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })
 	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
@@ -259,28 +266,4 @@ func (n *Node) startRaft() error {
 	n.keep(peers.Run)
 	n.keep(n.watchOutgrown)
 	return nil
-}
-
-// lastApplied is the last entry that the state has, or that Raft has passed on to it.
-func (r *replica) lastApplied(state *store.Store, logs raft.LogStore) protocol.LogPosition {
-	index, term := state.Applied()
-	var entry raft.Log
-	if passed := r.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
-		index = entry.Index
-		term = entry.Term
-	}
-	return protocol.LogPosition{Term: term, Index: index}
-}
-
-// votersOf returns those of Raft's latest configuration, and its commit index; nothing while it starts.
-func votersOf(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
-	if r == nil {
-		return nil, 0
-	}
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids, r.CommitIndex()
 }

@@ -3,12 +3,14 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/metrics"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/store"
@@ -30,7 +32,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		if err := n.keys.Check(region); err != nil {
 			return err
 		}
-		return cmp.Or(n.certificates.ready(), n.cfg.API())
+		return cmp.Or(n.certificates.Ready(), n.cfg.API())
 	})
 }
 
@@ -103,11 +105,19 @@ func (r readiness) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByC
 // Collect implements prometheus.Collector.
 func (r readiness) Collect(to chan<- prometheus.Metric) {
 	why := r.refusals()
-	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, flag(len(why) == 0))
+	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Flag(len(why) == 0))
 	for _, reason := range []string{
 		protocol.RefusesStarting, protocol.RefusesStopping, protocol.RefusesFault, protocol.RefusesRemoved, protocol.RefusesNoLease, protocol.RefusesBehind, protocol.RefusesNoRegion, protocol.RefusesSealed, protocol.RefusesAPI,
 		protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable,
 	} {
-		to <- prometheus.MustNewConstMetric(refusesDesc, prometheus.GaugeValue, flag(slices.Contains(why, reason)), reason)
+		to <- prometheus.MustNewConstMetric(refusesDesc, prometheus.GaugeValue, metrics.Flag(slices.Contains(why, reason)), reason)
 	}
+}
+
+// whyNoRegion says why the node has no region yet.
+func (n *Node) whyNoRegion() error {
+	if phase := n.life.Phase(); phase != "" {
+		return errors.New("cluster: " + phase)
+	}
+	return errors.New("cluster: the region has not been made yet")
 }

@@ -6,16 +6,17 @@ import (
 	"time"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/internal/nodebackup"
 )
 
 // Backups makes the backups of a node, on request and on a schedule.
-type Backups struct{ service *backupService }
+type Backups struct{ service *nodebackup.BackupService }
 
 // Backups returns the node's backup service.
 func (n *Node) Backups() *Backups { return n.backups }
 
 // Schedule replaces the schedule of automatic backups.
-func (b *Backups) Schedule(s backup.Schedule) { b.service.scheduler.Set(s) }
+func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.Set(s) }
 
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
 func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
@@ -29,7 +30,9 @@ func (n *Node) Membership() *Membership { return n.membership }
 func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Levels(ctx) }
 
 // SetMemory registers this node's handler for peer queries on a topic.
-func (n *Node) SetMemory(topic Topic, handler Memory) { n.queries.SetMemory(topic, handler) }
+func (n *Node) SetMemory(topic Topic, handler Memory) {
+	n.queries.SetMemory(topic, handler)
+}
 
 // MemberIDs returns the ids of the region's members, including this node.
 func (n *Node) MemberIDs() []string { return n.queries.MemberIDs() }
@@ -49,7 +52,11 @@ func (n *Node) Process() uint64 { return n.gate.Load().Start() }
 
 // FirstStart reports whether no process before this one can have served from
 // the node's data folder.
-func (n *Node) FirstStart() bool { return !n.identity.started }
+func (n *Node) FirstStart() bool { return !n.identity.Started }
 
 // Restored is when the region was last restored or recovered; zero: never.
 func (n *Node) Restored() time.Time { return n.members.Restored() }
+
+// TryRootKey opens the region's keyring with the root key as it is now, for it may
+// have been replaced. The error is why it does not open; an open node goes on.
+func (n *Node) TryRootKey() error { return n.keys.Try(n.life.Ctx) }

@@ -3,13 +3,10 @@ package cluster
 import (
 	"context"
 	"errors"
-	"time"
 
-	"github.com/hashicorp/raft"
+	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/raftnode"
 )
-
-// transferLimit bounds the hand-over of leadership at a clean stop.
-const transferLimit = 2 * time.Second
 
 // Shutdown stops the node in order: not ready, leadership handed over, a snapshot
 // if the log has grown, Raft stopped, files closed. When ctx ends, what remains
@@ -17,17 +14,17 @@ const transferLimit = 2 * time.Second
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.life.Stopping.Store(true)
 	if n.life.Running.Load() && !n.life.Failed() {
-		n.raft.handOver(ctx)
+		n.raft.HandOver(ctx)
 		n.leases.leave(ctx)
 		// The log of a quiet region never reaches the threshold: this trims it.
-		if err := n.snapshots.snapshotIfChanged(ctx); err != nil {
+		if err := n.snapshots.SnapshotIfChanged(ctx); err != nil {
 			n.log.Warn("no snapshot at stop", "error", err)
 		}
 	}
 	clean := !n.life.Failed()
 	err := n.close()
 	if err == nil && clean {
-		err = n.disk.Unmark(runningMarker)
+		err = n.disk.Unmark(datadir.RunningMarker)
 	}
 	return err
 }
@@ -37,19 +34,6 @@ func (n *Node) Shutdown(ctx context.Context) error {
 func (n *Node) Abort() error {
 	n.life.Stopping.Store(true)
 	return n.close()
-}
-
-// handOver gives leadership to another voter, so that an orderly stop costs no
-// election timeout.
-func (r *replica) handOver(ctx context.Context) {
-	if r.State() != raft.Leader || len(r.otherVoters()) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, transferLimit)
-	defer cancel()
-	if err := r.Pending.give(ctx, r.LeadershipTransfer); err != nil {
-		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
-	}
 }
 
 // close stops everything that was started, in reverse. It may be called again.
@@ -64,7 +48,7 @@ func (n *Node) close() (err error) {
 		if n.transport != nil {
 			err = errors.Join(err, n.transport.Close())
 		}
-		n.raft.Pending.close(drainLimit)
+		n.raft.Pending.Close(raftnode.DrainLimit)
 		if n.raft.Raft != nil {
 			err = errors.Join(err, n.raft.Shutdown().Error())
 		}

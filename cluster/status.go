@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"encoding/hex"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/datadir"
 	"meridian/cluster/members"
 	"meridian/crypto"
 	"meridian/store"
@@ -25,7 +27,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
 		Refuses: n.status.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
 		Certificates: n.certificates.Status(), Disk: n.status.diskStatus(), Strays: n.gate.Load().Strays(),
-		DataEpoch: dataEpochIn(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.scheduler.Status(),
+		DataEpoch: datadir.DataEpochIn(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.Scheduler.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
 	if o := n.status.obstacle(); o != nil {
@@ -42,11 +44,11 @@ func (n *Node) Status() protocol.NodeStatus {
 		s.Fault = err.Error()
 	}
 	if n.life.Running.Load() {
-		s.BuildAge = n.identity.buildAge(n.cfg.Now())
+		s.BuildAge = n.identity.BuildAge(n.cfg.Now())
 		n.status.raftStatus(&s)
 	} else if n.life.Stopping.Load() {
 		s.Role = "stopped"
-	} else if n.data.seeking.Load() {
+	} else if n.data.Seeking.Load() {
 		s.Role = "rebuilding"
 	} else if s.Obstacle != "" {
 		s.Role = "waiting"
@@ -62,11 +64,6 @@ func (r readiness) rootKeysFingerprint() string {
 	place := crypto.Binding{Region: n.cfg.Region, Purpose: crypto.PurposeAccessKey, Name: "root"}
 	fingerprint, _ := n.Fingerprint(place, n.cfg.RootKeys()) // a sealed node has none
 	return hex.EncodeToString(fingerprint)
-}
-
-func dataEpochIn(book *members.Book) string {
-	identity := book.Identity()
-	return hex.EncodeToString(identity[len(identity)/2:])
 }
 
 // logEnd does not ask the disk, which may hang.
@@ -113,7 +110,7 @@ func (r readiness) raftStatus(s *protocol.NodeStatus) {
 	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
-	s.Applied = n.machine.applied.load()
+	s.Applied = n.machine.applied.Load()
 	switch n.raft.State() {
 	case raft.Leader:
 		s.Role, s.Leading = "leader", r.leadingStatus()
@@ -130,5 +127,21 @@ func (r readiness) raftStatus(s *protocol.NodeStatus) {
 			s.LastContact = time.Since(contact).Round(time.Millisecond).String()
 		}
 	}
-	s.Peers = n.members.Located(members.Of(n.raft.servers()))
+	s.Peers = n.members.Located(members.Of(n.raft.Servers()))
+}
+
+// Members asks every member of the region for its state, all at once, and waits
+// for each at most two seconds. A member that does not answer has Error set.
+func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
+	if n.life.Ctx.Err() != nil {
+		return nil, ErrStopped
+	}
+	var known []protocol.Peer
+	switch {
+	case n.life.Running.Load():
+		known = n.members.Located(members.Of(n.raft.Servers()))
+	case n.identity.IsFormed():
+		known = n.members.All()
+	}
+	return n.peers.DescribeAll(ctx, known), nil
 }

@@ -4,6 +4,20 @@ import (
 	"context"
 	"time"
 
+	"meridian/cluster/internal/certs"
+	"meridian/cluster/internal/clockguard"
+	"meridian/cluster/internal/datadir"
+	"meridian/cluster/internal/featurelevel"
+	"meridian/cluster/internal/formation"
+	"meridian/cluster/internal/membership"
+	"meridian/cluster/internal/nodebackup"
+	"meridian/cluster/internal/peerquery"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/internal/provision"
+	"meridian/cluster/internal/raftnode"
+	"meridian/cluster/internal/recovery"
+	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/members"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -14,9 +28,9 @@ import (
 //
 // The FSM, the leases and the reader do not exist yet, so the parts reach them through closures, which they call only once the node is running.
 func (n *Node) wireParts() {
-	n.peers = newPeerClients(n.cfg.NodeID, n.transport, n.Status)
-	n.queries = newQueries(queriesConfig{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
-	n.horizon = newHorizon(horizonConfig{
+	n.peers = peers.NewPeerClients(n.cfg.NodeID, n.transport, n.Status)
+	n.queries = peerquery.NewQueries(peerquery.QueriesConfig{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
+	n.horizon = clockguard.NewHorizon(clockguard.HorizonConfig{
 		NodeID:        n.cfg.NodeID,
 		Heartbeat:     n.cfg.Timing.Heartbeat,
 		Now:           n.cfg.Now,
@@ -26,7 +40,7 @@ func (n *Node) wireParts() {
 		Peers:         n.peers,
 		LimitedLogger: n.calmLog,
 	})
-	n.unheard = newUnheard(unheardConfig{
+	n.unheard = raftnode.NewUnheard(raftnode.UnheardConfig{
 		Raft:         n.raft,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
 		LeaseRenewal: n.cfg.Timing.LeaseRenewal,
@@ -35,21 +49,21 @@ func (n *Node) wireParts() {
 		StepDowns:    n.metrics.unheard,
 		Logger:       n.log,
 	})
-	n.snapshots = newSnapshotter(snapshotterConfig{
+	n.snapshots = snapshot.NewSnapshotter(snapshot.SnapshotterConfig{
 		SnapshotMaxAge: n.cfg.Timing.SnapshotMaxAge,
-		TakeSnapshot:   n.raft.takeSnapshot,
-		Applied:        func() uint64 { return n.machine.applied.load() },
+		TakeSnapshot:   n.raft.TakeSnapshot,
+		Applied:        func() uint64 { return n.machine.applied.Load() },
 		Life:           &n.life,
 		Log:            n.raftLog,
 		Store:          n.store,
 		Logger:         n.log,
 	})
-	n.comparer = newComparer(comparerConfig{
+	n.comparer = statecheck.NewComparer(statecheck.ComparerConfig{
 		NodeID:        n.cfg.NodeID,
 		StateCheck:    n.cfg.Timing.StateCheck,
-		Servers:       n.raft.servers,
+		Servers:       n.raft.Servers,
 		Applied:       n.Applied,
-		WaitApplied:   func(ctx context.Context, index uint64) error { return n.machine.applied.wait(ctx, index) },
+		WaitApplied:   func(ctx context.Context, index uint64) error { return n.machine.applied.Wait(ctx, index) },
 		Fail:          n.fail,
 		Now:           n.cfg.Now,
 		Life:          &n.life,
@@ -59,14 +73,14 @@ func (n *Node) wireParts() {
 		Logger:        n.log,
 		LimitedLogger: n.calmLog,
 	})
-	n.levels = newLevelChecker(levelConfig{
+	n.levels = featurelevel.NewLevelChecker(featurelevel.LevelConfig{
 		Members:  n.Members,
-		BuildAge: func() time.Duration { return n.identity.buildAge(n.cfg.Now()) },
+		BuildAge: func() time.Duration { return n.identity.BuildAge(n.cfg.Now()) },
 		Propose:  n.Propose,
 		Store:    n.store,
 		Logger:   n.log,
 	})
-	n.formation = newFormation(formationConfig{
+	n.formation = formation.NewFormation(formation.FormationConfig{
 		NodeID:   n.cfg.NodeID,
 		Region:   n.cfg.Region,
 		Account:  n.cfg.Account,
@@ -84,7 +98,7 @@ func (n *Node) wireParts() {
 	})
 	n.certificates = newCertRotator(n)
 	n.membershipChanged = make(chan struct{}, 1)
-	n.membership = newMembership(membershipConfig{
+	n.membership = membership.NewMembership(membership.MembershipConfig{
 		NodeID:       n.cfg.NodeID,
 		Region:       n.cfg.Region,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
@@ -106,11 +120,11 @@ func (n *Node) wireParts() {
 		Levels:       n.levels,
 		Logger:       n.log,
 	})
-	n.joins = newJoins(n.membership, n.cfg.Build, n.cfg.Settings)
+	n.joins = membership.NewJoins(n.membership, n.cfg.Build, n.cfg.Settings)
 }
 
 // newCertRotator creates the part that renews the node's certificates.
-func newCertRotator(n *Node) *certificates {
+func newCertRotator(n *Node) *certs.Certificates {
 	readRoster := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
 		err = n.ReadWith(ctx, ReadOptions{MinIndex: minIndex}, func(v *store.View) (err error) {
 			desired, err = v.Roster()
@@ -118,10 +132,10 @@ func newCertRotator(n *Node) *certificates {
 		})
 		return desired, err
 	}
-	return newCertificates(n.cfg.certConfig(), n.Material, certEnv{
+	return certs.NewCertificates(n.cfg.certConfig(), n.Material, certs.CertEnv{
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
-		BeforeCheck:   func() error { return finishFounding(n.membership, n.identity, n.cfg.Seal) },
+		BeforeCheck:   func() error { return membership.FinishFounding(n.membership, n.identity, n.cfg.Seal) },
 		ReadRoster:    readRoster,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,
@@ -134,7 +148,7 @@ func newCertRotator(n *Node) *certificates {
 
 // newBackups creates the backup service. It runs before the files are opened, because the metrics need its status.
 func newBackups(n *Node) *Backups {
-	return &Backups{service: newBackupService(backupConfig{
+	return &Backups{service: nodebackup.NewBackupService(nodebackup.BackupConfig{
 		NodeID:     n.cfg.NodeID,
 		Build:      n.cfg.Build,
 		Schedule:   n.cfg.Backups,
@@ -148,7 +162,7 @@ func newBackups(n *Node) *Backups {
 		Logger:     n.log,
 		Store:      func() *store.Store { return n.store },
 		Members:    func() *members.Book { return n.members },
-		Peers:      func() *peerClients { return n.peers },
+		Peers:      func() *peers.PeerClients { return n.peers },
 		StartIndex: func() uint64 { return n.endAtStart.Index },
 		Read:       n.Read,
 		ReadLinearizable: func(ctx context.Context, f func(*store.View) error) error {
@@ -167,7 +181,7 @@ func newFSM(n *Node) *machine {
 		watch:   n.disk.Watchdog,
 		fail:    n.fail,
 		handed:  n.data.SnapshotApplied(),
-		found:   n.identity.bindCluster,
+		found:   n.identity.BindCluster,
 		changed: n.keys.Changed,
 		moved:   func() { n.leases.moved() },
 		members: n.members,
@@ -176,17 +190,17 @@ func newFSM(n *Node) *machine {
 			wait.Signal(n.membershipChanged)
 			n.certificates.Wake()
 		},
-		committed: newAnnouncer(n.raft).committed,
+		committed: raftnode.NewAnnouncer(n.raft).Committed,
 		ctx:       n.life.Ctx,
 		idle:      n.life.IsIdle,
 	}
-	m.applied.advance(n.data.Applied())
+	m.applied.Advance(n.data.Applied())
 	return m
 }
 
 // dirConfig returns the settings that concern the data directory.
-func (c *Config) dirConfig() *dirConfig {
-	return &dirConfig{
+func (c *Config) dirConfig() *datadir.DirConfig {
+	return &datadir.DirConfig{
 		NodeID:       c.NodeID,
 		Region:       c.Region,
 		Account:      c.Account,
@@ -202,8 +216,8 @@ func (c *Config) dirConfig() *dirConfig {
 }
 
 // certConfig returns the settings that concern certificates.
-func (c *Config) certConfig() *certConfig {
-	return &certConfig{
+func (c *Config) certConfig() *certs.CertConfig {
+	return &certs.CertConfig{
 		NodeID:       c.NodeID,
 		Region:       c.Region,
 		DataDir:      c.DataDir,
@@ -218,19 +232,19 @@ func (c *Config) certConfig() *certConfig {
 }
 
 // dialer returns the settings for connecting to other nodes.
-func (c *Config) dialer() *dialer {
-	return &dialer{NodeID: c.NodeID, Region: c.Region, Transport: c.Transport}
+func (c *Config) dialer() *peers.Dialer {
+	return &peers.Dialer{NodeID: c.NodeID, Region: c.Region, Transport: c.Transport}
 }
 
 // hostConfig returns the settings for preparing this host for a node's first start.
-func (c *Config) hostConfig() hostConfig {
-	return hostConfig{dirConfig: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
+func (c *Config) hostConfig() provision.HostConfig {
+	return provision.HostConfig{DirConfig: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
 }
 
 // recoveryConfig returns the settings for a restore or a recovery.
-func (c *Config) recoveryConfig() recoveryConfig {
-	return recoveryConfig{
-		hostConfig:  c.hostConfig(),
+func (c *Config) recoveryConfig() recovery.RecoveryConfig {
+	return recovery.RecoveryConfig{
+		HostConfig:  c.hostConfig(),
 		Dialer:      c.dialer(),
 		Lease:       c.Timing.Lease,
 		LeaseMargin: c.Timing.LeaseMargin,

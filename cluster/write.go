@@ -10,7 +10,10 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/internal/clockguard"
+	"meridian/cluster/internal/diskspace"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -45,7 +48,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := checkFit(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := n.levels.needLevel(ctx, store.LevelOf(c)); err != nil {
+	if err := n.levels.NeedLevel(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
 	}
 	caller := ctx
@@ -71,21 +74,21 @@ func NewCommandID() []byte {
 // into the log, and until no node can answer from before it. Either way it waits for its turn in the one queue.
 type writer struct {
 	node    *Node
-	stamps  *stamps
+	stamps  *clockguard.Stamps
 	queue   queue
-	disks   diskReports
+	disks   diskspace.DiskReports
 	waiting atomic.Int64 // writes under way at this leader
 	calls   atomic.Int64 // under way to other leaders
 }
 
 func newWriter(n *Node) *writer {
-	w := &writer{node: n, stamps: newStamps(n.cfg.Now, n.cfg.BootTime)}
+	w := &writer{node: n, stamps: clockguard.NewStamps(n.cfg.Now, n.cfg.BootTime)}
 	w.queue.turn = w.turn
 	return w
 }
 
 // turn passes on the writes at the head of the queue, which are for a leader; nil is this node.
-func (w *writer) turn(to *knownLeader) {
+func (w *writer) turn(to *raftnode.KnownLeader) {
 	if to == nil {
 		w.commit(w.queue.take(maxWaiting, math.MaxInt))
 	} else {
@@ -105,10 +108,10 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 	var doubt error // why an attempt's outcome is unknown
 	var a attempt
 	for tried := false; ; tried = true {
-		leader := n.raft.knownLeader()
+		leader := n.raft.KnownLeader()
 		// A write that was not begun until now is not sent again so late that the
 		// leader's answer may miss the end of the wait: that would make it unknown.
-		if !tried || leader.id == n.cfg.NodeID || time.Until(deadline(ctx)) > answerTime {
+		if !tried || leader.Id == n.cfg.NodeID || time.Until(deadline(ctx)) > answerTime {
 			a = w.propose(ctx, leader, c, data)
 		}
 		switch a.outcome {
@@ -123,7 +126,7 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 		}
 		stopped := n.life.Ctx.Err() != nil
 		switch {
-		case !stopped && retry.WaitOr(ctx, leader.ctx.Done()):
+		case !stopped && retry.WaitOr(ctx, leader.Ctx.Done()):
 		case doubt != nil:
 			return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, doubt)
 		case stopped:
@@ -137,10 +140,10 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 // propose makes one attempt at the leader: it has the command stamped and given to
 // Raft, and waits until it is applied there and no node can answer from before it.
 // data is c, encoded.
-func (w *writer) propose(ctx context.Context, leader *knownLeader, c *storepb.Command, data []byte) attempt {
+func (w *writer) propose(ctx context.Context, leader *raftnode.KnownLeader, c *storepb.Command, data []byte) attempt {
 	n := w.node
 	p := newProposal(data, deadline(ctx))
-	switch leader.id {
+	switch leader.Id {
 	case "":
 		return attempt{outcome: notLeader, reason: nodeerr.ErrNoLeader}
 	case n.cfg.NodeID:
@@ -163,4 +166,23 @@ func deadline(ctx context.Context) time.Time {
 // newRetryBackoff returns the backoff between attempts of a read or write that waits for a leader.
 func newRetryBackoff() wait.Backoff {
 	return wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
+}
+
+// maxCommand bounds a command in the log, in bytes. The largest, a key with all
+// its tags and a policy, has less than 100 KiB.
+const maxCommand = 256 << 10
+
+// checkFit returns why a command must not enter the log. A leader proposes only
+// what it understands itself.
+func checkFit(c *storepb.Command) error {
+	if err := store.CheckCommand(c); err != nil {
+		return err
+	}
+	if len(c.Id) != store.CommandIDBytes {
+		return fmt.Errorf("command id of %d bytes", len(c.Id))
+	}
+	if size := proto.Size(c); size > maxCommand {
+		return fmt.Errorf("command of %d bytes, at most %d", size, maxCommand)
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/crypto"
@@ -39,9 +40,9 @@ const (
 
 // forward sends writes of the queue to a leader. A write alone goes at once. While others are under way it waits a moment for those
 // that come with it, since a call costs the more CPU the less it carries.
-func (w *writer) forward(leader *knownLeader) {
+func (w *writer) forward(leader *raftnode.KnownLeader) {
 	if w.calls.Load() > 0 {
-		_ = wait.Sleep(leader.ctx, batchDelay, nil) // who waits is told, also when the leader is gone
+		_ = wait.Sleep(leader.Ctx, batchDelay, nil) // who waits is told, also when the leader is gone
 	}
 	givenUp := func(p *proposal) bool { return p.taken.Swap(true) }
 	batch := slices.DeleteFunc(w.queue.take(maxForwarded, maxForward), givenUp)
@@ -59,7 +60,7 @@ func (w *writer) forward(leader *knownLeader) {
 }
 
 // send makes a call and returns an attempt for each proposal.
-func (w *writer) send(leader *knownLeader, batch []*proposal) []attempt {
+func (w *writer) send(leader *raftnode.KnownLeader, batch []*proposal) []attempt {
 	all := func(a attempt) []attempt { return slices.Repeat([]attempt{a}, len(batch)) }
 	var last time.Time
 	request := new(clusterpb.ProposeRequest)
@@ -71,10 +72,10 @@ func (w *writer) send(leader *knownLeader, batch []*proposal) []attempt {
 	}
 	hold := time.Until(last)
 	request.HoldMs = uint32(max((hold - min(answerTime, hold/4)).Milliseconds(), 1))
-	ctx, cancel := context.WithDeadline(leader.ctx, last)
+	ctx, cancel := context.WithDeadline(leader.Ctx, last)
 	defer cancel()
 	ctx, sent := transport.WatchSend(ctx)
-	answer, err := w.node.peers.client(leader.id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
+	answer, err := w.node.peers.Client(leader.Id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
 	switch {
 	case status.Code(err) == codes.PermissionDenied: // before anything was done
 		return all(attempt{outcome: refused, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
@@ -83,7 +84,7 @@ func (w *writer) send(leader *knownLeader, batch []*proposal) []attempt {
 	case err != nil:
 		return all(attempt{outcome: notLeader, reason: err})
 	}
-	return attemptsOf(leader.id, answer.Proposed, len(batch))
+	return attemptsOf(leader.Id, answer.Proposed, len(batch))
 }
 
 // attemptsOf is what the leader says came of the commands of a call.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/raftnode"
 	"meridian/store/storepb"
 )
 
@@ -15,7 +16,7 @@ import (
 // many share a call to the leader, and the syncs of log and state on every node, which is where the time of a region that is
 // written to goes. Raft by itself shares only what arrives while the leader appends to its log.
 type queue struct {
-	turn func(to *knownLeader) // takes a batch, and returns when the next may go
+	turn func(to *raftnode.KnownLeader) // takes a batch, and returns when the next may go
 
 	mu      sync.Mutex
 	waiting []*proposal
@@ -24,8 +25,8 @@ type queue struct {
 
 // proposal is a write that waits for its turn, then for its end.
 type proposal struct {
-	command  []byte       // without its stamp
-	to       *knownLeader // nil: this node leads
+	command  []byte                // without its stamp
+	to       *raftnode.KnownLeader // nil: this node leads
 	deadline time.Time
 	taken    atomic.Bool // by whoever is first: the writer, or the caller that gives up
 	done     chan attempt

@@ -9,9 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"meridian/store/storepb"
+	"meridian/cluster/internal/raftnode"
 )
 
 // What arrives while a batch is under way goes together with the next one, in its
@@ -21,7 +19,7 @@ func TestWritesGoInBatches(t *testing.T) {
 		var batches [][]string
 		answered := make(chan bool)
 		var b queue
-		b.turn = func(*knownLeader) {
+		b.turn = func(*raftnode.KnownLeader) {
 			batch := b.take(maxWaiting, math.MaxInt)
 			var names []string
 			for _, p := range batch {
@@ -61,7 +59,7 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 		node, stop := context.WithCancel(t.Context())
 		stuck := make(chan bool)
 		var b queue
-		b.turn = func(*knownLeader) {
+		b.turn = func(*raftnode.KnownLeader) {
 			batch := b.take(maxWaiting, math.MaxInt)
 			for _, p := range batch {
 				p.taken.Store(true)
@@ -98,32 +96,11 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 	})
 }
 
-// The stamp is the leader's, whatever the node that made the command says, and
-// stamping leaves the bytes alone: they may be under way a second time.
-func TestStampedCommands(t *testing.T) {
-	command, err := proto.Marshal(&storepb.Command{Id: []byte("id"), StampUnixMs: 7, Version: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	before := slices.Clone(command)
-	const stamp = 1_790_000_000_123
-	var got storepb.Command
-	if err := proto.Unmarshal(stamped(command, stamp), &got); err != nil {
-		t.Fatal(err)
-	}
-	if want := (&storepb.Command{Id: []byte("id"), StampUnixMs: stamp, Version: 1}); !proto.Equal(&got, want) {
-		t.Errorf("got %v, want %v", &got, want)
-	}
-	if !slices.Equal(command, before) {
-		t.Error("stamping changed the command")
-	}
-}
-
 // A batch has what it may carry, in order, and is for one leader.
 func TestBatchesAreBounded(t *testing.T) {
-	first, next := new(knownLeader), new(knownLeader)
+	first, next := new(raftnode.KnownLeader), new(raftnode.KnownLeader)
 	var q queue
-	add := func(to *knownLeader, sizes ...int) {
+	add := func(to *raftnode.KnownLeader, sizes ...int) {
 		for _, size := range sizes {
 			q.waiting = append(q.waiting, &proposal{command: make([]byte, size), to: to})
 		}
@@ -144,7 +121,7 @@ func TestBatchesAreBounded(t *testing.T) {
 func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
 	w := &writer{node: new(Node)}
 	w.node.life.Wait() // starts no more goroutines
-	p := &proposal{to: new(knownLeader)}
+	p := &proposal{to: new(raftnode.KnownLeader)}
 	p.taken.Store(true)
 	w.queue.waiting = []*proposal{p}
 	if w.turn(p.to); w.calls.Load() != 0 || len(w.queue.waiting) != 0 {

@@ -1,0 +1,179 @@
+package certs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/authority"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
+	"meridian/cluster/members"
+	"meridian/cluster/wait"
+	"meridian/store/storepb"
+)
+
+// lookEvery is the time between two looks at the certificates.
+const lookEvery = time.Minute
+
+// certificates keeps a node's certificates fresh. It asks nobody: every node that is unsealed can open the authorities.
+type Certificates struct {
+	Authorities
+	env    CertEnv
+	due    chan struct{}
+	status atomic.Pointer[protocol.CertificateStatus]
+
+	mu sync.Mutex
+}
+
+// Env holds the parts of a running node that a Rotator uses.
+type CertEnv struct {
+	RetryInterval time.Duration // wait after a check that failed or could not run
+	CanCheck      func() bool   // true while the node is unsealed and has a lease
+	BeforeCheck   func() error  // runs before each periodic check
+	// ReadRoster reads the desired membership under a lease, from a state that has reached minIndex.
+	ReadRoster    func(ctx context.Context, minIndex uint64) (*storepb.Roster, error)
+	ReloadCA      func() error // makes the cluster transport read its CA file again
+	OnAPIRenewed  func()       // called after the API certificate has changed; may be nil
+	Life          *lifecycle.State
+	Members       *members.Book
+	Logger        *slog.Logger
+	LimitedLogger *slog.Logger // for messages that may repeat
+}
+
+type CertConfig struct {
+	NodeID       string
+	Region       string
+	DataDir      string
+	NodeCertFile string
+	NodeCAFile   string
+	APICertFile  string           // empty if the API has no certificate
+	APICAFile    string           // where clients on this host find the API's CA; may be empty
+	Hosts        []string         // the names by which clients reach the API
+	Now          func() time.Time // the node's wall clock
+	CertNow      func() time.Time // the clock for the validity of certificates
+}
+
+// Wake makes Run check the certificates now.
+func (c *Certificates) Wake() { wait.Signal(c.due) }
+
+// Status returns the result of the last check, or nil before the first.
+func (c *Certificates) Status() *protocol.CertificateStatus { return c.status.Load() }
+
+func NewCertificates(cfg *CertConfig, ring keys.Ring, env CertEnv) *Certificates {
+	return &Certificates{Authorities: NewAuthorities(cfg, ring), env: env, due: make(chan struct{}, 1)}
+}
+
+// Renewers are those of a node's certificates, its own first.
+func (c *CertConfig) Renewers() (node, api *authority.Renewer) {
+	node = &authority.Renewer{
+		Use: authority.Nodes, CertFile: c.NodeCertFile, CAFile: c.NodeCAFile, DataDir: c.DataDir,
+		Subject: authority.Subject{Node: c.NodeID, Region: c.Region},
+	}
+	return node, &authority.Renewer{
+		Use: authority.API, CertFile: c.APICertFile, CAFile: c.APICAFile, DataDir: c.DataDir,
+		Subject: authority.Subject{Node: c.NodeID, Hosts: c.Hosts},
+	}
+}
+
+// Ready holds a node back that renews its certificates, until it has looked at them: it may have a new address.
+func (c *Certificates) Ready() error {
+	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
+		wait.Signal(c.due)
+		return errors.New("cluster: the certificates are being looked at")
+	}
+	return nil
+}
+
+func (c *Certificates) Run() {
+	for pause := time.Duration(0); wait.Sleep(c.env.Life.Ctx, pause, c.due) == nil; {
+		pause = c.env.RetryInterval
+		if !c.env.CanCheck() {
+			continue
+		}
+		err := c.env.BeforeCheck()
+		if err == nil {
+			_, err = c.Look(c.env.Life.Ctx, new(clusterpb.CertifyRequest))
+		}
+		if err == nil {
+			pause = lookEvery
+		} else if c.env.Life.Err() == nil {
+			c.env.LimitedLogger.Warn("the certificates were not looked at", "error", err)
+		}
+	}
+}
+
+// Look renews what is due. The error is why the roster could not be read; what is wrong with the files is in the answer.
+func (c *Certificates) Look(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// The read needs a lease: a state that is being rebuilt passes through past CAs.
+	roster, err := c.env.ReadRoster(ctx, r.MinIndex)
+	if err != nil {
+		return nil, err
+	}
+	status := new(protocol.CertificateStatus)
+	answer := &clusterpb.CertifyResponse{Hosts: c.cfg.Hosts}
+	node, api := c.cfg.Renewers()
+	answer.NodeObstacle = nodeerr.Message(writable(node, api))
+	answer.NodeCertificate, status.Node, err = c.lookAt(node, roster, r.Force)
+	if api.CertFile != "" {
+		var errAPI error
+		answer.ApiObstacle = nodeerr.Message(writable(api, node))
+		answer.ApiCertificate, status.API, errAPI = c.lookAt(api, roster, r.Force)
+		err = cmp.Or(err, errAPI)
+	}
+	status.Error, answer.Error = nodeerr.Message(err), nodeerr.Message(err)
+	if err != nil {
+		c.env.LimitedLogger.Error("a certificate is not renewed", "error", err)
+	}
+	c.status.Store(status)
+	return answer, nil
+}
+
+func writable(r, other *authority.Renewer) error {
+	if r.CertFile == other.CertFile || r.CAFile == other.CAFile {
+		return errors.New("listen.api.tls and listen.cluster.tls name the same file: give each its own copy, and restart")
+	}
+	return r.Writable()
+}
+
+// lookAt renews one certificate if need be, and returns the one that is there then.
+func (c *Certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, force bool) (der []byte, status protocol.CertificateEnd, err error) {
+	if recordOf(roster, r.Use) != nil {
+		var outcome authority.Outcome
+		outcome, err = c.renew(r, roster, force)
+		status.Renews = outcome != authority.Foreign
+	}
+	certs, unread := authority.ReadFile(r.CertFile)
+	if unread == nil {
+		der = certs[0].Raw
+		status.End = certs[0].NotAfter
+	}
+	return der, status, cmp.Or(err, unread)
+}
+
+func (c *Certificates) renew(r *authority.Renewer, roster *storepb.Roster, force bool) (authority.Outcome, error) {
+	a, trusted, err := c.Open(roster, r.Use)
+	if err != nil {
+		return authority.Fresh, err
+	}
+	outcome, err := r.Renew(a, trusted, c.cfg.CertNow(), force)
+	if outcome != authority.Renewed {
+		return outcome, err
+	}
+	c.env.Logger.Info("a certificate is renewed", "file", r.CertFile)
+	if r.Use == authority.Nodes {
+		err = errors.Join(err, c.env.ReloadCA())
+	} else if c.env.OnAPIRenewed != nil {
+		c.env.OnAPIRenewed()
+	}
+	return outcome, err
+}

@@ -1,0 +1,85 @@
+package clockguard
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/lease"
+	"meridian/store/storepb"
+)
+
+func TestStampsNeverFall(t *testing.T) {
+	now := time.UnixMilli(5_000)
+	s := NewStamps(func() time.Time { return now }, boottime.Now)
+	for _, step := range []struct{ clock, want int64 }{{5_000, 5_000}, {7_000, 7_000}, {6_000, 7_000}, {7_001, 7_001}} {
+		now = time.UnixMilli(step.clock)
+		if got := s.unlimited(); got != step.want {
+			t.Errorf("clock %d: stamp %d, want %d", step.clock, got, step.want)
+		}
+	}
+	s.Raise(time.UnixMilli(9_000)) // of an earlier leader
+	if got := s.unlimited(); got != 9_000 {
+		t.Errorf("stamp %d below one in the state", got)
+	}
+}
+
+// A clock that leaps forward carries the state's time along only once it proves
+// right.
+func TestStampsDoNotLeapWithTheClock(t *testing.T) {
+	const minute = time.Minute
+	now, boot := time.UnixMilli(0), lease.Instant(0)
+	s := NewStamps(func() time.Time { return now }, func() lease.Instant { return boot })
+	for _, step := range []struct {
+		boot, wall, want time.Duration
+		agreed           bool // before the stamp
+	}{
+		{0, 0, 0, false},
+		{minute, minute, minute, false},
+		{2 * minute, 6 * minute, 6 * minute, false},  // set right by NTP, perhaps
+		{3 * minute, 90 * minute, 7 * minute, false}, // a leap
+		{4 * minute, 91 * minute, 8 * minute, false},
+		{5 * minute, 9 * minute, 9 * minute, false},      // and back
+		{99 * minute, 103 * minute, 103 * minute, false}, // nobody wrote meanwhile, or the machine slept
+		{100 * minute, 900 * minute, 104 * minute, false},
+		{101 * minute, 901 * minute, 901 * minute, true},
+		{102 * minute, 800 * minute, 901 * minute, false},
+	} {
+		now, boot = time.UnixMilli(0).Add(step.wall), step.boot
+		if step.agreed {
+			s.follow(now)
+		}
+		if got, want := s.unlimited(), step.want.Milliseconds(); got != want {
+			t.Errorf("%v after the start the clock shows %v: stamp %v, want %v", step.boot, step.wall, time.Duration(got)*time.Millisecond, step.want)
+		}
+	}
+}
+
+func (s *Stamps) unlimited() int64 {
+	stamp, _ := s.Next(func(wanted int64) (int64, error) { return wanted, nil })
+	return stamp
+}
+
+// The stamp is the leader's, whatever the node that made the command says, and
+// stamping leaves the bytes alone: they may be under way a second time.
+func TestStampedCommands(t *testing.T) {
+	command, err := proto.Marshal(&storepb.Command{Id: []byte("id"), StampUnixMs: 7, Version: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := slices.Clone(command)
+	const stamp = 1_790_000_000_123
+	var got storepb.Command
+	if err := proto.Unmarshal(Stamped(command, stamp), &got); err != nil {
+		t.Fatal(err)
+	}
+	if want := (&storepb.Command{Id: []byte("id"), StampUnixMs: stamp, Version: 1}); !proto.Equal(&got, want) {
+		t.Errorf("got %v, want %v", &got, want)
+	}
+	if !slices.Equal(command, before) {
+		t.Error("stamping changed the command")
+	}
+}

@@ -1,0 +1,51 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"meridian/cluster/raftlog"
+)
+
+// HasData reports whether a node has ever started on a folder.
+func HasData(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, StateFile))
+	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
+	return err == nil || errSnapshots == nil
+}
+
+// Present reports whether a file may be there. Whoever opens it learns what else is wrong.
+func Present(path ...string) bool {
+	_, err := os.Stat(filepath.Join(path...))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Unused refuses such a folder to a new node.
+func Unused(dir string) error {
+	if HasData(dir) {
+		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", dir)
+	}
+	return nil
+}
+
+// InUse reports whether a node runs on a folder.
+func InUse(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, raftlog.File))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) // bbolt's lock
+}
+
+// NeedLog refuses an empty data folder to a node that is not to form a region.
+func NeedLog(dir string) error {
+	if Present(dir, raftlog.File) || Present(dir, SuccessorDir) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", raftlog.ErrNoLog, dir, raftlog.StaysAway)
+}

@@ -1,0 +1,90 @@
+package datadir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"meridian/cluster/backup"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
+	"meridian/cluster/wait"
+	"meridian/store"
+)
+
+// Other voters notice a node whose disk was put back from a copy. A region of one voter has only the list of destroyed
+// keys in backups.to: if that list is of a later state than the node's own, the node refuses to serve until
+// `meridian recover` has applied the list.
+
+const (
+	// rolledBackMarker records a rollback that was found while the node ran. Its writes may have hidden it since.
+	RolledBackMarker = "rolled-back"
+	// listTimeout bounds the wait for backups.to at the start. The scheduler checks again before it writes there.
+	listTimeout = 5 * time.Second
+)
+
+func (c *DirConfig) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
+
+func (c *DirConfig) errRolledBack() error {
+	return fmt.Errorf("%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
+		"since would work again. Put the current data back if it exists. Otherwise `meridian recover` applies that list. "+
+		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", nodeerr.ErrRolledBack, c.listPath())
+}
+
+// CheckRollback runs before Raft starts.
+func (o *Opening) CheckRollback(ctx context.Context, logEnd uint64) error {
+	isOnlyMember := len(o.Members.Others(o.cfg.NodeID)) == 0
+	if Present(o.cfg.DataDir, RolledBackMarker) || isOnlyMember && o.cfg.ListIsAhead(ctx, o.Store, logEnd) {
+		return o.cfg.errRolledBack()
+	}
+	return nil
+}
+
+// ListIsAhead compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
+// must not keep a region from serving.
+func (c *DirConfig) ListIsAhead(ctx context.Context, state *store.Store, logEnd uint64) bool {
+	if c.BackupDir == "" || c.Seal == nil {
+		return false
+	}
+	ahead, err := c.compareWithList(ctx, state, logEnd)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.Logger.Warn("the list of destroyed keys cannot be compared with the data yet", "error", err)
+	}
+	return ahead
+}
+
+func (c *DirConfig) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	region, formed, err := state.Region()
+	if err != nil || !formed {
+		return false, err
+	}
+	origin, err := store.FromView(state, func(v *store.View) (backup.Origin, error) { return backup.OriginOf(v, time.Time{}), nil })
+	if err != nil {
+		return false, err
+	}
+	origin.Index = max(origin.Index, logEnd)
+	read := make(chan *backup.Lists, 1)
+	err = wait.InTime(ctx, func() error {
+		lists, err := backup.ReadLists(c.listPath())
+		read <- lists
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	ring, _, err := keys.OpenKeyring(ctx, c.Seal, region)
+	if err != nil {
+		return false, err
+	}
+	defer ring.Close()
+	return (<-read).AheadOf(origin, ring), nil
+}
+
+// MarkRolledBack leaves a marker that blocks the next start, and returns the error with which the node must stop.
+func (o *Opening) MarkRolledBack() error {
+	return errors.Join(o.cfg.errRolledBack(), o.env.Disk.MarkInTime(RolledBackMarker))
+}

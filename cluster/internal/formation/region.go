@@ -1,0 +1,122 @@
+package formation
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/wait"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// KeepMakingRegion tries until there is a region, and says whether there is.
+func (f *RegionFormer) KeepMakingRegion(ctx context.Context) bool {
+	retry := wait.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
+	defer f.cfg.Life.SetPhase("")
+	for {
+		err := f.makeRegion(ctx)
+		if err == nil {
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+		f.cfg.Life.SetPhase("forming: the region cannot be made: " + err.Error())
+		f.cfg.Logger.Error("the region could not be made", "error", err)
+		if !retry.Wait(ctx) {
+			return false
+		}
+	}
+}
+
+// makeRegion proposes InitRegion unless the region is there. The seal provider
+// is tried with wrap and unwrap before anything is written.
+func (f *RegionFormer) makeRegion(ctx context.Context) error {
+	if _, ok, err := f.cfg.Store.Region(); err != nil || ok {
+		return err
+	}
+	clusterID := make([]byte, 16)
+	epoch := make([]byte, 16)
+	rand.Read(clusterID)
+	rand.Read(epoch)
+	wrapped, canary, err := f.cfg.Keys.Generate(ctx, clusterID)
+	if err != nil {
+		return err
+	}
+	result, err := f.cfg.Propose(ctx, &storepb.Command{
+		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
+			ClusterId: clusterID, DataEpoch: epoch, Region: f.cfg.Region, Account: f.cfg.Account,
+			Keyrings:     []*storepb.WrappedKeyring{{Provider: wrapped.Provider, KeyId: wrapped.KeyID, Ciphertext: wrapped.Ciphertext}},
+			Canary:       canary,
+			FeatureLevel: store.FirstFeatureLevel, // raised as soon as every voter is heard
+		}},
+	})
+	if err != nil {
+		return err
+	}
+	switch result.Code {
+	case storepb.Code_OK:
+		f.cfg.Logger.Info("the region was made", "region", f.cfg.Region, "cluster", fmt.Sprintf("%x", clusterID))
+		return nil
+	case storepb.Code_REGION_EXISTS:
+		return nil
+	}
+	return fmt.Errorf("making the region: %s %s", result.Code, result.What)
+}
+
+// KeepRegistered registers the incarnation of the data folder once the region is
+// there. It ends when the state has it.
+func (f *RegionFormer) KeepRegistered() {
+	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
+	for f.cfg.Life.Ctx.Err() == nil {
+		done, err := f.register()
+		switch {
+		case err != nil && errors.Is(err, nodeerr.ErrReplaced):
+			f.cfg.Fail(err)
+			return
+		case err != nil:
+			f.cfg.Logger.Debug("the node is not registered yet", "error", err)
+		case done:
+			return
+		}
+		if !retry.Wait(f.cfg.Life.Ctx) {
+			return
+		}
+	}
+}
+
+func (f *RegionFormer) register() (done bool, err error) {
+	if _, ok, err := f.cfg.Store.Region(); err != nil || !ok {
+		return false, err
+	}
+	known, err := f.registered(f.cfg.NodeID)
+	if err != nil {
+		return false, err
+	}
+	if known == nil {
+		result, err := f.cfg.Propose(f.cfg.Life.Ctx, &storepb.Command{
+			Body: &storepb.Command_RegisterNode{RegisterNode: &storepb.RegisterNode{
+				Id: f.cfg.NodeID, Incarnation: f.cfg.Identity.Incarnation,
+			}},
+		})
+		if err != nil {
+			return false, err
+		}
+		switch result.Code {
+		case storepb.Code_OK:
+			return true, nil
+		case storepb.Code_NODE_EXISTS:
+		default:
+			return false, fmt.Errorf("registering the node: %s", result.Code)
+		}
+	}
+	if !bytes.Equal(known, f.cfg.Identity.Incarnation) {
+		return false, fmt.Errorf("%w: node %q is registered with another data folder", nodeerr.ErrReplaced, f.cfg.NodeID)
+	}
+	return true, nil
+}

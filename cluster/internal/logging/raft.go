@@ -1,0 +1,64 @@
+package logging
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// raftLines gives Raft's log lines to slog, whose handler alone decides which of
+// them are written.
+type raftLines struct{ to *slog.Logger }
+
+func NewRaftLogger(l *slog.Logger) hclog.Logger {
+	level := hclog.Info // what it answers when it is asked
+	if l.Enabled(context.Background(), slog.LevelDebug) {
+		level = hclog.Debug
+	}
+	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{
+		Name: "raft", Level: level,
+		Exclude: func(hclog.Level, string, ...any) bool { return true }, // from what it would write itself
+	})
+	logger.RegisterSink(raftLines{l})
+	return logger
+}
+
+// peerTrouble are lines about a peer that is down, which is no error of this
+// node. What observeRaft says already is for debugging only.
+var peerTrouble = map[string]slog.Level{
+	"failed to heartbeat to":                    slog.LevelDebug,
+	"failed to contact":                         slog.LevelDebug,
+	"failed to appendEntries to":                slog.LevelWarn,
+	"failed to make requestVote RPC":            slog.LevelWarn,
+	"peer has newer term, stopping replication": slog.LevelWarn,
+}
+
+// Accept implements hclog.SinkAdapter.
+func (l raftLines) Accept(name string, level hclog.Level, message string, args ...any) {
+	at := slog.Level(4 * (level - hclog.Info)) // the same order, four numbers apart
+	if lower, ok := peerTrouble[message]; ok {
+		at = lower
+	}
+	if l.to.Enabled(context.Background(), at) {
+		l.to.Log(context.Background(), at, name+": "+message, rendered(args)...)
+	}
+}
+
+// rendered turns hclog's deferred formats and byte dumps into text.
+func rendered(args []any) []any {
+	out := make([]any, len(args))
+	for i, arg := range args {
+		switch v := arg.(type) {
+		case hclog.Format:
+			if format, ok := v[0].(string); ok {
+				arg = fmt.Sprintf(format, v[1:]...)
+			}
+		case hclog.Hex, hclog.Octal, hclog.Binary, hclog.Quote:
+			arg = fmt.Sprintf("%v", v)
+		}
+		out[i] = arg
+	}
+	return out
+}

@@ -1,0 +1,29 @@
+package logging
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+func TestRaftLogLinesReachSlog(t *testing.T) {
+	var out bytes.Buffer
+	l := NewRaftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})))
+	l.Named("net").With("peer", "n2").Warn("retrying", "servers", hclog.Fmt("%+v", []int{1, 2}))
+	l.Debug("hidden")
+	line := out.String()
+	for _, want := range []string{"level=WARN", "raft.net: retrying", "peer=n2", `servers="[1 2]"`} {
+		if !strings.Contains(line, want) {
+			t.Errorf("%q lacks %q", line, want)
+		}
+	}
+	if strings.Contains(line, "hidden") {
+		t.Error("level not obeyed")
+	}
+	if l.IsDebug() || !l.IsInfo() || l.GetLevel() != hclog.Info {
+		t.Error("levels asked of the logger are not slog's")
+	}
+}

@@ -1,0 +1,102 @@
+package peers
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/transport"
+)
+
+// memberTimeout bounds the question to one member.
+const MemberTimeout = 2 * time.Second
+
+func (c *PeerClients) DescribeAll(ctx context.Context, known []protocol.Peer) []protocol.MemberStatus {
+	answers := make([]protocol.MemberStatus, len(known))
+	var wg sync.WaitGroup
+	for i, m := range known {
+		answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
+		wg.Go(func() { c.describe(ctx, &answers[i]) })
+	}
+	wg.Wait()
+	return answers
+}
+
+func (c *PeerClients) describe(ctx context.Context, m *protocol.MemberStatus) {
+	started := time.Now()
+	var err error
+	if m.ID == c.self {
+		m.Status = new(c.localStatus())
+	} else {
+		m.Status, err = askStatus(ctx, c.Client(m.ID))
+	}
+	m.Error = nodeerr.Message(err)
+	m.Took = time.Since(started)
+}
+
+func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol.NodeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
+	defer cancel()
+	status := new(protocol.NodeStatus)
+	answer, err := peer.Describe(ctx, &clusterpb.DescribeRequest{})
+	if err == nil {
+		err = json.Unmarshal(answer.StatusJson, status)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return status, nil
+}
+
+type PeerClients struct {
+	self        string
+	transport   *transport.Transport
+	localStatus func() protocol.NodeStatus
+}
+
+func NewPeerClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *PeerClients {
+	return &PeerClients{self: self, transport: t, localStatus: localStatus}
+}
+
+// peer returns the client for calls to another node. All of them fail once the
+// transport is closed.
+func (c *PeerClients) Client(id string) clusterpb.InternodeClient {
+	conn, err := c.transport.Client(id)
+	if err != nil {
+		return clusterpb.NewInternodeClient(noConnection{err})
+	}
+	return clusterpb.NewInternodeClient(conn)
+}
+
+// noConnection fails each call with the reason why there is none.
+type noConnection struct{ reason error }
+
+func (c noConnection) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return c.reason
+}
+
+func (c noConnection) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, c.reason
+}
+
+// WhyUnfit goes by the lease, which only a node gets that keeps up.
+func WhyUnfit(s *protocol.NodeStatus) string {
+	switch {
+	case s == nil:
+		return "does not answer"
+	case slices.ContainsFunc(s.Refuses, func(why string) bool {
+		return why != protocol.RefusesAPI && why != protocol.RefusesBehind && why != protocol.RefusesSealed
+	}):
+		return "does not keep up"
+	case s.Sealed:
+		return "is sealed"
+	}
+	return ""
+}

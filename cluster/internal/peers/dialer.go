@@ -1,0 +1,81 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/members"
+	"meridian/cluster/transport"
+)
+
+// TransportBy is the Transport with what a Book knows.
+func (c *Dialer) TransportBy(book *members.Book) transport.Config {
+	t := c.Transport
+	t.Region = c.Region
+	t.NodeID = c.NodeID
+	t.Label = book.Label(c.NodeID)
+	t.Locate = book.Locate
+	t.Key = book.Pin
+	t.Identity = book.Identity
+	return t
+}
+
+type Dialer struct {
+	NodeID    string
+	Region    string
+	Transport transport.Config
+}
+
+// Sighting is a node of a region that answers at an address.
+type Sighting struct {
+	ID, Address string
+	Key         []byte
+}
+
+// Sight calls addresses, all at once, and returns the nodes there that have the name of the region.
+func (c *Dialer) Sight(ctx context.Context, addresses []string) []Sighting {
+	all := make([]Sighting, len(addresses))
+	var wg sync.WaitGroup
+	for i, address := range addresses {
+		wg.Go(func() {
+			id, key := c.Transport.Probe(ctx, c.Region, address)
+			all[i] = Sighting{id, address, key}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(all, func(s Sighting) bool { return s.ID == "" })
+}
+
+// AskMembers asks all members but the node of cfg, which does not run.
+func (c *Dialer) AskMembers(ctx context.Context, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
+	connect, err := transport.Caller(c.TransportBy(book))
+	if err != nil {
+		return nil, err
+	}
+	ask := func(id string) (*protocol.NodeStatus, error) {
+		if id == c.NodeID {
+			return nil, errors.New("it is this host's node")
+		}
+		conn, err := connect(id, "")
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return askStatus(ctx, clusterpb.NewInternodeClient(conn))
+	}
+	answers := make([]protocol.MemberStatus, len(all))
+	var wg sync.WaitGroup
+	for i, m := range all {
+		wg.Go(func() {
+			status, err := ask(m.ID)
+			answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: nodeerr.Message(err)}
+		})
+	}
+	wg.Wait()
+	return answers, nil
+}

@@ -1,0 +1,8 @@
+package peers
+
+import "regexp"
+
+// nodeID is 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit.
+var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+
+func ValidNodeID(id string) bool { return nodeID.MatchString(id) }

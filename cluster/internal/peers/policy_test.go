@@ -1,0 +1,59 @@
+package peers
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
+)
+
+func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
+	service := clusterpb.Internode_ServiceDesc
+	names := make(map[string]bool)
+	for _, m := range service.Methods {
+		names["/"+service.ServiceName+"/"+m.MethodName] = true
+	}
+	for _, s := range service.Streams {
+		names["/"+service.ServiceName+"/"+s.StreamName] = true
+	}
+	for name := range names {
+		if admitted[name] == nil {
+			t.Errorf("%s has no rule", name)
+		}
+	}
+	for name := range admitted {
+		if !names[name] {
+			t.Errorf("a rule for %s, which is no method", name)
+		}
+	}
+}
+
+func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
+	book, err := members.OpenBook(raftlog.Values{StableStore: raft.NewInmemStore()}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy := &CallerPolicy{NodeID: "a", Region: "r", Members: book, Life: new(lifecycle.State)}
+	for _, test := range []struct {
+		sender, method string
+		want           codes.Code
+	}{
+		{"b", clusterpb.Internode_Greet_FullMethodName, codes.OK},
+		{"b", clusterpb.Internode_Describe_FullMethodName, codes.OK},
+		{"c", clusterpb.Internode_Greet_FullMethodName, codes.PermissionDenied},
+		{"c", clusterpb.Internode_FetchState_FullMethodName, codes.PermissionDenied},
+		{"b", "/meridian.cluster.v1.Internode/Unheard", codes.PermissionDenied},
+	} {
+		if err := policy.Admit(test.sender, test.method); status.Code(err) != test.want {
+			t.Errorf("%s from %s: %v, want %v", test.method, test.sender, err, test.want)
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func numberedVoters(count int) func() []raft.Server {
+	return func() (voters []raft.Server) {
+		for i := range count {
+			voters = append(voters, raft.Server{ID: raft.ServerID(strconv.Itoa(i))})
+		}
+		return voters
+	}
+}
+
+func confirmerOf(others int) *Confirmer {
+	return newConfirmer(numberedVoters(others), func(raft.ServerID) {})
+}
+
+func TestQuorumFollowsTheVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := confirmerOf(0)
+		c.confirmed("0", math.MaxUint64, clockReading{})
+		c.confirmed("demoted", math.MaxUint64, clockReading{})
+		for others, want := range []bool{true, true, true, false, false} {
+			c.voters = numberedVoters(others)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := c.Quorum(ctx, t.Context()); (err == nil) != want {
+				t.Errorf("one of %d others has confirmed: %v", others, err)
+			}
+			cancel()
+		}
+	})
+}
+
+func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := confirmerOf(4)
+		ask := func() chan error {
+			done := make(chan error, 1)
+			go func() { done <- c.Quorum(t.Context(), t.Context()) }()
+			synctest.Wait()
+			return done
+		}
+		pending := func(done chan error) bool {
+			synctest.Wait()
+			return len(done) == 0
+		}
+		first := ask()
+		c.confirmed("0", 1, clockReading{})
+		if !pending(first) {
+			t.Fatal("two of five are no quorum")
+		}
+		second := ask()
+		c.confirmed("1", 1, clockReading{}) // asked before the second began
+		if err := <-first; err != nil {
+			t.Fatal(err)
+		}
+		c.confirmed("2", 1, clockReading{})
+		c.confirmed("3", 1, clockReading{})
+		if !pending(second) {
+			t.Fatal("answers to questions from before the read count")
+		}
+		c.confirmed("3", 2, clockReading{})
+		if !pending(second) {
+			t.Fatal("two of five are no quorum")
+		}
+		c.confirmed("1", 2, clockReading{})
+		if err := <-second; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestQuorumEndsWithTheTerm(t *testing.T) {
+	c := confirmerOf(2)
+	term, end := context.WithCancel(t.Context())
+	end()
+	if err := c.Quorum(t.Context(), term); !errors.Is(err, errTermClosed) {
+		t.Errorf("error %v, want the end of the term", err)
+	}
+}
+
+func TestDueWorkNeedsClocksThatAgree(t *testing.T) {
+	near, far := clockReading{true, time.Second}, clockReading{true, -6 * time.Minute}
+	mute := clockReading{}
+	for name, test := range map[string]struct {
+		clocks []clockReading
+		want   error
+	}{
+		"alone":                    {nil, nil},
+		"three, both near":         {[]clockReading{near, near}, nil},
+		"three, one far":           {[]clockReading{far, near}, nil},
+		"three, one near and mute": {[]clockReading{near, mute}, nil},
+		"three, one far, one mute": {[]clockReading{mute, far}, context.DeadlineExceeded},
+		"three, both far":          {[]clockReading{far, far}, errClocksDiffer},
+		"five, two near":           {[]clockReading{far, far, near, near}, nil},
+		"five, one near":           {[]clockReading{near, far, far, mute}, context.DeadlineExceeded},
+		"five, all but one far":    {[]clockReading{near, far, far, far}, errClocksDiffer},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := confirmerOf(len(test.clocks))
+				for i := range test.clocks { // of an earlier round: nobody's count
+					c.confirmed(c.voters()[i].ID, 0, near)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				done := make(chan error, 1)
+				go func() { done <- c.ClocksAgree(ctx, t.Context(), 5*time.Minute) }()
+				synctest.Wait()
+				for i, clock := range test.clocks {
+					if clock.known {
+						c.confirmed(c.voters()[i].ID, 1, clock)
+					}
+				}
+				if err := <-done; !errors.Is(err, test.want) {
+					t.Errorf("error %v, want %v", err, test.want)
+				}
+			})
+		})
+	}
+}

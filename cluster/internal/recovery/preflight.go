@@ -1,0 +1,177 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/transport"
+)
+
+// RollCall is what the members of a region hold, as one of them finds it, and decides whether that one may go on alone.
+type RollCall struct {
+	Self      string
+	DataEpoch string // its own; empty: not known
+	Nodes     []Holding
+}
+
+// Holding is what one member has.
+type Holding struct {
+	ID      string               `json:"id"`
+	Address string               `json:"address"`
+	Voter   bool                 `json:"voter"`
+	Log     protocol.LogPosition `json:"log,omitzero"` // its last entry; none: the node is missing
+	Newest  bool                 `json:"newest"`
+	State   string               `json:"state"` // in words
+
+	leader string // that it follows
+	hidden string // the node that runs at its address, but tells nothing
+}
+
+func (h Holding) missing() bool { return h.Log.Index == 0 }
+
+// NewRollCall goes by what the members have answered the node of cfg, and calls those once more that have not.
+func NewRollCall(ctx context.Context, cfg *peers.Dialer, answers []protocol.MemberStatus) *RollCall {
+	c := &RollCall{Self: cfg.NodeID}
+	var silent []string
+	for _, m := range answers {
+		c.Nodes = append(c.Nodes, holdingOf(m))
+		if m.Status == nil {
+			silent = append(silent, cmp.Or(cfg.Transport.Via[m.ID], m.Address))
+		} else if m.ID == c.Self {
+			c.DataEpoch = m.Status.DataEpoch
+		}
+	}
+	for _, seen := range cfg.Sight(ctx, silent) {
+		for i, h := range c.Nodes {
+			if h.missing() && seen.Address == cmp.Or(cfg.Transport.Via[h.ID], h.Address) && c.find(seen.ID).missing() {
+				c.Nodes[i].hidden = seen.ID
+			}
+		}
+	}
+	c.markNewest()
+	return c
+}
+
+func holdingOf(m protocol.MemberStatus) Holding {
+	h := Holding{ID: m.ID, Address: m.Address, Voter: m.Voter}
+	s := m.Status
+	if s == nil {
+		_, cause, _ := strings.Cut(m.Error, "desc = ")
+		h.State, _ = transport.Explain(errors.New(cmp.Or(cause, m.Error)))
+		if strings.Contains(m.Error, "DeadlineExceeded") {
+			h.State = "no answer"
+		}
+		return h
+	}
+	h.Log = s.LogEnd
+	h.leader = s.LeaderID
+	if h.missing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
+		h.Log = protocol.LogPosition{Term: s.Term, Index: s.LastLog}
+	}
+	switch {
+	case h.missing():
+		h.State = "has no data"
+	case s.Role == "stopped":
+		h.State = "is stopped"
+	case s.LeaderID == m.ID:
+		h.State = "leads"
+	case s.LeaderID != "":
+		h.State = "follows " + s.LeaderID
+	case s.Fault != "" || s.Obstacle != "" || s.Phase != "":
+		h.State = "can't take part: " + cmp.Or(s.Fault, s.Obstacle, s.Phase)
+	default:
+		h.State = "gets too few votes"
+	}
+	return h
+}
+
+func (c *RollCall) markNewest() {
+	for i, h := range c.Nodes {
+		c.Nodes[i].Newest = !h.missing() && !slices.ContainsFunc(c.Nodes, func(other Holding) bool { return h.Log.Before(other.Log) })
+	}
+}
+
+func (c *RollCall) find(id string) Holding {
+	if i := slices.IndexFunc(c.Nodes, func(h Holding) bool { return h.ID == id }); i >= 0 {
+		return c.Nodes[i]
+	}
+	return Holding{}
+}
+
+func (c *RollCall) those(are func(Holding) bool) (ids []string) {
+	for _, h := range c.Nodes {
+		if are(h) {
+			ids = append(ids, h.ID)
+		}
+	}
+	return ids
+}
+
+// Own is what the node has that asks.
+func (c *RollCall) Own() Holding { return c.find(c.Self) }
+
+// Missing are the voters that have to be given up.
+func (c *RollCall) Missing() []string {
+	return c.those(func(h Holding) bool { return h.Voter && h.missing() })
+}
+
+// Allows says why the node may not go on without some others.
+func (c *RollCall) Allows(lost []string) error {
+	return cmp.Or(c.needless(), c.unclear(), c.misnamed(lost))
+}
+
+// needless refuses while the region can come back by itself.
+func (c *RollCall) needless() error {
+	var states []string
+	for _, h := range c.Nodes {
+		if h.leader != "" {
+			return fmt.Errorf("the region has a leader (%s %s), so there is nothing to recover. A lost host is replaced by: meridian join TOKEN --replace NODE", h.ID, h.State)
+		}
+		if h.Voter && !h.missing() {
+			states = append(states, h.ID+" "+h.State)
+		}
+	}
+	if len(states) == 1 && len(c.Missing()) == 0 && c.Own().Voter {
+		return fmt.Errorf("1 of 1 voters are there: %s loses nothing if it is simply started. If it refuses to start because of its log: meridian recover --without-log", c.Self)
+	}
+	if missing := len(c.Missing()); len(states) > missing {
+		return fmt.Errorf("%d of %d voters are there, a majority, which elects without losing anything once all of them run and reach each other (listen.cluster). Now: %s",
+			len(states), len(states)+missing, strings.Join(states, "; "))
+	}
+	return nil
+}
+
+// unclear refuses while another node has more, or may have.
+func (c *RollCall) unclear() error {
+	for _, h := range c.Nodes {
+		switch {
+		case h.hidden != "":
+			return fmt.Errorf("%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: meridian join TOKEN --rejoin. Else mend that, or stop it", h.hidden, h.Address, h.State)
+		case h.Newest && !c.Own().Newest:
+			return fmt.Errorf("%s has more than %s: recover there. To give up what only it has, stop it and name it in --lost", h.ID, c.Self)
+		}
+	}
+	return nil
+}
+
+func (c *RollCall) misnamed(lost []string) error {
+	right := "--lost " + strings.Join(c.Missing(), ",")
+	for _, id := range lost {
+		switch h := c.find(id); {
+		case h.ID == "":
+			return fmt.Errorf("the region has no node %q; missing are: %s", id, right)
+		case !h.missing():
+			return fmt.Errorf("%s is not lost; missing are: %s", id, right)
+		}
+	}
+	if slices.ContainsFunc(c.Missing(), func(id string) bool { return !slices.Contains(lost, id) }) {
+		return fmt.Errorf("voters that do not answer may still be serving where this host can't reach them. Start those that have their data; if all are gone for good, and off, say so: %s", right)
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/raftlog"
+	"meridian/store"
+)
+
+type Snapshotter struct {
+	cfg    SnapshotterConfig
+	giving atomic.Bool
+}
+
+// Config holds the settings and dependencies of a Service.
+type SnapshotterConfig struct {
+	SnapshotMaxAge time.Duration               // longest time between snapshots of a state that changes
+	TakeSnapshot   func(context.Context) error // has Raft take a snapshot
+	Applied        func() uint64               // returns the applied index of the FSM
+	Life           *lifecycle.State
+	Log            *raftlog.Log
+	Store          *store.Store
+	Logger         *slog.Logger
+}
+
+func NewSnapshotter(cfg SnapshotterConfig) *Snapshotter {
+	return &Snapshotter{cfg: cfg}
+}
+
+// KeepSnapshots makes a snapshot at least every SnapshotMaxAge: Raft's own
+// threshold is never reached in a quiet region, and its log would grow for ever.
+func (s *Snapshotter) KeepSnapshots() {
+	ticker := time.NewTicker(s.cfg.SnapshotMaxAge)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			if err := s.SnapshotIfChanged(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
+				s.cfg.Logger.Warn("no snapshot by time", "error", err)
+			}
+		case <-s.cfg.Life.Ctx.Done():
+			return
+		}
+	}
+}
+
+// SnapshotIfChanged makes a snapshot unless the newest one holds the state as it
+// is.
+func (s *Snapshotter) SnapshotIfChanged(ctx context.Context) error {
+	newest, inside, err := s.cfg.Log.Snapshots.Newest()
+	if err == nil && newest != nil && inside >= s.cfg.Applied() {
+		return nil
+	}
+	if err != nil {
+		s.cfg.Logger.Warn("the newest snapshot cannot be used: another is made", "error", err)
+	}
+	err = s.cfg.TakeSnapshot(ctx)
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return nil
+	}
+	return err
+}
+
+// fetchChunk is the size of a piece, in bytes.
+const fetchChunk = 256 << 10
+
+// FetchState gives this node's state to one that lost its own. The snapshot is
+// on disk before the first byte leaves: a slow receiver keeps no transaction
+// open.
+func (s *Snapshotter) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+	if !s.cfg.Life.Running.Load() || s.cfg.Life.Err() != nil {
+		return nodeerr.ErrNotRunning
+	}
+	if !s.giving.CompareAndSwap(false, true) {
+		return status.Error(codes.ResourceExhausted, "the node gives its state to another one")
+	}
+	defer s.giving.Store(false)
+	err := s.giveState(stream, r.MinIndex)
+	if err != nil {
+		s.cfg.Logger.Warn("a state was not given", "error", err)
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	return nil
+}
+
+func (s *Snapshotter) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], covering uint64) error {
+	meta, err := s.snapshotCovering(stream.Context(), covering)
+	if err != nil {
+		return err
+	}
+	region, ok, err := s.cfg.Store.Region()
+	if err != nil || !ok {
+		return errors.Join(err, nodeerr.ErrNotRunning)
+	}
+	meta, content, err := s.cfg.Log.Snapshots.Open(meta.ID)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	err = stream.Send(&clusterpb.FetchStateResponse{Header: &clusterpb.StateHeader{
+		Index: meta.Index, Term: meta.Term, Size: uint64(meta.Size),
+		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+		ClusterId: region.ClusterID, DataEpoch: region.DataEpoch,
+	}})
+	buffer := make([]byte, fetchChunk)
+	for err == nil {
+		var size int
+		size, err = io.ReadFull(content, buffer)
+		if size > 0 {
+			if err := stream.Send(&clusterpb.FetchStateResponse{Data: buffer[:size]}); err != nil {
+				return err
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil
+	}
+	return err
+}
+
+// snapshotCovering returns a snapshot of the state as it is now, or at least one
+// whose label is not below an index.
+func (s *Snapshotter) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
+	meta, inside, err := s.cfg.Log.Snapshots.Newest()
+	if err != nil || meta == nil || meta.Index < index || inside < s.cfg.Applied() {
+		if err := s.cfg.TakeSnapshot(ctx); err != nil {
+			s.cfg.Logger.Info("raft made no snapshot", "error", err)
+		}
+		meta, _, err = s.cfg.Log.Snapshots.Newest()
+	}
+	if err != nil || meta == nil || meta.Index < index {
+		// Raft makes none while it replays its log, and has no leader for that
+		// if the node that asks is needed for one.
+		made := SnapshotState(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
+		meta, _, err = s.cfg.Log.Snapshots.Newest()
+		if err != nil || meta == nil {
+			return nil, errors.Join(errors.New("this node has no snapshot to give"), made, err)
+		}
+		if meta.Index < index {
+			return nil, errors.Join(fmt.Errorf("this node's state is at %d, not at %d", meta.Index, index), made)
+		}
+	}
+	return meta, nil
+}

@@ -1,0 +1,65 @@
+package snapshot
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/disk"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/raftlog"
+	"meridian/store"
+)
+
+// A node whose snapshots cannot be listed says so to the one that asks for its
+// state.
+func TestSnapshotFolderThatCannotBeReadIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	s, err := store.Open(store.Config{Path: filepath.Join(dir, "state.db"), InitialMmapSize: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	configuration := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a:1"}}})
+	if _, err := s.Apply([]store.Entry{{Index: 1, Term: 1, Kind: store.Configuration, Data: configuration}}); err != nil {
+		t.Fatal(err)
+	}
+	log := slog.New(slog.DiscardHandler)
+	var limits disk.Limits
+	limits.SetDefaults()
+	raftLog, err := raftlog.Open(dir, func(raft.StableStore) error { return nil }, raftlog.Options{
+		Limits: limits, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil),
+		Fail: func(err error) { t.Error(err) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = raftLog.Close() }()
+	n := NewSnapshotter(SnapshotterConfig{
+		Logger: log, Life: &lifecycle.State{Ctx: t.Context()}, Store: s, Log: raftLog,
+		Applied:      func() uint64 { return 0 },
+		TakeSnapshot: func(context.Context) error { return raft.ErrRaftShutdown },
+	})
+	meta, err := n.snapshotCovering(t.Context(), 1)
+	if err != nil || meta.Index != 1 {
+		t.Fatalf("snapshot %+v, %v", meta, err)
+	}
+	folder := filepath.Dir(raftLog.Snapshots.Path("any"))
+	if err := os.Rename(folder, folder+".gone"); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(folder, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	meta, err = n.snapshotCovering(t.Context(), 1)
+	if meta != nil || err == nil || !strings.Contains(err.Error(), "no snapshot to give") || !strings.Contains(err.Error(), folder+": not a directory") {
+		t.Fatalf("snapshot %+v, error %v; want why none can be listed", meta, err)
+	}
+}

@@ -1,0 +1,205 @@
+package statecheck
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lifecycle"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/wait"
+	"meridian/store"
+)
+
+// Nodes of a region that have applied the same entries have the same state, and
+// the rolling hash over it shows that. Every node compares its own with the
+// others', at an index that all of them know. One that finds itself in a minority
+// stops at once: it leaves its lease, ends, and fetches the majority's state when
+// it starts again. Where no majority agrees on another state, nobody knows who is
+// right: all alarm, and nobody gives up what it has.
+
+const (
+	// firstComparison is how soon after a start, at most.
+	firstComparison = 2 * time.Second
+	// catchUp is how long a node that is asked waits for its own state to reach
+	// the index.
+	catchUp = time.Second
+)
+
+// comparer compares this node's state with the others'.
+type Comparer struct {
+	cfg ComparerConfig
+	due chan struct{}
+}
+
+// Config holds the settings and dependencies of a Checker.
+type ComparerConfig struct {
+	NodeID        string
+	StateCheck    time.Duration                                 // mean interval between comparisons
+	Servers       func() []raft.Server                          // of the latest Raft configuration
+	Applied       func() uint64                                 // returns the applied index of the FSM
+	WaitApplied   func(ctx context.Context, index uint64) error // waits until the FSM has applied index
+	Fail          func(error)                                   // stops the node after a fatal error
+	Now           func() time.Time
+	Life          *lifecycle.State
+	Store         *store.Store
+	Peers         *peers.PeerClients
+	Metrics       *ComparerMetrics
+	Logger        *slog.Logger
+	LimitedLogger *slog.Logger // for messages that may repeat
+}
+
+func NewComparer(cfg ComparerConfig) *Comparer {
+	return &Comparer{cfg: cfg, due: make(chan struct{}, 1)}
+}
+
+// stateAt is what a node says about its state at an index.
+type stateAt struct {
+	known bool // false: it did not answer, or has no hash for the index
+	hash  [32]byte
+}
+
+// verdict is what a comparison comes to for the node that made it.
+type verdict uint8
+
+const (
+	agreed    verdict = iota // with a majority, itself included; perhaps some other node differs
+	unsettled                // no majority is known
+	outvoted                 // a majority has another state
+)
+
+func (v verdict) String() string { return [...]string{"agreed", "unsettled", "outvoted"}[v] }
+
+// judge compares a node's state with those of the other members. differs reports
+// that some of them have another one.
+func judge(own [32]byte, others []stateAt) (v verdict, differs bool) {
+	votes := map[[32]byte]int{own: 1}
+	for _, s := range others {
+		if s.known {
+			votes[s.hash]++
+		}
+	}
+	majority := (len(others)+1)/2 + 1
+	for hash, n := range votes {
+		switch {
+		case n < majority:
+		case hash == own:
+			return agreed, len(votes) > 1
+		default:
+			return outvoted, true
+		}
+	}
+	return unsettled, len(votes) > 1
+}
+
+// Run compares for as long as the node runs.
+func (c *Comparer) Run() {
+	every := c.cfg.StateCheck
+	timer := time.NewTimer(wait.Jitter(min(every, firstComparison)))
+	defer timer.Stop()
+	var last time.Time
+	for {
+		select {
+		case <-c.cfg.Life.Ctx.Done():
+			return
+		case <-c.due:
+			// Two nodes that differ would ask each other for ever.
+			if time.Since(last) < every/10 {
+				continue
+			}
+		case <-timer.C:
+		}
+		last = time.Now()
+		c.compareState(c.cfg.Life.Ctx)
+		timer.Reset(wait.Jitter(every))
+	}
+}
+
+// compareState compares once, at the index that this node's state is at.
+func (c *Comparer) compareState(ctx context.Context) {
+	index := c.cfg.Applied()
+	own, ok := c.cfg.Store.HashAt(index)
+	region, formed, err := c.cfg.Store.Region()
+	if !ok || !formed || err != nil {
+		return
+	}
+	question := &clusterpb.CompareStateRequest{Index: index, Hash: own[:], DataEpoch: region.DataEpoch}
+	servers := c.cfg.Servers()
+	var others []stateAt
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	var names []string // of those that differ
+	for _, server := range servers {
+		if string(server.ID) == c.cfg.NodeID {
+			continue
+		}
+		wg.Go(func() {
+			s := c.askState(ctx, string(server.ID), question)
+			mu.Lock()
+			defer mu.Unlock()
+			others = append(others, s)
+			if s.known && s.hash != own {
+				names = append(names, string(server.ID))
+			}
+		})
+	}
+	wg.Wait()
+	if ctx.Err() != nil || len(servers) == 0 {
+		return
+	}
+	v, differs := judge(own, others)
+	c.cfg.Metrics.compared(v, differs, c.cfg.Now())
+	switch {
+	case v == outvoted:
+		c.cfg.Fail(fmt.Errorf("%w at index %d, where a majority with %v agrees; it is fetched from them at the next start", nodeerr.ErrDiffers, index, names))
+	case differs && v == agreed:
+		c.cfg.Logger.Error("the state of a node differs from this one's and the majority's", "index", index, "nodes", names)
+	case differs:
+		c.cfg.Logger.Error("the states of nodes differ, and no majority tells which is right: none of them is given up", "index", index, "nodes", names)
+	}
+}
+
+// askState asks one member.
+func (c *Comparer) askState(ctx context.Context, id string, question *clusterpb.CompareStateRequest) stateAt {
+	ctx, cancel := context.WithTimeout(ctx, peers.MemberTimeout)
+	defer cancel()
+	answer, err := c.cfg.Peers.Client(id).CompareState(ctx, question)
+	if err != nil || !answer.Known || len(answer.Hash) != len(stateAt{}.hash) || !bytes.Equal(answer.DataEpoch, question.DataEpoch) {
+		return stateAt{}
+	}
+	return stateAt{known: true, hash: [32]byte(answer.Hash)}
+}
+
+// CompareState tells this node's state hash at the sender's index.
+func (c *Comparer) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+	if !c.cfg.Life.Running.Load() || c.cfg.Life.Err() != nil {
+		return nil, nodeerr.ErrNotRunning
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUp)
+	defer cancel()
+	if c.cfg.WaitApplied(ctx, r.Index) != nil {
+		return &clusterpb.CompareStateResponse{}, nil
+	}
+	hash, known := c.cfg.Store.HashAt(r.Index)
+	region, formed, err := c.cfg.Store.Region()
+	if err != nil && !nodeerr.IsTransient(err) {
+		c.cfg.LimitedLogger.Error("the state was not compared with another node's", "error", err)
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	if !known || !formed || err != nil {
+		return &clusterpb.CompareStateResponse{}, nil
+	}
+	if bytes.Equal(region.DataEpoch, r.DataEpoch) && !bytes.Equal(hash[:], r.Hash) {
+		wait.Signal(c.due)
+	}
+	return &clusterpb.CompareStateResponse{Known: true, Hash: hash[:], DataEpoch: region.DataEpoch}, nil
+}

@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/raftlog"
+)
+
+// readIndex is freshness through the leader: it proves that it still leads and
+// names the index that its state had before the proof. Reads are linearizable.
+// Concurrent reads share a round trip; each waits for a round that began after
+// itself, and no index outlives its round.
+type readIndex struct {
+	node *Node
+
+	mu      sync.Mutex
+	waiting *readRound // begins when the round under way ends
+	running bool
+}
+
+// readRound is one question to the leader on behalf of all who wait for it.
+type readRound struct {
+	done  chan struct{}
+	index uint64
+	err   error
+}
+
+// admit returns once this node's state has reached the leader's index.
+func (r *readIndex) admit(ctx context.Context, _ bool) error {
+	n := r.node
+	caller := ctx
+	if len(n.raft.OtherVoters()) == 0 && n.leadership.term() != nil {
+		// The only voter: nobody else can lead, and every acknowledged write is in
+		// the state already.
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
+	defer cancel()
+	retry := newRetryBackoff()
+	for {
+		index, err := r.shared(ctx)
+		if err == nil {
+			err = n.machine.applied.Wait(ctx, index)
+		}
+		if err == nil {
+			return nil
+		}
+		if n.life.Ctx.Err() != nil {
+			return ErrStopped
+		}
+		if !retry.WaitOr(ctx, n.raft.KnownLeader().Ctx.Done()) {
+			if caller.Err() != nil {
+				return fmt.Errorf("%w: %w", ErrUnavailable, caller.Err())
+			}
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+	}
+}
+
+// check has nothing to refuse: a view is never older than what admit has waited for.
+func (r *readIndex) check(uint64) bool { return true }
+
+// shared joins the next round.
+func (r *readIndex) shared(ctx context.Context) (uint64, error) {
+	r.mu.Lock()
+	if r.waiting == nil {
+		r.waiting = &readRound{done: make(chan struct{})}
+	}
+	round := r.waiting
+	if !r.running {
+		if !r.node.life.Go(r.run) {
+			r.mu.Unlock()
+			return 0, ErrStopped
+		}
+		r.running = true
+	}
+	r.mu.Unlock()
+	select {
+	case <-round.done:
+		return round.index, round.err
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+// run does rounds one after the other until nobody waits.
+func (r *readIndex) run() {
+	for {
+		r.mu.Lock()
+		round := r.waiting
+		r.waiting = nil
+		if round == nil {
+			r.running = false
+			r.mu.Unlock()
+			return
+		}
+		r.mu.Unlock()
+		started := time.Now()
+		round.index, round.err = r.ask()
+		r.node.metrics.readRound(time.Since(started), round.err)
+		close(round.done)
+	}
+}
+
+// ask does one round: here when this node leads, else at the leader.
+func (r *readIndex) ask() (uint64, error) {
+	n := r.node
+	ctx, cancel := context.WithTimeout(n.life.Ctx, 2*n.cfg.Timing.Heartbeat)
+	defer cancel()
+	leader := n.raft.KnownLeader()
+	switch leader.Id {
+	case "":
+		return 0, nodeerr.ErrNoLeader
+	case n.cfg.NodeID:
+		return r.leaderIndex(ctx)
+	}
+	ctx, end := leader.Bind(ctx)
+	defer end()
+	answer, err := n.peers.Client(leader.Id).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
+	if err != nil {
+		return 0, err
+	}
+	if !answer.Leading {
+		return 0, nodeerr.ErrNotLeader
+	}
+	return answer.Index, nil
+}
+
+// leaderIndex returns an index that covers every write acknowledged before the
+// call, and whatever a read on any node has shown before it. Order matters: the index is read first, and then the
+// proof that no later leader existed at that moment.
+func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
+	n := r.node
+	t := n.leadership.term()
+	if t == nil {
+		return 0, nodeerr.ErrNotLeader
+	}
+	index, err = r.committedIndex()
+	if err != nil {
+		return 0, err
+	}
+	if err := t.confirm.Quorum(ctx, t.ctx); err != nil {
+		return 0, fmt.Errorf("%w: %w", nodeerr.ErrNotLeader, err)
+	}
+	if !n.raft.Leading(t.number) {
+		return 0, nodeerr.ErrNotLeader
+	}
+	return index, nil
+}
+
+// committedIndex is the FSM index of the newest entry that is known to be
+// committed, whether it is applied here or not: a follower may have applied it,
+// and shown it, before this leader.
+func (r *readIndex) committedIndex() (uint64, error) {
+	n := r.node
+	committed := n.raft.CommitIndex()
+	applied := n.machine.applied.Load()
+	for i := committed; i > applied; i-- {
+		var entry raft.Log
+		if err := n.raftLog.GetLog(i, &entry); err != nil {
+			if raftlog.IsMissing(err) {
+				break // compacted, so applied meanwhile
+			}
+			return 0, err
+		}
+		// No state machine reaches the index of any other entry.
+		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
+			return i, nil
+		}
+	}
+	return max(applied, n.machine.applied.Load()), nil
+}
+
+func (s *internode) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
+	n := s.node
+	if !n.life.Running.Load() || n.life.Err() != nil || n.leadership.term() == nil {
+		return &clusterpb.ReadIndexResponse{}, nil
+	}
+	index, err := n.reader.byLeader.shared(ctx)
+	switch {
+	case err == nil:
+	case nodeerr.IsTransient(err):
+		return &clusterpb.ReadIndexResponse{}, nil
+	default:
+		n.calmLog.Error("a read index was not found out", "error", err)
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	return &clusterpb.ReadIndexResponse{Leading: true, Index: index}, nil
+}

@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lease"
+	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/transport"
+)
+
+// internode answers the other nodes of the region. Who may ask for what is
+// settled before, by admitted.
+type internode struct {
+	clusterpb.UnimplementedInternodeServer
+	node *Node
+}
+
+func (s *internode) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
+	data, err := json.Marshal(s.node.Status())
+	if err != nil {
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	return &clusterpb.DescribeResponse{StatusJson: data}, nil
+}
+
+// Greet serves the handshake between the voters that form a region.
+func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
+	return s.node.formation.Greet(ctx, r)
+}
+
+// CompareState returns this node's state hash at the sender's index.
+func (s *internode) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+	return s.node.comparer.CompareState(ctx, r)
+}
+
+// Recall serves a query for node-local data.
+func (s *internode) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
+	return s.node.queries.ServeRecall(ctx, r)
+}
+
+// FetchState streams a snapshot to a node that has lost its state.
+func (s *internode) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+	return s.node.snapshots.FetchState(r, stream)
+}
+
+// Enter answers the greeting of a node that starts, or hears no leader.
+func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+	if !s.node.identity.IsFormed() { // a folder that was wiped would testify that nothing has happened
+		return nil, nodeerr.ErrNotRunning
+	}
+	return s.node.gate.Load().Answer(ctx, transport.Sender(ctx), r)
+}
+
+// Identify says which process of this node answers here.
+func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
+	if !s.node.identity.IsFormed() { // nor does it make a copy of the node that has the data
+		return nil, nodeerr.ErrNotRunning
+	}
+	return s.node.gate.Load().Identify(), nil
+}
+
+func (s *internode) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
+	if !s.node.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
+	}
+	return s.node.certificates.Look(ctx, r)
+}
+
+// Confirm answers with the term after the question came in: no vote beyond it
+// was given before.
+func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
+	n := s.node
+	if !n.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
+	}
+	horizon, err := n.horizon.Own()
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.ConfirmResponse{
+		Term:          n.raft.CurrentTerm(),
+		WallUnixMs:    n.cfg.Now().UnixMilli(),
+		HorizonUnixMs: horizon,
+	}, nil
+}
+
+func (s *internode) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) (*clusterpb.HandOverResponse, error) {
+	if !s.node.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
+	}
+	return &clusterpb.HandOverResponse{}, s.node.raft.TransferTo(ctx, r.To)
+}
+
+// Renew, Ack and Left are the messages of the lease layer.
+
+func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
+	sender := transport.Sender(ctx)
+	n := s.node
+	if !n.life.Running.Load() {
+		return nil, nodeerr.ErrNotRunning
+	}
+	if r.Applied > n.Applied() {
+		// Who has more than was committed is of another history, and ends at the next entries (ErrForked).
+		if committed, err := n.reader.byLeader.committedIndex(); err != nil || r.Applied > committed {
+			return &clusterpb.RenewResponse{}, err
+		}
+	}
+	n.writer.disks.Record(sender, r.DiskLow, n.cfg.BootTime())
+	n.gate.Load().Applied(sender, r.Applied)
+	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
+		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,
+		Echo: lease.Echo{Term: r.EchoTerm, Sent: lease.Instant(r.EchoSent)}, Age: time.Duration(r.Age),
+	})
+	if !ok {
+		return &clusterpb.RenewResponse{}, nil
+	}
+	return &clusterpb.RenewResponse{
+		Granted: true, Term: g.Term, Sent: int64(g.Sent), Start: g.Name.Start, Seq: g.Name.Seq,
+		MinView: g.MinView, Length: int64(g.Length),
+	}, nil
+}
+
+func (s *internode) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
+	sender := transport.Sender(ctx)
+	if s.node.life.Running.Load() {
+		s.node.leases.layer.OnAck(lease.NodeID(sender), lease.Ack{Applied: r.Applied})
+	}
+	return &clusterpb.AckResponse{}, nil
+}
+
+func (s *internode) Left(ctx context.Context, r *clusterpb.LeftRequest) (*clusterpb.LeftResponse, error) {
+	sender := transport.Sender(ctx)
+	if s.node.life.Running.Load() {
+		s.node.leases.layer.OnLeft(lease.NodeID(sender), lease.Left{Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}})
+	}
+	return &clusterpb.LeftResponse{}, nil
+}

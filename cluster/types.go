@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"meridian/cluster/internal/events"
+	"meridian/cluster/internal/featurelevel"
+	"meridian/cluster/internal/membership"
+	"meridian/cluster/internal/peerquery"
+	"meridian/store/storepb"
+)
+
+// Membership offers the operations that inspect and change the region's members: Survey, Invite, Assign,
+// TransferLeader, Revoke, Renew and ImportAuthority. They work on any node. See [Node.Membership].
+type Membership = membership.Membership
+
+// Survey is the desired and the actual membership at one index, with the status that each member has reported.
+type Survey = membership.Survey
+
+// Certified is a member's response to a request to check or renew its certificates.
+type Certified = membership.Certified
+
+// Import describes the import of a CA.
+type Import = membership.Import
+
+// ErrRevokesItself means that a node was asked to revoke its own id. The caller must ask another node.
+var ErrRevokesItself = membership.ErrRevokesItself
+
+// Levels summarizes the feature levels that the region uses and that its members' builds support.
+type Levels = featurelevel.Levels
+
+// LevelError rejects a command that needs a higher feature level than the region has. The write was not started.
+type LevelError = featurelevel.LevelError
+
+// RaiseTo returns the body of the command that raises the region's feature level.
+func RaiseTo(level uint32) *storepb.Command_RaiseFeatureLevel { return featurelevel.RaiseTo(level) }
+
+// Topic names a kind of peer query: a request for data that each node keeps for itself, outside the replicated state.
+type Topic = peerquery.Topic
+
+// Memory is a node's handler for the peer queries of one topic. See [Node.SetMemory].
+type Memory = peerquery.Memory
+
+// Recalled is one member's response to a peer query. See [Node.Recall].
+type Recalled = peerquery.Recalled
+
+// Event is something that happened to the region's data as a whole, such as a restore.
+type Event = events.Event
+
+// EventRecorder is implemented by a [Recorder] that also writes audit records for events.
+type EventRecorder = events.EventRecorder
+
+// RecordedActions returns the audit actions of events and of membership changes.
+func RecordedActions() []string { return events.RecordedActions() }

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/internal/diskspace"
+	"meridian/store/storepb"
+)
+
+// votersWithSpace is withSpace for the other voters of an open term.
+func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
+	n := w.node
+	return w.disks.WithSpace(n.raft.OtherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
+}
+
+// blockingDisk returns the node whose disk is why this leader takes no writes,
+// empty while it does.
+func (w *writer) blockingDisk(t *openTerm) string {
+	n := w.node
+	if n.disk.Low() {
+		return n.cfg.NodeID
+	}
+	free, full := w.votersWithSpace(t)
+	if full == "" || diskspace.MajorityHasSpace(len(n.raft.OtherVoters())+1, len(free)+1) {
+		return ""
+	}
+	return full
+}
+
+// CheckSpace returns a *DiskFullError if this node should not even record an attempt at a command. low says that the
+// node's disk is below its low-water mark. A leader then rejects most writes. A follower passes them on while it has
+// half of that space, because the region may still take them.
+func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
+	low = n.disk.Low()
+	left, least := n.disk.Room()
+	switch id := n.cfg.NodeID; {
+	case !low || diskspace.AllowedOnLowDisk(c):
+		return low, nil
+	case n.leadership.term() != nil:
+		return low, &DiskFullError{Leader: id, Node: id}
+	case left < least/2:
+		return low, &DiskFullError{Node: id}
+	}
+	return low, nil
+}
+
+// leaveFullDisk hands leadership to a node whose disk has space, when this one's
+// stays low and a majority has space without it.
+func (w *writer) leaveFullDisk(t *openTerm) {
+	n := w.node
+	free, _ := w.votersWithSpace(t)
+	if !n.disk.StaysLow() || len(free) <= (len(n.raft.OtherVoters())+1)/2 {
+		return
+	}
+	n.raft.GiveLeadership(t.ctx, free[0], "the disk of this leader stays nearly full")
+}
+
+// MajorityHasSpace reports whether withSpace voters are a majority of all voters. While some disk is nearly full, a
+// leader accepts writes only if a majority of the voters, itself included, is reachable and has free space.
+func MajorityHasSpace(voters, withSpace int) bool {
+	return diskspace.MajorityHasSpace(voters, withSpace)
+}
