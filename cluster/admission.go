@@ -29,12 +29,12 @@ func newGate(n *Node) *members.Gate {
 	})
 }
 
-// outgrown returns ErrOutgrown if the node's log has it as the only voter, and lacks the configuration by which others vote. It elects
+// checkOutgrown returns ErrOutgrown if the node's log has it as the only voter, and lacks the configuration by which others vote. It elects
 // itself without asking anybody, so that no rule about votes can stop it, and may have done so already.
-func (n *Node) outgrown() error {
+func (n *Node) checkOutgrown() error {
 	index := n.members.Index()
 	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m protocol.Peer) bool { return m.Voter })
-	if own := (leaseSurroundings{n}).Latest(); others && index > own.Index && slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)}) {
+	if own := (leaseEnv{n}).Latest(); others && index > own.Index && slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)}) {
 		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.StaysAway)
 	}
 	return nil
@@ -43,7 +43,7 @@ func (n *Node) outgrown() error {
 // watchOutgrown is for a disk that knows of no others, and hears of them when they greet it.
 func (n *Node) watchOutgrown(ctx context.Context) (err error) {
 	for err == nil && wait.Sleep(ctx, n.cfg.Timing.Heartbeat, nil) == nil {
-		err = n.outgrown()
+		err = n.checkOutgrown()
 	}
 	return err
 }

@@ -171,7 +171,7 @@ func (c *Config) address() string {
 	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
 }
 
-func (c *Config) firstMembers() (first []protocol.Peer) {
+func (c *Config) initialMembers() (first []protocol.Peer) {
 	for _, v := range c.Voters {
 		first = append(first, protocol.Peer{ID: v.ID, Address: v.Address, Voter: true})
 	}
@@ -181,21 +181,21 @@ func (c *Config) firstMembers() (first []protocol.Peer) {
 // Validate reports every mistake in c at once.
 func (c *Config) Validate() error {
 	var errs []error
-	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !ValidNodeID(c.NodeID) {
-		wrong("node id %q: 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit", c.NodeID)
+		report("node id %q: 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit", c.NodeID)
 	}
 	if !crypto.ValidRegion(c.Region) {
-		wrong("region %q is not a region's name", c.Region)
+		report("region %q is not a region's name", c.Region)
 	}
 	if c.Account == "" {
-		wrong("account is missing")
+		report("account is missing")
 	}
 	if c.DataDir == "" {
-		wrong("data folder is missing")
+		report("data folder is missing")
 	}
 	if c.KeyVersions < 0 {
-		wrong("limit of key versions: %d is negative", c.KeyVersions)
+		report("limit of key versions: %d is negative", c.KeyVersions)
 	}
 	errs = append(errs, CheckVoters(c.NodeID, c.Voters)...)
 	if err := c.Transport.Validate(); err != nil {
@@ -204,18 +204,18 @@ func (c *Config) Validate() error {
 	t := c.Timing
 	for _, d := range []time.Duration{t.Heartbeat, t.LeaderLease, t.Commit, t.Hold, t.Lease, t.LeaseMargin, t.LeaseRenewal, t.LeaseWait, t.SnapshotInterval, t.SnapshotMaxAge, t.Jobs, t.CheckDelay, t.StateCheck, t.MinIndexWait, c.Disk.StallLimit} {
 		if d < 0 {
-			wrong("a duration is negative: %v", d)
+			report("a duration is negative: %v", d)
 		}
 	}
 	if t.Heartbeat != 0 && t.LeaderLease > t.Heartbeat {
-		wrong("leader lease %v is longer than the heartbeat timeout %v", t.LeaderLease, t.Heartbeat)
+		report("leader lease %v is longer than the heartbeat timeout %v", t.LeaderLease, t.Heartbeat)
 	}
 	if t.Heartbeat != 0 && t.Heartbeat < 5*time.Millisecond || t.LeaderLease != 0 && t.LeaderLease < 5*time.Millisecond {
-		wrong("heartbeat timeout and leader lease must be at least 5ms")
+		report("heartbeat timeout and leader lease must be at least 5ms")
 	}
 	t.setDefaults()
 	if t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
-		wrong("lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, or an election outlives the lease", t.Lease, t.LeaseRenewal, t.Heartbeat)
+		report("lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, or an election outlives the lease", t.Lease, t.LeaseRenewal, t.Heartbeat)
 	}
 	return errors.Join(errs...)
 }
@@ -224,29 +224,29 @@ func (c *Config) Validate() error {
 // as node sees them.
 func CheckVoters(node string, voters []Voter) []error {
 	var errs []error
-	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if len(voters) > MaxVoters {
-		wrong("%d voters, at most %d", len(voters), MaxVoters)
+		report("%d voters, at most %d", len(voters), MaxVoters)
 	}
 	ids := map[string]bool{}
 	addresses := map[string]bool{}
 	for _, v := range voters {
 		if !ValidNodeID(v.ID) {
-			wrong("voter %q is not a node id", v.ID)
+			report("voter %q is not a node id", v.ID)
 		}
 		if _, port, err := net.SplitHostPort(v.Address); err != nil || port == "" || port == "0" {
-			wrong("voter %q: address %q is not host:port", v.ID, v.Address)
+			report("voter %q: address %q is not host:port", v.ID, v.Address)
 		}
 		if ids[v.ID] {
-			wrong("voter %q is listed twice", v.ID)
+			report("voter %q is listed twice", v.ID)
 		}
 		if addresses[v.Address] {
-			wrong("address %q is listed twice", v.Address)
+			report("address %q is listed twice", v.Address)
 		}
 		ids[v.ID], addresses[v.Address] = true, true
 	}
 	if len(voters) > 0 && !ids[node] {
-		wrong("this node, %q, is not among the voters", node)
+		report("this node, %q, is not among the voters", node)
 	}
 	return errs
 }

@@ -16,14 +16,14 @@ import (
 )
 
 // ReadTries is how often a read does its work at the most.
-const ReadTries = readTries
+const ReadTries = maxReadAttempts
 
 // JobBatch is how many keys the leader's jobs take in one go.
 const JobBatch = jobs.Batch
 
 // NeedLevel refuses as a command does that needs a feature level.
 func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
-	return n.levels.NeedLevel(ctx, level)
+	return n.levels.Require(ctx, level)
 }
 
 // StateHash returns index and hash of the node's state as it is.
@@ -37,13 +37,13 @@ func (n *Node) StateHash() (index uint64, hash [32]byte) {
 }
 
 // Pending is the number of Raft operations in flight.
-func (n *Node) Pending() int { return n.raft.Pending.Count() }
+func (n *Node) Pending() int { return n.raft.InFlight.Count() }
 
 // Configurations returns the indexes of the latest and of the applied
 // configuration, as the lease layer sees them.
 func (n *Node) Configurations() (latest, applied uint64) {
-	members, _ := leaseSurroundings{n}.Configuration()
-	return leaseSurroundings{n}.Latest().Index, members.Index
+	members, _ := leaseEnv{n}.Configuration()
+	return leaseEnv{n}.Latest().Index, members.Index
 }
 
 // ReadUnchecked is Read without a look at a lease, to measure what that costs.
@@ -53,17 +53,17 @@ func (n *Node) ReadUnchecked(ctx context.Context, f func(*store.View) error) err
 
 // ReadOvertaken is a Read that finds each of its views too old.
 func (n *Node) ReadOvertaken(ctx context.Context, f func(*store.View) error) error {
-	return (&reader{node: n, byLease: overtaken{}}).read(ctx, ReadOptions{}, f)
+	return (&reader{node: n, byLease: alwaysStale{}}).read(ctx, ReadOptions{}, f)
 }
 
-type overtaken struct{ unchecked }
+type alwaysStale struct{ unchecked }
 
-func (overtaken) check(uint64) bool { return false }
+func (alwaysStale) isFresh(uint64) bool { return false }
 
 type unchecked struct{}
 
 func (unchecked) admit(context.Context, bool) error { return nil }
-func (unchecked) check(uint64) bool                 { return true }
+func (unchecked) isFresh(uint64) bool               { return true }
 
 // SendAgain has the leader n ask another node whether its log follows on behind its
 // newest snapshot, as it does when an answer was lost.
@@ -148,7 +148,7 @@ func (n *Node) sendAll(commands ...[]byte) (outcomes []string) {
 	for _, data := range commands {
 		batch = append(batch, newProposal(data, time.Now().Add(n.cfg.Timing.Hold)))
 	}
-	for _, a := range n.writer.send(n.raft.KnownLeader(), batch) {
+	for _, a := range n.writer.send(n.raft.CurrentLeader(), batch) {
 		outcomes = append(outcomes, a.outcome.String())
 	}
 	return outcomes
@@ -180,12 +180,12 @@ func (n *Node) ForwardPadded(c *storepb.Command, size int) (outcome string, err 
 }
 
 // Waiting is the number of writes under way at this leader.
-func (n *Node) Waiting() int64 { return n.writer.waiting.Load() }
+func (n *Node) Waiting() int64 { return n.writer.pending.Load() }
 
 // LastStamp is the stamp of the newest write that was given to Raft, in Unix
 // milliseconds.
 func (n *Node) LastStamp() int64 {
-	return n.writer.stamps.Last()
+	return n.writer.clock.Last()
 }
 
 // Timeouts is how long Raft waits for a leader here.

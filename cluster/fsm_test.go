@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
@@ -20,8 +21,8 @@ import (
 	"meridian/store/storetest"
 )
 
-// newMachine is a state machine of its own, over a new state or the given one.
-func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
+// newTestFSM is a state machine of its own, over a new state or the given one.
+func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 	t.Helper()
 	if s == nil {
 		var err error
@@ -30,13 +31,19 @@ func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
 		}
 		t.Cleanup(func() { _ = s.Close() })
 	}
-	book, err := members.OpenBook(raftlog.Values{StableStore: raft.NewInmemStore()}, nil, boottime.Now)
+	cfg := &datadir.Config{NodeID: "a", Region: "r1", Disk: DefaultDisk()}
+	log, id, err := datadir.OpenOfflineLog(cfg, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &machine{backups: newBackups(new(Node)).service, ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
-		found: func([]byte, []byte) error { return nil }, changed: func(...crypto.KeyID) {},
-		reseated: func() {}, moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
+	t.Cleanup(func() { _ = log.Close() })
+	book, err := members.OpenBook(id.Stable, nil, boottime.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &fsm{backups: newBackups(new(Node)).service, ctx: t.Context(), store: s, watchdog: disk.NewWatchdog(time.Second, nil), fail: fail,
+		bindCluster: func([]byte, []byte) error { return nil }, invalidateKeys: func(...crypto.KeyID) {},
+		onMembershipChange: func() {}, onApplied: func() {}, members: book, onCommit: func(uint64, uint64) {}, idle: func() bool { return true }}
 }
 
 // noConfiguration is an entry that leaves the state as it is, but for the index.
@@ -48,7 +55,7 @@ func noConfiguration(index uint64) *raft.Log {
 // process once, and nothing is applied after it.
 func TestFaultInApplyStopsTheMachine(t *testing.T) {
 	var faults []error
-	m := newMachine(t, nil, func(err error) { faults = append(faults, err) })
+	m := newTestFSM(t, nil, func(err error) { faults = append(faults, err) })
 	good := noConfiguration(1)
 	if answer := m.ApplyBatch([]*raft.Log{good})[0]; answer != nil {
 		t.Fatalf("configuration: %v", answer)
@@ -79,7 +86,7 @@ func TestFaultInApplyStopsTheMachine(t *testing.T) {
 func TestSnapshotOfALaterBuildStopsTheMachine(t *testing.T) {
 	var faults []error
 	fail := func(err error) { faults = append(faults, err) }
-	ahead, behind := newMachine(t, nil, fail), newMachine(t, nil, fail)
+	ahead, behind := newTestFSM(t, nil, fail), newTestFSM(t, nil, fail)
 	ahead.ApplyBatch([]*raft.Log{noConfiguration(1), noConfiguration(2)})
 	behind.ApplyBatch([]*raft.Log{noConfiguration(1)})
 	sn, err := ahead.Snapshot()
@@ -108,9 +115,9 @@ func TestSnapshotOfALaterBuildStopsTheMachine(t *testing.T) {
 
 func TestNoSnapshotWhileTheLogIsReplayed(t *testing.T) {
 	fail := func(err error) { t.Error(err) }
-	first := newMachine(t, nil, fail)
+	first := newTestFSM(t, nil, fail)
 	first.ApplyBatch([]*raft.Log{noConfiguration(1), noConfiguration(2), noConfiguration(3)})
-	again := newMachine(t, first.store, fail)
+	again := newTestFSM(t, first.store, fail)
 	again.ApplyBatch([]*raft.Log{noConfiguration(1), noConfiguration(2)})
 	if _, err := again.Snapshot(); err == nil {
 		t.Fatal("snapshot labelled 2 with the content of 3")
@@ -127,12 +134,12 @@ func TestNoSnapshotWhileTheLogIsReplayed(t *testing.T) {
 // something. Meanwhile that one may wait for a snapshot of the leader's to be
 // restored, which must not wait for the other.
 func TestRestoreTakesALentSnapshotBack(t *testing.T) {
-	apply := func(m *machine, to uint64) {
+	apply := func(m *fsm, to uint64) {
 		for i := uint64(1); i <= to; i++ {
 			m.ApplyBatch([]*raft.Log{noConfiguration(i)})
 		}
 	}
-	takeSnapshot := func(m *machine) raft.FSMSnapshot {
+	takeSnapshot := func(m *fsm) raft.FSMSnapshot {
 		sn, err := m.Snapshot()
 		if err != nil {
 			t.Fatal(err)
@@ -140,7 +147,7 @@ func TestRestoreTakesALentSnapshotBack(t *testing.T) {
 		t.Cleanup(sn.Release) // else the store does not close after a failure
 		return sn
 	}
-	restore := func(m *machine, content []byte) (done chan error) {
+	restore := func(m *fsm, content []byte) (done chan error) {
 		done = make(chan error, 1)
 		go func() { done <- m.Restore(io.NopCloser(bytes.NewReader(content))) }()
 		return done
@@ -156,7 +163,7 @@ func TestRestoreTakesALentSnapshotBack(t *testing.T) {
 		}
 	}
 	fail := func(err error) { t.Error(err) }
-	leader, follower := newMachine(t, nil, fail), newMachine(t, nil, fail)
+	leader, follower := newTestFSM(t, nil, fail), newTestFSM(t, nil, fail)
 	apply(leader, 5)
 	var newer, newest memorySink
 	sn := takeSnapshot(leader)
@@ -175,7 +182,7 @@ func TestRestoreTakesALentSnapshotBack(t *testing.T) {
 	lent := takeSnapshot(follower)
 	await(restore(follower, newer.Bytes()))
 	var sink memorySink
-	if err := lent.Persist(&sink); !errors.Is(err, snapshot.ErrTakenBack) || !sink.cancelled {
+	if err := lent.Persist(&sink); !errors.Is(err, snapshot.ErrSuperseded) || !sink.cancelled {
 		t.Errorf("an overtaken snapshot was written: %v", err)
 	}
 	lent.Release()

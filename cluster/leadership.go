@@ -25,26 +25,26 @@ type leadership struct {
 // openTerm is a term that this node leads and whose barrier it has applied, so
 // that its state covers everything that earlier leaders can have acknowledged.
 type openTerm struct {
-	number  uint64
-	opened  lease.Instant
-	confirm *quorum.Confirmer
-	clocks  *clockguard.ClockWatch
-	ctx     context.Context
-	close   context.CancelFunc
+	number    uint64
+	opened    lease.Instant
+	confirmer *quorum.Confirmer
+	clocks    *clockguard.Monitor
+	ctx       context.Context
+	cancel    context.CancelFunc
 }
 
-// term returns the open term, nil while the node does not lead one.
-func (l *leadership) term() *openTerm {
+// current returns the open term, nil while the node does not lead one.
+func (l *leadership) current() *openTerm {
 	n := l.node
-	if t := l.open.Load(); t != nil && n.raft.Leading(t.number) {
+	if t := l.open.Load(); t != nil && n.raft.Leads(t.number) {
 		return t
 	}
 	return nil
 }
 
-// lead owns the open term: it opens one after each election that the node wins
+// run owns the open term: it opens one after each election that the node wins
 // and closes it when the node steps down.
-func (l *leadership) lead(ctx context.Context, notify <-chan bool) {
+func (l *leadership) run(ctx context.Context, notify <-chan bool) {
 	n := l.node
 	for {
 		select {
@@ -56,7 +56,7 @@ func (l *leadership) lead(ctx context.Context, notify <-chan bool) {
 			if !won {
 				continue
 			}
-			n.unheard.CampaignAsUsual()
+			n.checkQuorum.RestoreTimeouts()
 			l.openWhileLeading(ctx)
 		}
 	}
@@ -66,7 +66,7 @@ func (l *leadership) lead(ctx context.Context, notify <-chan bool) {
 func (l *leadership) openWhileLeading(ctx context.Context) {
 	n := l.node
 	const pause = 50 * time.Millisecond
-	for number := n.raft.CurrentTerm(); n.raft.Leading(number) && ctx.Err() == nil; {
+	for number := n.raft.CurrentTerm(); n.raft.Leads(number) && ctx.Err() == nil; {
 		err := l.openTerm(ctx, number)
 		if err == nil {
 			return
@@ -85,18 +85,18 @@ func (l *leadership) openTerm(ctx context.Context, number uint64) error {
 	if err := n.raft.CommitBarrier(ctx); err != nil {
 		return err
 	}
-	if !n.raft.Leading(number) {
+	if !n.raft.Leads(number) {
 		return raft.ErrLeadershipLost
 	}
-	last, err := store.FromView(n.store, clockguard.LastStamp)
+	last, err := store.FromView(n.store, clockguard.LastTimestamp)
 	if err != nil {
 		return err
 	}
-	n.writer.stamps.Raise(last)
+	n.writer.clock.Raise(last)
 
 	t := &openTerm{number: number, opened: n.cfg.BootTime()}
-	t.ctx, t.close = context.WithCancel(ctx)
-	t.confirm = quorum.ForTerm(t.ctx, number, quorum.PollerConfig{
+	t.ctx, t.cancel = context.WithCancel(ctx)
+	t.confirmer = quorum.ForTerm(t.ctx, number, quorum.Config{
 		OtherVoters: n.raft.OtherVoters,
 		Heartbeat:   n.cfg.Timing.Heartbeat,
 		Now:         n.cfg.Now,
@@ -104,71 +104,71 @@ func (l *leadership) openTerm(ctx context.Context, number uint64) error {
 		Members:     n.members,
 		Peers:       n.peers,
 	})
-	t.clocks = clockguard.NewClockWatch(clockguard.ClockWatchConfig{
+	t.clocks = clockguard.NewMonitor(clockguard.MonitorConfig{
 		Term:      t.ctx,
-		Confirmer: t.confirm,
-		Clock:     n.writer.stamps,
-		Guard:     n.horizon,
+		Confirmer: t.confirmer,
+		Clock:     n.writer.clock,
+		Guard:     n.clockGuard,
 		Heartbeat: n.cfg.Timing.Heartbeat,
-		SetAlarm:  n.metrics.clockAlarm,
+		SetAlarm:  n.metrics.setClockAlarm,
 		Now:       n.cfg.Now,
 		Logger:    n.log,
 	})
 	if !n.leases.layer.OpenTerm(opening) {
-		t.close()
+		t.cancel()
 		return raft.ErrLeadershipLost
 	}
 	l.open.Store(t)
 	n.leases.leaderChanged()
-	n.log.Info("leading", "term", number, "applied", n.machine.applied.Load())
-	n.life.Go(func() { n.unheard.Watch(t.ctx) })
+	n.log.Info("leading", "term", number, "applied", n.fsm.applied.Load())
+	n.life.Go(func() { n.checkQuorum.Watch(t.ctx) })
 	n.life.Go(func() { l.runLeaderJobs(t) })
-	n.life.Go(l.newSteward(t).Run)
+	n.life.Go(l.newReconciler(t).Run)
 	return nil
 }
 
 func (l *leadership) closeTerm() {
 	n := l.node
 	if t := l.open.Swap(nil); t != nil {
-		t.close()
+		t.cancel()
 	}
 	n.leases.layer.CloseTerm()
 }
 
-func (l *leadership) newSteward(t *openTerm) *membership.Steward {
+func (l *leadership) newReconciler(t *openTerm) *membership.Reconciler {
 	n := l.node
-	cfg := membership.StewardConfig{
+	cfg := membership.LeaderConfig{
 		Term:          t.ctx,
-		IsTermOpen:    func() bool { return l.term() == t },
+		IsTermOpen:    func() bool { return l.current() == t },
 		Changed:       n.membershipChanged,
 		IdleInterval:  n.cfg.Timing.Jobs,
 		Leases:        n.leases.layer,
 		BootTime:      n.cfg.BootTime,
-		LimitedLogger: n.calmLog,
+		LimitedLogger: n.limitedLog,
 	}
 	if n.cfg.Recorder != nil {
 		cfg.RecordStep = n.cfg.Recorder.Steps
 	}
-	return membership.NewSteward(n.membership, cfg)
+	return membership.NewReconciler(n.membership, cfg)
 }
 
 // runLeaderJobs makes the region if need be, then looks for what is due, for as
 // long as the term is open.
 func (l *leadership) runLeaderJobs(t *openTerm) {
 	n := l.node
-	defer n.metrics.notLeading()
+	defer n.metrics.resetLeaderMetrics()
 	t.clocks.AgreedTime()
-	if !n.formation.KeepMakingRegion(t.ctx) {
+	if !n.formation.EnsureRegion(t.ctx) {
 		return
 	}
-	due := l.jobsOf(t)
-	complain := func(what string, err error) {
+	due := l.newJobs(t)
+	logError := func(what string, err error) {
 		if err != nil && t.ctx.Err() == nil {
 			n.log.Warn(what, "error", err)
 		}
 	}
-	complain("the feature level was not raised", n.levels.RaiseSettledLevel(t.ctx))
-	complain("no transport key yet", due.EnsureTransportKey())
+	logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
+	logError("no transport key yet", due.EnsureTransportKey())
 	ticker := time.NewTicker(n.cfg.Timing.Jobs)
 	defer ticker.Stop()
 	for {
@@ -178,30 +178,30 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 		case <-t.ctx.Done():
 			return
 		}
-		n.writer.leaveFullDisk(t)
+		n.writer.stepDownIfDiskLow(t)
 		if !n.disk.Low() {
-			complain("the feature level was not raised", n.levels.RaiseSettledLevel(t.ctx))
+			logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
 		}
-		complain("work that is due was not finished", due.Do(t.clocks.AgreedTime()))
+		logError("work that is due was not finished", due.Do(t.clocks.AgreedTime()))
 	}
 }
 
-func (l *leadership) jobsOf(t *openTerm) *jobs.Jobs {
+func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
 		Region: n.cfg.Region, KeyVersions: n.cfg.KeyVersions, KeyLimit: n.cfg.Keys, Hold: n.cfg.Timing.Hold, BootTime: n.cfg.BootTime,
 		Logger: n.log, Metrics: n.metrics.jobs, Store: n.store, Keys: n.Material, Propose: n.Propose, DiskLow: n.disk.Low,
-		Released: func(ctx context.Context, index uint64) error { return l.released(ctx, t.number, index) },
+		Released: func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
 	})
 }
 
-// released waits until no node can answer from before an index, which this node
+// awaitRelease waits until no node can answer from before an index, which this node
 // has applied.
-func (l *leadership) released(ctx context.Context, term, index uint64) error {
+func (l *leadership) awaitRelease(ctx context.Context, term, index uint64) error {
 	n := l.node
 	done := make(chan error, 1)
 	n.leases.layer.Await(term, index, func(err error) { done <- err })
-	n.leases.tick()
+	n.leases.wakeLoop()
 	select {
 	case err := <-done:
 		return err

@@ -26,21 +26,21 @@ type leases struct {
 	wake  chan struct{} // the loop has something to look at
 	acks  chan struct{} // a follower's state has moved on
 
-	unanswered atomic.Pointer[string] // who did not answer the last renewal, and why; nil: somebody did
+	renewalError atomic.Pointer[string] // who did not answer the last renewal, and why; nil: somebody did
 }
 
 func newLeases(n *Node) (*leases, error) {
 	t := n.cfg.Timing
-	around := leaseSurroundings{n}
+	env := leaseEnv{n}
 	layer, err := lease.New(lease.Config{
 		Self:    lease.NodeID(n.cfg.NodeID),
 		Start:   n.Process(),
 		Length:  t.Lease,
 		Margin:  t.LeaseMargin,
 		Renewal: t.LeaseRenewal,
-		Clock:   around,
-		Raft:    around,
-		Machine: around,
+		Clock:   env,
+		Raft:    env,
+		Machine: env,
 	})
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func newLeases(n *Node) (*leases, error) {
 // longer than Timing.LeaseWait: a node that is cut off refuses, so that its
 // caller asks another.
 func (l *leases) admit(ctx context.Context, again bool) error {
-	if !again && l.layer.Promising(l.node.machine.applied.Load()) {
+	if !again && l.layer.Promising(l.node.fsm.applied.Load()) {
 		return nil
 	}
 	return l.await(ctx)
@@ -62,18 +62,18 @@ func (l *leases) admit(ctx context.Context, again bool) error {
 // await waits until the state is where a live grant wants it.
 func (l *leases) await(ctx context.Context) error {
 	n := l.node
-	if !l.layer.Live() && n.removed() {
+	if !l.layer.Live() && n.isLeaving() {
 		return errLeaving
 	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseWait)
 	defer cancel()
-	const lookInterval = 5 * time.Millisecond
-	ticker := time.NewTicker(lookInterval)
+	const pollInterval = 5 * time.Millisecond
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		floor, ok := l.layer.Floor()
-		if ok && n.machine.applied.Wait(ctx, floor) == nil {
+		if ok && n.fsm.applied.Wait(ctx, floor) == nil {
 			if l.layer.Live() {
 				return nil
 			}
@@ -84,8 +84,8 @@ func (l *leases) await(ctx context.Context) error {
 			if err := n.life.Err(); err != nil {
 				return err
 			}
-			n.metrics.leaseRefusals.Inc()
-			err := fmt.Errorf("%w: %s", ErrUnavailable, lacking(l.layer.Until(), n.cfg.BootTime()))
+			n.metrics.readsWithoutLease.Inc()
+			err := fmt.Errorf("%w: %s", ErrUnavailable, noLeaseReason(l.layer.Until(), n.cfg.BootTime()))
 			if gone := caller.Err(); gone != nil {
 				err = fmt.Errorf("%w: %w", err, gone)
 			}
@@ -95,8 +95,8 @@ func (l *leases) await(ctx context.Context) error {
 	}
 }
 
-// lacking says why a read was not admitted in time, by when the last grant ends.
-func lacking(until, now lease.Instant) string {
+// noLeaseReason says why a read was not admitted in time, by when the last grant ends.
+func noLeaseReason(until, now lease.Instant) string {
 	switch {
 	case until == lease.Never:
 		return "this node has no lease from a leader"
@@ -107,8 +107,8 @@ func lacking(until, now lease.Instant) string {
 	}
 }
 
-// check is the last thing before an answer.
-func (l *leases) check(viewIndex uint64) bool { return l.layer.MayAnswer(viewIndex) }
+// isFresh is the last thing before an answer.
+func (l *leases) isFresh(viewIndex uint64) bool { return l.layer.MayAnswer(viewIndex) }
 
 // run renews and releases in time, until ctx ends.
 func (l *leases) run(ctx context.Context) {
@@ -134,67 +134,67 @@ func (l *leases) run(ctx context.Context) {
 	}
 }
 
-// tick wakes the loop.
-func (l *leases) tick() { wait.Signal(l.wake) }
+// wakeLoop wakes the loop.
+func (l *leases) wakeLoop() { wait.Signal(l.wake) }
 
 // leaderChanged makes a renewal due at once.
 func (l *leases) leaderChanged() {
 	l.layer.RenewNow()
-	l.tick()
+	l.wakeLoop()
 }
 
 // renew sends one renewal; it is not repeated if it is lost.
 func (l *leases) renew(ctx context.Context) {
 	n := l.node
-	leader := n.raft.KnownLeader()
-	if leader.Id == n.cfg.NodeID {
+	leader := n.raft.CurrentLeader()
+	if leader.ID == n.cfg.NodeID {
 		l.layer.SelfGrant()
 		if l.layer.OpenedTerm() != 0 {
 			return
 		}
 	}
 	m, ok := l.layer.Renew()
-	if !ok || leader.Id == "" || leader.Id == n.cfg.NodeID {
+	if !ok || leader.ID == "" || leader.ID == n.cfg.NodeID {
 		return
 	}
 	n.life.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
 		defer cancel()
-		g, err := l.askRenewal(ctx, leader, m)
-		l.renewed(protocol.Peer{ID: leader.Id, Address: n.members.AddressOf(leader.Id)}, g, err)
+		g, err := l.sendRenewal(ctx, leader, m)
+		l.recordRenewal(protocol.Peer{ID: leader.ID, Address: n.members.AddressOf(leader.ID)}, g, err)
 		if err != nil || !g.Granted {
 			return
 		}
-		n.gate.Load().Applied(leader.Id, g.MinView)
+		n.gate.Load().Applied(leader.ID, g.MinView)
 		l.layer.OnGrant(lease.Grant{
 			Term: g.Term, Sent: lease.Instant(g.Sent), Name: lease.Name{Start: g.Start, Seq: g.Seq},
 			MinView: g.MinView, Length: time.Duration(g.Length),
 		})
 		if g.Length == 0 {
-			l.tick()
+			l.wakeLoop()
 		}
 	})
 }
 
-func (l *leases) askRenewal(ctx context.Context, leader *raftnode.KnownLeader, m lease.Renew) (*clusterpb.RenewResponse, error) {
+func (l *leases) sendRenewal(ctx context.Context, leader *raftnode.Leader, m lease.Renew) (*clusterpb.RenewResponse, error) {
 	n := l.node
-	return n.peers.Client(leader.Id).Renew(ctx, &clusterpb.RenewRequest{
+	return n.peers.Client(leader.ID).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
 		EchoTerm: m.Echo.Term, EchoSent: int64(m.Echo.Sent), Age: int64(m.Age),
 		DiskLow: n.disk.Low(),
 	})
 }
 
-// renewed counts what became of a renewal, and logs the first in a row that had no
+// recordRenewal counts what became of a renewal, and logs the first in a row that had no
 // answer.
-func (l *leases) renewed(leader protocol.Peer, g *clusterpb.RenewResponse, err error) {
+func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse, err error) {
 	n := l.node
 	switch {
 	case err != nil:
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
 		reason, _ := transport.Explain(err)
 		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.ID, leader.Address, reason)
-		if l.unanswered.Swap(&text) == nil && n.life.Ctx.Err() == nil {
+		if l.renewalError.Swap(&text) == nil && n.life.Ctx.Err() == nil {
 			n.log.Warn("a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err)
 		}
 		return
@@ -203,7 +203,7 @@ func (l *leases) renewed(leader protocol.Peer, g *clusterpb.RenewResponse, err e
 	default:
 		n.metrics.renewals.WithLabelValues(renewalDenied).Inc()
 	}
-	l.unanswered.Store(nil)
+	l.renewalError.Store(nil)
 }
 
 // sendAcks tells the leader of each move of this node's state: the newest index
@@ -216,23 +216,23 @@ func (l *leases) sendAcks(ctx context.Context) {
 			return
 		case <-l.acks:
 		}
-		leader := n.raft.KnownLeader()
-		if leader.Id == "" || leader.Id == n.cfg.NodeID {
+		leader := n.raft.CurrentLeader()
+		if leader.ID == "" || leader.ID == n.cfg.NodeID {
 			continue
 		}
 		ctx, end := leader.Bind(ctx)
 		call, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
 		// A lost ack is made up for by the next one, or by a renewal.
-		_, _ = n.peers.Client(leader.Id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.Load()})
+		_, _ = n.peers.Client(leader.ID).Ack(call, &clusterpb.AckRequest{Applied: n.fsm.applied.Load()})
 		cancel()
 		end()
 	}
 }
 
-// moved is called when new views show a higher index.
-func (l *leases) moved() {
+// onApplied is called when new views show a higher index.
+func (l *leases) onApplied() {
 	wait.Signal(l.acks)
-	l.tick()
+	l.wakeLoop()
 }
 
 // leave gives up the lease at a clean stop and tells the leader, so that no
@@ -241,57 +241,57 @@ func (l *leases) moved() {
 // carries the successor's term.
 func (l *leases) leave(ctx context.Context) {
 	n := l.node
-	leader := l.successor(ctx)
+	leader := l.awaitOtherLeader(ctx)
 	left := l.layer.Leave()
-	if leader.Id == "" || leader.Id == n.cfg.NodeID {
+	if leader.ID == "" || leader.ID == n.cfg.NodeID {
 		return
 	}
-	_, err := n.peers.Client(leader.Id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
+	_, err := n.peers.Client(leader.ID).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
 	if err != nil {
 		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
 	}
 }
 
-// successor waits, as long as an election usually takes, until another node than
+// awaitOtherLeader waits, as long as an election usually takes, until another node than
 // this one is known to lead. A node that goes on leading has none.
-func (l *leases) successor(ctx context.Context) *raftnode.KnownLeader {
+func (l *leases) awaitOtherLeader(ctx context.Context) *raftnode.Leader {
 	n := l.node
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.Timing.Heartbeat)
 	defer cancel()
-	const lookInterval = 2 * time.Millisecond
+	const pollInterval = 2 * time.Millisecond
 	for {
-		leader := n.raft.KnownLeader()
+		leader := n.raft.CurrentLeader()
 		switch {
-		case leader.Id != "" && leader.Id != n.cfg.NodeID, n.raft.State() == raft.Leader:
+		case leader.ID != "" && leader.ID != n.cfg.NodeID, n.raft.State() == raft.Leader:
 			return leader
 		}
-		if wait.Sleep(ctx, lookInterval, leader.Ctx.Done()) != nil {
+		if wait.Sleep(ctx, pollInterval, leader.Ctx.Done()) != nil {
 			return leader
 		}
 	}
 }
 
-// leaseSurroundings are the clocks, Raft and the state machine as the lease layer
+// leaseEnv are the clocks, Raft and the state machine as the lease layer
 // sees them.
-type leaseSurroundings struct{ n *Node }
+type leaseEnv struct{ n *Node }
 
-func (s leaseSurroundings) Boot() lease.Instant { return s.n.cfg.BootTime() }
-func (s leaseSurroundings) Wall() time.Duration { return time.Duration(s.n.cfg.Now().UnixNano()) }
-func (s leaseSurroundings) Term() uint64        { return s.n.raft.CurrentTerm() }
-func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.Load() }
+func (s leaseEnv) Boot() lease.Instant { return s.n.cfg.BootTime() }
+func (s leaseEnv) Wall() time.Duration { return time.Duration(s.n.cfg.Now().UnixNano()) }
+func (s leaseEnv) Term() uint64        { return s.n.raft.CurrentTerm() }
+func (s leaseEnv) Index() uint64       { return s.n.fsm.applied.Load() }
 
-func (s leaseSurroundings) Configuration() (lease.Members, lease.Instant) {
+func (s leaseEnv) Configuration() (lease.Members, lease.Instant) {
 	return s.n.members.Applied()
 }
 
-func (s leaseSurroundings) Leading() uint64 {
-	if t := s.n.raft.CurrentTerm(); s.n.raft.Leading(t) {
+func (s leaseEnv) Leading() uint64 {
+	if t := s.n.raft.CurrentTerm(); s.n.raft.Leads(t) {
 		return t
 	}
 	return 0
 }
 
-func (s leaseSurroundings) Latest() lease.Members {
+func (s leaseEnv) Latest() lease.Members {
 	// The log has shown what is newer than the state; after a start, or when a
 	// snapshot came, the state's own is the latest.
 	applied, _ := s.n.members.Applied()

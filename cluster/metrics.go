@@ -20,24 +20,24 @@ import (
 
 // nodeMetrics are a node's own figures, beside Raft's.
 type nodeMetrics struct {
-	all metrics.Registry
+	registry metrics.Registry
 
-	writes     *prometheus.CounterVec
-	writeTime  prometheus.Histogram
-	readRounds *prometheus.CounterVec
-	roundTime  prometheus.Histogram
-	storageOps *prometheus.HistogramVec
-	clocks     prometheus.Gauge
-	unheard    prometheus.Counter
-	down       *prometheus.GaugeVec
+	writes          *prometheus.CounterVec
+	writeTime       prometheus.Histogram
+	readRounds      *prometheus.CounterVec
+	roundTime       prometheus.Histogram
+	storageOps      *prometheus.HistogramVec
+	clockAlarmGauge prometheus.Gauge
+	stepDowns       prometheus.Counter
+	memberDown      *prometheus.GaugeVec
 
 	jobs *jobs.Metrics
 
-	leaseRefusals prometheus.Counter
-	renewals      *prometheus.CounterVec
+	readsWithoutLease prometheus.Counter
+	renewals          *prometheus.CounterVec
 
-	rebuild    *datadir.RebuildMetrics
-	stateCheck *statecheck.ComparerMetrics
+	rebuild    *datadir.Metrics
+	stateCheck *statecheck.Metrics
 }
 
 const (
@@ -46,47 +46,47 @@ const (
 	renewalFailed  = "failed"
 )
 
-// outcomes has, for every counter by outcome, the values that are shown from the
+// outcomeLabels has, for every counter by outcome, the values that are shown from the
 // start: an alert on the rise of one has to see it at 0.
-var outcomes = struct{ writes, readRounds, renewals []string }{
+var outcomeLabels = struct{ writes, readRounds, renewals []string }{
 	writes:     []string{"decided", "unknown", "throttled", "disk_full", "unavailable", "refused"},
 	readRounds: []string{"answered", "failed"},
 	renewals:   []string{renewalGranted, renewalDenied, renewalFailed},
 }
 
 func newMetrics(n *Node) *nodeMetrics {
-	m := &nodeMetrics{all: metrics.NewRegistry()}
-	m.makeCalls()
-	m.unheard = m.all.Counters("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it at its address.", "address", nil).WithLabelValues(n.cfg.address())
-	m.down = promauto.With(m.all).NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_cluster_member_down", Help: "1 on the leader for each member that does not answer it."}, []string{"member"})
-	m.down.WithLabelValues(n.cfg.NodeID) // so that the family is always there
-	m.jobs = jobs.NewMetrics(m.all)
-	m.rebuild = datadir.NewRebuildMetrics(m.all)
-	m.stateCheck = statecheck.NewComparerMetrics(m.all)
-	m.makeNode(n)
-	m.makeBackups(n)
-	m.all.MustRegister(n.status)
+	m := &nodeMetrics{registry: metrics.NewRegistry()}
+	m.addRequestMetrics()
+	m.stepDowns = m.registry.CounterVec("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it at its address.", "address", nil).WithLabelValues(n.cfg.address())
+	m.memberDown = promauto.With(m.registry).NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_cluster_member_down", Help: "1 on the leader for each member that does not answer it."}, []string{"member"})
+	m.memberDown.WithLabelValues(n.cfg.NodeID) // so that the family is always there
+	m.jobs = jobs.NewMetrics(m.registry)
+	m.rebuild = datadir.NewMetrics(m.registry)
+	m.stateCheck = statecheck.NewMetrics(m.registry)
+	m.addNodeGauges(n)
+	m.addBackupGauges(n)
+	m.registry.MustRegister(n.status)
 	return m
 }
 
-// makeCalls makes the figures of writes, reads and the disk under them.
-func (m *nodeMetrics) makeCalls() {
-	m.writes = m.all.Counters("meridian_cluster_writes_total", "Writes taken by this node, by how they ended.", "outcome", outcomes.writes)
-	m.writeTime = m.all.Histogram("meridian_cluster_write_seconds", "Time from taking a write to its outcome.")
-	m.readRounds = m.all.Counters("meridian_cluster_read_index_rounds_total", "Questions for a read index, each for many reads, by outcome.", "outcome", outcomes.readRounds)
-	m.roundTime = m.all.Histogram("meridian_cluster_read_index_seconds", "Time of one question for a read index.")
-	m.storageOps = promauto.With(m.all).NewHistogramVec(prometheus.HistogramOpts{
-		Name: "meridian_cluster_storage_seconds", Help: "Time of calls to the Raft log on disk.", Buckets: metrics.Latencies,
+// addRequestMetrics makes the figures of writes, reads and the disk under them.
+func (m *nodeMetrics) addRequestMetrics() {
+	m.writes = m.registry.CounterVec("meridian_cluster_writes_total", "Writes taken by this node, by how they ended.", "outcome", outcomeLabels.writes)
+	m.writeTime = m.registry.Histogram("meridian_cluster_write_seconds", "Time from taking a write to its outcome.")
+	m.readRounds = m.registry.CounterVec("meridian_cluster_read_index_rounds_total", "Questions for a read index, each for many reads, by outcome.", "outcome", outcomeLabels.readRounds)
+	m.roundTime = m.registry.Histogram("meridian_cluster_read_index_seconds", "Time of one question for a read index.")
+	m.storageOps = promauto.With(m.registry).NewHistogramVec(prometheus.HistogramOpts{
+		Name: "meridian_cluster_storage_seconds", Help: "Time of calls to the Raft log on disk.", Buckets: metrics.LatencyBuckets,
 	}, []string{"operation"})
-	m.clocks = m.all.Gauge("meridian_cluster_clock_alarm", "1 on a leader that rotates and destroys no keys, and has no material expire, because no quorum of the voters has a clock close to its own.")
-	m.leaseRefusals = m.all.Counter("meridian_lease_refused_reads_total", "Reads refused because this node had no lease.")
-	m.renewals = m.all.Counters("meridian_lease_renewals_total", "Lease renewals sent to the leader, by what became of them: granted, denied (it does not lead, or not yet), failed (no answer).", "outcome", outcomes.renewals)
+	m.clockAlarmGauge = m.registry.Gauge("meridian_cluster_clock_alarm", "1 on a leader that rotates and destroys no keys, and has no material expire, because no quorum of the voters has a clock close to its own.")
+	m.readsWithoutLease = m.registry.Counter("meridian_lease_refused_reads_total", "Reads refused because this node had no lease.")
+	m.renewals = m.registry.CounterVec("meridian_lease_renewals_total", "Lease renewals sent to the leader, by what became of them: granted, denied (it does not lead, or not yet), failed (no answer).", "outcome", outcomeLabels.renewals)
 }
 
-// makeNode makes the figures that are read off the node when they are asked for.
-func (m *nodeMetrics) makeNode(n *Node) {
-	gauge := m.all.GaugeFunc
-	gauge("meridian_raft_is_leader", "1 on the leader, 0 elsewhere.", func() float64 { return metrics.Flag(n.life.Running.Load() && n.raft.State() == raft.Leader) })
+// addNodeGauges makes the figures that are read off the node when they are asked for.
+func (m *nodeMetrics) addNodeGauges(n *Node) {
+	gauge := m.registry.GaugeFunc
+	gauge("meridian_raft_is_leader", "1 on the leader, 0 elsewhere.", func() float64 { return metrics.Bool(n.life.Running.Load() && n.raft.State() == raft.Leader) })
 	gauge("meridian_raft_term", "Raft's current term.", func() float64 {
 		if !n.life.Running.Load() {
 			return 0
@@ -119,11 +119,11 @@ func (m *nodeMetrics) makeNode(n *Node) {
 		return float64(totals.Versions)
 	})
 	gauge("meridian_cluster_key_versions_limit", "limits.key_versions of this node; 0: none.", func() float64 { return float64(n.cfg.KeyVersions) })
-	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 { return metrics.Flag(n.Sealed()) })
-	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 { return metrics.Flag(!n.life.Failed()) })
-	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 { return float64(n.writer.waiting.Load()) })
+	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 { return metrics.Bool(n.Sealed()) })
+	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 { return metrics.Bool(!n.life.Failed()) })
+	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 { return float64(n.writer.pending.Load()) })
 	gauge("meridian_cluster_disk_free_bytes", "Free bytes on the volume of the data folder.", func() float64 { left, _ := n.disk.Room(); return float64(left) })
-	promauto.With(m.all).NewGaugeFunc(prometheus.GaugeOpts{
+	promauto.With(m.registry).NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "meridian_certificate_not_after_seconds",
 		Help:        "When the listener's certificate expires, in seconds since 1970.",
 		ConstLabels: prometheus.Labels{"listener": "cluster"},
@@ -133,23 +133,23 @@ func (m *nodeMetrics) makeNode(n *Node) {
 		}
 		return float64(n.transport.CertificateEnd().Unix())
 	})
-	gauge("meridian_cluster_disk_low", "1 while the disk is nearly full: as a leader the node then refuses writes, and so does the region if no majority has room.", func() float64 { return metrics.Flag(n.disk.Low()) })
+	gauge("meridian_cluster_disk_low", "1 while the disk is nearly full: as a leader the node then refuses writes, and so does the region if no majority has room.", func() float64 { return metrics.Bool(n.disk.Low()) })
 }
 
-func (m *nodeMetrics) makeBackups(n *Node) {
+func (m *nodeMetrics) addBackupGauges(n *Node) {
 	status := func() protocol.BackupStatus { return n.backups.service.Scheduler.Status() }
-	m.all.GaugeFunc("meridian_backup_age_seconds", "Age of the region's newest scheduled backup that was checked, as far as this node knows; +Inf: there is none.", func() float64 {
+	m.registry.GaugeFunc("meridian_backup_age_seconds", "Age of the region's newest scheduled backup that was checked, as far as this node knows; +Inf: there is none.", func() float64 {
 		if newest := status().Newest.Time; !newest.IsZero() {
 			return max(0, n.cfg.Now().Sub(newest).Seconds())
 		}
 		return math.Inf(1)
 	})
-	m.all.GaugeFunc("meridian_backup_interval_seconds", "backups.every of this node; 0: it makes no backups.", func() float64 { return status().Every.Seconds() })
-	m.all.GaugeFunc("meridian_backup_missing_versions", "Key versions that the newest scheduled backup does not have.", func() float64 { return float64(status().Unbacked) })
-	m.all.GaugeFunc("meridian_backup_failing", "1 while this node's last backup, or its last list of destroyed keys, has failed.", func() float64 { return metrics.Flag(status().Error != "") })
+	m.registry.GaugeFunc("meridian_backup_interval_seconds", "backups.every of this node; 0: it makes no backups.", func() float64 { return status().Every.Seconds() })
+	m.registry.GaugeFunc("meridian_backup_missing_versions", "Key versions that the newest scheduled backup does not have.", func() float64 { return float64(status().Unbacked) })
+	m.registry.GaugeFunc("meridian_backup_failing", "1 while this node's last backup, or its last list of destroyed keys, has failed.", func() float64 { return metrics.Bool(status().Error != "") })
 }
 
-func (m *nodeMetrics) write(took time.Duration, err error) {
+func (m *nodeMetrics) observeWrite(took time.Duration, err error) {
 	outcome := "decided"
 	switch {
 	case err == nil:
@@ -168,7 +168,7 @@ func (m *nodeMetrics) write(took time.Duration, err error) {
 	m.writeTime.Observe(took.Seconds())
 }
 
-func (m *nodeMetrics) readRound(took time.Duration, err error) {
+func (m *nodeMetrics) observeReadRound(took time.Duration, err error) {
 	if err != nil {
 		m.readRounds.WithLabelValues("failed").Inc()
 		return
@@ -177,14 +177,14 @@ func (m *nodeMetrics) readRound(took time.Duration, err error) {
 	m.roundTime.Observe(took.Seconds())
 }
 
-func (m *nodeMetrics) storage(operation string, took time.Duration) {
+func (m *nodeMetrics) observeStorage(operation string, took time.Duration) {
 	m.storageOps.WithLabelValues(operation).Observe(took.Seconds())
 }
 
-func (m *nodeMetrics) clockAlarm(on bool) { m.clocks.Set(metrics.Flag(on)) }
+func (m *nodeMetrics) setClockAlarm(on bool) { m.clockAlarmGauge.Set(metrics.Bool(on)) }
 
-// notLeading takes back what only a leader says: the next one's clock and looks count.
-func (m *nodeMetrics) notLeading() {
-	m.clockAlarm(false)
+// resetLeaderMetrics takes back what only a leader says: the next one's clock and looks count.
+func (m *nodeMetrics) resetLeaderMetrics() {
+	m.setClockAlarm(false)
 	m.jobs.NotLeading()
 }

@@ -37,20 +37,20 @@ type Node struct {
 	// Material gives access to key material while the node is unsealed.
 	*keys.Material
 
-	cfg     Config
-	log     *slog.Logger
-	calmLog *slog.Logger // rate-limited, for messages that may repeat
-	started time.Time
-	life    lifecycle.State
-	down    sync.Once
-	metrics *nodeMetrics
-	status  readiness
-	events  events.EventLog
-	keys    *keys.Keeper
+	cfg        Config
+	log        *slog.Logger
+	limitedLog *slog.Logger // rate-limited, for messages that may repeat
+	started    time.Time
+	life       lifecycle.State
+	closeOnce  sync.Once
+	metrics    *nodeMetrics
+	status     statusReporter
+	events     events.Log
+	keys       *keys.Keeper
 
 	// The data directory and its contents.
 	disk       *disk.Folder
-	data       *datadir.Opening
+	data       *datadir.Dir
 	raftLog    *raftlog.Log
 	endAtStart protocol.LogPosition // the end of the Raft log when it was opened
 	identity   *datadir.Identity
@@ -59,34 +59,34 @@ type Node struct {
 
 	// Connections to the other nodes.
 	transport *transport.Transport
-	peers     *peers.PeerClients
+	peers     *peers.Clients
 	gate      atomic.Pointer[members.Gate] // atomic because metrics may be scraped before it is set
 
 	// Consensus, writes and reads.
-	raft       *raftnode.Replica
-	machine    *machine
-	leadership leadership
-	writer     *writer
-	reader     *reader
-	leases     *leases
-	horizon    *clockguard.Horizon
-	unheard    *raftnode.Unheard
+	raft        *raftnode.Replica
+	fsm         *fsm
+	leadership  leadership
+	writer      *writer
+	reader      *reader
+	leases      *leases
+	clockGuard  *clockguard.Guard
+	checkQuorum *raftnode.CheckQuorum
 
 	// Services that run on top of those.
 	backups           *Backups
-	certificates      *certs.Certificates
-	comparer          *statecheck.Comparer
-	formation         *formation.RegionFormer
-	joins             *membership.Joins
-	levels            *featurelevel.LevelChecker
+	certificates      *certs.Rotator
+	stateCheck        *statecheck.Checker
+	formation         *formation.Formation
+	joins             *membership.JoinServer
+	levels            *featurelevel.Checker
 	membership        *membership.Membership
 	membershipChanged chan struct{} // wakes the leader's membership reconciler
-	queries           *peerquery.Queries
-	snapshots         *snapshot.Snapshotter
+	queries           *peerquery.Service
+	snapshots         *snapshot.Service
 }
 
-// keep runs a part of the node until that stops; its error ends the process.
-func (n *Node) keep(run func(context.Context) error) {
+// goOrFail runs a part of the node until that stops; its error ends the process.
+func (n *Node) goOrFail(run func(context.Context) error) {
 	n.life.Go(func() {
 		if err := run(n.life.Ctx); err != nil {
 			n.fail(err)
@@ -100,7 +100,7 @@ func (n *Node) fail(reason error) {
 		return
 	}
 	n.log.Error("the node stops", "error", reason)
-	n.withdraw()
+	n.releaseLease()
 	if marker := markerFor(reason); marker != "" {
 		if err := n.disk.MarkInTime(marker); err != nil {
 			n.log.Error("what is wrong with the state could not be noted", "error", err)
@@ -115,23 +115,23 @@ func markerFor(reason error) string {
 	case errors.Is(reason, ErrDiffers):
 		return datadir.DiffersMarker
 	case errors.Is(reason, store.ErrDamaged):
-		return datadir.DamagedMarker
+		return datadir.CorruptMarker
 	case errors.Is(reason, errPanic), errors.Is(reason, errApply) && !errors.Is(reason, store.ErrUnknownCommand):
 		return datadir.SuspectMarker
 	}
 	return ""
 }
 
-// withdrawLimit bounds how long a node that stops tries to tell the leader.
-const withdrawLimit = 300 * time.Millisecond
+// releaseLeaseTimeout bounds how long a node that stops tries to tell the leader.
+const releaseLeaseTimeout = 300 * time.Millisecond
 
-// withdraw gives up the lease of a node with a fault: it answers nothing from
+// releaseLease gives up the lease of a node with a fault: it answers nothing from
 // now on, and no write waits for it.
-func (n *Node) withdraw() {
+func (n *Node) releaseLease() {
 	if !n.life.Running.Load() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), withdrawLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), releaseLeaseTimeout)
 	defer cancel()
 	// A call that panicked may hold the lease's lock for ever.
 	_ = wait.InTime(ctx, func() error { n.leases.leave(ctx); return nil })
@@ -144,6 +144,6 @@ func (n *Node) withdraw() {
 // at which bbolt panics.
 var errPanic = errors.New("cluster: a call could not be answered")
 
-// panicked ends the process: what the call was changing, the lease among it, may
+// failOnPanic ends the process: what the call was changing, the lease among it, may
 // be half done, and a node that cannot vouch for that must not answer.
-func (n *Node) panicked(reason error) { n.fail(fmt.Errorf("%w: %w", errPanic, reason)) }
+func (n *Node) failOnPanic(reason error) { n.fail(fmt.Errorf("%w: %w", errPanic, reason)) }

@@ -17,41 +17,41 @@ import (
 // Found bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are issued for nodeKey and apiKey.
 func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
-	return provision.BootstrapRegion(ctx, cfg.hostConfig(), nodeKey, apiKey)
+	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey)
 }
 
 // Joined prepares this host for the first start of a node that a member has admitted with the given response.
 func Joined(cfg Config, response *join.Answer) error {
 	cfg.setDefaults()
-	return provision.ProvisionJoiner(cfg.hostConfig(), response)
+	return provision.Join(cfg.hostConfig(), response)
 }
 
 // PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. apiKey is nil if the API has an externally issued certificate.
 func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
-	return recovery.PrepareRestore(ctx, cfg.recoveryConfig(), b, nodeKey, apiKey)
+	return recovery.PlanRestore(ctx, cfg.recoveryConfig(), b, nodeKey, apiKey)
 }
 
 // PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they would accept.
 func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
-	return recovery.PrepareDrill(cfg.recoveryConfig(), b, nodeKey)
+	return recovery.PlanDrill(cfg.recoveryConfig(), b, nodeKey)
 }
 
 // OpenSurvivor opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
 func OpenSurvivor(cfg Config, withoutLog bool) (*Survivor, error) {
 	cfg.setDefaults()
-	return recovery.OpenSurvivor(cfg.recoveryConfig(), withoutLog)
+	return recovery.OpenSource(cfg.recoveryConfig(), withoutLog)
 }
 
 // NewRollCall builds the recovery preflight from the statuses that the node of cfg has collected. It probes the addresses of the members that did not respond.
 func NewRollCall(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RollCall {
-	return recovery.NewRollCall(ctx, cfg.dialer(), statuses)
+	return recovery.NewPreflight(ctx, cfg.dialer(), statuses)
 }
 
 // Sight probes addresses concurrently and returns the nodes there that claim to belong to a region of this name.
 func (c *Config) Sight(ctx context.Context, addresses []string) []Sighting {
-	return c.dialer().Sight(ctx, addresses)
+	return c.dialer().Probe(ctx, addresses)
 }
 
 // Sighting is a node that [Config.Sight] found at an address.
@@ -61,13 +61,13 @@ type Sighting = peers.Sighting
 type Restore = recovery.Restore
 
 // Survivor is the locked data directory of a stopped node, opened to recover a region that has lost its quorum.
-type Survivor = recovery.Survivor
+type Survivor = recovery.Source
 
 // RollCall is the recovery preflight: the log position of each member, and whether this node may continue alone.
-type RollCall = recovery.RollCall
+type RollCall = recovery.Preflight
 
 // Holding is the log position and condition of one member in a [RollCall].
-type Holding = recovery.Holding
+type Holding = recovery.MemberLog
 
 // Succession is the report of a restore or a recovery.
 type Succession = recovery.Succession
@@ -81,35 +81,35 @@ func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
 }
 
 // ChangeOver moves the files of a finished restore or recovery into place, as the node's next start would.
-func ChangeOver(dir string) error { return datadir.ChangeOver(dir) }
+func ChangeOver(dir string) error { return datadir.InstallStaged(dir) }
 
 // Untold returns the report of a restore or recovery in dir that has not been shown to the operator yet, because its
 // command was interrupted or is still running. It returns nil if there is none.
-func Untold(dir string) (*Succession, error) { return recovery.Untold(dir) }
+func Untold(dir string) (*Succession, error) { return recovery.PendingReport(dir) }
 
 // Told records that the report has been shown. Call it after ChangeOver.
-func Told(dir string) error { return recovery.Told(dir) }
+func Told(dir string) error { return recovery.RemoveReport(dir) }
 
 // HasData reports whether a node has ever started on a data directory.
 func HasData(dir string) bool { return datadir.HasData(dir) }
 
 // Unused returns an error if a node has ever started on a data directory, so that a new node must not use it.
-func Unused(dir string) error { return datadir.Unused(dir) }
+func Unused(dir string) error { return datadir.CheckUnused(dir) }
 
 // InUse reports whether a node is running on a data directory.
 func InUse(dir string) bool { return datadir.InUse(dir) }
 
 // NeedLog returns ErrNoLog if a data directory has neither a Raft log nor a pending restore or recovery. Only a node
 // that is to form a region may start on such a directory.
-func NeedLog(dir string) error { return datadir.NeedLog(dir) }
+func NeedLog(dir string) error { return datadir.RequireLog(dir) }
 
 // AskOthers asks the other members for their status in the name of a node that is down. That node is in the result,
 // with an error.
 func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
-	book, err := datadir.ReadMembersFile(cfg.DataDir)
+	memberStore, err := datadir.ReadMembersFile(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	return cfg.dialer().AskMembers(ctx, book, book.All())
+	return cfg.dialer().Statuses(ctx, memberStore, memberStore.All())
 }

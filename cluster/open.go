@@ -49,9 +49,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.leadership.node = n
 	n.events.Logger = n.log
 	n.events.Recorder, _ = cfg.Recorder.(events.EventRecorder)
-	n.raft = raftnode.NewReplica(raftnode.ReplicaConfig{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
+	n.raft = raftnode.New(raftnode.Config{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
 	n.backups = newBackups(n)
-	n.calmLog = logging.NewCalmLogger(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
+	n.limitedLog = logging.NewRateLimited(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
 	if err := n.start(ctx); err != nil {
 		n.close()
 		return nil, err
@@ -68,7 +68,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.life.Go(func() { n.disk.Run(n.life.Ctx) })
 	n.metrics = newMetrics(n)
 	n.writer = newWriter(n)
-	if err := n.metrics.all.Publish(n.cfg.Metrics); err != nil {
+	if err := n.metrics.registry.Publish(n.cfg.Metrics); err != nil {
 		return err
 	}
 	if err := n.openData(ctx); err != nil {
@@ -77,7 +77,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openTransport(); err != nil {
 		return err
 	}
-	if err := n.data.Heal(ctx, n.peers); err != nil {
+	if err := n.data.Repair(ctx, n.peers); err != nil {
 		return err
 	}
 	if err := n.data.CheckRollback(ctx, n.endAtStart.Index); err != nil {
@@ -90,7 +90,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.life.SetPhase("")
-	n.machine = newFSM(n)
+	n.fsm = newFSM(n)
 	if err := n.openLeases(); err != nil {
 		return err
 	}
@@ -100,9 +100,9 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	if n.gate.Load().RolledBack() != 0 {
-		n.events.RecordEvent(events.Event{Action: events.ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
+		n.events.Record(events.Event{Action: events.ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
 	}
-	n.events.RecordEvents(n.cfg.DataDir)
+	n.events.RecordPending(n.cfg.DataDir)
 	if err := n.startRaft(); err != nil {
 		return err
 	}
@@ -110,28 +110,28 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.data.CheckAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
 		return err
 	}
-	n.keep(n.keys.Run)
-	n.keep(n.gate.Load().Stay)
-	n.life.Go(n.formation.KeepRegistered)
+	n.goOrFail(n.keys.Run)
+	n.goOrFail(n.gate.Load().Stay)
+	n.life.Go(n.formation.EnsureRegistered)
 	n.life.Go(n.certificates.Run)
-	n.life.Go(n.snapshots.KeepSnapshots)
-	n.life.Go(n.comparer.Run)
+	n.life.Go(n.snapshots.Run)
+	n.life.Go(n.stateCheck.Run)
 	n.life.Go(func() { n.backups.service.Scheduler.Run(n.life.Ctx) })
-	n.life.Go(func() { membership.WatchFormer(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
-	n.life.Go(n.data.KeepMembersFile)
+	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
+	n.life.Go(n.data.MaintainMembersFile)
 	return nil
 }
 
 // openData opens the files in the data directory.
 func (n *Node) openData(ctx context.Context) error {
-	n.data = datadir.NewOpening(n.cfg.dirConfig(), datadir.DirEnv{
+	n.data = datadir.New(n.cfg.dirConfig(), datadir.Env{
 		Disk:           n.disk,
 		Life:           &n.life,
 		Fail:           n.fail,
 		Metrics:        n.metrics.rebuild,
-		ObserveStorage: n.metrics.storage,
+		ObserveStorage: n.metrics.observeStorage,
 	})
-	err := n.data.OpenData(ctx)
+	err := n.data.Open(ctx)
 	// These are set even after an error, so that close releases the files that were opened.
 	n.raftLog = n.data.Log
 	n.identity = n.data.Identity
@@ -146,11 +146,11 @@ func (n *Node) openData(ctx context.Context) error {
 
 // openLeases makes the lease layer of this process.
 func (n *Node) openLeases() error {
-	written, err := store.FromView(n.store, clockguard.LastStamp)
+	written, err := store.FromView(n.store, clockguard.LastTimestamp)
 	if err != nil {
 		return err
 	}
-	n.identity.BuildSince, err = n.identity.NoteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written)
+	n.identity.BuildSince, err = n.identity.RecordBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written)
 	if err != nil {
 		return err
 	}
@@ -166,12 +166,12 @@ func (n *Node) openLeases() error {
 }
 
 func (n *Node) openTransport() error {
-	cfg := n.cfg.dialer().TransportBy(n.members)
-	cfg.Logger = n.calmLog
+	cfg := n.cfg.dialer().TransportConfig(n.members)
+	cfg.Logger = n.limitedLog
 	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.Serve(ctx, conn) }
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
-	policy := &peers.CallerPolicy{
+	policy := &peers.Policy{
 		NodeID:     n.cfg.NodeID,
 		Region:     n.cfg.Region,
 		Members:    n.members,
@@ -179,8 +179,8 @@ func (n *Node) openTransport() error {
 		IsServer:   n.raft.IsMember,
 		ExtraCheck: n.cfg.Transport.Admit,
 	}
-	cfg.Admit = policy.Admit
-	cfg.Panicked = n.panicked
+	cfg.Admit = policy.Authorize
+	cfg.Panicked = n.failOnPanic
 	var err error
 	n.transport, err = transport.Open(cfg)
 	if err != nil {
@@ -190,7 +190,7 @@ func (n *Node) openTransport() error {
 	n.members.Barred = n.transport.Expel
 	n.gate.Store(newGate(n))
 	n.wireParts()
-	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
+	clusterpb.RegisterInternodeServer(n.transport.Server(), &rpcServer{node: n})
 	n.transport.Start()
 	if n.cfg.Listening != nil {
 		n.cfg.Listening(n)
@@ -203,7 +203,7 @@ func (n *Node) ReloadAuthority() error { return n.transport.ReloadCA() }
 
 func (n *Node) startRaft() error {
 	t := n.cfg.Timing
-	logger := logging.NewRaftLogger(n.calmLog)
+	logger := logging.NewRaftLogger(n.limitedLog)
 	notify := make(chan bool, 64)
 	cfg := raft.DefaultConfig()
 	cfg.ProtocolVersion = 3
@@ -238,32 +238,32 @@ func (n *Node) startRaft() error {
 		return err
 	}
 	var running atomic.Pointer[raft.Raft]
-	peers := raftnet.New(n.raft.Net, raftnet.Config{
+	raftTransport := raftnet.New(n.raft.Net, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
 		Applied: func() (protocol.LogPosition, uint64) { return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm() },
 		Member:  n.members.Has,
-		Judge:   n.horizon.Judge,
-		Voters:  func() ([]raft.ServerID, uint64) { return raftnode.VotersOf(running.Load()) },
+		Judge:   n.clockGuard.CheckEntries,
+		Voters:  func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
 		},
 	})
-	n.raft.Raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers)
+	n.raft.Raft, err = raft.NewRaft(cfg, n.fsm, logs, n.raftLog, n.raftLog.Snapshots, raftTransport)
 	if err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
-	if err := n.outgrown(); err != nil { // a heartbeat timeout before Raft would campaign
+	if err := n.checkOutgrown(); err != nil { // a heartbeat timeout before Raft would campaign
 		return err
 	}
 	running.Store(n.raft.Raft)
 	n.raft.WatchLeader(n.leases.leaderChanged)
-	n.raft.ObserveRaft(n.metrics.down)
-	n.life.Go(func() { n.leadership.lead(n.life.Ctx, notify) })
+	n.raft.WatchPeers(n.metrics.memberDown)
+	n.life.Go(func() { n.leadership.run(n.life.Ctx, notify) })
 	n.life.Go(func() { n.leases.run(n.life.Ctx) })
 	n.life.Go(func() { n.leases.sendAcks(n.life.Ctx) })
 	n.life.Running.Store(true)
-	n.keep(peers.Run)
-	n.keep(n.watchOutgrown)
+	n.goOrFail(raftTransport.Run)
+	n.goOrFail(n.watchOutgrown)
 	return nil
 }

@@ -18,7 +18,7 @@ func TestCommandsThatAreNotUnderstoodAreNotProposed(t *testing.T) {
 			Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{Tags: []*storepb.Tag{{Key: "k"}, {Key: "l"}}}},
 		}
 	}
-	if err := checkFit(fit()); err != nil {
+	if err := validateCommand(fit()); err != nil {
 		t.Fatalf("a plain command is unfit: %v", err)
 	}
 	unknown := []byte{0xf8, 0x3f, 0x01} // field 1023, varint 1
@@ -33,7 +33,7 @@ func TestCommandsThatAreNotUnderstoodAreNotProposed(t *testing.T) {
 	} {
 		c := fit()
 		spoil(c)
-		if checkFit(c) == nil {
+		if validateCommand(c) == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -81,7 +81,7 @@ func TestWhyAReadWasNotAdmitted(t *testing.T) {
 		now - 3*time.Second:         "this node has had no lease from a leader for 3s",
 		now + time.Millisecond:      "this node's state is behind what its lease asks for",
 	} {
-		if got := lacking(until, now); got != want {
+		if got := noLeaseReason(until, now); got != want {
 			t.Errorf("until %v: %q, want %q", until, got, want)
 		}
 	}

@@ -31,17 +31,17 @@ func (n *Node) Applied() uint64 {
 	if !n.life.Running.Load() {
 		return 0
 	}
-	return n.machine.applied.Load()
+	return n.fsm.applied.Load()
 }
 
-// readTries bounds how often a read does its work. One that takes longer than a
+// maxReadAttempts bounds how often a read does its work. One that takes longer than a
 // lease would, while writes go on, be too old each time.
-const readTries = 4
+const maxReadAttempts = 4
 
 // Read calls f with a view of the state that shows every write which was
 // acknowledged, on any node, before the call. Without a lease the call is held
 // for a moment (Timing.LeaseWait), then fails with ErrUnavailable. f may run up to
-// readTries times and must not have effects; its error is returned as it is. The
+// maxReadAttempts times and must not have effects; its error is returned as it is. The
 // view is f's only while it runs.
 func (n *Node) Read(ctx context.Context, f func(v *store.View) error) error {
 	return n.ReadWith(ctx, ReadOptions{}, f)
@@ -59,25 +59,25 @@ type freshness interface {
 	// admit is called before the view is opened. It may wait; again is true when
 	// check has refused what the read came to before.
 	admit(ctx context.Context, again bool) error
-	// check is called after the work, before the answer, with the index of the
+	// isFresh is called after the work, before the answer, with the index of the
 	// view that was read. false: the read has to be done once more.
-	check(viewIndex uint64) bool
+	isFresh(viewIndex uint64) bool
 }
 
-type atOnce struct{ *leases }
+type leaseNoWait struct{ *leases }
 
-func (l atOnce) admit(context.Context, bool) error {
-	if !l.layer.Promising(l.node.machine.applied.Load()) {
+func (l leaseNoWait) admit(context.Context, bool) error {
+	if !l.layer.Promising(l.node.fsm.applied.Load()) {
 		return ErrUnavailable
 	}
 	return nil
 }
 
-type stale struct{ node *Node }
+type staleRead struct{ node *Node }
 
-func (stale) check(uint64) bool { return true }
+func (staleRead) isFresh(uint64) bool { return true }
 
-func (s stale) admit(context.Context, bool) error {
+func (s staleRead) admit(context.Context, bool) error {
 	if !s.node.life.Running.Load() {
 		return ErrUnavailable
 	}
@@ -102,11 +102,11 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 	case o.Linearizable:
 		fresh = r.byLeader
 	case o.AtOnce:
-		fresh = atOnce{n.leases}
+		fresh = leaseNoWait{n.leases}
 	case o.Stale:
-		fresh = stale{n}
+		fresh = staleRead{n}
 	}
-	for try := range readTries {
+	for try := range maxReadAttempts {
 		if err := ctx.Err(); err != nil {
 			return err // nobody waits for the answer any more
 		}
@@ -116,40 +116,40 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		if err := fresh.admit(ctx, try > 0); err != nil {
 			return err
 		}
-		if o.MinIndex > n.machine.applied.Load() {
-			if err := r.reach(ctx, o.MinIndex); err != nil {
+		if o.MinIndex > n.fsm.applied.Load() {
+			if err := r.waitForIndex(ctx, o.MinIndex); err != nil {
 				return err
 			}
 		}
 		view, err := n.store.View()
 		if err != nil {
-			return r.failed(err)
+			return r.handleStoreError(err)
 		}
 		index := view.Index()
-		if err = probe(view, f); errors.Is(err, store.ErrDamaged) {
-			return r.failed(err)
+		if err = runAndClose(view, f); errors.Is(err, store.ErrDamaged) {
+			return r.handleStoreError(err)
 		}
-		if fresh.check(index) {
+		if fresh.isFresh(index) {
 			return err
 		}
 	}
-	n.metrics.leaseRefusals.Inc()
-	return fmt.Errorf("%w: %d tries of a read were each overtaken by writes", ErrUnavailable, readTries)
+	n.metrics.readsWithoutLease.Inc()
+	return fmt.Errorf("%w: %d tries of a read were each overtaken by writes", ErrUnavailable, maxReadAttempts)
 }
 
-// probe gives the view back also when f panics: an open view holds its pages, and
+// runAndClose gives the view back also when f panics: an open view holds its pages, and
 // a stop, for ever.
-func probe(view *store.View, f func(v *store.View) error) error {
+func runAndClose(view *store.View, f func(v *store.View) error) error {
 	defer view.Close()
 	return f(view)
 }
 
-// reach waits until the state is at an index.
-func (r *reader) reach(ctx context.Context, index uint64) error {
+// waitForIndex waits until the state is at an index.
+func (r *reader) waitForIndex(ctx context.Context, index uint64) error {
 	n := r.node
 	limit, cancel := context.WithTimeout(ctx, n.cfg.Timing.MinIndexWait)
 	defer cancel()
-	if n.machine.applied.Wait(limit, index) == nil {
+	if n.fsm.applied.Wait(limit, index) == nil {
 		return nil
 	}
 	if err := ctx.Err(); err != nil {
@@ -158,11 +158,11 @@ func (r *reader) reach(ctx context.Context, index uint64) error {
 	if err := n.life.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.machine.applied.Load(), index)
+	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.fsm.applied.Load(), index)
 }
 
-// failed sorts an error of the store itself: damage ends the process.
-func (r *reader) failed(err error) error {
+// handleStoreError sorts an error of the store itself: damage ends the process.
+func (r *reader) handleStoreError(err error) error {
 	if errors.Is(err, store.ErrClosed) {
 		return ErrStopped
 	}

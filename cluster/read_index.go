@@ -38,7 +38,7 @@ type readRound struct {
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	n := r.node
 	caller := ctx
-	if len(n.raft.OtherVoters()) == 0 && n.leadership.term() != nil {
+	if len(n.raft.OtherVoters()) == 0 && n.leadership.current() != nil {
 		// The only voter: nobody else can lead, and every acknowledged write is in
 		// the state already.
 		return nil
@@ -47,9 +47,9 @@ func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	defer cancel()
 	retry := newRetryBackoff()
 	for {
-		index, err := r.shared(ctx)
+		index, err := r.joinRound(ctx)
 		if err == nil {
-			err = n.machine.applied.Wait(ctx, index)
+			err = n.fsm.applied.Wait(ctx, index)
 		}
 		if err == nil {
 			return nil
@@ -57,7 +57,7 @@ func (r *readIndex) admit(ctx context.Context, _ bool) error {
 		if n.life.Ctx.Err() != nil {
 			return ErrStopped
 		}
-		if !retry.WaitOr(ctx, n.raft.KnownLeader().Ctx.Done()) {
+		if !retry.WaitOr(ctx, n.raft.CurrentLeader().Ctx.Done()) {
 			if caller.Err() != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, caller.Err())
 			}
@@ -66,11 +66,11 @@ func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	}
 }
 
-// check has nothing to refuse: a view is never older than what admit has waited for.
-func (r *readIndex) check(uint64) bool { return true }
+// isFresh has nothing to refuse: a view is never older than what admit has waited for.
+func (r *readIndex) isFresh(uint64) bool { return true }
 
-// shared joins the next round.
-func (r *readIndex) shared(ctx context.Context) (uint64, error) {
+// joinRound joins the next round.
+func (r *readIndex) joinRound(ctx context.Context) (uint64, error) {
 	r.mu.Lock()
 	if r.waiting == nil {
 		r.waiting = &readRound{done: make(chan struct{})}
@@ -105,19 +105,19 @@ func (r *readIndex) run() {
 		}
 		r.mu.Unlock()
 		started := time.Now()
-		round.index, round.err = r.ask()
-		r.node.metrics.readRound(time.Since(started), round.err)
+		round.index, round.err = r.fetchIndex()
+		r.node.metrics.observeReadRound(time.Since(started), round.err)
 		close(round.done)
 	}
 }
 
-// ask does one round: here when this node leads, else at the leader.
-func (r *readIndex) ask() (uint64, error) {
+// fetchIndex does one round: here when this node leads, else at the leader.
+func (r *readIndex) fetchIndex() (uint64, error) {
 	n := r.node
 	ctx, cancel := context.WithTimeout(n.life.Ctx, 2*n.cfg.Timing.Heartbeat)
 	defer cancel()
-	leader := n.raft.KnownLeader()
-	switch leader.Id {
+	leader := n.raft.CurrentLeader()
+	switch leader.ID {
 	case "":
 		return 0, nodeerr.ErrNoLeader
 	case n.cfg.NodeID:
@@ -125,14 +125,14 @@ func (r *readIndex) ask() (uint64, error) {
 	}
 	ctx, end := leader.Bind(ctx)
 	defer end()
-	answer, err := n.peers.Client(leader.Id).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
+	response, err := n.peers.Client(leader.ID).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil {
 		return 0, err
 	}
-	if !answer.Leading {
+	if !response.Leading {
 		return 0, nodeerr.ErrNotLeader
 	}
-	return answer.Index, nil
+	return response.Index, nil
 }
 
 // leaderIndex returns an index that covers every write acknowledged before the
@@ -140,7 +140,7 @@ func (r *readIndex) ask() (uint64, error) {
 // proof that no later leader existed at that moment.
 func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	n := r.node
-	t := n.leadership.term()
+	t := n.leadership.current()
 	if t == nil {
 		return 0, nodeerr.ErrNotLeader
 	}
@@ -148,10 +148,10 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := t.confirm.Quorum(ctx, t.ctx); err != nil {
+	if err := t.confirmer.Confirm(ctx, t.ctx); err != nil {
 		return 0, fmt.Errorf("%w: %w", nodeerr.ErrNotLeader, err)
 	}
-	if !n.raft.Leading(t.number) {
+	if !n.raft.Leads(t.number) {
 		return 0, nodeerr.ErrNotLeader
 	}
 	return index, nil
@@ -163,7 +163,7 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 func (r *readIndex) committedIndex() (uint64, error) {
 	n := r.node
 	committed := n.raft.CommitIndex()
-	applied := n.machine.applied.Load()
+	applied := n.fsm.applied.Load()
 	for i := committed; i > applied; i-- {
 		var entry raft.Log
 		if err := n.raftLog.GetLog(i, &entry); err != nil {
@@ -177,21 +177,21 @@ func (r *readIndex) committedIndex() (uint64, error) {
 			return i, nil
 		}
 	}
-	return max(applied, n.machine.applied.Load()), nil
+	return max(applied, n.fsm.applied.Load()), nil
 }
 
-func (s *internode) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
+func (s *rpcServer) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
 	n := s.node
-	if !n.life.Running.Load() || n.life.Err() != nil || n.leadership.term() == nil {
+	if !n.life.Running.Load() || n.life.Err() != nil || n.leadership.current() == nil {
 		return &clusterpb.ReadIndexResponse{}, nil
 	}
-	index, err := n.reader.byLeader.shared(ctx)
+	index, err := n.reader.byLeader.joinRound(ctx)
 	switch {
 	case err == nil:
 	case nodeerr.IsTransient(err):
 		return &clusterpb.ReadIndexResponse{}, nil
 	default:
-		n.calmLog.Error("a read index was not found out", "error", err)
+		n.limitedLog.Error("a read index was not found out", "error", err)
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 	return &clusterpb.ReadIndexResponse{Leading: true, Index: index}, nil

@@ -21,13 +21,13 @@ var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 // Ready returns nil if the node can decrypt now: a read is answered and the
 // keyring opens the region's canary. So it fails exactly while the node refuses.
 func (n *Node) Ready(ctx context.Context) error {
-	if n.removed() {
+	if n.isLeaving() {
 		return ErrRemoved
 	}
 	return n.Read(ctx, func(v *store.View) error {
 		region, ok := v.Region()
 		if !ok {
-			return n.whyNoRegion()
+			return n.noRegionError()
 		}
 		if err := n.keys.Check(region); err != nil {
 			return err
@@ -36,19 +36,19 @@ func (n *Node) Ready(ctx context.Context) error {
 	})
 }
 
-// removed is true from when a node that leaves has given up its vote. It then takes no more writes, whose answers it might not
+// isLeaving is true from when a node that leaves has given up its vote. It then takes no more writes, whose answers it might not
 // hear, and answers reads while its lease lasts, in which a balancer can turn away from it.
-func (n *Node) removed() bool {
+func (n *Node) isLeaving() bool {
 	id := n.cfg.NodeID
 	if n.members.Votes(id) {
 		return false
 	}
-	seats, err := store.FromView(n.store, (*store.View).Roster) // a state that can't be read refuses by itself
-	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: seats}).Role(id) == roster.Leaving
+	desired, err := store.FromView(n.store, (*store.View).Roster) // a state that can't be read refuses by itself
+	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: desired}).Role(id) == roster.Leaving
 }
 
-// obstacle returns why the node may not take part, nil if nothing is known.
-func (r readiness) obstacle() *members.Obstacle {
+// admissionBlocker returns why the node may not take part, nil if nothing is known.
+func (r statusReporter) admissionBlocker() *members.Obstacle {
 	n := r.node
 	if gate := n.gate.Load(); gate != nil {
 		return gate.Obstacle()
@@ -56,31 +56,31 @@ func (r readiness) obstacle() *members.Obstacle {
 	return nil
 }
 
-// refusals returns why the node refuses now, without waiting for anything.
-func (r readiness) refusals() []string {
+// notReadyReasons returns why the node refuses now, without waiting for anything.
+func (r statusReporter) notReadyReasons() []string {
 	n := r.node
-	obstacle := r.obstacle()
+	blocker := r.admissionBlocker()
 	switch {
 	case n.life.Failed():
 		return []string{protocol.RefusesFault}
 	case n.life.Stopping.Load():
 		return []string{protocol.RefusesStopping}
-	case !n.life.Running.Load() && obstacle != nil:
-		return []string{obstacle.Reason, protocol.RefusesStarting}
+	case !n.life.Running.Load() && blocker != nil:
+		return []string{blocker.Reason, protocol.RefusesStarting}
 	case !n.life.Running.Load():
 		return []string{protocol.RefusesStarting}
-	case n.removed():
+	case n.isLeaving():
 		return []string{protocol.RefusesRemoved}
 	}
 	why := []string{}
-	note := func(reason string, refuses bool) {
-		if refuses {
+	note := func(reason string, applies bool) {
+		if applies {
 			why = append(why, reason)
 		}
 	}
 	floor, live := n.leases.layer.Floor()
-	if obstacle != nil {
-		note(obstacle.Reason, !live)
+	if blocker != nil {
+		note(blocker.Reason, !live)
 	}
 	note(protocol.RefusesNoLease, !live)
 	note(protocol.RefusesBehind, live && floor > n.Applied())
@@ -91,31 +91,31 @@ func (r readiness) refusals() []string {
 	return why
 }
 
-// readiness exports whether the node refuses, and why.
-type readiness struct{ node *Node }
+// statusReporter exports whether the node refuses, and why.
+type statusReporter struct{ node *Node }
 
 var (
-	readyDesc   = prometheus.NewDesc("meridian_node_ready", "1 while the node answers reads and can decrypt, as /readyz says.", nil, nil)
-	refusesDesc = prometheus.NewDesc("meridian_node_refuses", "1 for each reason for which the node refuses.", []string{"reason"}, nil)
+	readyDesc    = prometheus.NewDesc("meridian_node_ready", "1 while the node answers reads and can decrypt, as /readyz says.", nil, nil)
+	notReadyDesc = prometheus.NewDesc("meridian_node_refuses", "1 for each reason for which the node refuses.", []string{"reason"}, nil)
 )
 
 // Describe implements prometheus.Collector.
-func (r readiness) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCollect(r, to) }
+func (r statusReporter) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCollect(r, to) }
 
 // Collect implements prometheus.Collector.
-func (r readiness) Collect(to chan<- prometheus.Metric) {
-	why := r.refusals()
-	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Flag(len(why) == 0))
+func (r statusReporter) Collect(to chan<- prometheus.Metric) {
+	why := r.notReadyReasons()
+	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Bool(len(why) == 0))
 	for _, reason := range []string{
 		protocol.RefusesStarting, protocol.RefusesStopping, protocol.RefusesFault, protocol.RefusesRemoved, protocol.RefusesNoLease, protocol.RefusesBehind, protocol.RefusesNoRegion, protocol.RefusesSealed, protocol.RefusesAPI,
 		protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable,
 	} {
-		to <- prometheus.MustNewConstMetric(refusesDesc, prometheus.GaugeValue, metrics.Flag(slices.Contains(why, reason)), reason)
+		to <- prometheus.MustNewConstMetric(notReadyDesc, prometheus.GaugeValue, metrics.Bool(slices.Contains(why, reason)), reason)
 	}
 }
 
-// whyNoRegion says why the node has no region yet.
-func (n *Node) whyNoRegion() error {
+// noRegionError says why the node has no region yet.
+func (n *Node) noRegionError() error {
 	if phase := n.life.Phase(); phase != "" {
 		return errors.New("cluster: " + phase)
 	}

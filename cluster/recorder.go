@@ -29,15 +29,15 @@ func (n *Node) Watched(name string, call func() error) error {
 	return call()
 }
 
-// holdRecorded is writer.hold. A request has its own lines, and the stamp of an idle region changes nothing.
-func (w *writer) holdRecorded(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
+// proposeAudited is writer.proposeWithRetry. A request has its own lines, and the stamp of an idle region changes nothing.
+func (w *writer) proposeAudited(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
 	n := w.node
 	if n.cfg.Recorder != nil && c.Origin.RequestId == "" && c.GetUseNonce() == nil {
-		ended, refused := n.cfg.Recorder.Proposes(c)
-		if refused != nil {
-			return nil, fmt.Errorf("%w: %w", ErrUnavailable, refused)
+		ended, errRecord := n.cfg.Recorder.Proposes(c)
+		if errRecord != nil {
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, errRecord)
 		}
 		defer func() { ended(result, err) }()
 	}
-	return w.hold(ctx, c)
+	return w.proposeWithRetry(ctx, c)
 }

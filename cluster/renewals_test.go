@@ -23,9 +23,9 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 	gone := errors.New("nobody there")
 	for _, answer := range []*clusterpb.RenewResponse{nil, nil, {Granted: true}, {}, nil} {
 		if answer == nil {
-			l.renewed(PeerStatus{ID: "b", Address: "b:1"}, nil, gone)
+			l.recordRenewal(PeerStatus{ID: "b", Address: "b:1"}, nil, gone)
 		} else {
-			l.renewed(PeerStatus{ID: "b"}, answer, nil)
+			l.recordRenewal(PeerStatus{ID: "b"}, answer, nil)
 		}
 	}
 	counts := prometheus.NewRegistry()
@@ -43,7 +43,7 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 			t.Errorf("%s: %v, want %v", outcome, counted[outcome], want)
 		}
 	}
-	if text := l.unanswered.Load(); text == nil || !strings.HasPrefix(*text, "b at b:1 does not answer") {
+	if text := l.renewalError.Load(); text == nil || !strings.HasPrefix(*text, "b at b:1 does not answer") {
 		t.Errorf("it says %v", text)
 	}
 	if got := strings.Count(lines.String(), "nobody there"); got != 2 {

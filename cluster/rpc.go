@@ -15,14 +15,14 @@ import (
 	"meridian/cluster/transport"
 )
 
-// internode answers the other nodes of the region. Who may ask for what is
+// rpcServer answers the other nodes of the region. Who may ask for what is
 // settled before, by admitted.
-type internode struct {
+type rpcServer struct {
 	clusterpb.UnimplementedInternodeServer
 	node *Node
 }
 
-func (s *internode) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
+func (s *rpcServer) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
 	data, err := json.Marshal(s.node.Status())
 	if err != nil {
 		return nil, status.Error(codes.Internal, err.Error())
@@ -31,27 +31,27 @@ func (s *internode) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*
 }
 
 // Greet serves the handshake between the voters that form a region.
-func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
-	return s.node.formation.Greet(ctx, r)
+func (s *rpcServer) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
+	return s.node.formation.ServeHandshake(ctx, r)
 }
 
 // CompareState returns this node's state hash at the sender's index.
-func (s *internode) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
-	return s.node.comparer.CompareState(ctx, r)
+func (s *rpcServer) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+	return s.node.stateCheck.CompareState(ctx, r)
 }
 
 // Recall serves a query for node-local data.
-func (s *internode) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
-	return s.node.queries.ServeRecall(ctx, r)
+func (s *rpcServer) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
+	return s.node.queries.Serve(ctx, r)
 }
 
 // FetchState streams a snapshot to a node that has lost its state.
-func (s *internode) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+func (s *rpcServer) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
 	return s.node.snapshots.FetchState(r, stream)
 }
 
 // Enter answers the greeting of a node that starts, or hears no leader.
-func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+func (s *rpcServer) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
 	if !s.node.identity.IsFormed() { // a folder that was wiped would testify that nothing has happened
 		return nil, nodeerr.ErrNotRunning
 	}
@@ -59,39 +59,39 @@ func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clus
 }
 
 // Identify says which process of this node answers here.
-func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
+func (s *rpcServer) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
 	if !s.node.identity.IsFormed() { // nor does it make a copy of the node that has the data
 		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.gate.Load().Identify(), nil
 }
 
-func (s *internode) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
+func (s *rpcServer) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	if !s.node.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
 	}
-	return s.node.certificates.Look(ctx, r)
+	return s.node.certificates.Check(ctx, r)
 }
 
 // Confirm answers with the term after the question came in: no vote beyond it
 // was given before.
-func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
+func (s *rpcServer) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
 	n := s.node
 	if !n.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
 	}
-	horizon, err := n.horizon.Own()
+	maxTimestamp, err := n.clockGuard.LocalLimit()
 	if err != nil {
 		return nil, err
 	}
 	return &clusterpb.ConfirmResponse{
 		Term:          n.raft.CurrentTerm(),
 		WallUnixMs:    n.cfg.Now().UnixMilli(),
-		HorizonUnixMs: horizon,
+		HorizonUnixMs: maxTimestamp,
 	}, nil
 }
 
-func (s *internode) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) (*clusterpb.HandOverResponse, error) {
+func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) (*clusterpb.HandOverResponse, error) {
 	if !s.node.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
 	}
@@ -100,7 +100,7 @@ func (s *internode) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) 
 
 // Renew, Ack and Left are the messages of the lease layer.
 
-func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
+func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
 	sender := transport.Sender(ctx)
 	n := s.node
 	if !n.life.Running.Load() {
@@ -127,7 +127,7 @@ func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 	}, nil
 }
 
-func (s *internode) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
+func (s *rpcServer) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
 	sender := transport.Sender(ctx)
 	if s.node.life.Running.Load() {
 		s.node.leases.layer.OnAck(lease.NodeID(sender), lease.Ack{Applied: r.Applied})
@@ -135,7 +135,7 @@ func (s *internode) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterp
 	return &clusterpb.AckResponse{}, nil
 }
 
-func (s *internode) Left(ctx context.Context, r *clusterpb.LeftRequest) (*clusterpb.LeftResponse, error) {
+func (s *rpcServer) Left(ctx context.Context, r *clusterpb.LeftRequest) (*clusterpb.LeftResponse, error) {
 	sender := transport.Sender(ctx)
 	if s.node.life.Running.Load() {
 		s.node.leases.layer.OnLeft(lease.NodeID(sender), lease.Left{Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}})

@@ -10,7 +10,7 @@ import (
 )
 
 // Backups makes the backups of a node, on request and on a schedule.
-type Backups struct{ service *nodebackup.BackupService }
+type Backups struct{ service *nodebackup.Service }
 
 // Backups returns the node's backup service.
 func (n *Node) Backups() *Backups { return n.backups }
@@ -31,7 +31,7 @@ func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Lev
 
 // SetMemory registers this node's handler for peer queries on a topic.
 func (n *Node) SetMemory(topic Topic, handler Memory) {
-	n.queries.SetMemory(topic, handler)
+	n.queries.Handle(topic, handler)
 }
 
 // MemberIDs returns the ids of the region's members, including this node.
@@ -39,12 +39,12 @@ func (n *Node) MemberIDs() []string { return n.queries.MemberIDs() }
 
 // Recall sends a peer query to all members concurrently, including this node, and waits at most two seconds.
 func (n *Node) Recall(ctx context.Context, topic Topic, query []byte) []Recalled {
-	return n.queries.Recall(ctx, topic, query)
+	return n.queries.QueryAll(ctx, topic, query)
 }
 
 // RecallAt sends a peer query to one member. Query and response must be smaller than transport.MaxMessage.
 func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
-	return n.queries.RecallAt(ctx, id, topic, query)
+	return n.queries.Query(ctx, id, topic, query)
 }
 
 // Process is the number of this process among those that ran on the node's data folder.
@@ -52,7 +52,7 @@ func (n *Node) Process() uint64 { return n.gate.Load().Start() }
 
 // FirstStart reports whether no process before this one can have served from
 // the node's data folder.
-func (n *Node) FirstStart() bool { return !n.identity.Started }
+func (n *Node) FirstStart() bool { return !n.identity.StartedBefore }
 
 // Restored is when the region was last restored or recovered; zero: never.
 func (n *Node) Restored() time.Time { return n.members.Restored() }

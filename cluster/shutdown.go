@@ -14,10 +14,10 @@ import (
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.life.Stopping.Store(true)
 	if n.life.Running.Load() && !n.life.Failed() {
-		n.raft.HandOver(ctx)
+		n.raft.TransferOnShutdown(ctx)
 		n.leases.leave(ctx)
 		// The log of a quiet region never reaches the threshold: this trims it.
-		if err := n.snapshots.SnapshotIfChanged(ctx); err != nil {
+		if err := n.snapshots.TakeIfChanged(ctx); err != nil {
 			n.log.Warn("no snapshot at stop", "error", err)
 		}
 	}
@@ -38,7 +38,7 @@ func (n *Node) Abort() error {
 
 // close stops everything that was started, in reverse. It may be called again.
 func (n *Node) close() (err error) {
-	n.down.Do(func() {
+	n.closeOnce.Do(func() {
 		n.life.Running.Store(false)
 		n.life.Cancel()
 		// Connections first: Raft waits for requests that are under way.
@@ -48,13 +48,13 @@ func (n *Node) close() (err error) {
 		if n.transport != nil {
 			err = errors.Join(err, n.transport.Close())
 		}
-		n.raft.Pending.Close(raftnode.DrainLimit)
+		n.raft.InFlight.Close(raftnode.DrainTimeout)
 		if n.raft.Raft != nil {
 			err = errors.Join(err, n.raft.Shutdown().Error())
 		}
 		n.life.Wait()
 		if n.metrics != nil && n.cfg.Metrics != nil {
-			n.cfg.Metrics.Unregister(n.metrics.all.Registry)
+			n.cfg.Metrics.Unregister(n.metrics.registry.Registry)
 		}
 		n.keys.Close()
 		if n.store != nil {

@@ -25,12 +25,12 @@ func (n *Node) Status() protocol.NodeStatus {
 		NodeID: n.cfg.NodeID, Region: n.cfg.Region, Role: "forming", Started: n.started,
 		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
 		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
-		Refuses: n.status.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
+		Refuses: n.status.notReadyReasons(), Address: n.members.AddressOf(n.cfg.NodeID),
 		Certificates: n.certificates.Status(), Disk: n.status.diskStatus(), Strays: n.gate.Load().Strays(),
-		DataEpoch: datadir.DataEpochIn(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.Scheduler.Status(),
+		DataEpoch: datadir.DataEpoch(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.Scheduler.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
-	if o := n.status.obstacle(); o != nil {
+	if o := n.status.admissionBlocker(); o != nil {
 		s.Obstacle = o.Text
 	}
 	if slices.Contains(s.Refuses, protocol.RefusesAPI) {
@@ -48,7 +48,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		n.status.raftStatus(&s)
 	} else if n.life.Stopping.Load() {
 		s.Role = "stopped"
-	} else if n.data.Seeking.Load() {
+	} else if n.data.Fetching.Load() {
 		s.Role = "rebuilding"
 	} else if s.Obstacle != "" {
 		s.Role = "waiting"
@@ -56,7 +56,7 @@ func (n *Node) Status() protocol.NodeStatus {
 	return s
 }
 
-func (r readiness) rootKeysFingerprint() string {
+func (r statusReporter) rootKeysFingerprint() string {
 	n := r.node
 	if n.cfg.RootKeys == nil || n.cfg.RootKeys() == nil {
 		return ""
@@ -67,7 +67,7 @@ func (r readiness) rootKeysFingerprint() string {
 }
 
 // logEnd does not ask the disk, which may hang.
-func (r readiness) logEnd() protocol.LogPosition {
+func (r statusReporter) logEnd() protocol.LogPosition {
 	n := r.node
 	if !n.life.Running.Load() {
 		return n.endAtStart
@@ -84,23 +84,23 @@ func (r readiness) logEnd() protocol.LogPosition {
 	return last("last_snapshot")
 }
 
-func (r readiness) diskStatus() protocol.DiskStatus {
+func (r statusReporter) diskStatus() protocol.DiskStatus {
 	n := r.node
-	left, least := n.disk.Room()
-	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: least, Low: n.disk.Low()}
+	left, lowWater := n.disk.Room()
+	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
 }
 
 // leadingStatus goes by what a write goes by: the open term and the room for it.
-func (r readiness) leadingStatus() *protocol.LeadingStatus {
+func (r statusReporter) leadingStatus() *protocol.LeadingStatus {
 	n := r.node
-	t := n.leadership.term()
+	t := n.leadership.current()
 	if t == nil {
 		return &protocol.LeadingStatus{}
 	}
 	return &protocol.LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
 }
 
-func (r readiness) raftStatus(s *protocol.NodeStatus) {
+func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 	n := r.node
 	if region, ok, err := n.store.Region(); err == nil && ok {
 		s.ClusterID = hex.EncodeToString(region.ClusterID)
@@ -110,7 +110,7 @@ func (r readiness) raftStatus(s *protocol.NodeStatus) {
 	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
-	s.Applied = n.machine.applied.Load()
+	s.Applied = n.fsm.applied.Load()
 	switch n.raft.State() {
 	case raft.Leader:
 		s.Role, s.Leading = "leader", r.leadingStatus()
@@ -120,7 +120,7 @@ func (r readiness) raftStatus(s *protocol.NodeStatus) {
 		s.Role = "stopped"
 	default:
 		s.Role = "follower"
-		if text := n.leases.unanswered.Load(); text != nil { // a leader asks nobody, and what it said before is over
+		if text := n.leases.renewalError.Load(); text != nil { // a leader asks nobody, and what it said before is over
 			s.LeaderError = *text
 		}
 		if contact := n.raft.LastContact(); !contact.IsZero() {
@@ -143,5 +143,5 @@ func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	case n.identity.IsFormed():
 		known = n.members.All()
 	}
-	return n.peers.DescribeAll(ctx, known), nil
+	return n.peers.Statuses(ctx, known), nil
 }

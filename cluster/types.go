@@ -37,10 +37,10 @@ func RaiseTo(level uint32) *storepb.Command_RaiseFeatureLevel { return featurele
 type Topic = peerquery.Topic
 
 // Memory is a node's handler for the peer queries of one topic. See [Node.SetMemory].
-type Memory = peerquery.Memory
+type Memory = peerquery.Handler
 
 // Recalled is one member's response to a peer query. See [Node.Recall].
-type Recalled = peerquery.Recalled
+type Recalled = peerquery.Response
 
 // Event is something that happened to the region's data as a whole, such as a restore.
 type Event = events.Event

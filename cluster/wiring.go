@@ -28,9 +28,9 @@ import (
 //
 // The FSM, the leases and the reader do not exist yet, so the parts reach them through closures, which they call only once the node is running.
 func (n *Node) wireParts() {
-	n.peers = peers.NewPeerClients(n.cfg.NodeID, n.transport, n.Status)
-	n.queries = peerquery.NewQueries(peerquery.QueriesConfig{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
-	n.horizon = clockguard.NewHorizon(clockguard.HorizonConfig{
+	n.peers = peers.NewClients(n.cfg.NodeID, n.transport, n.Status)
+	n.queries = peerquery.New(peerquery.Config{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
+	n.clockGuard = clockguard.NewGuard(clockguard.GuardConfig{
 		NodeID:        n.cfg.NodeID,
 		Heartbeat:     n.cfg.Timing.Heartbeat,
 		Now:           n.cfg.Now,
@@ -38,32 +38,32 @@ func (n *Node) wireParts() {
 		Store:         n.store,
 		Members:       n.members,
 		Peers:         n.peers,
-		LimitedLogger: n.calmLog,
+		LimitedLogger: n.limitedLog,
 	})
-	n.unheard = raftnode.NewUnheard(raftnode.UnheardConfig{
+	n.checkQuorum = raftnode.NewCheckQuorum(raftnode.CheckQuorumConfig{
 		Raft:         n.raft,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
 		LeaseRenewal: n.cfg.Timing.LeaseRenewal,
 		HasLease:     func() bool { return n.leases.layer.Live() },
 		Address:      func() string { return n.members.AddressOf(n.cfg.NodeID) },
-		StepDowns:    n.metrics.unheard,
+		StepDowns:    n.metrics.stepDowns,
 		Logger:       n.log,
 	})
-	n.snapshots = snapshot.NewSnapshotter(snapshot.SnapshotterConfig{
-		SnapshotMaxAge: n.cfg.Timing.SnapshotMaxAge,
-		TakeSnapshot:   n.raft.TakeSnapshot,
-		Applied:        func() uint64 { return n.machine.applied.Load() },
-		Life:           &n.life,
-		Log:            n.raftLog,
-		Store:          n.store,
-		Logger:         n.log,
+	n.snapshots = snapshot.NewService(snapshot.Config{
+		MaxAge:       n.cfg.Timing.SnapshotMaxAge,
+		TakeSnapshot: n.raft.TakeSnapshot,
+		Applied:      func() uint64 { return n.fsm.applied.Load() },
+		Life:         &n.life,
+		Log:          n.raftLog,
+		Store:        n.store,
+		Logger:       n.log,
 	})
-	n.comparer = statecheck.NewComparer(statecheck.ComparerConfig{
+	n.stateCheck = statecheck.New(statecheck.Config{
 		NodeID:        n.cfg.NodeID,
-		StateCheck:    n.cfg.Timing.StateCheck,
+		Interval:      n.cfg.Timing.StateCheck,
 		Servers:       n.raft.Servers,
 		Applied:       n.Applied,
-		WaitApplied:   func(ctx context.Context, index uint64) error { return n.machine.applied.Wait(ctx, index) },
+		WaitApplied:   func(ctx context.Context, index uint64) error { return n.fsm.applied.Wait(ctx, index) },
 		Fail:          n.fail,
 		Now:           n.cfg.Now,
 		Life:          &n.life,
@@ -71,20 +71,20 @@ func (n *Node) wireParts() {
 		Peers:         n.peers,
 		Metrics:       n.metrics.stateCheck,
 		Logger:        n.log,
-		LimitedLogger: n.calmLog,
+		LimitedLogger: n.limitedLog,
 	})
-	n.levels = featurelevel.NewLevelChecker(featurelevel.LevelConfig{
+	n.levels = featurelevel.NewChecker(featurelevel.Config{
 		Members:  n.Members,
 		BuildAge: func() time.Duration { return n.identity.BuildAge(n.cfg.Now()) },
 		Propose:  n.Propose,
 		Store:    n.store,
 		Logger:   n.log,
 	})
-	n.formation = formation.NewFormation(formation.FormationConfig{
+	n.formation = formation.New(formation.Config{
 		NodeID:   n.cfg.NodeID,
 		Region:   n.cfg.Region,
 		Account:  n.cfg.Account,
-		Voters:   n.cfg.firstMembers(),
+		Voters:   n.cfg.initialMembers(),
 		Propose:  n.Propose,
 		Fail:     n.fail,
 		Life:     &n.life,
@@ -98,7 +98,7 @@ func (n *Node) wireParts() {
 	})
 	n.certificates = newCertRotator(n)
 	n.membershipChanged = make(chan struct{}, 1)
-	n.membership = membership.NewMembership(membership.MembershipConfig{
+	n.membership = membership.New(membership.Config{
 		NodeID:       n.cfg.NodeID,
 		Region:       n.cfg.Region,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
@@ -108,7 +108,7 @@ func (n *Node) wireParts() {
 		Read:         n.Read,
 		Propose:      n.Propose,
 		Applied:      n.Applied,
-		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.reach(ctx, index) },
+		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.waitForIndex(ctx, index) },
 		Life:         &n.life,
 		Raft:         n.raft,
 		Store:        n.store,
@@ -120,11 +120,11 @@ func (n *Node) wireParts() {
 		Levels:       n.levels,
 		Logger:       n.log,
 	})
-	n.joins = membership.NewJoins(n.membership, n.cfg.Build, n.cfg.Settings)
+	n.joins = membership.NewJoinServer(n.membership, n.cfg.Build, n.cfg.Settings)
 }
 
 // newCertRotator creates the part that renews the node's certificates.
-func newCertRotator(n *Node) *certs.Certificates {
+func newCertRotator(n *Node) *certs.Rotator {
 	readRoster := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
 		err = n.ReadWith(ctx, ReadOptions{MinIndex: minIndex}, func(v *store.View) (err error) {
 			desired, err = v.Roster()
@@ -132,23 +132,23 @@ func newCertRotator(n *Node) *certs.Certificates {
 		})
 		return desired, err
 	}
-	return certs.NewCertificates(n.cfg.certConfig(), n.Material, certs.CertEnv{
+	return certs.NewRotator(n.cfg.certConfig(), n.Material, certs.Env{
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
-		BeforeCheck:   func() error { return membership.FinishFounding(n.membership, n.identity, n.cfg.Seal) },
+		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership, n.identity, n.cfg.Seal) },
 		ReadRoster:    readRoster,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,
 		Life:          &n.life,
 		Members:       n.members,
 		Logger:        n.log,
-		LimitedLogger: n.calmLog,
+		LimitedLogger: n.limitedLog,
 	})
 }
 
 // newBackups creates the backup service. It runs before the files are opened, because the metrics need its status.
 func newBackups(n *Node) *Backups {
-	return &Backups{service: nodebackup.NewBackupService(nodebackup.BackupConfig{
+	return &Backups{service: nodebackup.New(nodebackup.Config{
 		NodeID:     n.cfg.NodeID,
 		Build:      n.cfg.Build,
 		Schedule:   n.cfg.Backups,
@@ -162,50 +162,50 @@ func newBackups(n *Node) *Backups {
 		Logger:     n.log,
 		Store:      func() *store.Store { return n.store },
 		Members:    func() *members.Book { return n.members },
-		Peers:      func() *peers.PeerClients { return n.peers },
+		Peers:      func() *peers.Clients { return n.peers },
 		StartIndex: func() uint64 { return n.endAtStart.Index },
 		Read:       n.Read,
 		ReadLinearizable: func(ctx context.Context, f func(*store.View) error) error {
 			return n.ReadWith(ctx, ReadOptions{Linearizable: true}, f)
 		},
 		Applied:        n.Applied,
-		FailRead:       func(err error) error { return n.reader.failed(err) },
+		FailRead:       func(err error) error { return n.reader.handleStoreError(err) },
 		FailRolledBack: func() { n.fail(n.data.MarkRolledBack()) },
 	})}
 }
 
 // newFSM creates the state machine on top of the repaired state.
-func newFSM(n *Node) *machine {
-	m := &machine{
-		store:   n.store,
-		watch:   n.disk.Watchdog,
-		fail:    n.fail,
-		handed:  n.data.SnapshotApplied(),
-		found:   n.identity.BindCluster,
-		changed: n.keys.Changed,
-		moved:   func() { n.leases.moved() },
-		members: n.members,
-		backups: n.backups.service,
-		reseated: func() {
+func newFSM(n *Node) *fsm {
+	m := &fsm{
+		store:          n.store,
+		watchdog:       n.disk.Watchdog,
+		fail:           n.fail,
+		lastDelivered:  n.data.SnapshotApplied(),
+		bindCluster:    n.identity.BindCluster,
+		invalidateKeys: n.keys.Changed,
+		onApplied:      func() { n.leases.onApplied() },
+		members:        n.members,
+		backups:        n.backups.service,
+		onMembershipChange: func() {
 			wait.Signal(n.membershipChanged)
 			n.certificates.Wake()
 		},
-		committed: raftnode.NewAnnouncer(n.raft).Committed,
-		ctx:       n.life.Ctx,
-		idle:      n.life.IsIdle,
+		onCommit: raftnode.NewAnnouncer(n.raft).Committed,
+		ctx:      n.life.Ctx,
+		idle:     n.life.IsIdle,
 	}
 	m.applied.Advance(n.data.Applied())
 	return m
 }
 
 // dirConfig returns the settings that concern the data directory.
-func (c *Config) dirConfig() *datadir.DirConfig {
-	return &datadir.DirConfig{
+func (c *Config) dirConfig() *datadir.Config {
+	return &datadir.Config{
 		NodeID:       c.NodeID,
 		Region:       c.Region,
 		Account:      c.Account,
 		DataDir:      c.DataDir,
-		FirstMembers: c.firstMembers(),
+		FirstMembers: c.initialMembers(),
 		Disk:         c.Disk,
 		BackupDir:    c.Backups.To,
 		Seal:         c.Seal,
@@ -216,8 +216,8 @@ func (c *Config) dirConfig() *datadir.DirConfig {
 }
 
 // certConfig returns the settings that concern certificates.
-func (c *Config) certConfig() *certs.CertConfig {
-	return &certs.CertConfig{
+func (c *Config) certConfig() *certs.Config {
+	return &certs.Config{
 		NodeID:       c.NodeID,
 		Region:       c.Region,
 		DataDir:      c.DataDir,
@@ -237,14 +237,14 @@ func (c *Config) dialer() *peers.Dialer {
 }
 
 // hostConfig returns the settings for preparing this host for a node's first start.
-func (c *Config) hostConfig() provision.HostConfig {
-	return provision.HostConfig{DirConfig: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
+func (c *Config) hostConfig() provision.Host {
+	return provision.Host{Config: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
 }
 
 // recoveryConfig returns the settings for a restore or a recovery.
-func (c *Config) recoveryConfig() recovery.RecoveryConfig {
-	return recovery.RecoveryConfig{
-		HostConfig:  c.hostConfig(),
+func (c *Config) recoveryConfig() recovery.Config {
+	return recovery.Config{
+		Host:        c.hostConfig(),
 		Dialer:      c.dialer(),
 		Lease:       c.Timing.Lease,
 		LeaseMargin: c.Timing.LeaseMargin,

@@ -19,8 +19,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxWaiting bounds the writes that wait at the leader.
-const maxWaiting = 4096
+// maxPendingWrites bounds the writes that wait at the leader.
+const maxPendingWrites = 4096
 
 // Propose makes a write and returns its result, which may be a refusal, once it is
 // applied. It fills in the command's id, when it is empty, its version and its
@@ -32,7 +32,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := n.life.Err(); err != nil {
 		return nil, err
 	}
-	if n.removed() {
+	if n.isLeaving() {
 		return nil, errLeaving
 	}
 	if len(c.Id) == 0 {
@@ -45,21 +45,21 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 		c.Origin = &storepb.Origin{Principal: Principal}
 	}
 	c.Origin.Node = n.cfg.NodeID
-	if err := checkFit(c); err != nil {
+	if err := validateCommand(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := n.levels.NeedLevel(ctx, store.LevelOf(c)); err != nil {
+	if err := n.levels.Require(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
 	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
 	started := time.Now()
-	result, err := n.writer.holdRecorded(ctx, c)
+	result, err := n.writer.proposeAudited(ctx, c)
 	if err != nil && caller.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, caller.Err())
 	}
-	n.metrics.write(time.Since(started), err)
+	n.metrics.observeWrite(time.Since(started), err)
 	return result, err
 }
 
@@ -73,62 +73,62 @@ func NewCommandID() []byte {
 // writer takes a write from its arrival to its answer: on the node that took it until the leader has an answer, and on the leader
 // into the log, and until no node can answer from before it. Either way it waits for its turn in the one queue.
 type writer struct {
-	node    *Node
-	stamps  *clockguard.Stamps
-	queue   queue
-	disks   diskspace.DiskReports
-	waiting atomic.Int64 // writes under way at this leader
-	calls   atomic.Int64 // under way to other leaders
+	node             *Node
+	clock            *clockguard.Clock
+	queue            writeQueue
+	disks            diskspace.Reports
+	pending          atomic.Int64 // writes under way at this leader
+	forwardsInFlight atomic.Int64 // under way to other leaders
 }
 
 func newWriter(n *Node) *writer {
-	w := &writer{node: n, stamps: clockguard.NewStamps(n.cfg.Now, n.cfg.BootTime)}
-	w.queue.turn = w.turn
+	w := &writer{node: n, clock: clockguard.NewClock(n.cfg.Now, n.cfg.BootTime)}
+	w.queue.dispatch = w.dispatch
 	return w
 }
 
-// turn passes on the writes at the head of the queue, which are for a leader; nil is this node.
-func (w *writer) turn(to *raftnode.KnownLeader) {
+// dispatch passes on the writes at the head of the queue, which are for a leader; nil is this node.
+func (w *writer) dispatch(to *raftnode.Leader) {
 	if to == nil {
-		w.commit(w.queue.take(maxWaiting, math.MaxInt))
+		w.commit(w.queue.takeBatch(maxPendingWrites, math.MaxInt))
 	} else {
 		w.forward(to)
 	}
 }
 
-// hold proposes until the outcome is definite or ctx ends. Once an attempt has
+// proposeWithRetry proposes until the outcome is definite or ctx ends. Once an attempt has
 // an unknown outcome, no later refusal makes it definite: only a result does.
-func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
+func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	n := w.node
 	data, err := proto.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	retry := newRetryBackoff()
-	var doubt error // why an attempt's outcome is unknown
+	var errUnknown error // why an attempt's outcome is unknown
 	var a attempt
 	for tried := false; ; tried = true {
-		leader := n.raft.KnownLeader()
+		leader := n.raft.CurrentLeader()
 		// A write that was not begun until now is not sent again so late that the
 		// leader's answer may miss the end of the wait: that would make it unknown.
-		if !tried || leader.Id == n.cfg.NodeID || time.Until(deadline(ctx)) > answerTime {
-			a = w.propose(ctx, leader, c, data)
+		if !tried || leader.ID == n.cfg.NodeID || time.Until(deadline(ctx)) > responseMargin {
+			a = w.proposeOnce(ctx, leader, c, data)
 		}
 		switch a.outcome {
-		case decided:
+		case outcomeDecided:
 			return a.result, nil
-		case unknown:
-			doubt = a.reason
-		case throttled, diskIsFull, refused:
-			if doubt == nil {
+		case outcomeUnknown:
+			errUnknown = a.reason
+		case outcomeThrottled, outcomeDiskFull, outcomeRejected:
+			if errUnknown == nil {
 				return nil, a.reason
 			}
 		}
 		stopped := n.life.Ctx.Err() != nil
 		switch {
 		case !stopped && retry.WaitOr(ctx, leader.Ctx.Done()):
-		case doubt != nil:
-			return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, doubt)
+		case errUnknown != nil:
+			return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, errUnknown)
 		case stopped:
 			return nil, ErrStopped
 		default:
@@ -137,15 +137,15 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 	}
 }
 
-// propose makes one attempt at the leader: it has the command stamped and given to
+// proposeOnce makes one attempt at the leader: it has the command stamped and given to
 // Raft, and waits until it is applied there and no node can answer from before it.
 // data is c, encoded.
-func (w *writer) propose(ctx context.Context, leader *raftnode.KnownLeader, c *storepb.Command, data []byte) attempt {
+func (w *writer) proposeOnce(ctx context.Context, leader *raftnode.Leader, c *storepb.Command, data []byte) attempt {
 	n := w.node
 	p := newProposal(data, deadline(ctx))
-	switch leader.Id {
+	switch leader.ID {
 	case "":
-		return attempt{outcome: notLeader, reason: nodeerr.ErrNoLeader}
+		return attempt{outcome: outcomeNotLeader, reason: nodeerr.ErrNoLeader}
 	case n.cfg.NodeID:
 		if a, ok := w.submit(p, c); !ok {
 			return a
@@ -168,21 +168,21 @@ func newRetryBackoff() wait.Backoff {
 	return wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
 }
 
-// maxCommand bounds a command in the log, in bytes. The largest, a key with all
+// maxCommandSize bounds a command in the log, in bytes. The largest, a key with all
 // its tags and a policy, has less than 100 KiB.
-const maxCommand = 256 << 10
+const maxCommandSize = 256 << 10
 
-// checkFit returns why a command must not enter the log. A leader proposes only
+// validateCommand returns why a command must not enter the log. A leader proposes only
 // what it understands itself.
-func checkFit(c *storepb.Command) error {
+func validateCommand(c *storepb.Command) error {
 	if err := store.CheckCommand(c); err != nil {
 		return err
 	}
 	if len(c.Id) != store.CommandIDBytes {
 		return fmt.Errorf("command id of %d bytes", len(c.Id))
 	}
-	if size := proto.Size(c); size > maxCommand {
-		return fmt.Errorf("command of %d bytes, at most %d", size, maxCommand)
+	if size := proto.Size(c); size > maxCommandSize {
+		return fmt.Errorf("command of %d bytes, at most %d", size, maxCommandSize)
 	}
 	return nil
 }

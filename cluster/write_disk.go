@@ -32,27 +32,27 @@ func (w *writer) blockingDisk(t *openTerm) string {
 // half of that space, because the region may still take them.
 func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
-	left, least := n.disk.Room()
+	free, lowWater := n.disk.Room()
 	switch id := n.cfg.NodeID; {
-	case !low || diskspace.AllowedOnLowDisk(c):
+	case !low || diskspace.AllowedWhenLow(c):
 		return low, nil
-	case n.leadership.term() != nil:
+	case n.leadership.current() != nil:
 		return low, &DiskFullError{Leader: id, Node: id}
-	case left < least/2:
+	case free < lowWater/2:
 		return low, &DiskFullError{Node: id}
 	}
 	return low, nil
 }
 
-// leaveFullDisk hands leadership to a node whose disk has space, when this one's
+// stepDownIfDiskLow hands leadership to a node whose disk has space, when this one's
 // stays low and a majority has space without it.
-func (w *writer) leaveFullDisk(t *openTerm) {
+func (w *writer) stepDownIfDiskLow(t *openTerm) {
 	n := w.node
 	free, _ := w.votersWithSpace(t)
 	if !n.disk.StaysLow() || len(free) <= (len(n.raft.OtherVoters())+1)/2 {
 		return
 	}
-	n.raft.GiveLeadership(t.ctx, free[0], "the disk of this leader stays nearly full")
+	n.raft.StepDown(t.ctx, free[0], "the disk of this leader stays nearly full")
 }
 
 // MajorityHasSpace reports whether withSpace voters are a majority of all voters. While some disk is nearly full, a

@@ -25,34 +25,34 @@ import (
 const (
 	// batchDelay is short beside the syncs that each write waits for.
 	batchDelay = time.Millisecond
-	// maxForward and maxForwarded bound the commands of a call, in bytes and in
+	// maxForwardBytes and maxForwardCount bound the commands of a call, in bytes and in
 	// number.
-	maxForward   = transport.MaxMessage - 64<<10
-	maxForwarded = 64
-	// maxResult is more than a result can have, in bytes: it holds a key's record,
+	maxForwardBytes = transport.MaxMessage - 64<<10
+	maxForwardCount = 64
+	// maxResultSize is more than a result can have, in bytes: it holds a key's record,
 	// with a description of 8,192 characters of up to four bytes.
-	maxResult = 64 << 10
-	// answerTime is what the leader's last word has to reach the node that took the
+	maxResultSize = 64 << 10
+	// responseMargin is what the leader's last word has to reach the node that took the
 	// writes before its own wait ends, or a write that was never begun would end
 	// with an unknown outcome.
-	answerTime = 100 * time.Millisecond
+	responseMargin = 100 * time.Millisecond
 )
 
 // forward sends writes of the queue to a leader. A write alone goes at once. While others are under way it waits a moment for those
 // that come with it, since a call costs the more CPU the less it carries.
-func (w *writer) forward(leader *raftnode.KnownLeader) {
-	if w.calls.Load() > 0 {
+func (w *writer) forward(leader *raftnode.Leader) {
+	if w.forwardsInFlight.Load() > 0 {
 		_ = wait.Sleep(leader.Ctx, batchDelay, nil) // who waits is told, also when the leader is gone
 	}
-	givenUp := func(p *proposal) bool { return p.taken.Swap(true) }
-	batch := slices.DeleteFunc(w.queue.take(maxForwarded, maxForward), givenUp)
+	abandoned := func(p *proposal) bool { return p.claimed.Swap(true) }
+	batch := slices.DeleteFunc(w.queue.takeBatch(maxForwardCount, maxForwardBytes), abandoned)
 	if len(batch) == 0 {
 		return
 	}
-	w.calls.Add(1)
+	w.forwardsInFlight.Add(1)
 	w.node.life.Go(func() { // or the node has stopped, which ends every wait
 		attempts := w.send(leader, batch)
-		w.calls.Add(-1)
+		w.forwardsInFlight.Add(-1)
 		for i, a := range attempts {
 			batch[i].done <- a
 		}
@@ -60,7 +60,7 @@ func (w *writer) forward(leader *raftnode.KnownLeader) {
 }
 
 // send makes a call and returns an attempt for each proposal.
-func (w *writer) send(leader *raftnode.KnownLeader, batch []*proposal) []attempt {
+func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	all := func(a attempt) []attempt { return slices.Repeat([]attempt{a}, len(batch)) }
 	var last time.Time
 	request := new(clusterpb.ProposeRequest)
@@ -71,91 +71,91 @@ func (w *writer) send(leader *raftnode.KnownLeader, batch []*proposal) []attempt
 		}
 	}
 	hold := time.Until(last)
-	request.HoldMs = uint32(max((hold - min(answerTime, hold/4)).Milliseconds(), 1))
+	request.HoldMs = uint32(max((hold - min(responseMargin, hold/4)).Milliseconds(), 1))
 	ctx, cancel := context.WithDeadline(leader.Ctx, last)
 	defer cancel()
 	ctx, sent := transport.WatchSend(ctx)
-	answer, err := w.node.peers.Client(leader.Id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
+	response, err := w.node.peers.Client(leader.ID).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwardCount*maxResultSize))
 	switch {
 	case status.Code(err) == codes.PermissionDenied: // before anything was done
-		return all(attempt{outcome: refused, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
+		return all(attempt{outcome: outcomeRejected, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
 	case err != nil && sent.Left():
-		return all(attempt{outcome: unknown, reason: err})
+		return all(attempt{outcome: outcomeUnknown, reason: err})
 	case err != nil:
-		return all(attempt{outcome: notLeader, reason: err})
+		return all(attempt{outcome: outcomeNotLeader, reason: err})
 	}
-	return attemptsOf(leader.Id, answer.Proposed, len(batch))
+	return decodeAttempts(leader.ID, response.Proposed, len(batch))
 }
 
-// attemptsOf is what the leader says came of the commands of a call.
-func attemptsOf(leader string, proposed []*clusterpb.Proposed, commands int) []attempt {
+// decodeAttempts is what the leader says came of the commands of a call.
+func decodeAttempts(leader string, proposed []*clusterpb.Proposed, commands int) []attempt {
 	if len(proposed) != commands {
-		lost := attempt{outcome: unknown, reason: fmt.Errorf("leader %s: %d outcomes of %d writes", leader, len(proposed), commands)}
+		lost := attempt{outcome: outcomeUnknown, reason: fmt.Errorf("leader %s: %d outcomes of %d writes", leader, len(proposed), commands)}
 		return slices.Repeat([]attempt{lost}, commands)
 	}
 	out := make([]attempt, commands)
 	for i, p := range proposed {
-		out[i] = attemptOf(leader, p)
+		out[i] = decodeAttempt(leader, p)
 	}
 	return out
 }
 
-// attemptOf is what the leader says came of a command.
-func attemptOf(leader string, p *clusterpb.Proposed) attempt {
+// decodeAttempt is what the leader says came of a command.
+func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 	a := attempt{outcome: p.Outcome}
 	switch p.Outcome {
-	case decided:
+	case outcomeDecided:
 		a.result = new(storepb.Result)
 		if err := proto.Unmarshal(p.Result, a.result); err != nil {
-			return attempt{outcome: unknown, reason: fmt.Errorf("result of the leader: %w", err)}
+			return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("result of the leader: %w", err)}
 		}
-	case notLeader:
+	case outcomeNotLeader:
 		a.reason = nodeerr.ErrNotLeader
-	case throttled:
+	case outcomeThrottled:
 		a.reason = ErrThrottled
-	case diskIsFull:
+	case outcomeDiskFull:
 		a.reason = &DiskFullError{Leader: leader, Node: p.Reason}
-	case refused:
+	case outcomeRejected:
 		a.reason = fmt.Errorf("%w: %s", ErrRefused, p.Reason)
 	default:
-		return attempt{outcome: unknown, reason: fmt.Errorf("leader %s: %s", leader, p.Reason)}
+		return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("leader %s: %s", leader, p.Reason)}
 	}
 	return a
 }
 
 // Propose proposes all commands before it waits for the first, so that they go to
 // Raft together.
-func (s *internode) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*clusterpb.ProposeResponse, error) {
+func (s *rpcServer) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*clusterpb.ProposeResponse, error) {
 	n := s.node
-	answer := &clusterpb.ProposeResponse{Proposed: make([]*clusterpb.Proposed, len(r.Commands))}
+	response := &clusterpb.ProposeResponse{Proposed: make([]*clusterpb.Proposed, len(r.Commands))}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Duration(r.HoldMs)*time.Millisecond, n.cfg.Timing.Hold))
 	defer cancel()
 	proposals := make([]*proposal, len(r.Commands))
 	for i, command := range r.Commands {
 		p := newProposal(command, deadline(ctx))
-		if a, ok := n.writer.submitFor(transport.Sender(ctx), p); ok {
+		if a, ok := n.writer.submitForwarded(transport.Sender(ctx), p); ok {
 			proposals[i] = p
 		} else {
-			answer.Proposed[i] = a.proposed()
+			response.Proposed[i] = a.encode()
 		}
 	}
 	for i, p := range proposals {
 		if p != nil {
-			answer.Proposed[i] = p.wait(ctx, n.life.Ctx).proposed()
+			response.Proposed[i] = p.wait(ctx, n.life.Ctx).encode()
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
-// submitFor is submit for a command that another node made.
-func (w *writer) submitFor(sender string, p *proposal) (a attempt, ok bool) {
+// submitForwarded is submit for a command that another node made.
+func (w *writer) submitForwarded(sender string, p *proposal) (a attempt, ok bool) {
 	var c storepb.Command
 	err := proto.Unmarshal(p.command, &c)
 	if err == nil {
-		err = checkFit(&c)
+		err = validateCommand(&c)
 	}
-	if err == nil && len(p.command) > maxCommand { // what enters the log is this, not c encoded anew
-		err = fmt.Errorf("command of %d bytes, at most %d", len(p.command), maxCommand)
+	if err == nil && len(p.command) > maxCommandSize { // what enters the log is this, not c encoded anew
+		err = fmt.Errorf("command of %d bytes, at most %d", len(p.command), maxCommandSize)
 	}
 	if err == nil && c.GetOrigin().GetNode() != sender {
 		err = errors.New("the command's origin is not its sender")
@@ -164,7 +164,7 @@ func (w *writer) submitFor(sender string, p *proposal) (a attempt, ok bool) {
 		err = w.checkForwarded(&c)
 	}
 	if err != nil {
-		return attempt{outcome: refused, reason: err}, false
+		return attempt{outcome: outcomeRejected, reason: err}, false
 	}
 	if key := c.GetScheduleKeyDeletion().GetKeyId(); len(key) == len(crypto.KeyID{}) { // the record has the principal, which a node can make up
 		w.node.log.Info("a node asks for the deletion of a key", "peer", sender, "key", crypto.KeyID(key).String(), "principal", c.Origin.Principal)
@@ -184,8 +184,8 @@ func (w *writer) checkForwarded(c *storepb.Command) error {
 	return nil
 }
 
-// proposed is an attempt as the node that took the write is told of it.
-func (a attempt) proposed() *clusterpb.Proposed {
+// encode is an attempt as the node that took the write is told of it.
+func (a attempt) encode() *clusterpb.Proposed {
 	p := &clusterpb.Proposed{Outcome: a.outcome}
 	if a.reason != nil {
 		p.Reason = a.reason.Error()
@@ -194,10 +194,10 @@ func (a attempt) proposed() *clusterpb.Proposed {
 	if errors.As(a.reason, &full) {
 		p.Reason = full.Node
 	}
-	if a.outcome == decided {
+	if a.outcome == outcomeDecided {
 		data, err := proto.Marshal(a.result)
 		if err != nil {
-			return &clusterpb.Proposed{Outcome: unknown, Reason: err.Error()}
+			return &clusterpb.Proposed{Outcome: outcomeUnknown, Reason: err.Error()}
 		}
 		p.Result = data
 	}

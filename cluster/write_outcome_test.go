@@ -16,21 +16,21 @@ func TestAnswersOfTheLeader(t *testing.T) {
 		proposed []*clusterpb.Proposed
 		want     []outcome
 	}{
-		"one each":             {[]*clusterpb.Proposed{{Outcome: notLeader}, {Outcome: throttled}}, []outcome{notLeader, throttled}},
-		"too few":              {[]*clusterpb.Proposed{{Outcome: notLeader}}, []outcome{unknown, unknown}},
-		"too many":             {[]*clusterpb.Proposed{{Outcome: notLeader}, {Outcome: notLeader}, {Outcome: notLeader}}, []outcome{unknown, unknown}},
-		"none":                 {nil, []outcome{unknown, unknown}},
-		"a broken result":      {[]*clusterpb.Proposed{{Outcome: decided, Result: []byte{0xff}}, {Outcome: decided}}, []outcome{unknown, decided}},
-		"outcomes of tomorrow": {[]*clusterpb.Proposed{{Outcome: 99}, {}}, []outcome{unknown, unknown}},
-		"all kinds of refusal": {[]*clusterpb.Proposed{{Outcome: diskIsFull, Reason: "n2"}, {Outcome: refused}}, []outcome{diskIsFull, refused}},
+		"one each":             {[]*clusterpb.Proposed{{Outcome: outcomeNotLeader}, {Outcome: outcomeThrottled}}, []outcome{outcomeNotLeader, outcomeThrottled}},
+		"too few":              {[]*clusterpb.Proposed{{Outcome: outcomeNotLeader}}, []outcome{outcomeUnknown, outcomeUnknown}},
+		"too many":             {[]*clusterpb.Proposed{{Outcome: outcomeNotLeader}, {Outcome: outcomeNotLeader}, {Outcome: outcomeNotLeader}}, []outcome{outcomeUnknown, outcomeUnknown}},
+		"none":                 {nil, []outcome{outcomeUnknown, outcomeUnknown}},
+		"a broken result":      {[]*clusterpb.Proposed{{Outcome: outcomeDecided, Result: []byte{0xff}}, {Outcome: outcomeDecided}}, []outcome{outcomeUnknown, outcomeDecided}},
+		"outcomes of tomorrow": {[]*clusterpb.Proposed{{Outcome: 99}, {}}, []outcome{outcomeUnknown, outcomeUnknown}},
+		"all kinds of refusal": {[]*clusterpb.Proposed{{Outcome: outcomeDiskFull, Reason: "n2"}, {Outcome: outcomeRejected}}, []outcome{outcomeDiskFull, outcomeRejected}},
 	} {
-		got := attemptsOf("n1", c.proposed, 2)
+		got := decodeAttempts("n1", c.proposed, 2)
 		for i := range c.want {
 			if len(got) != 2 || got[i].outcome != c.want[i] {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
 				break
 			}
-			if got[i].outcome != decided && got[i].reason == nil {
+			if got[i].outcome != outcomeDecided && got[i].reason == nil {
 				t.Errorf("%s: %v without a reason", name, got[i].outcome)
 			}
 		}
@@ -42,17 +42,17 @@ func TestAnswersOfTheLeader(t *testing.T) {
 func TestWaitingWritesAreBounded(t *testing.T) {
 	w := newWriter(&Node{raft: new(raftnode.Replica)})
 	for i := range 4096 {
-		if a, ok := w.count(); !ok {
+		if a, ok := w.reserve(); !ok {
 			t.Fatalf("write %d: %v", i+1, a.reason)
 		}
 	}
 	for range 2 {
-		if a, ok := w.count(); ok || a.outcome != throttled || !errors.Is(a.reason, ErrThrottled) {
+		if a, ok := w.reserve(); ok || a.outcome != outcomeThrottled || !errors.Is(a.reason, ErrThrottled) {
 			t.Errorf("one past the bound: %v, %v", a.outcome, a.reason)
 		}
 	}
-	w.answered(newProposal(nil, time.Time{}), attempt{})
-	if a, ok := w.count(); !ok {
+	w.finish(newProposal(nil, time.Time{}), attempt{})
+	if a, ok := w.reserve(); !ok {
 		t.Errorf("after one was answered: %v", a.reason)
 	}
 }

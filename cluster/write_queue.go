@@ -12,11 +12,11 @@ import (
 	"meridian/store/storepb"
 )
 
-// queue makes batches of writes: what arrives while one batch has its turn goes with the next. A write alone does not wait, and
+// writeQueue makes batches of writes: what arrives while one batch has its turn goes with the next. A write alone does not wait, and
 // many share a call to the leader, and the syncs of log and state on every node, which is where the time of a region that is
 // written to goes. Raft by itself shares only what arrives while the leader appends to its log.
-type queue struct {
-	turn func(to *raftnode.KnownLeader) // takes a batch, and returns when the next may go
+type writeQueue struct {
+	dispatch func(to *raftnode.Leader) // takes a batch, and returns when the next may go
 
 	mu      sync.Mutex
 	waiting []*proposal
@@ -25,10 +25,10 @@ type queue struct {
 
 // proposal is a write that waits for its turn, then for its end.
 type proposal struct {
-	command  []byte                // without its stamp
-	to       *raftnode.KnownLeader // nil: this node leads
+	command  []byte           // without its stamp
+	to       *raftnode.Leader // nil: this node leads
 	deadline time.Time
-	taken    atomic.Bool // by whoever is first: the writer, or the caller that gives up
+	claimed  atomic.Bool // by whoever is first: the writer, or the caller that gives up
 	done     chan attempt
 }
 
@@ -40,12 +40,12 @@ func newProposal(command []byte, deadline time.Time) *proposal {
 type outcome = clusterpb.Proposed_Outcome
 
 const (
-	decided    = clusterpb.Proposed_OUTCOME_DECIDED
-	notLeader  = clusterpb.Proposed_OUTCOME_NOT_LEADER
-	unknown    = clusterpb.Proposed_OUTCOME_UNKNOWN
-	throttled  = clusterpb.Proposed_OUTCOME_THROTTLED
-	diskIsFull = clusterpb.Proposed_OUTCOME_DISK_FULL
-	refused    = clusterpb.Proposed_OUTCOME_REFUSED
+	outcomeDecided   = clusterpb.Proposed_OUTCOME_DECIDED
+	outcomeNotLeader = clusterpb.Proposed_OUTCOME_NOT_LEADER
+	outcomeUnknown   = clusterpb.Proposed_OUTCOME_UNKNOWN
+	outcomeThrottled = clusterpb.Proposed_OUTCOME_THROTTLED
+	outcomeDiskFull  = clusterpb.Proposed_OUTCOME_DISK_FULL
+	outcomeRejected  = clusterpb.Proposed_OUTCOME_REFUSED
 )
 
 // attempt is the outcome with what belongs to it.
@@ -58,7 +58,7 @@ type attempt struct {
 }
 
 // add puts a proposal in the queue.
-func (q *queue) add(p *proposal) {
+func (q *writeQueue) add(p *proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, p)
@@ -70,7 +70,7 @@ func (q *queue) add(p *proposal) {
 }
 
 // run gives turn after turn until the queue is empty.
-func (q *queue) run() {
+func (q *writeQueue) run() {
 	for {
 		q.mu.Lock()
 		if len(q.waiting) == 0 {
@@ -81,18 +81,18 @@ func (q *queue) run() {
 		}
 		to := q.waiting[0].to
 		q.mu.Unlock()
-		q.turn(to)
+		q.dispatch(to)
 	}
 }
 
-// take returns the first proposals that are for one leader, up to so many with so many bytes.
-func (q *queue) take(most, bytes int) []*proposal {
+// takeBatch returns the first proposals that are for one leader, up to so many with so many bytes.
+func (q *writeQueue) takeBatch(maxCount, bytes int) []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	count := 0
 	for _, p := range q.waiting {
 		bytes -= len(p.command)
-		if count == most || p.to != q.waiting[0].to || bytes < 0 && count > 0 {
+		if count == maxCount || p.to != q.waiting[0].to || bytes < 0 && count > 0 {
 			break
 		}
 		count++
@@ -114,13 +114,13 @@ func (p *proposal) wait(ctx, node context.Context) attempt {
 	case <-node.Done():
 		reason = ErrStopped
 	}
-	if !p.taken.Swap(true) {
-		return attempt{outcome: notLeader, reason: fmt.Errorf("waiting behind other writes: %w", reason)}
+	if !p.claimed.Swap(true) {
+		return attempt{outcome: outcomeNotLeader, reason: fmt.Errorf("waiting behind other writes: %w", reason)}
 	}
 	select {
 	case a := <-p.done: // it came at the same time
 		return a
 	default:
-		return attempt{outcome: unknown, reason: reason}
+		return attempt{outcome: outcomeUnknown, reason: reason}
 	}
 }

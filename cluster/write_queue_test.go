@@ -18,9 +18,9 @@ func TestWritesGoInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var batches [][]string
 		answered := make(chan bool)
-		var b queue
-		b.turn = func(*raftnode.KnownLeader) {
-			batch := b.take(maxWaiting, math.MaxInt)
+		var b writeQueue
+		b.dispatch = func(*raftnode.Leader) {
+			batch := b.takeBatch(maxPendingWrites, math.MaxInt)
 			var names []string
 			for _, p := range batch {
 				names = append(names, string(p.command))
@@ -58,11 +58,11 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, stop := context.WithCancel(t.Context())
 		stuck := make(chan bool)
-		var b queue
-		b.turn = func(*raftnode.KnownLeader) {
-			batch := b.take(maxWaiting, math.MaxInt)
+		var b writeQueue
+		b.dispatch = func(*raftnode.Leader) {
+			batch := b.takeBatch(maxPendingWrites, math.MaxInt)
 			for _, p := range batch {
-				p.taken.Store(true)
+				p.claimed.Store(true)
 			}
 			<-stuck
 		}
@@ -79,17 +79,17 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 		_, first := ends(ctx)
 		waiting, second := ends(ctx)
 		_, third := ends(t.Context())
-		if a := <-first; a.outcome != unknown || !errors.Is(a.reason, context.DeadlineExceeded) {
+		if a := <-first; a.outcome != outcomeUnknown || !errors.Is(a.reason, context.DeadlineExceeded) {
 			t.Errorf("taken by Raft: %v, %v", a.outcome, a.reason)
 		}
-		if a := <-second; a.outcome != notLeader || !errors.Is(a.reason, context.DeadlineExceeded) || !waiting.taken.Load() {
+		if a := <-second; a.outcome != outcomeNotLeader || !errors.Is(a.reason, context.DeadlineExceeded) || !waiting.claimed.Load() {
 			t.Errorf("not taken by Raft: %v, %v", a.outcome, a.reason)
 		}
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("waited for %v", took)
 		}
 		stop()
-		if a := <-third; a.outcome != notLeader || !errors.Is(a.reason, ErrStopped) {
+		if a := <-third; a.outcome != outcomeNotLeader || !errors.Is(a.reason, ErrStopped) {
 			t.Errorf("at a stop: %v, %v", a.outcome, a.reason)
 		}
 		close(stuck)
@@ -98,19 +98,19 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 
 // A batch has what it may carry, in order, and is for one leader.
 func TestBatchesAreBounded(t *testing.T) {
-	first, next := new(raftnode.KnownLeader), new(raftnode.KnownLeader)
-	var q queue
-	add := func(to *raftnode.KnownLeader, sizes ...int) {
+	first, next := new(raftnode.Leader), new(raftnode.Leader)
+	var q writeQueue
+	add := func(to *raftnode.Leader, sizes ...int) {
 		for _, size := range sizes {
 			q.waiting = append(q.waiting, &proposal{command: make([]byte, size), to: to})
 		}
 	}
-	add(first, slices.Repeat([]int{1}, maxForwarded+1)...)
+	add(first, slices.Repeat([]int{1}, maxForwardCount+1)...)
 	add(nil, 1, 1, 1)
-	add(next, maxForward-maxCommand, maxCommand, 1)
+	add(next, maxForwardBytes-maxCommandSize, maxCommandSize, 1)
 	rest := slices.Clone(q.waiting)
-	for _, want := range []int{maxForwarded, 1, 3, 2, 1, 0} {
-		if batch := q.take(maxForwarded, maxForward); !slices.Equal(batch, rest[:want]) {
+	for _, want := range []int{maxForwardCount, 1, 3, 2, 1, 0} {
+		if batch := q.takeBatch(maxForwardCount, maxForwardBytes); !slices.Equal(batch, rest[:want]) {
 			t.Fatalf("of the last %d writes a batch has %d, want the first %d", len(rest), len(batch), want)
 		}
 		rest = rest[want:]
@@ -121,10 +121,10 @@ func TestBatchesAreBounded(t *testing.T) {
 func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
 	w := &writer{node: new(Node)}
 	w.node.life.Wait() // starts no more goroutines
-	p := &proposal{to: new(raftnode.KnownLeader)}
-	p.taken.Store(true)
+	p := &proposal{to: new(raftnode.Leader)}
+	p.claimed.Store(true)
 	w.queue.waiting = []*proposal{p}
-	if w.turn(p.to); w.calls.Load() != 0 || len(w.queue.waiting) != 0 {
-		t.Errorf("%d calls, %d writes wait", w.calls.Load(), len(w.queue.waiting))
+	if w.dispatch(p.to); w.forwardsInFlight.Load() != 0 || len(w.queue.waiting) != 0 {
+		t.Errorf("%d calls, %d writes wait", w.forwardsInFlight.Load(), len(w.queue.waiting))
 	}
 }

@@ -9,15 +9,15 @@ import (
 )
 
 // founding are the authorities of a new region. They wait beside the log, wrapped by the root key, until there is a keyring.
-type Founding struct{ Nodes, API keyPair }
+type BootstrapCAs struct{ Nodes, API KeyPair }
 
-type keyPair struct{ Chain, Key []byte }
+type KeyPair struct{ Chain, Key []byte }
 
-func FoundingAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
+func BootstrapAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
 
-// Make makes an authority, and the first certificate by it.
-func (p *keyPair) Make(cfg *CertConfig, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
-	a, err := NewAuthority(cfg, r.Use)
+// Generate makes an authority, and the first certificate by it.
+func (p *KeyPair) Generate(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
+	a, err := NewCA(cfg, r.Use)
 	if err == nil {
 		p.Key, err = a.Key()
 	}
@@ -26,13 +26,13 @@ func (p *keyPair) Make(cfg *CertConfig, r *authority.Renewer, key crypto.PublicK
 	}
 	p.Chain = a.Chain()
 	r.Subject.Key = key
-	return IssueBy(a, p.Chain, r.Subject, cfg.CertNow())
+	return IssueWith(a, p.Chain, r.Subject, cfg.CertNow())
 }
 
-func (p *keyPair) Seal(sealed Authorities) (*storepb.Authority, error) {
+func (p *KeyPair) Wrap(cas CAs) (*storepb.Authority, error) {
 	a, err := authority.Parse(p.Chain, p.Key, nil)
 	if err != nil {
 		return nil, err
 	}
-	return sealed.Seal(a)
+	return cas.Wrap(a)
 }

@@ -11,10 +11,10 @@ import (
 	"meridian/store/storepb"
 )
 
-// overlap is for how long clients on the hosts also trust the API's last authority: the nodes do not change over at one instant.
-const overlap = time.Hour
+// previousCAOverlap is for how long clients on the hosts also trust the API's last authority: the nodes do not change over at one instant.
+const previousCAOverlap = time.Hour
 
-func recordOf(r *storepb.Roster, use authority.Use) *storepb.Authority {
+func caRecord(r *storepb.Roster, use authority.Use) *storepb.Authority {
 	if use == authority.Nodes {
 		return r.Nodes
 	}
@@ -22,26 +22,26 @@ func recordOf(r *storepb.Roster, use authority.Use) *storepb.Authority {
 }
 
 // authorities seals and opens those of a roster.
-type Authorities struct {
-	cfg  *CertConfig
+type CAs struct {
+	cfg  *Config
 	ring keys.Ring
 }
 
 // Issue makes a new node's certificate.
-func (c Authorities) Issue(roster *storepb.Roster, use authority.Use, s authority.Subject) (join.Issued, error) {
-	a, trusted, err := c.Open(roster, use)
+func (c CAs) Issue(desired *storepb.Roster, use authority.Use, s authority.Subject) (join.Issued, error) {
+	a, trusted, err := c.Unwrap(desired, use)
 	if err != nil {
 		return join.Issued{}, err
 	}
-	return IssueBy(a, trusted, s, c.cfg.CertNow())
+	return IssueWith(a, trusted, s, c.cfg.CertNow())
 }
 
-func NewAuthority(cfg *CertConfig, use authority.Use) (*authority.Authority, error) {
+func NewCA(cfg *Config, use authority.Use) (*authority.Authority, error) {
 	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.CertNow())
 }
 
-// Seal makes the record of an authority.
-func (c Authorities) Seal(a *authority.Authority) (*storepb.Authority, error) {
+// Wrap makes the record of an authority.
+func (c CAs) Wrap(a *authority.Authority) (*storepb.Authority, error) {
 	key, err := a.Key()
 	if err != nil {
 		return nil, err
@@ -52,10 +52,10 @@ func (c Authorities) Seal(a *authority.Authority) (*storepb.Authority, error) {
 	return record, err
 }
 
-// Open returns an authority that the roster has, and what is to be trusted for it. Between nodes that is not its root, under which
+// Unwrap returns an authority that the roster has, and what is to be trusted for it. Between nodes that is not its root, under which
 // a company has others.
-func (c Authorities) Open(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
-	record := recordOf(r, use)
+func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
+	record := caRecord(r, use)
 	key, err := c.ring.Unwrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), record.Wrapped)
 	if err != nil {
 		return nil, nil, err
@@ -67,13 +67,13 @@ func (c Authorities) Open(r *storepb.Roster, use authority.Use) (a *authority.Au
 		return nil, nil, err
 	case use == authority.Nodes:
 		return a, authority.Encode(a.Certificate()), nil
-	case c.cfg.Now().Sub(time.UnixMilli(record.SinceMs)) < overlap:
+	case c.cfg.Now().Sub(time.UnixMilli(record.SinceMs)) < previousCAOverlap:
 		return a, append(authority.Encode(a.Root()), record.Previous...), nil
 	}
 	return a, authority.Encode(a.Root()), nil
 }
 
-func IssueBy(a *authority.Authority, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
+func IssueWith(a *authority.Authority, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
 	certs, err := a.Issue(s, now, authority.Lifetime)
 	if err != nil {
 		return join.Issued{}, roster.Refuse("the authority can't make a certificate for %s %v: %v. Give other names, or import another authority", s.Node, s.Hosts, err)
@@ -81,8 +81,8 @@ func IssueBy(a *authority.Authority, trusted []byte, s authority.Subject, now ti
 	return join.Issued{Certificate: authority.Encode(certs...), Trusted: trusted, Authority: authority.Fingerprint(a.Certificate())}, nil
 }
 
-// BesideReady is what a node gets that has its own certificate: it leaves that alone as long as this is the authority, or none is.
-func BesideReady(record *storepb.Authority) (join.Issued, error) {
+// ForExternalCert is what a node gets that has its own certificate: it leaves that alone as long as this is the authority, or none is.
+func ForExternalCert(record *storepb.Authority) (join.Issued, error) {
 	if record == nil {
 		return join.Issued{}, nil
 	}
@@ -93,4 +93,4 @@ func BesideReady(record *storepb.Authority) (join.Issued, error) {
 	return join.Issued{Authority: authority.Fingerprint(chain[0])}, nil
 }
 
-func NewAuthorities(cfg *CertConfig, ring keys.Ring) Authorities { return Authorities{cfg, ring} }
+func NewCAs(cfg *Config, ring keys.Ring) CAs { return CAs{cfg, ring} }

@@ -20,13 +20,13 @@ import (
 	"meridian/store/storepb"
 )
 
-// lookEvery is the time between two looks at the certificates.
-const lookEvery = time.Minute
+// checkInterval is the time between two looks at the certificates.
+const checkInterval = time.Minute
 
 // certificates keeps a node's certificates fresh. It asks nobody: every node that is unsealed can open the authorities.
-type Certificates struct {
-	Authorities
-	env    CertEnv
+type Rotator struct {
+	CAs
+	env    Env
 	due    chan struct{}
 	status atomic.Pointer[protocol.CertificateStatus]
 
@@ -34,7 +34,7 @@ type Certificates struct {
 }
 
 // Env holds the parts of a running node that a Rotator uses.
-type CertEnv struct {
+type Env struct {
 	RetryInterval time.Duration // wait after a check that failed or could not run
 	CanCheck      func() bool   // true while the node is unsealed and has a lease
 	BeforeCheck   func() error  // runs before each periodic check
@@ -48,7 +48,7 @@ type CertEnv struct {
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
-type CertConfig struct {
+type Config struct {
 	NodeID       string
 	Region       string
 	DataDir      string
@@ -62,17 +62,17 @@ type CertConfig struct {
 }
 
 // Wake makes Run check the certificates now.
-func (c *Certificates) Wake() { wait.Signal(c.due) }
+func (c *Rotator) Wake() { wait.Signal(c.due) }
 
 // Status returns the result of the last check, or nil before the first.
-func (c *Certificates) Status() *protocol.CertificateStatus { return c.status.Load() }
+func (c *Rotator) Status() *protocol.CertificateStatus { return c.status.Load() }
 
-func NewCertificates(cfg *CertConfig, ring keys.Ring, env CertEnv) *Certificates {
-	return &Certificates{Authorities: NewAuthorities(cfg, ring), env: env, due: make(chan struct{}, 1)}
+func NewRotator(cfg *Config, ring keys.Ring, env Env) *Rotator {
+	return &Rotator{CAs: NewCAs(cfg, ring), env: env, due: make(chan struct{}, 1)}
 }
 
 // Renewers are those of a node's certificates, its own first.
-func (c *CertConfig) Renewers() (node, api *authority.Renewer) {
+func (c *Config) Renewers() (node, api *authority.Renewer) {
 	node = &authority.Renewer{
 		Use: authority.Nodes, CertFile: c.NodeCertFile, CAFile: c.NodeCAFile, DataDir: c.DataDir,
 		Subject: authority.Subject{Node: c.NodeID, Region: c.Region},
@@ -84,7 +84,7 @@ func (c *CertConfig) Renewers() (node, api *authority.Renewer) {
 }
 
 // Ready holds a node back that renews its certificates, until it has looked at them: it may have a new address.
-func (c *Certificates) Ready() error {
+func (c *Rotator) Ready() error {
 	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
 		wait.Signal(c.due)
 		return errors.New("cluster: the certificates are being looked at")
@@ -92,7 +92,7 @@ func (c *Certificates) Ready() error {
 	return nil
 }
 
-func (c *Certificates) Run() {
+func (c *Rotator) Run() {
 	for pause := time.Duration(0); wait.Sleep(c.env.Life.Ctx, pause, c.due) == nil; {
 		pause = c.env.RetryInterval
 		if !c.env.CanCheck() {
@@ -100,68 +100,68 @@ func (c *Certificates) Run() {
 		}
 		err := c.env.BeforeCheck()
 		if err == nil {
-			_, err = c.Look(c.env.Life.Ctx, new(clusterpb.CertifyRequest))
+			_, err = c.Check(c.env.Life.Ctx, new(clusterpb.CertifyRequest))
 		}
 		if err == nil {
-			pause = lookEvery
+			pause = checkInterval
 		} else if c.env.Life.Err() == nil {
 			c.env.LimitedLogger.Warn("the certificates were not looked at", "error", err)
 		}
 	}
 }
 
-// Look renews what is due. The error is why the roster could not be read; what is wrong with the files is in the answer.
-func (c *Certificates) Look(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
+// Check renews what is due. The error is why the roster could not be read; what is wrong with the files is in the answer.
+func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The read needs a lease: a state that is being rebuilt passes through past CAs.
-	roster, err := c.env.ReadRoster(ctx, r.MinIndex)
+	desired, err := c.env.ReadRoster(ctx, r.MinIndex)
 	if err != nil {
 		return nil, err
 	}
 	status := new(protocol.CertificateStatus)
-	answer := &clusterpb.CertifyResponse{Hosts: c.cfg.Hosts}
+	response := &clusterpb.CertifyResponse{Hosts: c.cfg.Hosts}
 	node, api := c.cfg.Renewers()
-	answer.NodeObstacle = nodeerr.Message(writable(node, api))
-	answer.NodeCertificate, status.Node, err = c.lookAt(node, roster, r.Force)
+	response.NodeObstacle = nodeerr.Message(checkWritable(node, api))
+	response.NodeCertificate, status.Node, err = c.checkOne(node, desired, r.Force)
 	if api.CertFile != "" {
 		var errAPI error
-		answer.ApiObstacle = nodeerr.Message(writable(api, node))
-		answer.ApiCertificate, status.API, errAPI = c.lookAt(api, roster, r.Force)
+		response.ApiObstacle = nodeerr.Message(checkWritable(api, node))
+		response.ApiCertificate, status.API, errAPI = c.checkOne(api, desired, r.Force)
 		err = cmp.Or(err, errAPI)
 	}
-	status.Error, answer.Error = nodeerr.Message(err), nodeerr.Message(err)
+	status.Error, response.Error = nodeerr.Message(err), nodeerr.Message(err)
 	if err != nil {
 		c.env.LimitedLogger.Error("a certificate is not renewed", "error", err)
 	}
 	c.status.Store(status)
-	return answer, nil
+	return response, nil
 }
 
-func writable(r, other *authority.Renewer) error {
+func checkWritable(r, other *authority.Renewer) error {
 	if r.CertFile == other.CertFile || r.CAFile == other.CAFile {
 		return errors.New("listen.api.tls and listen.cluster.tls name the same file: give each its own copy, and restart")
 	}
 	return r.Writable()
 }
 
-// lookAt renews one certificate if need be, and returns the one that is there then.
-func (c *Certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, force bool) (der []byte, status protocol.CertificateEnd, err error) {
-	if recordOf(roster, r.Use) != nil {
+// checkOne renews one certificate if need be, and returns the one that is there then.
+func (c *Rotator) checkOne(r *authority.Renewer, desired *storepb.Roster, force bool) (der []byte, status protocol.CertificateEnd, err error) {
+	if caRecord(desired, r.Use) != nil {
 		var outcome authority.Outcome
-		outcome, err = c.renew(r, roster, force)
+		outcome, err = c.renew(r, desired, force)
 		status.Renews = outcome != authority.Foreign
 	}
-	certs, unread := authority.ReadFile(r.CertFile)
-	if unread == nil {
+	certs, errRead := authority.ReadFile(r.CertFile)
+	if errRead == nil {
 		der = certs[0].Raw
 		status.End = certs[0].NotAfter
 	}
-	return der, status, cmp.Or(err, unread)
+	return der, status, cmp.Or(err, errRead)
 }
 
-func (c *Certificates) renew(r *authority.Renewer, roster *storepb.Roster, force bool) (authority.Outcome, error) {
-	a, trusted, err := c.Open(roster, r.Use)
+func (c *Rotator) renew(r *authority.Renewer, desired *storepb.Roster, force bool) (authority.Outcome, error) {
+	a, trusted, err := c.Unwrap(desired, r.Use)
 	if err != nil {
 		return authority.Fresh, err
 	}

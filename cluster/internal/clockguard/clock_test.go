@@ -14,7 +14,7 @@ import (
 
 func TestStampsNeverFall(t *testing.T) {
 	now := time.UnixMilli(5_000)
-	s := NewStamps(func() time.Time { return now }, boottime.Now)
+	s := NewClock(func() time.Time { return now }, boottime.Now)
 	for _, step := range []struct{ clock, want int64 }{{5_000, 5_000}, {7_000, 7_000}, {6_000, 7_000}, {7_001, 7_001}} {
 		now = time.UnixMilli(step.clock)
 		if got := s.unlimited(); got != step.want {
@@ -32,7 +32,7 @@ func TestStampsNeverFall(t *testing.T) {
 func TestStampsDoNotLeapWithTheClock(t *testing.T) {
 	const minute = time.Minute
 	now, boot := time.UnixMilli(0), lease.Instant(0)
-	s := NewStamps(func() time.Time { return now }, func() lease.Instant { return boot })
+	s := NewClock(func() time.Time { return now }, func() lease.Instant { return boot })
 	for _, step := range []struct {
 		boot, wall, want time.Duration
 		agreed           bool // before the stamp
@@ -50,7 +50,7 @@ func TestStampsDoNotLeapWithTheClock(t *testing.T) {
 	} {
 		now, boot = time.UnixMilli(0).Add(step.wall), step.boot
 		if step.agreed {
-			s.follow(now)
+			s.anchor(now)
 		}
 		if got, want := s.unlimited(), step.want.Milliseconds(); got != want {
 			t.Errorf("%v after the start the clock shows %v: stamp %v, want %v", step.boot, step.wall, time.Duration(got)*time.Millisecond, step.want)
@@ -58,9 +58,9 @@ func TestStampsDoNotLeapWithTheClock(t *testing.T) {
 	}
 }
 
-func (s *Stamps) unlimited() int64 {
-	stamp, _ := s.Next(func(wanted int64) (int64, error) { return wanted, nil })
-	return stamp
+func (s *Clock) unlimited() int64 {
+	timestamp, _ := s.Next(func(wanted int64) (int64, error) { return wanted, nil })
+	return timestamp
 }
 
 // The stamp is the leader's, whatever the node that made the command says, and
@@ -71,12 +71,12 @@ func TestStampedCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := slices.Clone(command)
-	const stamp = 1_790_000_000_123
+	const timestamp = 1_790_000_000_123
 	var got storepb.Command
-	if err := proto.Unmarshal(Stamped(command, stamp), &got); err != nil {
+	if err := proto.Unmarshal(WithTimestamp(command, timestamp), &got); err != nil {
 		t.Fatal(err)
 	}
-	if want := (&storepb.Command{Id: []byte("id"), StampUnixMs: stamp, Version: 1}); !proto.Equal(&got, want) {
+	if want := (&storepb.Command{Id: []byte("id"), StampUnixMs: timestamp, Version: 1}); !proto.Equal(&got, want) {
 		t.Errorf("got %v, want %v", &got, want)
 	}
 	if !slices.Equal(command, before) {

@@ -10,36 +10,36 @@ import (
 
 // clockTolerance: no key is destroyed or rotated, and no material expires, unless a quorum of the
 // voters has a wall clock this close to the leader's.
-const ClockTolerance = 5 * time.Minute
+const Tolerance = 5 * time.Minute
 
 // clockWatch compares the leader's clock with the other voters' and raises an
 // alarm when no quorum of them is close to it.
 //
 // Stamps are given all the same: a leader whose clock is wrong keeps stamping
 // writes, within the horizon, until somebody sees to the alarm.
-type ClockWatch struct {
-	cfg     ClockWatchConfig
+type Monitor struct {
+	cfg     MonitorConfig
 	alarmed bool
 }
 
 // Config holds the settings and dependencies of a Monitor.
-type ClockWatchConfig struct {
+type MonitorConfig struct {
 	Term      context.Context // done when the leader's term closes
 	Confirmer *quorum.Confirmer
-	Clock     *Stamps
-	Guard     *Horizon
+	Clock     *Clock
+	Guard     *Guard
 	Heartbeat time.Duration // the voters have four of these to respond
 	SetAlarm  func(on bool)
 	Now       func() time.Time
 	Logger    *slog.Logger
 }
 
-func NewClockWatch(cfg ClockWatchConfig) *ClockWatch {
-	return &ClockWatch{cfg: cfg}
+func NewMonitor(cfg MonitorConfig) *Monitor {
+	return &Monitor{cfg: cfg}
 }
 
 // AgreedTime returns the time if a quorum of the voters, asked now, agrees on it.
-func (w *ClockWatch) AgreedTime() (time.Time, bool) {
+func (w *Monitor) AgreedTime() (time.Time, bool) {
 	agreed, err := w.agreeOnTime()
 	switch {
 	case w.cfg.Term.Err() != nil:
@@ -47,7 +47,7 @@ func (w *ClockWatch) AgreedTime() (time.Time, bool) {
 	case err != nil:
 		w.cfg.SetAlarm(true)
 		if !w.alarmed {
-			w.cfg.Logger.Error("no quorum of the voters has a clock close to the leader's: no key is rotated or destroyed and no material expires until one has", "limit", ClockTolerance, "error", err)
+			w.cfg.Logger.Error("no quorum of the voters has a clock close to the leader's: no key is rotated or destroyed and no material expires until one has", "limit", Tolerance, "error", err)
 		}
 		w.alarmed = true
 		return time.Time{}, false
@@ -60,9 +60,9 @@ func (w *ClockWatch) AgreedTime() (time.Time, bool) {
 	return agreed, true
 }
 
-// MayBeginWait refuses to schedule a deletion by a clock that no quorum agrees with: one that is behind would shorten the wait.
-func (w *ClockWatch) MayBeginWait() error {
-	on, err := Guarded(w.cfg.Guard.cfg.Store)
+// CheckBeforeDeletion refuses to schedule a deletion by a clock that no quorum agrees with: one that is behind would shorten the wait.
+func (w *Monitor) CheckBeforeDeletion() error {
+	on, err := Enabled(w.cfg.Guard.cfg.Store)
 	if on {
 		_, err = w.agreeOnTime()
 	}
@@ -70,12 +70,12 @@ func (w *ClockWatch) MayBeginWait() error {
 }
 
 // agreeOnTime asks the voters, and has the stamps follow a time that a quorum agrees on.
-func (w *ClockWatch) agreeOnTime() (time.Time, error) {
+func (w *Monitor) agreeOnTime() (time.Time, error) {
 	ctx, cancel := context.WithTimeout(w.cfg.Term, 4*w.cfg.Heartbeat)
 	defer cancel()
 	// Without the monotonic clock, which hides a wall clock that is set.
 	before := w.cfg.Now().Round(0)
-	if err := w.cfg.Confirmer.ClocksAgree(ctx, w.cfg.Term, ClockTolerance); err != nil {
+	if err := w.cfg.Confirmer.ConfirmClocks(ctx, w.cfg.Term, Tolerance); err != nil {
 		return time.Time{}, err
 	}
 	after := w.cfg.Now().Round(0)
@@ -85,7 +85,7 @@ func (w *ClockWatch) agreeOnTime() (time.Time, error) {
 	if after.Before(before) {
 		agreed = after
 	}
-	w.cfg.Clock.follow(agreed)
-	w.cfg.Guard.confirmed.raise(agreed.Add(ClockTolerance).UnixMilli()) // less than each has just promised; so no write has to ask
+	w.cfg.Clock.anchor(agreed)
+	w.cfg.Guard.confirmed.raise(agreed.Add(Tolerance).UnixMilli()) // less than each has just promised; so no write has to ask
 	return agreed, nil
 }

@@ -23,42 +23,42 @@ import (
 	"meridian/cluster/wait"
 )
 
-// fetchStall bounds the wait for the next piece of a state, and for the
+// fetchStallTimeout bounds the wait for the next piece of a state, and for the
 // first while the sender makes a snapshot.
-const fetchStall = 30 * time.Second
+const fetchStallTimeout = 30 * time.Second
 
-// seed gets a snapshot of another node that covers what this node's log does
+// fetchSnapshot gets a snapshot of another node that covers what this node's log does
 // not, and keeps it as a snapshot of its own. It asks all of them, for as long
 // as ctx allows: until one is there the node takes no part in the region.
-func (o *Opening) seed(ctx context.Context, clients *peers.PeerClients) error {
-	others := o.Members.Others(o.cfg.NodeID)
+func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
+	others := d.Members.Others(d.cfg.NodeID)
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", nodeerr.ErrLogGap, o.first)
+		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", nodeerr.ErrLogGap, d.first)
 	}
-	o.env.Metrics.seeding.Set(1)
-	defer o.env.Metrics.seeding.Set(0)
-	o.Seeking.Store(true)
-	defer o.Seeking.Store(false)
-	o.env.Life.SetPhase("rebuilding: asks the other nodes for the state")
-	defer o.env.Life.SetPhase("")
+	d.env.Metrics.fetching.Set(1)
+	defer d.env.Metrics.fetching.Set(0)
+	d.Fetching.Store(true)
+	defer d.Fetching.Store(false)
+	d.env.Life.SetPhase("rebuilding: asks the other nodes for the state")
+	defer d.env.Life.SetPhase("")
 	retry := wait.Backoff{Least: 200 * time.Millisecond, Most: 5 * time.Second}
 	var reported time.Time
 	for {
 		reasons := make(map[string]error) // id: why not from there
 		for _, i := range mathrand.Perm(len(others)) {
 			v := others[i]
-			err := o.fetchFrom(ctx, clients.Client(v.ID))
+			err := d.fetchFrom(ctx, clients.Client(v.ID))
 			if err == nil {
-				o.cfg.Logger.Info("a state was fetched", "from", v.ID)
+				d.cfg.Logger.Info("a state was fetched", "from", v.ID)
 				return nil
 			}
 			reasons[v.ID] = err
 		}
-		phase := seekingPhase(reasons)
-		o.env.Life.SetPhase(phase)
-		if time.Since(reported) > reportEvery {
+		phase := fetchingPhase(reasons)
+		d.env.Life.SetPhase(phase)
+		if time.Since(reported) > reportInterval {
 			reported = time.Now()
-			o.cfg.Logger.Error("the state is lost and no other node gives one yet", "must_cover", o.needs(), "phase", phase)
+			d.cfg.Logger.Error("the state is lost and no other node gives one yet", "must_cover", d.minSnapshotIndex(), "phase", phase)
 		}
 		if !retry.Wait(ctx) {
 			return fmt.Errorf("waiting for a state from %v: %w", reasons, ctx.Err())
@@ -68,12 +68,12 @@ func (o *Opening) seed(ctx context.Context, clients *peers.PeerClients) error {
 
 // fetchFrom takes the state of one node into this node's snapshots. What it
 // holds is checked when it is restored.
-func (o *Opening) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
+func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(fetchStall, func() { cancel(errors.New("it does not go on sending")) })
+	stall := time.AfterFunc(fetchStallTimeout, func() { cancel(errors.New("it does not go on sending")) })
 	defer stall.Stop()
-	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: o.needs()})
+	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: d.minSnapshotIndex()})
 	if err != nil {
 		return err
 	}
@@ -82,31 +82,31 @@ func (o *Opening) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient)
 		return errors.Join(err, context.Cause(ctx))
 	}
 	h := first.GetHeader()
-	configuration, err := acceptHeader(h, &o.dataAtStart)
+	configuration, err := checkHeader(h, &d.contents)
 	if err != nil {
 		return err
 	}
-	if err := o.Identity.BindCluster(h.ClusterId, h.DataEpoch); err != nil {
+	if err := d.Identity.BindCluster(h.ClusterId, h.DataEpoch); err != nil {
 		return err
 	}
-	sink, err := o.Log.Snapshots.Create(raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, snapshot.AddressBook)
+	sink, err := d.Log.Snapshots.Create(raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, snapshot.PeerEncoder)
 	if err != nil {
 		return err
 	}
-	if err := receiveState(stream, sink, h.Size, func() { stall.Reset(fetchStall) }); err != nil {
+	if err := receiveState(stream, sink, h.Size, func() { stall.Reset(fetchStallTimeout) }); err != nil {
 		return errors.Join(err, context.Cause(ctx), sink.Cancel())
 	}
 	return sink.Close()
 }
 
-// acceptHeader judges what another node offers.
-func acceptHeader(h *clusterpb.StateHeader, d *dataAtStart) (c raft.Configuration, err error) {
+// checkHeader judges what another node offers.
+func checkHeader(h *clusterpb.StateHeader, d *contents) (c raft.Configuration, err error) {
 	switch {
 	case h == nil:
 		return c, errors.New("no header")
 	case len(h.ClusterId) == 0 || d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
 		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", keys.ErrForeign, h.ClusterId, h.DataEpoch)
-	case h.Index < d.needs():
+	case h.Index < d.minSnapshotIndex():
 		return c, fmt.Errorf("it is at %d", h.Index)
 	case len(h.Configuration) == 0:
 		return c, errors.New("no configuration")
@@ -120,7 +120,7 @@ func acceptHeader(h *clusterpb.StateHeader, d *dataAtStart) (c raft.Configuratio
 }
 
 // receiveState copies a stream's data, all of it or nothing that counts.
-func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse], to io.Writer, size uint64, goesOn func()) error {
+func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse], to io.Writer, size uint64, onProgress func()) error {
 	var received uint64
 	for {
 		m, err := stream.Recv()
@@ -132,7 +132,7 @@ func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse
 		case err != nil:
 			return err
 		}
-		goesOn()
+		onProgress()
 		received += uint64(len(m.Data))
 		if received > size {
 			return fmt.Errorf("more than %d bytes", size)
@@ -143,14 +143,14 @@ func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse
 	}
 }
 
-// seekingPhase says why no other node has given its state yet.
-func seekingPhase(refused map[string]error) string {
-	reasons := make(map[string]string, len(refused))
-	for id, err := range refused {
+// fetchingPhase says why no other node has given its state yet.
+func fetchingPhase(failures map[string]error) string {
+	reasons := make(map[string]string, len(failures))
+	for id, err := range failures {
 		reasons[id], _ = transport.Explain(err)
 	}
 	return "rebuilding: waits for the state from " + lifecycle.ListReasons(reasons)
 }
 
-// reportEvery is how often a node that waits for others says so.
-const reportEvery = 5 * time.Second
+// reportInterval is how often a node that waits for others says so.
+const reportInterval = 5 * time.Second

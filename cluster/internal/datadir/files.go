@@ -18,14 +18,14 @@ func HasData(dir string) bool {
 	return err == nil || errSnapshots == nil
 }
 
-// Present reports whether a file may be there. Whoever opens it learns what else is wrong.
-func Present(path ...string) bool {
+// Exists reports whether a file may be there. Whoever opens it learns what else is wrong.
+func Exists(path ...string) bool {
 	_, err := os.Stat(filepath.Join(path...))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Unused refuses such a folder to a new node.
-func Unused(dir string) error {
+// CheckUnused refuses such a folder to a new node.
+func CheckUnused(dir string) error {
 	if HasData(dir) {
 		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", dir)
 	}
@@ -42,9 +42,9 @@ func InUse(dir string) bool {
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) // bbolt's lock
 }
 
-// NeedLog refuses an empty data folder to a node that is not to form a region.
-func NeedLog(dir string) error {
-	if Present(dir, raftlog.File) || Present(dir, SuccessorDir) {
+// RequireLog refuses an empty data folder to a node that is not to form a region.
+func RequireLog(dir string) error {
+	if Exists(dir, raftlog.File) || Exists(dir, StagedDir) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", raftlog.ErrNoLog, dir, raftlog.StaysAway)

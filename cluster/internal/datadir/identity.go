@@ -23,7 +23,7 @@ const (
 	RunningMarker = "running" // there from start to clean stop
 
 	// Why the last run ended, for the next start.
-	DamagedMarker = "state.damaged" // the state must be set aside
+	CorruptMarker = "state.damaged" // the state must be set aside
 	SuspectMarker = "state.suspect" // it must be checked
 	DiffersMarker = "state.differs" // it must be set aside, and snapshots of it too
 
@@ -35,14 +35,14 @@ const (
 // Keys of the identity, beside Raft's own in the conf bucket of raft.db. They
 // lie there so that a fresh raft.db can never pass for the old one.
 const (
-	identityNode        = "meridian.node"
-	identityIncarnation = "meridian.incarnation"
-	identityFormed      = "meridian.formed"
-	IdentityCluster     = "meridian.cluster"  // cluster id and data epoch
-	IdentityFloor       = "meridian.floor"    // highest label of a snapshot that was set aside
-	identityBuild       = "meridian.build"    // a buildNote
-	IdentityFounding    = "meridian.founding" // the authorities of a new region, until its state has them
-	identityPeer        = "meridian.peer."    // and the id of a voter: its incarnation
+	keyNode          = "meridian.node"
+	keyIncarnation   = "meridian.incarnation"
+	keyFormed        = "meridian.formed"
+	KeyCluster       = "meridian.cluster"  // cluster id and data epoch
+	KeySnapshotFloor = "meridian.floor"    // highest label of a snapshot that was set aside
+	keyBuild         = "meridian.build"    // a buildRecord
+	KeyBootstrapCAs  = "meridian.founding" // the authorities of a new region, until its state has them
+	keyPeerPrefix    = "meridian.peer."    // and the id of a voter: its incarnation
 )
 
 const incarnationBytes = 16
@@ -50,8 +50,8 @@ const incarnationBytes = 16
 // identity is what a data folder knows about itself and, from before the region
 // was formed, about the data folders of the other voters.
 type Identity struct {
-	Stable  raftlog.Values
-	Started bool // the folder had taken part when it was opened
+	Stable        raftlog.Values
+	StartedBefore bool // the folder had taken part when it was opened
 	// buildSince is since when builds have run on the folder that know this one's feature level, and no others.
 	BuildSince time.Time
 
@@ -60,19 +60,19 @@ type Identity struct {
 	formed      bool // has taken part, or may have taken part, in Raft
 }
 
-// FirstIdentity returns what a new data folder knows about itself, to be set before anything else is in its log.
-func FirstIdentity(node, region string) func(raft.StableStore) error {
+// InitIdentity returns what a new data folder knows about itself, to be set before anything else is in its log.
+func InitIdentity(node, region string) func(raft.StableStore) error {
 	return func(stable raft.StableStore) error {
 		incarnation := make([]byte, incarnationBytes)
 		rand.Read(incarnation)
-		return errors.Join(stable.Set([]byte(identityNode), []byte(region+"/"+node)), stable.Set([]byte(identityIncarnation), incarnation))
+		return errors.Join(stable.Set([]byte(keyNode), []byte(region+"/"+node)), stable.Set([]byte(keyIncarnation), incarnation))
 	}
 }
 
 // loadIdentity reads the identity and checks that it is the configured node's.
 func loadIdentity(stable raft.StableStore, node, region string) (*Identity, error) {
 	id := &Identity{Stable: raftlog.Values{StableStore: stable}}
-	name, err := id.Stable.Bytes(identityNode)
+	name, err := id.Stable.Bytes(keyNode)
 	if err != nil {
 		return nil, err
 	}
@@ -82,23 +82,23 @@ func loadIdentity(stable raft.StableStore, node, region string) (*Identity, erro
 	if want := region + "/" + node; string(name) != want {
 		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", keys.ErrForeign, name, want)
 	}
-	id.Incarnation, err = id.Stable.Bytes(identityIncarnation)
+	id.Incarnation, err = id.Stable.Bytes(keyIncarnation)
 	if err != nil {
 		return nil, err
 	}
 	if len(id.Incarnation) != incarnationBytes {
 		return nil, fmt.Errorf("%w: %s has no incarnation", keys.ErrForeign, raftlog.File)
 	}
-	formed, err := id.Stable.Bytes(identityFormed)
+	formed, err := id.Stable.Bytes(keyFormed)
 	id.formed = len(formed) > 0
-	id.Started = id.formed
+	id.StartedBefore = id.formed
 	return id, err
 }
 
 // raiseSnapshotFloor records that this node has vouched for a log up to a
 // snapshot's label, before the snapshot is taken away.
-func (id *Identity) raiseSnapshotFloor(label uint64) error {
-	return id.Stable.Raise(IdentityFloor, label)
+func (id *Identity) raiseSnapshotFloor(snapshotIndex uint64) error {
+	return id.Stable.Raise(KeySnapshotFloor, snapshotIndex)
 }
 
 func (id *Identity) IsFormed() bool {
@@ -111,7 +111,7 @@ func (id *Identity) IsFormed() bool {
 func (id *Identity) SetFormed() error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	if err := id.Stable.Set([]byte(identityFormed), []byte{1}); err != nil {
+	if err := id.Stable.Set([]byte(keyFormed), []byte{1}); err != nil {
 		return err
 	}
 	id.formed = true
@@ -128,7 +128,7 @@ func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	known, err := id.Stable.Bytes(identityPeer + peer)
+	known, err := id.Stable.Bytes(keyPeerPrefix + peer)
 	if err != nil {
 		return false, err
 	}
@@ -138,7 +138,7 @@ func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 	if id.formed {
 		return false, nil
 	}
-	if err := id.Stable.Set([]byte(identityPeer+peer), incarnation); err != nil {
+	if err := id.Stable.Set([]byte(keyPeerPrefix+peer), incarnation); err != nil {
 		return false, err
 	}
 	return true, nil
@@ -148,7 +148,7 @@ func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 func (id *Identity) BindCluster(clusterID, dataEpoch []byte) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	known, err := id.Stable.Bytes(IdentityCluster)
+	known, err := id.Stable.Bytes(KeyCluster)
 	if err != nil {
 		return err
 	}
@@ -159,14 +159,14 @@ func (id *Identity) BindCluster(clusterID, dataEpoch []byte) error {
 	if len(known) > 0 {
 		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", keys.ErrForeign, known, bound)
 	}
-	return id.Stable.Set([]byte(IdentityCluster), bound)
+	return id.Stable.Set([]byte(KeyCluster), bound)
 }
 
-// OpenIdleLog opens the log of a node that does not run, whose errors are only returned.
-func OpenIdleLog(cfg *DirConfig, dir string) (*raftlog.Log, *Identity, error) {
-	unheeded := func(error) {}
-	log, err := raftlog.Open(dir, FirstIdentity(cfg.NodeID, cfg.Region), raftlog.Options{
-		Limits: cfg.Disk, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(0, unheeded), Fail: unheeded,
+// OpenOfflineLog opens the log of a node that does not run, whose errors are only returned.
+func OpenOfflineLog(cfg *Config, dir string) (*raftlog.Log, *Identity, error) {
+	ignore := func(error) {}
+	log, err := raftlog.Open(dir, InitIdentity(cfg.NodeID, cfg.Region), raftlog.Options{
+		Limits: cfg.Disk, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(0, ignore), Fail: ignore,
 	})
 	if err != nil {
 		return nil, nil, err

@@ -20,7 +20,7 @@ func openLog(t *testing.T, dir string) *raftlog.Log {
 	t.Helper()
 	var limits disk.Limits
 	limits.SetDefaults()
-	log, err := raftlog.Open(dir, FirstIdentity("a", "r1"), raftlog.Options{
+	log, err := raftlog.Open(dir, InitIdentity("a", "r1"), raftlog.Options{
 		Limits: limits, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(err error) { t.Error(err) },
 	})
 	if err != nil {
@@ -76,13 +76,13 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := openIdentity(t, dir)
-	if first, later := !id.Started, !again.Started; !first || later {
+	if first, later := !id.StartedBefore, !again.StartedBefore; !first || later {
 		t.Errorf("first start: %v, and after a restart %v", first, later)
 	}
 	if !again.IsFormed() || !bytes.Equal(again.Incarnation, id.Incarnation) {
 		t.Errorf("formed %v, incarnation %x; was %x", again.IsFormed(), again.Incarnation, id.Incarnation)
 	}
-	if bound, err := again.Stable.Bytes(IdentityCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
+	if bound, err := again.Stable.Bytes(KeyCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
 		t.Errorf("bound to %x, %v", bound, err)
 	}
 	if err := again.BindCluster(bytes.Repeat([]byte{9}, 16), epoch); !errors.Is(err, keys.ErrForeign) {
@@ -128,7 +128,7 @@ func TestBuildNotes(t *testing.T) {
 		{"the newer one again", 9, 3, 7, at(7)},
 		{"a newer build, on a host whose clock is not set yet", 10, 4, -500, at(-1)},
 	} {
-		since, err := id.NoteBuild(tt.start, tt.level, at(tt.hours), at(-1))
+		since, err := id.RecordBuild(tt.start, tt.level, at(tt.hours), at(-1))
 		if err != nil {
 			t.Fatal(err)
 		}

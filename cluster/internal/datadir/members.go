@@ -11,21 +11,21 @@ import (
 	"meridian/store/durable"
 )
 
-func LoadRoster(book *members.Book, s *store.Store) error {
+func LoadDesiredMembers(memberStore *members.Book, s *store.Store) error {
 	region, ok, err := s.Region()
 	if err != nil || !ok {
 		return err
 	}
-	roster, err := store.FromView(s, (*store.View).Roster)
+	desired, err := store.FromView(s, (*store.View).Roster)
 	if err != nil {
 		return err
 	}
-	return book.ApplyRoster(region.Identity(), region.Restored, roster)
+	return memberStore.ApplyRoster(region.Identity(), region.Restored, desired)
 }
 
 // LoadMembers takes roster and configuration from a state that was opened or replaced.
-func LoadMembers(book *members.Book, s *store.Store) error {
-	if err := LoadRoster(book, s); err != nil {
+func LoadMembers(memberStore *members.Book, s *store.Store) error {
+	if err := LoadDesiredMembers(memberStore, s); err != nil {
 		return err
 	}
 	v, err := s.View()
@@ -37,26 +37,26 @@ func LoadMembers(book *members.Book, s *store.Store) error {
 	if err != nil || len(data) == 0 {
 		return err
 	}
-	return book.Apply(index, data)
+	return memberStore.Apply(index, data)
 }
 
 // membersFile is a copy of the node's address book for the command line. Reading the original in raft.db would take a
 // lock that keeps the node from starting.
 const membersFile = "members.json"
 
-func (o *Opening) KeepMembersFile() {
+func (d *Dir) MaintainMembersFile() {
 	var written []byte
 	for {
-		text := o.Members.Tell()
+		text := d.Members.Tell()
 		if !bytes.Equal(text, written) {
-			if err := durable.WriteFile(filepath.Join(o.cfg.DataDir, membersFile), text, 0o600); err != nil {
-				o.cfg.Logger.Warn("the list of members for meridian status is not written", "error", err)
+			if err := durable.WriteFile(filepath.Join(d.cfg.DataDir, membersFile), text, 0o600); err != nil {
+				d.cfg.Logger.Warn("the list of members for meridian status is not written", "error", err)
 			}
 			written = text
 		}
 		select {
-		case <-o.Members.Changed():
-		case <-o.env.Life.Ctx.Done():
+		case <-d.Members.Changed():
+		case <-d.env.Life.Ctx.Done():
 			return
 		}
 	}
@@ -70,7 +70,7 @@ func ReadMembersFile(dir string) (*members.Book, error) {
 	return members.ReadBook(text)
 }
 
-func DataEpochIn(book *members.Book) string {
-	identity := book.Identity()
+func DataEpoch(memberStore *members.Book) string {
+	identity := memberStore.Identity()
 	return hex.EncodeToString(identity[len(identity)/2:])
 }

@@ -25,19 +25,19 @@ import (
 
 // opening is the start of a node on its data folder, until Raft can go on from there: it opens the files, sets aside what is
 // damaged, and heals the state.
-type Opening struct {
+type Dir struct {
 	Log      *raftlog.Log
 	Identity *Identity
 	Members  *members.Book
 	Store    *store.Store
-	Seeking  atomic.Bool
+	Fetching atomic.Bool
 
-	cfg *DirConfig
-	env DirEnv
-	dataAtStart
+	cfg *Config
+	env Env
+	contents
 }
 
-type DirConfig struct {
+type Config struct {
 	NodeID       string
 	Region       string
 	Account      string
@@ -52,36 +52,36 @@ type DirConfig struct {
 }
 
 // Env holds the parts of a starting node that a Dir uses.
-type DirEnv struct {
+type Env struct {
 	Disk           *disk.Folder
 	Life           *lifecycle.State
 	Fail           func(error) // stops the node after a fatal error
-	Metrics        *RebuildMetrics
+	Metrics        *Metrics
 	ObserveStorage func(operation string, took time.Duration) // records the latency of the Raft log
 }
 
-func NewOpening(cfg *DirConfig, env DirEnv) *Opening { return &Opening{cfg: cfg, env: env} }
+func New(cfg *Config, env Env) *Dir { return &Dir{cfg: cfg, env: env} }
 
 // SnapshotApplied returns the applied index of the state in the newest snapshot, as of the end of Repair.
-func (o *Opening) SnapshotApplied() uint64 { return o.snapshotFSM }
+func (d *Dir) SnapshotApplied() uint64 { return d.snapshotApplied }
 
 // Applied returns the applied index of the state, as of the end of Repair.
-func (o *Opening) Applied() uint64 { return o.applied }
+func (d *Dir) Applied() uint64 { return d.applied }
 
 // FindConfigurations scans the Raft log for configuration entries that the state has not applied yet.
-func (o *Opening) FindConfigurations() error {
-	if o.last == 0 {
+func (d *Dir) FindConfigurations() error {
+	if d.last == 0 {
 		return nil
 	}
 	// The log may have a gap below a snapshot's index: a snapshot from another node can lie beyond the end of the log.
-	applied, _ := o.Members.Applied()
-	return o.Log.FindConfigurations(max(o.first, o.snapshot+1, applied.Index+1), o.last)
+	applied, _ := d.Members.Applied()
+	return d.Log.FindConfigurations(max(d.first, d.snapshot+1, applied.Index+1), d.last)
 }
 
-// OpenData opens the files, and describes what they hold.
-func (o *Opening) OpenData(ctx context.Context) error {
+// Open opens the files, and describes what they hold.
+func (d *Dir) Open(ctx context.Context) error {
 	for _, step := range []func() error{
-		o.openLog, func() error { return o.openState(ctx) }, o.findSnapshot, o.describeLog, o.describeState, o.refuse, o.findMembers,
+		d.openLog, func() error { return d.openState(ctx) }, d.findSnapshot, d.inspectLog, d.inspectState, d.checkLog, d.loadAndCheckMembers,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -90,156 +90,156 @@ func (o *Opening) OpenData(ctx context.Context) error {
 	return nil
 }
 
-// findMembers takes them from the state, for a folder of the first release has them nowhere else.
-func (o *Opening) findMembers() error {
-	switch err := LoadMembers(o.Members, o.Store); {
+// loadAndCheckMembers takes them from the state, for a folder of the first release has them nowhere else.
+func (d *Dir) loadAndCheckMembers() error {
+	switch err := LoadMembers(d.Members, d.Store); {
 	case err != nil:
 		return err
-	case o.Members.Removed(o.cfg.NodeID):
+	case d.Members.Removed(d.cfg.NodeID):
 		return members.ErrRemoved
-	case len(o.Members.All()) == 0:
+	case len(d.Members.All()) == 0:
 		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", nodeerr.ErrNotMember)
 	}
 	return nil
 }
 
-func (o *Opening) describeLog() (err error) {
-	o.first, err = o.Log.FirstIndex()
+func (d *Dir) inspectLog() (err error) {
+	d.first, err = d.Log.FirstIndex()
 	if err != nil {
 		return err
 	}
-	o.last, err = o.Log.LastIndex()
+	d.last, err = d.Log.LastIndex()
 	if err != nil {
 		return err
 	}
-	o.term, err = o.Identity.Stable.Term()
+	d.term, err = d.Identity.Stable.Term()
 	return err
 }
 
 // openLog opens Raft's log, and reads whose it is.
-func (o *Opening) openLog() error {
-	folder, err := LockFolder(o.cfg.DataDir)
+func (d *Dir) openLog() error {
+	lock, err := Acquire(d.cfg.DataDir)
 	if err != nil {
 		return err
 	}
-	defer folder.Close() // from then on the log's own lock keeps others out
-	if err := folder.ChangeOver(); err != nil {
+	defer lock.Close() // from then on the log's own lock keeps others out
+	if err := lock.InstallStaged(); err != nil {
 		return err
 	}
-	if !Present(o.cfg.DataDir, raftlog.File) && Present(o.cfg.DataDir, StateFile) {
-		return fmt.Errorf("%w: %s holds %s but no %s; %s", raftlog.ErrNoLog, o.cfg.DataDir, StateFile, raftlog.File, raftlog.StaysAway)
+	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, StateFile) {
+		return fmt.Errorf("%w: %s holds %s but no %s; %s", raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.StaysAway)
 	}
-	if err := NeedLog(o.cfg.DataDir); err != nil && len(o.cfg.FirstMembers) == 0 {
+	if err := RequireLog(d.cfg.DataDir); err != nil && len(d.cfg.FirstMembers) == 0 {
 		return err
 	}
-	o.Log, err = raftlog.Open(o.cfg.DataDir, FirstIdentity(o.cfg.NodeID, o.cfg.Region), raftlog.Options{
-		Limits: o.cfg.Disk, Logger: logging.NewRaftLogger(o.cfg.Logger), Watch: o.env.Disk.Watchdog, Fail: o.env.Fail, Observe: o.env.ObserveStorage,
+	d.Log, err = raftlog.Open(d.cfg.DataDir, InitIdentity(d.cfg.NodeID, d.cfg.Region), raftlog.Options{
+		Limits: d.cfg.Disk, Logger: logging.NewRaftLogger(d.cfg.Logger), Watch: d.env.Disk.Watchdog, Fail: d.env.Fail, Observe: d.env.ObserveStorage,
 	})
 	if err != nil {
 		return err
 	}
-	o.Identity, err = loadIdentity(o.Log, o.cfg.NodeID, o.cfg.Region)
+	d.Identity, err = loadIdentity(d.Log, d.cfg.NodeID, d.cfg.Region)
 	if err != nil {
 		return err
 	}
-	o.Members, err = members.OpenBook(o.Identity.Stable, o.cfg.FirstMembers, o.cfg.BootTime)
+	d.Members, err = members.OpenBook(d.Identity.Stable, d.cfg.FirstMembers, d.cfg.BootTime)
 	return err
 }
 
-// readersLost is how many runs in a row may end while they read the state. Where a
+// maxInterruptedReads is how many runs in a row may end while they read the state. Where a
 // damaged page leads bbolt back to itself, it descends until the process ends, and
 // no error ever tells; one run may have been killed just then.
-const readersLost = 2
+const maxInterruptedReads = 2
 
 // openState opens the state file. One that is damaged, or that an earlier run
 // found so, is set aside, and an empty one made in its place.
-func (o *Opening) openState(ctx context.Context) (err error) {
-	path := filepath.Join(o.cfg.DataDir, StateFile)
-	if err := o.obeyMarkers(path); err != nil {
+func (d *Dir) openState(ctx context.Context) (err error) {
+	path := filepath.Join(d.cfg.DataDir, StateFile)
+	if err := d.applyMarkers(path); err != nil {
 		return err
 	}
-	suspect, err := o.env.Disk.Marked(SuspectMarker)
+	suspect, err := d.env.Disk.Marked(SuspectMarker)
 	if err != nil {
 		return err
 	}
-	ended, err := o.env.Disk.CountUp(readingMarker)
+	interrupted, err := d.env.Disk.CountUp(readingMarker)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, o.env.Disk.Unmark(readingMarker)) }()
+	defer func() { err = errors.Join(err, d.env.Disk.Unmark(readingMarker)) }()
 	switch {
-	case ended >= readersLost:
-		o.cfg.Logger.Error("the last runs ended while they read the state file: it is set aside and rebuilt", "runs", ended)
-		if err := o.env.Disk.SetAside(path, StateFile, "damaged", o.cfg.Now()); err != nil {
+	case interrupted >= maxInterruptedReads:
+		d.cfg.Logger.Error("the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted)
+		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
-	case ended > 0:
+	case interrupted > 0:
 		suspect = true
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		o.stateLost = true
+		d.stateLost = true
 	}
-	cfg := store.Config{Path: path, MaxSize: o.cfg.Disk.MaxStateSize, Logger: o.cfg.Logger}
-	o.Store, err = store.Open(cfg)
+	cfg := store.Config{Path: path, MaxSize: d.cfg.Disk.MaxStateSize, Logger: d.cfg.Logger}
+	d.Store, err = store.Open(cfg)
 	if err == nil {
-		err = o.examineState(ctx, suspect)
+		err = d.verifyState(ctx, suspect)
 	}
 	if errors.Is(err, store.ErrDamaged) {
-		o.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
-		if o.Store != nil {
-			_ = o.Store.Close() // what it holds does not count any more
+		d.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
+		if d.Store != nil {
+			_ = d.Store.Close() // what it holds does not count any more
 		}
-		if err := o.env.Disk.SetAside(path, StateFile, "damaged", o.cfg.Now()); err != nil {
+		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
-		o.stateLost = true
-		o.Store, err = store.Open(cfg)
+		d.stateLost = true
+		d.Store, err = store.Open(cfg)
 	}
 	if err != nil {
 		return err
 	}
-	return o.env.Disk.Unmark(SuspectMarker)
+	return d.env.Disk.Unmark(SuspectMarker)
 }
 
-// obeyMarkers sets aside what an earlier run found wrong with the state.
-func (o *Opening) obeyMarkers(path string) error {
-	differs, err := o.env.Disk.Marked(DiffersMarker)
+// applyMarkers sets aside what an earlier run found wrong with the state.
+func (d *Dir) applyMarkers(path string) error {
+	differs, err := d.env.Disk.Marked(DiffersMarker)
 	if err != nil {
 		return err
 	}
 	if differs {
-		o.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
-		o.distrusted = true
-		o.stateLost = true
-		if err := o.env.Disk.SetAside(path, StateFile, "differing", o.cfg.Now()); err != nil {
+		d.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
+		d.distrusted = true
+		d.stateLost = true
+		if err := d.env.Disk.SetAside(path, StateFile, "differing", d.cfg.Now()); err != nil {
 			return err
 		}
-		return o.setSnapshotsAside()
+		return d.quarantineAllSnapshots()
 	}
-	bad, err := o.env.Disk.Marked(DamagedMarker)
-	if err != nil || !bad {
+	corrupt, err := d.env.Disk.Marked(CorruptMarker)
+	if err != nil || !corrupt {
 		return err
 	}
-	o.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
-	o.stateLost = true
-	return errors.Join(o.env.Disk.SetAside(path, StateFile, "damaged", o.cfg.Now()), o.env.Disk.Unmark(DamagedMarker))
+	d.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
+	d.stateLost = true
+	return errors.Join(d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()), d.env.Disk.Unmark(CorruptMarker))
 }
 
-// examineState reads what the start needs, and all of it after a run that ended
+// verifyState reads what the start needs, and all of it after a run that ended
 // while it applied an entry: on a damaged page bbolt panics, again at each start.
-func (o *Opening) examineState(ctx context.Context, suspect bool) error {
+func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 	if suspect {
-		o.cfg.Logger.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
-		if err := o.checkState(ctx); err != nil {
+		d.cfg.Logger.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
+		if err := d.checkState(ctx); err != nil {
 			return err
 		}
 	}
-	v, err := o.Store.View()
+	v, err := d.Store.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if _, _, err := v.Node(o.cfg.NodeID); err != nil {
+	if _, _, err := v.Node(d.cfg.NodeID); err != nil {
 		return err
 	}
 	_, _, err = v.Configuration()
@@ -248,68 +248,68 @@ func (o *Opening) examineState(ctx context.Context, suspect bool) error {
 
 // findSnapshot finds the newest snapshot that can be read, as far as its ends
 // tell, and sets others aside.
-func (o *Opening) findSnapshot() error {
+func (d *Dir) findSnapshot() error {
 	var err error
-	o.floor, err = o.Identity.Stable.Number(IdentityFloor)
+	d.snapshotFloor, err = d.Identity.Stable.Number(KeySnapshotFloor)
 	if err != nil {
 		return err
 	}
 	for {
-		newest, inside, err := o.Log.Snapshots.Newest()
+		newest, applied, err := d.Log.Snapshots.Newest()
 		if newest == nil {
-			o.snapshot = 0
-			o.snapshotFSM = 0
+			d.snapshot = 0
+			d.snapshotApplied = 0
 			return err
 		}
-		o.floor = max(o.floor, newest.Index)
-		o.floorTerm = max(o.floorTerm, newest.Term)
+		d.snapshotFloor = max(d.snapshotFloor, newest.Index)
+		d.floorTerm = max(d.floorTerm, newest.Term)
 		if err == nil {
-			o.snapshot = newest.Index
-			o.snapshotFSM = inside
+			d.snapshot = newest.Index
+			d.snapshotApplied = applied
 			return nil
 		}
 		if !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err := o.setSnapshotAside(newest.ID, newest.Index, "damaged", err); err != nil {
+		if err := d.quarantineSnapshot(newest.ID, newest.Index, "damaged", err); err != nil {
 			return err
 		}
 	}
 }
 
-// setSnapshotAside takes a snapshot away from Raft, but not what it stood for.
-func (o *Opening) setSnapshotAside(id string, label uint64, why string, cause error) error {
-	o.cfg.Logger.Error("a snapshot is set aside", "snapshot", id, "error", cause)
-	if err := o.Identity.raiseSnapshotFloor(label); err != nil {
+// quarantineSnapshot takes a snapshot away from Raft, but not what it stood for.
+func (d *Dir) quarantineSnapshot(id string, snapshotIndex uint64, why string, cause error) error {
+	d.cfg.Logger.Error("a snapshot is set aside", "snapshot", id, "error", cause)
+	if err := d.Identity.raiseSnapshotFloor(snapshotIndex); err != nil {
 		return err
 	}
 	// Out of Raft's folder, where it would still be found.
-	return o.env.Disk.SetAside(o.Log.Snapshots.Path(id), "snapshot", why, o.cfg.Now())
+	return d.env.Disk.SetAside(d.Log.Snapshots.Path(id), "snapshot", why, d.cfg.Now())
 }
 
-// setSnapshotsAside takes all snapshots away.
-func (o *Opening) setSnapshotsAside() error {
+// quarantineAllSnapshots takes all snapshots away.
+func (d *Dir) quarantineAllSnapshots() error {
 	for {
-		newest, _, err := o.Log.Snapshots.Newest()
+		newest, _, err := d.Log.Snapshots.Newest()
 		if newest == nil {
 			return err
 		}
-		o.floorTerm = max(o.floorTerm, newest.Term)
-		if err := o.setSnapshotAside(newest.ID, newest.Index, "differing", nodeerr.ErrDiffers); err != nil {
+		d.floorTerm = max(d.floorTerm, newest.Term)
+		if err := d.quarantineSnapshot(newest.ID, newest.Index, "differing", nodeerr.ErrDiffers); err != nil {
 			return err
 		}
 	}
 }
 
-// describeState reads whose state it is and how far, and refuses another
+// inspectState reads whose state it is and how far, and refuses another
 // region's or node's.
-func (o *Opening) describeState() (err error) {
-	o.logCluster, err = o.Identity.Stable.Bytes(IdentityCluster)
+func (d *Dir) inspectState() (err error) {
+	d.logCluster, err = d.Identity.Stable.Bytes(KeyCluster)
 	if err != nil {
 		return err
 	}
-	o.applied, o.appliedTerm = o.Store.Applied()
-	v, err := o.Store.View()
+	d.applied, d.appliedTerm = d.Store.Applied()
+	v, err := d.Store.View()
 	if err != nil {
 		return err
 	}
@@ -318,17 +318,17 @@ func (o *Opening) describeState() (err error) {
 	if !ok {
 		return nil
 	}
-	o.stateCluster = region.Identity()
-	if region.Region != o.cfg.Region || region.Account != o.cfg.Account {
+	d.stateCluster = region.Identity()
+	if region.Region != d.cfg.Region || region.Account != d.cfg.Account {
 		return fmt.Errorf("%w: the state is of region %q, account %q; configured are %q and %q",
-			keys.ErrForeign, region.Region, region.Account, o.cfg.Region, o.cfg.Account)
+			keys.ErrForeign, region.Region, region.Account, d.cfg.Region, d.cfg.Account)
 	}
-	node, ok, err := v.Node(o.cfg.NodeID)
+	node, ok, err := v.Node(d.cfg.NodeID)
 	if err != nil {
 		return err
 	}
-	if ok && string(node.Incarnation) != string(o.Identity.Incarnation) {
-		return fmt.Errorf("%w: the state beside %s is of another data folder of node %q", nodeerr.ErrReplaced, raftlog.File, o.cfg.NodeID)
+	if ok && string(node.Incarnation) != string(d.Identity.Incarnation) {
+		return fmt.Errorf("%w: the state beside %s is of another data folder of node %q", nodeerr.ErrReplaced, raftlog.File, d.cfg.NodeID)
 	}
 	return nil
 }

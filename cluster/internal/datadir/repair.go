@@ -12,53 +12,53 @@ import (
 	"meridian/store"
 )
 
-// Heal brings the state to where Raft can go on from it, before Raft runs. It
+// Repair brings the state to where Raft can go on from it, before Raft runs. It
 // takes the nearest source: the state itself, this node's snapshot, another
 // node. Raft's term, vote and log stay as they are.
-func (o *Opening) Heal(ctx context.Context, clients *peers.PeerClients) error {
+func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	var last repairStep
 	for {
-		step, err := o.next()
+		step, err := d.nextStep()
 		if err != nil {
 			return err
 		}
 		switch step {
 		case keepState:
-			return errors.Join(o.Log.DropIfReplaced(), o.describeLog(), o.findMembers(), o.healed(last))
+			return errors.Join(d.Log.DropIfReplaced(), d.inspectLog(), d.loadAndCheckMembers(), d.finishRepair(last))
 		case restoreSnapshot:
-			err = o.restoreNewest()
-		case labelState:
-			o.cfg.Logger.Warn("no snapshot connects the log to the state: one is made of the state", "applied", o.applied, "log_begins", o.first)
-			err = snapshot.SnapshotState(o.env.Life.Ctx, o.Store, o.Log.Snapshots, o.env.Life.IsIdle)
+			err = d.restoreNewest()
+		case snapshotState:
+			d.cfg.Logger.Warn("no snapshot connects the log to the state: one is made of the state", "applied", d.applied, "log_begins", d.first)
+			err = snapshot.Create(d.env.Life.Ctx, d.Store, d.Log.Snapshots, d.env.Life.IsIdle)
 		case fetchState:
-			if err = o.seed(ctx, clients); err == nil {
-				o.distrusted = false
+			if err = d.fetchSnapshot(ctx, clients); err == nil {
+				d.distrusted = false
 			}
 		}
 		if err != nil {
 			return err
 		}
 		last = max(last, step)
-		if err := errors.Join(o.findSnapshot(), o.describeState()); err != nil {
+		if err := errors.Join(d.findSnapshot(), d.inspectState()); err != nil {
 			return err
 		}
 	}
 }
 
-// healed notes what heal has done, the costliest step of it.
-func (o *Opening) healed(last repairStep) error {
+// finishRepair notes what heal has done, the costliest step of it.
+func (d *Dir) finishRepair(last repairStep) error {
 	source := last.String()
 	if last == keepState {
 		source = ""
-		if o.stateLost && o.last > 0 {
+		if d.stateLost && d.last > 0 {
 			source = "log" // all of it is there, and Raft hands it over again
 		}
 	}
 	if source != "" {
-		o.env.Metrics.rebuilt(source, o.cfg.Now())
-		o.cfg.Logger.Info("the state is rebuilt", "from", source, "applied", o.applied)
+		d.env.Metrics.recordRebuild(source, d.cfg.Now())
+		d.cfg.Logger.Info("the state is rebuilt", "from", source, "applied", d.applied)
 	}
-	return o.env.Disk.Unmark(DiffersMarker)
+	return d.env.Disk.Unmark(DiffersMarker)
 }
 
 // String is what the state came from.
@@ -68,19 +68,19 @@ func (r repairStep) String() string {
 
 // restoreNewest takes this node's newest snapshot for the state, checked to the
 // last record. One that does not pass is set aside.
-func (o *Opening) restoreNewest() error {
-	meta, _, err := o.Log.Snapshots.Newest()
+func (d *Dir) restoreNewest() error {
+	meta, _, err := d.Log.Snapshots.Newest()
 	if err != nil {
 		return err
 	}
-	_, content, err := o.Log.Snapshots.Open(meta.ID) // reads all of it
+	_, content, err := d.Log.Snapshots.Open(meta.ID) // reads all of it
 	if err == nil {
-		o.cfg.Logger.Info("the state is restored from a snapshot", "snapshot", meta.ID)
-		err = o.Store.Restore(content)
+		d.cfg.Logger.Info("the state is restored from a snapshot", "snapshot", meta.ID)
+		err = d.Store.Restore(content)
 		content.Close()
 		switch {
 		case err == nil:
-			o.stateLost = false
+			d.stateLost = false
 			return nil
 		case errors.Is(err, store.ErrForeignSnapshot):
 			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.StaysAway)
@@ -88,5 +88,5 @@ func (o *Opening) restoreNewest() error {
 			return fmt.Errorf("restoring snapshot %s: %w", meta.ID, err)
 		}
 	}
-	return o.setSnapshotAside(meta.ID, meta.Index, "damaged", err)
+	return d.quarantineSnapshot(meta.ID, meta.Index, "damaged", err)
 }

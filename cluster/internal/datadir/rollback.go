@@ -25,26 +25,26 @@ const (
 	listTimeout = 5 * time.Second
 )
 
-func (c *DirConfig) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
+func (c *Config) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
 
-func (c *DirConfig) errRolledBack() error {
+func (c *Config) errRolledBack() error {
 	return fmt.Errorf("%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
 		"since would work again. Put the current data back if it exists. Otherwise `meridian recover` applies that list. "+
 		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", nodeerr.ErrRolledBack, c.listPath())
 }
 
 // CheckRollback runs before Raft starts.
-func (o *Opening) CheckRollback(ctx context.Context, logEnd uint64) error {
-	isOnlyMember := len(o.Members.Others(o.cfg.NodeID)) == 0
-	if Present(o.cfg.DataDir, RolledBackMarker) || isOnlyMember && o.cfg.ListIsAhead(ctx, o.Store, logEnd) {
-		return o.cfg.errRolledBack()
+func (d *Dir) CheckRollback(ctx context.Context, logEnd uint64) error {
+	isOnlyMember := len(d.Members.Others(d.cfg.NodeID)) == 0
+	if Exists(d.cfg.DataDir, RolledBackMarker) || isOnlyMember && d.cfg.IsBehindList(ctx, d.Store, logEnd) {
+		return d.cfg.errRolledBack()
 	}
 	return nil
 }
 
-// ListIsAhead compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
+// IsBehindList compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
 // must not keep a region from serving.
-func (c *DirConfig) ListIsAhead(ctx context.Context, state *store.Store, logEnd uint64) bool {
+func (c *Config) IsBehindList(ctx context.Context, state *store.Store, logEnd uint64) bool {
 	if c.BackupDir == "" || c.Seal == nil {
 		return false
 	}
@@ -55,7 +55,7 @@ func (c *DirConfig) ListIsAhead(ctx context.Context, state *store.Store, logEnd 
 	return ahead
 }
 
-func (c *DirConfig) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
+func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	region, formed, err := state.Region()
@@ -85,6 +85,6 @@ func (c *DirConfig) compareWithList(ctx context.Context, state *store.Store, log
 }
 
 // MarkRolledBack leaves a marker that blocks the next start, and returns the error with which the node must stop.
-func (o *Opening) MarkRolledBack() error {
-	return errors.Join(o.cfg.errRolledBack(), o.env.Disk.MarkInTime(RolledBackMarker))
+func (d *Dir) MarkRolledBack() error {
+	return errors.Join(d.cfg.errRolledBack(), d.env.Disk.MarkInTime(RolledBackMarker))
 }

@@ -15,7 +15,7 @@ import (
 	"meridian/store/bounded"
 )
 
-type EventLog struct {
+type Log struct {
 	Recorder EventRecorder // nil: events are dropped
 	Logger   *slog.Logger
 }
@@ -41,23 +41,23 @@ const (
 
 // RecordedActions returns the actions of events and of membership changes.
 func RecordedActions() []string {
-	return append(slices.Collect(maps.Values(StepNames)), ActionRestore, ActionRecover, ActionRollback)
+	return append(slices.Collect(maps.Values(StepActions)), ActionRestore, ActionRecover, ActionRollback)
 }
 
 // eventsFile holds the events of a restore or recover, which run without a node, until the node has recorded them.
-const EventsFile = "unrecorded-events.json"
+const PendingFile = "unrecorded-events.json"
 
-// RecordEvents records the events from before this start. A full disk must not stop a node, so a failure leaves the
+// RecordPending records the events from before this start. A full disk must not stop a node, so a failure leaves the
 // file for the next start.
-func (l EventLog) RecordEvents(dataDir string) {
-	path := filepath.Join(dataDir, EventsFile)
+func (l Log) RecordPending(dataDir string) {
+	path := filepath.Join(dataDir, PendingFile)
 	text, err := bounded.ReadFile(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	var events []Event
 	err = cmp.Or(err, json.Unmarshal(text, &events))
-	if err == nil && !slices.ContainsFunc(events, func(e Event) bool { return !l.RecordEvent(e) }) {
+	if err == nil && !slices.ContainsFunc(events, func(e Event) bool { return !l.Record(e) }) {
 		err = os.Remove(path)
 	}
 	if err != nil {
@@ -65,8 +65,8 @@ func (l EventLog) RecordEvents(dataDir string) {
 	}
 }
 
-// RecordEvent reports whether the event needs no further attempt.
-func (l EventLog) RecordEvent(e Event) bool {
+// Record reports whether the event needs no further attempt.
+func (l Log) Record(e Event) bool {
 	if l.Recorder == nil {
 		return true
 	}
@@ -78,6 +78,6 @@ func (l EventLog) RecordEvent(e Event) bool {
 }
 
 // stepNames are what the trail calls the steps.
-var StepNames = map[roster.Step]string{
+var StepActions = map[roster.Step]string{
 	roster.Add: "AddMember", roster.Promote: "PromoteMember", roster.Demote: "DemoteMember", roster.Remove: "RemoveMember", roster.HandOver: "HandOver",
 }

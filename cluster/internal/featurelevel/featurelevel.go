@@ -16,12 +16,12 @@ import (
 	"meridian/store/storepb"
 )
 
-type LevelChecker struct {
-	cfg LevelConfig
+type Checker struct {
+	cfg Config
 }
 
 // Config holds the settings and dependencies of a Checker.
-type LevelConfig struct {
+type Config struct {
 	Members  func(context.Context) ([]protocol.MemberStatus, error) // asks every member for its status
 	BuildAge func() time.Duration                                   // how long this node has run builds that support its feature level
 	Propose  func(context.Context, *storepb.Command) (*storepb.Result, error)
@@ -29,13 +29,13 @@ type LevelConfig struct {
 	Logger   *slog.Logger
 }
 
-func NewLevelChecker(cfg LevelConfig) *LevelChecker {
-	return &LevelChecker{cfg: cfg}
+func NewChecker(cfg Config) *Checker {
+	return &Checker{cfg: cfg}
 }
 
-// levelSettled is how long each member runs a build before the region uses what
+// settleTime is how long each member runs a build before the region uses what
 // came with it by itself. Until then an operator can go back to the build before.
-const levelSettled = 24 * time.Hour
+const settleTime = 24 * time.Hour
 
 // Levels is what the members of a region say about feature levels
 // (store.FeatureLevel).
@@ -45,14 +45,14 @@ type Levels struct {
 	Highest uint32 // that any of them knows
 	Silent  []string
 
-	known  map[string]uint32 // by member
-	quorum bool              // a majority of the voters answered
-	age    time.Duration     // the least for which one has run a build that knows its level
+	supported   map[string]uint32 // by member
+	quorum      bool              // a majority of the voters answered
+	minBuildAge time.Duration     // the least for which one has run a build that knows its level
 }
 
 // Levels asks every member which levels its build knows. ErrUnavailable: no
 // majority answered.
-func (c *LevelChecker) Levels(ctx context.Context) (Levels, error) {
+func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	region, ok, err := c.cfg.Store.Region()
 	if err != nil {
 		return Levels{}, err
@@ -64,17 +64,17 @@ func (c *LevelChecker) Levels(ctx context.Context) (Levels, error) {
 	if err != nil {
 		return Levels{}, err
 	}
-	l := levelsOf(region.FeatureLevel, members)
+	l := summarize(region.FeatureLevel, members)
 	if !l.quorum {
 		return l, fmt.Errorf("%w: no majority of the voters answered, %s did not", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "))
 	}
 	return l, nil
 }
 
-func levelsOf(region uint32, members []protocol.MemberStatus) Levels {
-	l := Levels{Region: region, Common: math.MaxUint32, known: make(map[string]uint32), age: math.MaxInt64}
+func summarize(region uint32, members []protocol.MemberStatus) Levels {
+	l := Levels{Region: region, Common: math.MaxUint32, supported: make(map[string]uint32), minBuildAge: math.MaxInt64}
 	voters := 0
-	answered := 0
+	responded := 0
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -84,21 +84,21 @@ func levelsOf(region uint32, members []protocol.MemberStatus) Levels {
 			continue
 		}
 		if m.Voter {
-			answered++
+			responded++
 		}
 		level := max(m.Status.BuildLevel, store.FirstFeatureLevel) // the first release does not tell
-		l.known[m.ID] = level
+		l.supported[m.ID] = level
 		l.Common = min(l.Common, level)
 		l.Highest = max(l.Highest, level)
-		l.age = min(l.age, m.Status.BuildAge)
+		l.minBuildAge = min(l.minBuildAge, m.Status.BuildAge)
 	}
-	l.quorum = answered > voters/2
+	l.quorum = responded > voters/2
 	return l
 }
 
 // Below returns the members whose builds do not know a level.
 func (l *Levels) Below(level uint32) (ids []string) {
-	for id, known := range l.known {
+	for id, known := range l.supported {
 		if known < level {
 			ids = append(ids, id)
 		}
@@ -107,24 +107,24 @@ func (l *Levels) Below(level uint32) (ids []string) {
 	return ids
 }
 
-// settled says that every member has run a build for long enough that knows a
+// isSettled says that every member has run a build for long enough that knows a
 // higher level than the region has.
-func (l *Levels) settled() bool {
-	return l.Common > l.Region && len(l.Silent) == 0 && l.age >= levelSettled
+func (l *Levels) isSettled() bool {
+	return l.Common > l.Region && len(l.Silent) == 0 && l.minBuildAge >= settleTime
 }
 
-// RaiseSettledLevel raises the region's level once every member has run a build
+// RaiseIfSettled raises the region's level once every member has run a build
 // that knows it for long enough.
-func (c *LevelChecker) RaiseSettledLevel(ctx context.Context) error {
+func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 	region, ok, err := c.cfg.Store.Region()
-	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < levelSettled {
+	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < settleTime {
 		return err
 	}
 	l, err := c.Levels(ctx)
 	if err != nil && !errors.Is(err, nodeerr.ErrUnavailable) {
 		return err
 	}
-	if err != nil || !l.settled() {
+	if err != nil || !l.isSettled() {
 		return nil // another time
 	}
 	result, err := c.cfg.Propose(ctx, &storepb.Command{Body: RaiseTo(l.Common)})
@@ -161,9 +161,9 @@ func (e *LevelError) Error() string {
 	return text
 }
 
-// NeedLevel returns a *LevelError unless the region has a feature level. What
+// Require returns a *LevelError unless the region has a feature level. What
 // this node's state has is in the log before any command that it proposes.
-func (c *LevelChecker) NeedLevel(ctx context.Context, needed uint32) error {
+func (c *Checker) Require(ctx context.Context, needed uint32) error {
 	if needed <= store.FirstFeatureLevel {
 		return nil
 	}

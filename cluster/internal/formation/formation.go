@@ -38,12 +38,12 @@ import (
 //  2. The voters start Raft with the same configuration; one is elected.
 //  3. The leader makes the region (InitRegion), and every node registers its
 //     incarnation in the replicated state.
-type RegionFormer struct {
-	cfg FormationConfig
+type Formation struct {
+	cfg Config
 }
 
 // Config holds the settings and dependencies of a Formation.
-type FormationConfig struct {
+type Config struct {
 	NodeID   string
 	Region   string
 	Account  string
@@ -55,43 +55,43 @@ type FormationConfig struct {
 	Log      *raftlog.Log
 	Store    *store.Store
 	Members  *members.Book
-	Peers    *peers.PeerClients
+	Peers    *peers.Clients
 	Keys     *keys.Keeper
 	Logger   *slog.Logger
 }
 
-func NewFormation(cfg FormationConfig) *RegionFormer {
-	return &RegionFormer{cfg: cfg}
+func New(cfg Config) *Formation {
+	return &Formation{cfg: cfg}
 }
 
 const (
-	greetInterval = 200 * time.Millisecond
-	greetTimeout  = 2 * time.Second
+	handshakeInterval = 200 * time.Millisecond
+	handshakeTimeout  = 2 * time.Second
 )
 
-// Greet answers a voter that is about to take part, or asks again.
-func (f *RegionFormer) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
+// ServeHandshake answers a voter that is about to take part, or asks again.
+func (f *Formation) ServeHandshake(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
 	sender := transport.Sender(ctx)
-	answer := &clusterpb.GreetResponse{Incarnation: f.cfg.Identity.Incarnation}
-	known, err := f.registered(sender)
+	response := &clusterpb.GreetResponse{Incarnation: f.cfg.Identity.Incarnation}
+	known, err := f.registeredIncarnation(sender)
 	if err != nil {
 		return nil, err
 	}
 	if known != nil && string(known) != string(r.Incarnation) {
-		answer.Replaced = true
-		return answer, nil
+		response.Replaced = true
+		return response, nil
 	}
-	answer.Accepted, err = f.cfg.Identity.AdmitPeer(sender, r.Incarnation)
+	response.Accepted, err = f.cfg.Identity.AdmitPeer(sender, r.Incarnation)
 	if err != nil {
 		return nil, err
 	}
-	answer.Replaced = !answer.Accepted
-	return answer, nil
+	response.Replaced = !response.Accepted
+	return response, nil
 }
 
-// registered returns the incarnation that the replicated state has for a node,
+// registeredIncarnation returns the incarnation that the replicated state has for a node,
 // nil when it has none.
-func (f *RegionFormer) registered(id string) ([]byte, error) {
+func (f *Formation) registeredIncarnation(id string) ([]byte, error) {
 	return store.FromView(f.cfg.Store, func(v *store.View) ([]byte, error) {
 		record, _, err := v.Node(id)
 		return record.Incarnation, err
@@ -100,9 +100,9 @@ func (f *RegionFormer) registered(id string) ([]byte, error) {
 
 // Form gives a node that has never taken part the voters of the region, once it has met them. One that has joined meets nobody, and
 // gets them from the leader.
-func (f *RegionFormer) Form(ctx context.Context) error {
+func (f *Formation) Form(ctx context.Context) error {
 	if !f.cfg.Identity.IsFormed() {
-		if err := f.meet(ctx); err != nil {
+		if err := f.handshakeUntilAccepted(ctx); err != nil {
 			return err
 		}
 	}
@@ -111,25 +111,25 @@ func (f *RegionFormer) Form(ctx context.Context) error {
 	}
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(f.cfg.NodeID)
-	err := raft.BootstrapCluster(cfg, f.cfg.Log, f.cfg.Log, f.cfg.Log.Snapshots, snapshot.AddressBook, raft.Configuration{Servers: f.firstServers()})
+	err := raft.BootstrapCluster(cfg, f.cfg.Log, f.cfg.Log, f.cfg.Log.Snapshots, snapshot.PeerEncoder, raft.Configuration{Servers: f.initialServers()})
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // it has them
 		return fmt.Errorf("forming the region: %w", err)
 	}
 	return nil
 }
 
-func (f *RegionFormer) firstServers() (servers []raft.Server) {
+func (f *Formation) initialServers() (servers []raft.Server) {
 	for _, m := range f.cfg.Members.All() {
 		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(f.cfg.Members.Label(m.ID))})
 	}
 	return servers
 }
 
-// meet greets every other voter until all have recorded this node, then marks it
+// handshakeUntilAccepted greets every other voter until all have recorded this node, then marks it
 // as formed. It returns ErrReplaced when one of them knows other data under this
 // node's id, ErrNotMember when the region was formed without it, and the error of
 // ctx.
-func (f *RegionFormer) meet(ctx context.Context) error {
+func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 	pending := make(map[string]string) // id: why not yet
 	var others []protocol.Peer
 	for _, v := range f.cfg.Voters {
@@ -141,7 +141,7 @@ func (f *RegionFormer) meet(ctx context.Context) error {
 	f.cfg.Life.SetPhase(formingPhase(pending))
 	defer f.cfg.Life.SetPhase("")
 	for len(pending) > 0 {
-		for id, err := range f.greetAll(ctx, others, pending) {
+		for id, err := range f.handshakePending(ctx, others, pending) {
 			if err == nil {
 				delete(pending, id)
 				continue
@@ -162,48 +162,48 @@ func (f *RegionFormer) meet(ctx context.Context) error {
 			break
 		}
 		f.cfg.Life.SetPhase(formingPhase(pending))
-		if err := wait.Sleep(ctx, greetInterval, nil); err != nil {
+		if err := wait.Sleep(ctx, handshakeInterval, nil); err != nil {
 			return fmt.Errorf("%s: %w", formingPhase(pending), err)
 		}
 	}
 	return f.cfg.Identity.SetFormed()
 }
 
-// greetAll greets the voters that are pending, at the same time.
-func (f *RegionFormer) greetAll(ctx context.Context, voters []protocol.Peer, pending map[string]string) map[string]error {
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+// handshakePending greets the voters that are pending, at the same time.
+func (f *Formation) handshakePending(ctx context.Context, voters []protocol.Peer, pending map[string]string) map[string]error {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var (
 		wg      sync.WaitGroup
 		mu      sync.Mutex
-		answers = make(map[string]error)
+		results = make(map[string]error)
 	)
 	for _, v := range voters {
 		if _, ok := pending[v.ID]; !ok {
 			continue
 		}
 		wg.Go(func() {
-			err := f.greet(ctx, v)
+			err := f.handshake(ctx, v)
 			mu.Lock()
-			answers[v.ID] = err
+			results[v.ID] = err
 			mu.Unlock()
 		})
 	}
 	wg.Wait()
-	return answers
+	return results
 }
 
-func (f *RegionFormer) greet(ctx context.Context, v protocol.Peer) error {
-	answer, err := f.cfg.Peers.Client(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: f.cfg.Identity.Incarnation})
+func (f *Formation) handshake(ctx context.Context, v protocol.Peer) error {
+	response, err := f.cfg.Peers.Client(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: f.cfg.Identity.Incarnation})
 	switch {
 	case err != nil:
 		return err
-	case answer.Replaced:
+	case response.Replaced:
 		return nodeerr.ErrReplaced
-	case !answer.Accepted:
+	case !response.Accepted:
 		return fmt.Errorf("node %q did not record this node", v.ID)
 	}
-	accepted, err := f.cfg.Identity.AdmitPeer(v.ID, answer.Incarnation)
+	accepted, err := f.cfg.Identity.AdmitPeer(v.ID, response.Incarnation)
 	if err != nil {
 		return err
 	}

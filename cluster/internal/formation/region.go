@@ -14,12 +14,12 @@ import (
 	"meridian/store/storepb"
 )
 
-// KeepMakingRegion tries until there is a region, and says whether there is.
-func (f *RegionFormer) KeepMakingRegion(ctx context.Context) bool {
+// EnsureRegion tries until there is a region, and says whether there is.
+func (f *Formation) EnsureRegion(ctx context.Context) bool {
 	retry := wait.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
 	defer f.cfg.Life.SetPhase("")
 	for {
-		err := f.makeRegion(ctx)
+		err := f.createRegion(ctx)
 		if err == nil {
 			return true
 		}
@@ -34,9 +34,9 @@ func (f *RegionFormer) KeepMakingRegion(ctx context.Context) bool {
 	}
 }
 
-// makeRegion proposes InitRegion unless the region is there. The seal provider
+// createRegion proposes InitRegion unless the region is there. The seal provider
 // is tried with wrap and unwrap before anything is written.
-func (f *RegionFormer) makeRegion(ctx context.Context) error {
+func (f *Formation) createRegion(ctx context.Context) error {
 	if _, ok, err := f.cfg.Store.Region(); err != nil || ok {
 		return err
 	}
@@ -69,9 +69,9 @@ func (f *RegionFormer) makeRegion(ctx context.Context) error {
 	return fmt.Errorf("making the region: %s %s", result.Code, result.What)
 }
 
-// KeepRegistered registers the incarnation of the data folder once the region is
+// EnsureRegistered registers the incarnation of the data folder once the region is
 // there. It ends when the state has it.
-func (f *RegionFormer) KeepRegistered() {
+func (f *Formation) EnsureRegistered() {
 	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
 	for f.cfg.Life.Ctx.Err() == nil {
 		done, err := f.register()
@@ -90,11 +90,11 @@ func (f *RegionFormer) KeepRegistered() {
 	}
 }
 
-func (f *RegionFormer) register() (done bool, err error) {
+func (f *Formation) register() (done bool, err error) {
 	if _, ok, err := f.cfg.Store.Region(); err != nil || !ok {
 		return false, err
 	}
-	known, err := f.registered(f.cfg.NodeID)
+	known, err := f.registeredIncarnation(f.cfg.NodeID)
 	if err != nil {
 		return false, err
 	}

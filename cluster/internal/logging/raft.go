@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLines gives Raft's log lines to slog, whose handler alone decides which of
+// raftSink gives Raft's log lines to slog, whose handler alone decides which of
 // them are written.
-type raftLines struct{ to *slog.Logger }
+type raftSink struct{ logger *slog.Logger }
 
 func NewRaftLogger(l *slog.Logger) hclog.Logger {
 	level := hclog.Info // what it answers when it is asked
@@ -21,13 +21,13 @@ func NewRaftLogger(l *slog.Logger) hclog.Logger {
 		Name: "raft", Level: level,
 		Exclude: func(hclog.Level, string, ...any) bool { return true }, // from what it would write itself
 	})
-	logger.RegisterSink(raftLines{l})
+	logger.RegisterSink(raftSink{l})
 	return logger
 }
 
-// peerTrouble are lines about a peer that is down, which is no error of this
+// unreachablePeerLevels are lines about a peer that is down, which is no error of this
 // node. What observeRaft says already is for debugging only.
-var peerTrouble = map[string]slog.Level{
+var unreachablePeerLevels = map[string]slog.Level{
 	"failed to heartbeat to":                    slog.LevelDebug,
 	"failed to contact":                         slog.LevelDebug,
 	"failed to appendEntries to":                slog.LevelWarn,
@@ -36,18 +36,18 @@ var peerTrouble = map[string]slog.Level{
 }
 
 // Accept implements hclog.SinkAdapter.
-func (l raftLines) Accept(name string, level hclog.Level, message string, args ...any) {
-	at := slog.Level(4 * (level - hclog.Info)) // the same order, four numbers apart
-	if lower, ok := peerTrouble[message]; ok {
-		at = lower
+func (l raftSink) Accept(name string, level hclog.Level, message string, args ...any) {
+	slogLevel := slog.Level(4 * (level - hclog.Info)) // the same order, four numbers apart
+	if lower, ok := unreachablePeerLevels[message]; ok {
+		slogLevel = lower
 	}
-	if l.to.Enabled(context.Background(), at) {
-		l.to.Log(context.Background(), at, name+": "+message, rendered(args)...)
+	if l.logger.Enabled(context.Background(), slogLevel) {
+		l.logger.Log(context.Background(), slogLevel, name+": "+message, renderArgs(args)...)
 	}
 }
 
-// rendered turns hclog's deferred formats and byte dumps into text.
-func rendered(args []any) []any {
+// renderArgs turns hclog's deferred formats and byte dumps into text.
+func renderArgs(args []any) []any {
 	out := make([]any, len(args))
 	for i, arg := range args {
 		switch v := arg.(type) {

@@ -9,41 +9,41 @@ import (
 )
 
 const (
-	calmInterval = 30 * time.Second
-	calmNotes    = 3   // lines below WARN that may repeat within calmInterval; of others one
-	calmLines    = 512 // different lines that are remembered
+	repeatInterval     = 30 * time.Second
+	maxInfoRepeats     = 3   // lines below WARN that may repeat within repeatInterval; of others one
+	maxTrackedMessages = 512 // different lines that are remembered
 )
 
-// calmHandler holds back lines of Raft and of the transport that repeat, which a
+// rateLimitHandler holds back lines of Raft and of the transport that repeat, which a
 // peer that is down would cause several times a second. Once an interval one of
 // them passes, with the number of those held back. Once the node stops, their
 // complaints are about what the stop does, and pass as DEBUG.
-type calmHandler struct {
+type rateLimitHandler struct {
 	slog.Handler
-	lines *calmMemory
-	attrs string // part of the key, from WithAttrs
+	limiter  *repeatLimiter
+	attrsKey string // part of the key, from WithAttrs
 }
 
-type calmMemory struct {
+type repeatLimiter struct {
 	now      func() time.Time
 	stopping func() bool
 
 	mu   sync.Mutex
-	seen map[string]*calmLine
+	seen map[string]*repeatCount
 }
 
-type calmLine struct {
-	since        time.Time
-	passed, held int
+type repeatCount struct {
+	since              time.Time
+	passed, suppressed int
 }
 
-// NewCalmLogger wraps the handler of l.
-func NewCalmLogger(l *slog.Logger, now func() time.Time, stopping func() bool) *slog.Logger {
-	return slog.New(&calmHandler{Handler: l.Handler(), lines: &calmMemory{now: now, stopping: stopping, seen: map[string]*calmLine{}}})
+// NewRateLimited wraps the handler of l.
+func NewRateLimited(l *slog.Logger, now func() time.Time, stopping func() bool) *slog.Logger {
+	return slog.New(&rateLimitHandler{Handler: l.Handler(), limiter: &repeatLimiter{now: now, stopping: stopping, seen: map[string]*repeatCount{}}})
 }
 
-func (h *calmHandler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level > slog.LevelInfo && h.lines.stopping() {
+func (h *rateLimitHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level > slog.LevelInfo && h.limiter.stopping() {
 		r.Level = slog.LevelDebug
 		if !h.Enabled(ctx, r.Level) {
 			return nil
@@ -52,41 +52,41 @@ func (h *calmHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelInfo {
 		return h.Handler.Handle(ctx, r)
 	}
-	key := r.Level.String() + " " + r.Message + h.attrs
+	key := r.Level.String() + " " + r.Message + h.attrsKey
 	r.Attrs(func(a slog.Attr) bool {
-		key += calmKey(a)
+		key += attrKey(a)
 		return true
 	})
-	allowed := calmNotes
+	allowed := maxInfoRepeats
 	if r.Level > slog.LevelInfo {
 		allowed = 1
 	}
-	held, pass := h.lines.take(key, allowed)
+	suppressed, pass := h.limiter.allow(key, allowed)
 	if !pass {
 		return nil
 	}
-	if held > 0 {
+	if suppressed > 0 {
 		r = r.Clone()
-		r.AddAttrs(slog.Int("held_back", held))
+		r.AddAttrs(slog.Int("held_back", suppressed))
 	}
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h *calmHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	next := &calmHandler{Handler: h.Handler.WithAttrs(attrs), lines: h.lines, attrs: h.attrs}
+func (h *rateLimitHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	next := &rateLimitHandler{Handler: h.Handler.WithAttrs(attrs), limiter: h.limiter, attrsKey: h.attrsKey}
 	for _, a := range attrs {
-		next.attrs += calmKey(a)
+		next.attrsKey += attrKey(a)
 	}
 	return next
 }
 
-func (h *calmHandler) WithGroup(name string) slog.Handler {
-	return &calmHandler{Handler: h.Handler.WithGroup(name), lines: h.lines, attrs: h.attrs}
+func (h *rateLimitHandler) WithGroup(name string) slog.Handler {
+	return &rateLimitHandler{Handler: h.Handler.WithGroup(name), limiter: h.limiter, attrsKey: h.attrsKey}
 }
 
-// calmKey is what of an attribute makes a line another one: whom it is about, and
+// attrKey is what of an attribute makes a line another one: whom it is about, and
 // the error without its numbers, which hold ports and times.
-func calmKey(a slog.Attr) string {
+func attrKey(a slog.Attr) string {
 	switch a.Key {
 	case "peer", "server-id", "id", "from", "candidate", "target", "remote", "address":
 		return " " + a.Value.String()
@@ -101,27 +101,27 @@ func calmKey(a slog.Attr) string {
 	return ""
 }
 
-// take decides whether a line passes, and how many like it were held back.
-func (m *calmMemory) take(key string, allowed int) (held int, pass bool) {
+// allow decides whether a line passes, and how many like it were held back.
+func (m *repeatLimiter) allow(key string, allowed int) (suppressed int, pass bool) {
 	now := m.now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	line := m.seen[key]
-	if line == nil {
-		if len(m.seen) >= calmLines {
+	count := m.seen[key]
+	if count == nil {
+		if len(m.seen) >= maxTrackedMessages {
 			clear(m.seen)
 		}
-		line = &calmLine{since: now}
-		m.seen[key] = line
+		count = &repeatCount{since: now}
+		m.seen[key] = count
 	}
-	if now.Sub(line.since) >= calmInterval {
-		held = line.held
-		*line = calmLine{since: now}
+	if now.Sub(count.since) >= repeatInterval {
+		suppressed = count.suppressed
+		*count = repeatCount{since: now}
 	}
-	if line.passed >= allowed {
-		line.held++
+	if count.passed >= allowed {
+		count.suppressed++
 		return 0, false
 	}
-	line.passed++
-	return held, true
+	count.passed++
+	return suppressed, true
 }

@@ -13,7 +13,7 @@ import (
 func TestRepeatedLinesAreHeldBack(t *testing.T) {
 	var out bytes.Buffer
 	now, stopping := time.Unix(1000, 0), false
-	calm := NewCalmLogger(slog.New(slog.NewTextHandler(&out, nil)), func() time.Time { return now }, func() bool { return stopping })
+	calm := NewRateLimited(slog.New(slog.NewTextHandler(&out, nil)), func() time.Time { return now }, func() bool { return stopping })
 	l := NewRaftLogger(calm)
 	lines := func() int {
 		count := strings.Count(out.String(), "\n")
@@ -37,7 +37,7 @@ func TestRepeatedLinesAreHeldBack(t *testing.T) {
 	if lines() != 1 {
 		t.Error("another cause is held back")
 	}
-	now = now.Add(calmInterval)
+	now = now.Add(repeatInterval)
 	fail("n2", 1)
 	if text := out.String(); !strings.Contains(text, "held_back=49") {
 		t.Errorf("no count in %q", text)
@@ -46,8 +46,8 @@ func TestRepeatedLinesAreHeldBack(t *testing.T) {
 	for range 10 {
 		l.Info("entering candidate state", "term", 7)
 	}
-	if got := lines(); got != calmNotes {
-		t.Errorf("%d notes, want %d", got, calmNotes)
+	if got := lines(); got != maxInfoRepeats {
+		t.Errorf("%d notes, want %d", got, maxInfoRepeats)
 	}
 	stopping = true
 	l.Error("failed to accept connection", "error", errors.New("closed"))
@@ -57,11 +57,11 @@ func TestRepeatedLinesAreHeldBack(t *testing.T) {
 }
 
 func TestCalmMemoryIsBounded(t *testing.T) {
-	m := &calmMemory{now: time.Now, seen: map[string]*calmLine{}}
-	for i := range 10 * calmLines {
-		m.take(fmt.Sprint(i), 1)
+	m := &repeatLimiter{now: time.Now, seen: map[string]*repeatCount{}}
+	for i := range 10 * maxTrackedMessages {
+		m.allow(fmt.Sprint(i), 1)
 	}
-	if len(m.seen) > calmLines {
+	if len(m.seen) > maxTrackedMessages {
 		t.Errorf("%d lines are remembered", len(m.seen))
 	}
 }

@@ -12,39 +12,39 @@ import (
 	"meridian/store/storepb"
 )
 
-// FinishFounding moves the authorities into the state, on the first node of a region, which is alone until then.
-func FinishFounding(m *Membership, id *datadir.Identity, root seal.Provider) error {
+// FinishBootstrap moves the authorities into the state, on the first node of a region, which is alone until then.
+func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) error {
 	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped
-	if err := id.Stable.Load(datadir.IdentityFounding, &wrapped); err != nil || wrapped == nil {
+	if err := id.Stable.Load(datadir.KeyBootstrapCAs, &wrapped); err != nil || wrapped == nil {
 		return err
 	}
-	plain, err := root.Unwrap(ctx, *wrapped, certs.FoundingAAD(m.cfg.Region))
+	plain, err := root.Unwrap(ctx, *wrapped, certs.BootstrapAAD(m.cfg.Region))
 	if err != nil {
 		return err
 	}
 	defer plain.Wipe()
-	var f certs.Founding
+	var f certs.BootstrapCAs
 	if err := json.Unmarshal(plain, &f); err != nil {
 		return err
 	}
 	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(store.RosterLevel)}); err != nil {
 		return err
 	}
-	if err := m.edit(ctx, false, func(s *Survey) error { return m.enter(s, &f) }); err != nil {
+	if err := m.edit(ctx, false, func(s *Survey) error { return m.addBootstrapCAs(s, &f) }); err != nil {
 		return err
 	}
-	return id.Stable.Save(datadir.IdentityFounding, nil)
+	return id.Stable.Save(datadir.KeyBootstrapCAs, nil)
 }
 
-func (m *Membership) enter(s *Survey, f *certs.Founding) error {
+func (m *Membership) addBootstrapCAs(s *Survey, f *certs.BootstrapCAs) error {
 	if s.Nodes != nil {
 		return nil
 	}
-	seat := s.Seat(m.cfg.NodeID)
-	seat.Address, seat.Key = m.cfg.Members.AddressOf(seat.Id), m.cfg.Members.Key(seat.Id)
+	spec := s.Seat(m.cfg.NodeID)
+	spec.Address, spec.Key = m.cfg.Members.AddressOf(spec.Id), m.cfg.Members.Key(spec.Id)
 	var errNodes, errAPI error
-	s.Nodes, errNodes = f.Nodes.Seal(m.cfg.Certificates.Authorities)
-	s.Api, errAPI = f.API.Seal(m.cfg.Certificates.Authorities)
+	s.Nodes, errNodes = f.Nodes.Wrap(m.cfg.Certificates.CAs)
+	s.Api, errAPI = f.API.Wrap(m.cfg.Certificates.CAs)
 	return errors.Join(errNodes, errAPI)
 }

@@ -14,7 +14,7 @@ type Certified struct {
 	Node, API *x509.Certificate // nil: not known, or none
 	Error     string            // why they may not be new
 
-	answer *clusterpb.CertifyResponse // nil: none
+	response *clusterpb.CertifyResponse // nil: none
 }
 
 // Import says how an authority is brought in.
@@ -25,13 +25,13 @@ type Import struct {
 	DryRun         bool
 }
 
-// obstacle refuses an import for a member's sake. The first needs all of them: one that is away could not come back.
-func (c *Certified) obstacle(first bool, own string) error {
+// checkImportable refuses an import for a member's sake. The first needs all of them: one that is away could not come back.
+func (c *Certified) checkImportable(first bool, problem string) error {
 	switch {
 	case first && c.Node == nil:
 		return roster.Refuse("the first authority comes in while all members serve, and %s does not (%s): start it, or meridian cluster remove %[1]s", c.ID, c.Error)
-	case own != "":
-		return roster.Refuse("%s could not renew its certificate: %s", c.ID, own)
+	case problem != "":
+		return roster.Refuse("%s could not renew its certificate: %s", c.ID, problem)
 	}
 	return nil
 }

@@ -24,72 +24,72 @@ import (
 )
 
 // joins answers hosts that want to become nodes (package join). All that can be wrong is looked at before the token is used.
-type Joins struct {
+type JoinServer struct {
 	membership *Membership
-	cfg        *MembershipConfig
+	cfg        *Config
 	build      string
 	settings   func(withRootKey bool) (join.Settings, error)
 }
 
 // NewJoinServer returns a JoinServer that adds nodes through m. build names this node's build in error messages. settings, which may be nil, returns the settings that a new node receives.
-func NewJoins(m *Membership, build string, settings func(withRootKey bool) (join.Settings, error)) *Joins {
-	return &Joins{membership: m, cfg: &m.cfg, build: build, settings: settings}
+func NewJoinServer(m *Membership, build string, settings func(withRootKey bool) (join.Settings, error)) *JoinServer {
+	return &JoinServer{membership: m, cfg: &m.cfg, build: build, settings: settings}
 }
 
-// applicant is a request, and the certificates that came with it.
-type applicant struct {
+// joinRequest is a request, and the certificates that came with it.
+type joinRequest struct {
 	join.Request
-	shown []*x509.Certificate
-	skew  time.Duration // by which its clock is ahead
+	certificates []*x509.Certificate
+	skew         time.Duration // by which its clock is ahead
 }
 
-func (a *applicant) key() []byte { return authority.Fingerprint(a.shown[0]) }
+func (a *joinRequest) key() []byte { return authority.Fingerprint(a.certificates[0]) }
 
-func (j *Joins) Serve(ctx context.Context, conn *tls.Conn) error {
-	a := &applicant{shown: conn.ConnectionState().PeerCertificates}
+func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
+	a := &joinRequest{certificates: conn.ConnectionState().PeerCertificates}
 	if err := json.NewDecoder(conn).Decode(&a.Request); err != nil {
 		return err
 	}
 	a.skew = a.Time.Sub(j.cfg.Now())
 	ctx, cancel := context.WithTimeout(ctx, join.Limit)
 	defer cancel()
-	answer, err := j.answer(ctx, a)
-	if refusal, ok := errors.AsType[*roster.Refusal](err); ok {
-		answer = &join.Answer{Refusal: refusal.Text}
+	response, err := j.admit(ctx, a)
+	if rejection, ok := errors.AsType[*roster.Refusal](err); ok {
+		response = &join.Answer{Refusal: rejection.Text}
 	} else if err != nil {
-		answer = &join.Answer{Passing: true, Refusal: fmt.Sprintf("%s can't take a join now (%v): look at `meridian status` there; then the same command goes on", j.cfg.NodeID, err)}
+		response = &join.Answer{Passing: true, Refusal: fmt.Sprintf("%s can't take a join now (%v): look at `meridian status` there; then the same command goes on", j.cfg.NodeID, err)}
 	} else {
-		j.cfg.Logger.Info("a node joins", "member", answer.Node, "address", a.Address, "root_key_sent", a.RootKey == "")
+		j.cfg.Logger.Info("a node joins", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "")
 	}
-	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.Limit)), json.NewEncoder(conn).Encode(answer), err)
+	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.Limit)), json.NewEncoder(conn).Encode(response), err)
 }
 
-func (j *Joins) answer(ctx context.Context, a *applicant) (answer *join.Answer, err error) {
+func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Answer, err error) {
 	if !j.cfg.Life.Running.Load() {
 		return nil, errors.New("it is starting")
 	}
-	s, err := j.membership.read(ctx)
+	s, err := j.membership.readSurvey(ctx)
 	if err == nil {
-		a.Secret, err = j.membership.keyed(a.Secret)
+		a.Secret, err = j.membership.tokenDigest(a.Secret)
 	}
 	if err == nil {
 		_, err = s.Token(a.Secret, a.key()) // first: who has none learns nothing, and has nobody called
 	}
 	if err == nil {
-		err = j.examine(ctx, a)
+		err = j.checkHost(ctx, a)
 	}
 	if err != nil {
 		return nil, err
 	}
 	err = j.membership.edit(ctx, false, func(s *Survey) error {
-		j.membership.ask(ctx, s)
+		j.membership.addStatuses(ctx, s)
 		id, err := s.Admit(a.Application, a.key())
 		if err == nil {
-			answer, err = j.outfit(s, a, id)
+			response, err = j.buildResponse(s, a, id)
 		}
 		return err
 	})
-	for err == nil && !j.cfg.Members.Has(answer.Node) {
+	for err == nil && !j.cfg.Members.Has(response.Node) {
 		if wait.Sleep(ctx, j.cfg.LeaseMargin, nil) != nil {
 			err = errors.New("no leader has added the node in time")
 		}
@@ -97,12 +97,12 @@ func (j *Joins) answer(ctx context.Context, a *applicant) (answer *join.Answer, 
 	if err != nil {
 		return nil, err
 	}
-	answer.Book = j.cfg.Members.Tell()
-	return answer, nil
+	response.Book = j.cfg.Members.Tell()
+	return response, nil
 }
 
-// examine refuses a host that could not serve.
-func (j *Joins) examine(ctx context.Context, a *applicant) error {
+// checkHost refuses a host that could not serve.
+func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	region, _, err := j.cfg.Store.Region()
 	if err != nil {
 		return err
@@ -111,9 +111,9 @@ func (j *Joins) examine(ctx context.Context, a *applicant) error {
 	switch {
 	case malformed != nil || !peers.ValidNodeID(a.Name):
 		return roster.Refuse("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
-	case a.skew.Abs() > clockguard.ClockTolerance:
+	case a.skew.Abs() > clockguard.Tolerance:
 		return roster.Refuse("the clock of this host is off by %v from that of %s, and may be by %v: set the one that is wrong (timedatectl set-ntp true)",
-			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.ClockTolerance)
+			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.Tolerance)
 	case a.Level < region.FeatureLevel:
 		return roster.Refuse("this build knows feature level %d, the region has %d: install the build of %s, %s", a.Level, region.FeatureLevel, j.cfg.NodeID, j.build)
 	case a.RootKey != "" && !slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
@@ -130,41 +130,41 @@ func (j *Joins) examine(ctx context.Context, a *applicant) error {
 	return nil
 }
 
-// outfit returns all that a new node needs but the Book.
-func (j *Joins) outfit(s *Survey, a *applicant, id string) (*join.Answer, error) {
-	answer := &join.Answer{Node: id}
+// buildResponse returns all that a new node needs but the Book.
+func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.Answer, error) {
+	response := &join.Answer{Node: id}
 	var errNode, errAPI, errSettings error
-	answer.Nodes, errNode = j.nodeCertificate(s, a, id)
-	answer.API, errAPI = j.apiCertificate(s, a, id)
+	response.Nodes, errNode = j.nodeCertificate(s, a, id)
+	response.API, errAPI = j.apiCertificate(s, a, id)
 	if j.settings != nil {
-		answer.Settings, errSettings = j.settings(a.RootKey == "")
+		response.Settings, errSettings = j.settings(a.RootKey == "")
 	}
-	return answer, cmp.Or(errNode, errAPI, errSettings)
+	return response, cmp.Or(errNode, errAPI, errSettings)
 }
 
-const BringAuthority = "or first bring the authority in: meridian cluster authority import"
+const ImportCAHint = "or first bring the authority in: meridian cluster authority import"
 
-func (j *Joins) nodeCertificate(s *Survey, a *applicant, id string) (join.Issued, error) {
+func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
 	if s.Nodes != nil {
-		return j.cfg.Certificates.Issue(s.Roster, authority.Nodes, authority.Subject{Key: a.shown[0].PublicKey, Node: id, Region: j.cfg.Region})
+		return j.cfg.Certificates.Issue(s.Roster, authority.Nodes, authority.Subject{Key: a.certificates[0].PublicKey, Node: id, Region: j.cfg.Region})
 	}
-	if len(a.shown[0].URIs) == 0 {
-		return join.Issued{}, roster.Refuse("%s was formed by hand and issues no certificates: give --node-cert, --node-key, --api-cert and --api-key, %s", j.cfg.Region, BringAuthority)
+	if len(a.certificates[0].URIs) == 0 {
+		return join.Issued{}, roster.Refuse("%s was formed by hand and issues no certificates: give --node-cert, --node-key, --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
-		if named, err := j.cfg.Transport.Identify(a.shown, usage); named != id {
+		if named, err := j.cfg.Transport.Identify(a.certificates, usage); named != id {
 			return join.Issued{}, roster.Refuse("--node-cert does not make this host node %s of %s (%v): have it signed as those of the members are", id, j.cfg.Region, cmp.Or(err, errors.New("it names "+named)))
 		}
 	}
 	return join.Issued{Trusted: authority.Encode(j.cfg.Transport.Authorities()...)}, nil
 }
 
-func (j *Joins) apiCertificate(s *Survey, a *applicant, id string) (join.Issued, error) {
+func (j *JoinServer) apiCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
 	switch {
 	case a.APIKey == nil:
-		return certs.BesideReady(s.Api)
+		return certs.ForExternalCert(s.Api)
 	case s.Api == nil:
-		return join.Issued{}, roster.Refuse("%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, BringAuthority)
+		return join.Issued{}, roster.Refuse("%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint)
 	}
 	key, err := x509.ParsePKIXPublicKey(a.APIKey)
 	if err != nil {

@@ -39,11 +39,11 @@ import (
 // Membership is what operators do about the members, at any node. What the rules forbid is a *roster.Refusal; the other errors are
 // those of Read and Propose.
 type Membership struct {
-	cfg MembershipConfig
+	cfg Config
 }
 
 // Config holds the settings and dependencies of a Membership.
-type MembershipConfig struct {
+type Config struct {
 	NodeID      string
 	Region      string
 	Heartbeat   time.Duration // Raft's heartbeat timeout
@@ -61,26 +61,26 @@ type MembershipConfig struct {
 	Store        *store.Store
 	Members      *members.Book
 	Transport    *transport.Transport
-	Peers        *peers.PeerClients
+	Peers        *peers.Clients
 	Keys         *keys.Keeper
-	Certificates *certs.Certificates
-	Levels       *featurelevel.LevelChecker
+	Certificates *certs.Rotator
+	Levels       *featurelevel.Checker
 	Logger       *slog.Logger
 }
 
-func NewMembership(cfg MembershipConfig) *Membership { return &Membership{cfg: cfg} }
+func New(cfg Config) *Membership { return &Membership{cfg: cfg} }
 
 // Survey is the roster and the configuration of one view of the state, and what the members say.
 type Survey struct {
 	roster.Region
 	Statuses []protocol.MemberStatus // in the order of Members
 
-	committed     *storepb.Roster // of which Region has a copy
-	configuration uint64          // its index
+	committed          *storepb.Roster // of which Region has a copy
+	configurationIndex uint64          // its index
 }
 
-// surveyOf is a Survey for which nobody has been asked.
-func (m *Membership) surveyOf(v *store.View) (*Survey, error) {
+// surveyFromView is a Survey for which nobody has been asked.
+func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
 	committed, errRoster := v.Roster()
 	index, configuration, errConfiguration := v.Configuration()
 	if err := errors.Join(errRoster, errConfiguration); err != nil {
@@ -89,18 +89,18 @@ func (m *Membership) surveyOf(v *store.View) (*Survey, error) {
 	if index == 0 {
 		return nil, nodeerr.ErrUnavailable
 	}
-	s := &Survey{committed: committed, configuration: index}
-	s.Roster, s.Leader, s.Now = proto.CloneOf(committed), m.cfg.Raft.KnownLeader().Id, m.cfg.Now()
-	for _, one := range m.cfg.Members.Located(members.Of(raft.DecodeConfiguration(configuration).Servers)) {
-		s.Members = append(s.Members, roster.Node{ID: one.ID, Address: one.Address, Voter: one.Voter})
+	s := &Survey{committed: committed, configurationIndex: index}
+	s.Roster, s.Leader, s.Now = proto.CloneOf(committed), m.cfg.Raft.CurrentLeader().ID, m.cfg.Now()
+	for _, node := range m.cfg.Members.Located(members.Of(raft.DecodeConfiguration(configuration).Servers)) {
+		s.Members = append(s.Members, roster.Node{ID: node.ID, Address: node.Address, Voter: node.Voter})
 	}
 	return s, nil
 }
 
-// read is surveyOf a fresh view.
-func (m *Membership) read(ctx context.Context) (s *Survey, err error) {
+// readSurvey is surveyFromView a fresh view.
+func (m *Membership) readSurvey(ctx context.Context) (s *Survey, err error) {
 	err = m.cfg.Read(ctx, func(v *store.View) (err error) {
-		s, err = m.surveyOf(v)
+		s, err = m.surveyFromView(v)
 		return err
 	})
 	return s, err
@@ -108,30 +108,30 @@ func (m *Membership) read(ctx context.Context) (s *Survey, err error) {
 
 // Survey asks the members. It also works on a node without a lease, by what that knows.
 func (m *Membership) Survey(ctx context.Context) (*Survey, error) {
-	s, err := store.FromView(m.cfg.Store, m.surveyOf)
+	s, err := store.FromView(m.cfg.Store, m.surveyFromView)
 	if err == nil {
-		m.ask(ctx, s)
+		m.addStatuses(ctx, s)
 	}
 	return s, err
 }
 
-func (m *Membership) ask(ctx context.Context, s *Survey) {
+func (m *Membership) addStatuses(ctx context.Context, s *Survey) {
 	ctx, cancel := context.WithTimeout(ctx, max(2*m.cfg.Heartbeat, time.Second))
 	defer cancel()
 	var all []protocol.Peer
-	for _, one := range s.Members {
-		all = append(all, protocol.Peer{ID: one.ID, Address: one.Address, Voter: one.Voter})
+	for _, node := range s.Members {
+		all = append(all, protocol.Peer{ID: node.ID, Address: node.Address, Voter: node.Voter})
 	}
-	s.Statuses = m.cfg.Peers.DescribeAll(ctx, all)
-	for i, answer := range s.Statuses {
-		s.Members[i].Silent, s.Members[i].Unfit = answer.Status == nil, peers.WhyUnfit(answer.Status)
+	s.Statuses = m.cfg.Peers.Statuses(ctx, all)
+	for i, response := range s.Statuses {
+		s.Members[i].Silent, s.Members[i].Unfit = response.Status == nil, peers.UnhealthyReason(response.Status)
 	}
 }
 
-// errOvertaken: the roster has changed since it was read.
-var errOvertaken = errors.New("cluster: another change of the members came first")
+// errConflict: the roster has changed since it was read.
+var errConflict = errors.New("cluster: another change of the members came first")
 
-func (s *Survey) edited() bool { return !proto.Equal(s.Roster, s.committed) }
+func (s *Survey) isEdited() bool { return !proto.Equal(s.Roster, s.committed) }
 
 // commit makes the roster of a survey the region's, and returns when this node shows it.
 func (m *Membership) commit(ctx context.Context, s *Survey) error {
@@ -147,7 +147,7 @@ func (m *Membership) commit(ctx context.Context, s *Survey) error {
 	case storepb.Code_OK:
 		return nil
 	case storepb.Code_OVERTAKEN:
-		return errOvertaken
+		return errConflict
 	}
 	return fmt.Errorf("%w: changing the roster: %s", nodeerr.ErrUnavailable, result.Code)
 }
@@ -155,17 +155,17 @@ func (m *Membership) commit(ctx context.Context, s *Survey) error {
 // edit changes the roster, again from the newer one while other changes come first. In a dry run it only finds out whether it could.
 func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*Survey) error) error {
 	for {
-		s, err := m.read(ctx)
+		s, err := m.readSurvey(ctx)
 		if err == nil {
-			err = m.cfg.Levels.NeedLevel(ctx, store.RosterLevel)
+			err = m.cfg.Levels.Require(ctx, store.RosterLevel)
 		}
 		if err == nil {
 			err = change(s)
 		}
-		if err == nil && !dryRun && s.edited() {
+		if err == nil && !dryRun && s.isEdited() {
 			err = m.commit(ctx, s)
 		}
-		if !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, errConflict) {
 			return err
 		}
 	}
@@ -181,7 +181,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 	copy(token.Authority[:], authority.Fingerprint(anchor))
 	rand.Read(token.Secret[:])
 	err = m.edit(ctx, dryRun, func(s *Survey) error {
-		secret, err := m.keyed(token.Secret[:])
+		secret, err := m.tokenDigest(token.Secret[:])
 		if err == nil {
 			end, err = s.Invite(secret, uses)
 		}
@@ -193,7 +193,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 // Assign has a member become a voter, a non-voter, or leave. It returns once that is decided; the leader then brings it about.
 func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dryRun bool) error {
 	return m.edit(ctx, dryRun, func(s *Survey) error {
-		m.ask(ctx, s)
+		m.addStatuses(ctx, s)
 		return s.Assign(id, role)
 	})
 }
@@ -210,13 +210,13 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 	if err != nil || dryRun {
 		return to, err
 	}
-	for leader := m.cfg.Raft.KnownLeader(); leader.Id != to; leader = m.cfg.Raft.KnownLeader() {
-		switch leader.Id {
+	for leader := m.cfg.Raft.CurrentLeader(); leader.ID != to; leader = m.cfg.Raft.CurrentLeader() {
+		switch leader.ID {
 		case "":
 		case m.cfg.NodeID:
 			err = m.cfg.Raft.TransferTo(ctx, to)
 		default:
-			_, err = m.cfg.Peers.Client(leader.Id).HandOver(ctx, &clusterpb.HandOverRequest{To: to})
+			_, err = m.cfg.Peers.Client(leader.ID).HandOver(ctx, &clusterpb.HandOverRequest{To: to})
 		}
 		if wait.Sleep(ctx, m.cfg.Heartbeat, leader.Ctx.Done()) != nil {
 			return "", fmt.Errorf("%w: %s was not elected: %v", nodeerr.ErrUnavailable, to, cmp.Or(err, ctx.Err()))
@@ -226,14 +226,14 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 }
 
 // certify has members look at their certificates, with a state as new as this node's.
-func (m *Membership) certify(ctx context.Context, some []roster.Node, force bool) []Certified {
-	ctx, cancel := context.WithTimeout(ctx, peers.MemberTimeout)
+func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force bool) []Certified {
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	request := &clusterpb.CertifyRequest{MinIndex: m.cfg.Applied(), Force: force}
-	all := make([]Certified, len(some))
+	all := make([]Certified, len(nodes))
 	var wg sync.WaitGroup
-	for i, one := range some {
-		wg.Go(func() { all[i] = m.certifyOne(ctx, one.ID, request) })
+	for i, node := range nodes {
+		wg.Go(func() { all[i] = m.certifyOne(ctx, node.ID, request) })
 	}
 	wg.Wait()
 	return all
@@ -243,28 +243,28 @@ func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.Cer
 	c := Certified{ID: id}
 	var err error
 	if id == m.cfg.NodeID {
-		c.answer, err = m.cfg.Certificates.Look(ctx, r)
+		c.response, err = m.cfg.Certificates.Check(ctx, r)
 	} else {
-		c.answer, err = m.cfg.Peers.Client(id).Certify(ctx, r)
+		c.response, err = m.cfg.Peers.Client(id).Certify(ctx, r)
 	}
 	if err != nil {
 		c.Error, _ = transport.Explain(err)
 		return c
 	}
-	c.Error = c.answer.Error // which also says why one is missing
-	c.Node, _ = x509.ParseCertificate(c.answer.NodeCertificate)
-	c.API, _ = x509.ParseCertificate(c.answer.ApiCertificate)
+	c.Error = c.response.Error // which also says why one is missing
+	c.Node, _ = x509.ParseCertificate(c.response.NodeCertificate)
+	c.API, _ = x509.ParseCertificate(c.response.ApiCertificate)
 	return c
 }
 
 // Renew has a member make new certificates now; all of them, if id is empty.
 func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certified, error) {
-	s, err := m.read(ctx)
+	s, err := m.readSurvey(ctx)
 	switch {
 	case err != nil:
 		return nil, err
 	case s.Nodes == nil && s.Api == nil:
-		return nil, roster.Refuse("the region was formed by hand and issues no certificates: put new ones in place of the files, %s", BringAuthority)
+		return nil, roster.Refuse("the region was formed by hand and issues no certificates: put new ones in place of the files, %s", ImportCAHint)
 	case id == "":
 		return m.certify(ctx, s.Members, !dryRun), nil
 	case s.Member(id).ID == "":
@@ -282,7 +282,7 @@ func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified
 	for again := true; again; {
 		err := m.edit(ctx, i.DryRun, func(s *Survey) (err error) {
 			all = s.Members
-			again, err = m.takeAuthority(s, i, m.certify(ctx, all, false))
+			again, err = m.applyImport(s, i, m.certify(ctx, all, false))
 			return err
 		})
 		if err != nil || i.DryRun {
@@ -292,24 +292,24 @@ func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified
 	return m.certify(ctx, all, true), nil
 }
 
-// takeAuthority puts the authority into the roster. In a region that was formed by hand the nodes' keys go there first, and it asks to
+// applyImport puts the authority into the roster. In a region that was formed by hand the nodes' keys go there first, and it asks to
 // be called again: only when each member knows all keys may one show a certificate of another authority.
-func (m *Membership) takeAuthority(s *Survey, i Import, answers []Certified) (again bool, err error) {
+func (m *Membership) applyImport(s *Survey, i Import, results []Certified) (again bool, err error) {
 	nodes := s.Nodes
 	api := s.Api
 	if i.Nodes {
-		nodes, err = m.nodesAuthority(s, i.Authority, answers)
+		nodes, err = m.prepareNodeCA(s, i.Authority, results)
 		if err != nil {
 			return false, err
 		}
 	}
 	if i.API {
-		api, err = m.apiAuthority(s, i, answers)
+		api, err = m.prepareAPICA(s, i, results)
 		if err != nil {
 			return false, err
 		}
 	}
-	if s.edited() {
+	if s.isEdited() {
 		return true, nil
 	}
 	s.Nodes = nodes
@@ -317,12 +317,12 @@ func (m *Membership) takeAuthority(s *Survey, i Import, answers []Certified) (ag
 	return false, nil
 }
 
-func (m *Membership) nodesAuthority(s *Survey, a *authority.Authority, answers []Certified) (*storepb.Authority, error) {
-	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(seat *storepb.Seat) bool { return seat.ArriveByMs != 0 }) {
+func (m *Membership) prepareNodeCA(s *Survey, a *authority.Authority, results []Certified) (*storepb.Authority, error) {
+	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(spec *storepb.Seat) bool { return spec.ArriveByMs != 0 }) {
 		return nil, roster.Refuse("a node is joining: wait until it serves, or remove it (meridian cluster status)")
 	}
-	for _, c := range answers {
-		if err := c.obstacle(s.Nodes == nil, c.answer.GetNodeObstacle()); err != nil {
+	for _, c := range results {
+		if err := c.checkImportable(s.Nodes == nil, c.response.GetNodeObstacle()); err != nil {
 			return nil, err
 		}
 		if s.Nodes == nil {
@@ -333,66 +333,66 @@ func (m *Membership) nodesAuthority(s *Survey, a *authority.Authority, answers [
 	if _, err := a.Issue(probe, s.Now, authority.Lifetime); err != nil {
 		return nil, roster.Refuse("the authority can't vouch for nodes (%v): import it for the API alone, with --for api", err)
 	}
-	return m.cfg.Certificates.Seal(a)
+	return m.cfg.Certificates.Wrap(a)
 }
 
-func (m *Membership) apiAuthority(s *Survey, i Import, answers []Certified) (*storepb.Authority, error) {
+func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*storepb.Authority, error) {
 	a := i.Authority
 	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: "the API"}
-	for _, c := range answers {
-		if err := c.obstacle(s.Api == nil, c.answer.GetApiObstacle()); err != nil {
+	for _, c := range results {
+		if err := c.checkImportable(s.Api == nil, c.response.GetApiObstacle()); err != nil {
 			return nil, err
 		}
 		if c.API != nil {
-			probe.Hosts = slices.Concat(probe.Hosts, authority.Hosts(c.API), c.answer.Hosts)
+			probe.Hosts = slices.Concat(probe.Hosts, authority.Hosts(c.API), c.response.Hosts)
 		}
 	}
 	probe.Hosts = slices.Compact(slices.Sorted(slices.Values(probe.Hosts)))
-	if _, err := certs.IssueBy(a, nil, probe, s.Now); err != nil {
+	if _, err := certs.IssueWith(a, nil, probe, s.Now); err != nil {
 		return nil, err
 	}
-	goesOn, previous, err := m.succeed(s, a, probe)
+	staysTrusted, previous, err := m.crossSign(s, a, probe)
 	if err != nil {
 		return nil, err
 	}
-	if !i.ClientsTrustIt && slices.ContainsFunc(answers, func(c Certified) bool { return c.API != nil && !goesOn(c.API) }) {
+	if !i.ClientsTrustIt && slices.ContainsFunc(results, func(c Certified) bool { return c.API != nil && !staysTrusted(c.API) }) {
 		return nil, roster.Refuse("clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
 			"give them the new root first and add --clients-trust-it, or import it for the nodes alone, with --for nodes")
 	}
-	record, err := m.cfg.Certificates.Seal(a)
+	record, err := m.cfg.Certificates.Wrap(a)
 	if err == nil {
 		record.Previous = previous
 	}
 	return record, err
 }
 
-// succeed has the API's present authority vouch for the next. goesOn reports whether the clients of a certificate will take the next one.
-func (m *Membership) succeed(s *Survey, next *authority.Authority, probe authority.Subject) (goesOn func(*x509.Certificate) bool, previous []byte, err error) {
+// crossSign has the API's present authority vouch for the next. goesOn reports whether the clients of a certificate will take the next one.
+func (m *Membership) crossSign(s *Survey, next *authority.Authority, probe authority.Subject) (staysTrusted func(*x509.Certificate) bool, previous []byte, err error) {
 	if s.Api == nil {
 		return next.Signed, nil, nil
 	}
-	old, _, err := m.cfg.Certificates.Open(s.Roster, authority.API)
+	old, _, err := m.cfg.Certificates.Unwrap(s.Roster, authority.API)
 	if err != nil {
 		return nil, nil, err
 	}
-	vouches, err := next.Succeed(old, probe, s.Now)
-	return func(c *x509.Certificate) bool { return next.Signed(c) || vouches && old.Signed(c) }, authority.Encode(old.Root()), err
+	crossSigned, err := next.Succeed(old, probe, s.Now)
+	return func(c *x509.Certificate) bool { return next.Signed(c) || crossSigned && old.Signed(c) }, authority.Encode(old.Root()), err
 }
 
 // Revoke ends every certificate of an id, renewed ones too: the node counts as removed at once, and leaves the configuration
 // afterwards. It returns when each node that serves has cut it off. stranger allows an id that never was a member's.
-func (m *Membership) Revoke(ctx context.Context, id string, stranger, dryRun bool) error {
-	s, err := m.read(ctx)
+func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun bool) error {
+	s, err := m.readSurvey(ctx)
 	if err == nil {
-		err = m.cfg.Levels.NeedLevel(ctx, store.GuardLevel)
+		err = m.cfg.Levels.Require(ctx, store.GuardLevel)
 	}
-	if err == nil && !(stranger && peers.ValidNodeID(id)) {
+	if err == nil && !(allowUnknown && peers.ValidNodeID(id)) {
 		err = s.Known(id)
 	}
 	if err != nil {
 		return err
 	}
-	m.ask(ctx, s)
+	m.addStatuses(ctx, s)
 	if err := s.Revocable(id); err != nil || dryRun {
 		return err
 	}
@@ -406,10 +406,10 @@ func (m *Membership) Revoke(ctx context.Context, id string, stranger, dryRun boo
 	return err
 }
 
-// keyed returns the secret of a join token as the roster knows it. A joiner is sent the root key, and a node's certificate is enough
+// tokenDigest returns the secret of a join token as the roster knows it. A joiner is sent the root key, and a node's certificate is enough
 // to write to the roster: so it takes the keyring to make a token.
-func (m *Membership) keyed(secret []byte) ([]byte, error) {
-	if on, err := clockguard.Guarded(m.cfg.Store); !on {
+func (m *Membership) tokenDigest(secret []byte) ([]byte, error) {
+	if on, err := clockguard.Enabled(m.cfg.Store); !on {
 		return secret, err
 	}
 	return m.cfg.Keys.Fingerprint(crypto.Binding{Region: m.cfg.Region, Purpose: crypto.PurposeJoin}, secret)

@@ -10,13 +10,13 @@ import (
 )
 
 // latencies are the buckets of all durations here, in seconds.
-var Latencies = prometheus.ExponentialBuckets(0.0001, 2.5, 14)
+var LatencyBuckets = prometheus.ExponentialBuckets(0.0001, 2.5, 14)
 
 func (r Registry) GaugeFunc(name, help string, value func() float64) {
 	promauto.With(r.Registry).NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
 }
 
-func (r Registry) Counters(name, help, label string, values []string) *prometheus.CounterVec {
+func (r Registry) CounterVec(name, help, label string, values []string) *prometheus.CounterVec {
 	c := promauto.With(r.Registry).NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
 	for _, value := range values {
 		c.WithLabelValues(value)
@@ -34,10 +34,10 @@ func (r Registry) Gauge(name, help string) prometheus.Gauge {
 
 // Histogram is one of durations, in seconds.
 func (r Registry) Histogram(name, help string) prometheus.Histogram {
-	return promauto.With(r.Registry).NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: Latencies})
+	return promauto.With(r.Registry).NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: LatencyBuckets})
 }
 
-func Flag(b bool) float64 {
+func Bool(b bool) float64 {
 	if b {
 		return 1
 	}

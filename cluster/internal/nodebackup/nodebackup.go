@@ -32,8 +32,8 @@ import (
 )
 
 // Backups makes those of a node, for callers and on schedule.
-type BackupService struct {
-	cfg       BackupConfig
+type Service struct {
+	cfg       Config
 	Scheduler *backup.Scheduler
 
 	mu        sync.Mutex
@@ -42,7 +42,7 @@ type BackupService struct {
 }
 
 // Config holds the settings and dependencies of a Service.
-type BackupConfig struct {
+type Config struct {
 	NodeID   string
 	Build    string
 	Schedule backup.Schedule // the schedule at start
@@ -52,13 +52,13 @@ type BackupConfig struct {
 	Now      func() time.Time
 	Material *keys.Material
 	Life     *lifecycle.State
-	Events   events.EventLog
+	Events   events.Log
 	Logger   *slog.Logger
 
 	// These are functions because the Service is created before the node opens its files.
 	Store      func() *store.Store
 	Members    func() *members.Book
-	Peers      func() *peers.PeerClients
+	Peers      func() *peers.Clients
 	StartIndex func() uint64 // the last index of the Raft log at start
 
 	Read             func(context.Context, func(*store.View) error) error // reads under a lease
@@ -71,21 +71,21 @@ type BackupConfig struct {
 // errReplacing ends a backup that would hold the leader's snapshot up.
 var errReplacing = fmt.Errorf("%w: the node catches up by a snapshot", nodeerr.ErrUnavailable)
 
-func NewBackupService(cfg BackupConfig) *BackupService {
-	b := &BackupService{cfg: cfg, streams: make(map[*io.PipeWriter]bool)}
+func New(cfg Config) *Service {
+	b := &Service{cfg: cfg, streams: make(map[*io.PipeWriter]bool)}
 	b.Scheduler = backup.NewScheduler(backup.Config{
 		Node:         cfg.NodeID,
 		Ring:         cfg.Material,
 		Logger:       cfg.Logger,
 		Now:          cfg.Now,
-		Room:         b.room,
+		Room:         b.checkFreeSpace,
 		Origin:       b.origin,
-		List:         b.list,
-		Others:       b.others,
+		List:         b.listRevocations,
+		Others:       b.peerStatuses,
 		State:        cfg.Store,
 		StartIndex:   b.startIndex,
-		CatchUp:      b.committed,
-		RolledBack:   b.rolledBack,
+		CatchUp:      b.catchUpIndex,
+		RolledBack:   b.handleRollback,
 		Reconfigured: func() uint64 { return cfg.Members().Index() },
 		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})
@@ -95,14 +95,14 @@ func NewBackupService(cfg BackupConfig) *BackupService {
 
 // Open returns a backup that has all which any node has answered before. Without a leader there is none, unless it may be stale.
 // Errors: those of Read, and ErrSealed.
-func (b *BackupService) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
+func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	now, err := b.catchUp(ctx)
 	stale := mayBeStale && errors.Is(err, nodeerr.ErrUnavailable)
 	if err != nil && !stale {
 		return nil, err
 	}
 	r, w := io.Pipe()
-	v, release, err := b.lend(w)
+	v, release, err := b.openView(w)
 	if err != nil {
 		return nil, err
 	}
@@ -115,20 +115,20 @@ func (b *BackupService) Open(ctx context.Context, mayBeStale bool) (io.ReadClose
 }
 
 // catchUp returns a time, of which the state then has everything.
-func (b *BackupService) catchUp(ctx context.Context) (time.Time, error) {
+func (b *Service) catchUp(ctx context.Context) (time.Time, error) {
 	now := b.cfg.Now()
-	limit, cancel := context.WithTimeout(ctx, min(b.cfg.Hold, 4*time.Second)) // an election, and well within a client's patience
+	readCtx, cancel := context.WithTimeout(ctx, min(b.cfg.Hold, 4*time.Second)) // an election, and well within a client's patience
 	defer cancel()
-	err := b.cfg.ReadLinearizable(limit, func(*store.View) error { return nil })
+	err := b.cfg.ReadLinearizable(readCtx, func(*store.View) error { return nil })
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = nodeerr.ErrUnavailable
 	}
 	return now, err
 }
 
-// lend opens the view for a stream, which is broken off when the node needs the view back. A slow reader costs no more than room:
+// openView opens the view for a stream, which is broken off when the node needs the view back. A slow reader costs no more than room:
 // bbolt keeps the pages that the view shows, and goes on reusing others.
-func (b *BackupService) lend(w *io.PipeWriter) (v *store.View, release func(), err error) {
+func (b *Service) openView(w *io.PipeWriter) (v *store.View, release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.suspended {
@@ -150,7 +150,7 @@ func (b *BackupService) lend(w *io.PipeWriter) (v *store.View, release func(), e
 }
 
 // Suspend breaks backups off and refuses new ones while the state is replaced, which waits for its readers.
-func (b *BackupService) Suspend() (resume func()) {
+func (b *Service) Suspend() (resume func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.suspended = true
@@ -165,7 +165,7 @@ func (b *BackupService) Suspend() (resume func()) {
 	}
 }
 
-func (b *BackupService) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
+func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
 	m = backup.ManifestOf(v, now)
 	m.Node, m.Build, m.Members = b.cfg.NodeID, b.cfg.Build, b.cfg.Members().All()
 	if stale {
@@ -178,20 +178,20 @@ func (b *BackupService) manifest(v *store.View, now time.Time, stale bool) (m *b
 	return m, cmp.Or(err, m.SetSettings(b.cfg.Material, settings))
 }
 
-func (b *BackupService) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
+func (b *Service) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
 	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.Burst, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
-	w.CloseWithError(b.judge(err))
+	w.CloseWithError(b.failIfCorrupt(err))
 }
 
-// judge ends the process if reading all of the state has found damage.
-func (b *BackupService) judge(err error) error {
+// failIfCorrupt ends the process if reading all of the state has found damage.
+func (b *Service) failIfCorrupt(err error) error {
 	if errors.Is(err, store.ErrDamaged) {
 		return b.cfg.FailRead(err)
 	}
 	return err
 }
 
-func (b *BackupService) origin(ctx context.Context) (o backup.Origin, err error) {
+func (b *Service) origin(ctx context.Context) (o backup.Origin, err error) {
 	if b.cfg.Material.Sealed() {
 		return o, keys.ErrSealed
 	}
@@ -202,8 +202,8 @@ func (b *BackupService) origin(ctx context.Context) (o backup.Origin, err error)
 	return o, err
 }
 
-// list is not made within a Read, which writes would overtake.
-func (b *BackupService) list(ctx context.Context) (*backup.List, error) {
+// listRevocations is not made within a Read, which writes would overtake.
+func (b *Service) listRevocations(ctx context.Context) (*backup.List, error) {
 	fresh, err := b.origin(ctx)
 	if err != nil {
 		return nil, err
@@ -211,17 +211,17 @@ func (b *BackupService) list(ctx context.Context) (*backup.List, error) {
 	return store.FromView(b.cfg.Store(), func(v *store.View) (*backup.List, error) {
 		l, err := backup.ListOf(v, fresh.Time)
 		l.Members = b.cfg.Members().All()
-		return l, b.judge(err)
+		return l, b.failIfCorrupt(err)
 	})
 }
 
-func (b *BackupService) others(ctx context.Context) map[string]protocol.BackupStatus {
+func (b *Service) peerStatuses(ctx context.Context) map[string]protocol.BackupStatus {
 	all := make(map[string]protocol.BackupStatus)
-	for _, m := range b.cfg.Peers().DescribeAll(ctx, b.cfg.Members().Others(b.cfg.NodeID)) {
+	for _, m := range b.cfg.Peers().Statuses(ctx, b.cfg.Members().Others(b.cfg.NodeID)) {
 		if m.Status == nil {
 			continue
 		}
-		if peers.WhyUnfit(m.Status) != "" {
+		if peers.UnhealthyReason(m.Status) != "" {
 			m.Status.Backups.Every = 0
 		}
 		all[m.ID] = m.Status.Backups
@@ -229,12 +229,12 @@ func (b *BackupService) others(ctx context.Context) map[string]protocol.BackupSt
 	return all
 }
 
-// room keeps backups well above the mark at which the node refuses writes, for they may be on its disk.
-func (b *BackupService) room(dir string) error {
+// checkFreeSpace keeps backups well above the mark at which the node refuses writes, for they may be on its disk.
+func (b *Service) checkFreeSpace(dir string) error {
 	limits := &b.cfg.Disk
-	left, err := limits.Free(dir)
-	if err == nil && left < 2*limits.MinFree {
-		err = fmt.Errorf("%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there", dir, left>>20, 2*limits.MinFree>>20)
+	free, err := limits.Free(dir)
+	if err == nil && free < 2*limits.MinFree {
+		err = fmt.Errorf("%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there", dir, free>>20, 2*limits.MinFree>>20)
 	}
 	return err
 }
@@ -259,26 +259,26 @@ func ChangesInventory(entry *raft.Log) bool {
 	return false
 }
 
-func (b *BackupService) startIndex(dir string) (index uint64, alone bool) {
-	return b.cfg.StartIndex(), b.aloneSinceStart() && dir == b.cfg.Schedule.To
+func (b *Service) startIndex(dir string) (index uint64, alone bool) {
+	return b.cfg.StartIndex(), b.isAloneSinceStart() && dir == b.cfg.Schedule.To
 }
 
-func (b *BackupService) committed(ctx context.Context) (uint64, error) {
+func (b *Service) catchUpIndex(ctx context.Context) (uint64, error) {
 	_, err := b.catchUp(ctx)
 	return b.cfg.Applied(), err
 }
 
-func (b *BackupService) aloneSinceStart() bool {
+func (b *Service) isAloneSinceStart() bool {
 	isOnlyMember := len(b.cfg.Members().Others(b.cfg.NodeID)) == 0
 	return isOnlyMember && b.cfg.StartIndex() > 0 && b.cfg.Members().Index() <= b.cfg.StartIndex()
 }
 
-// rolledBack handles a rollback that the scheduler has found, and reports whether the node goes on.
-func (b *BackupService) rolledBack(listIndex uint64) bool {
-	if b.aloneSinceStart() {
+// handleRollback handles a rollback that the scheduler has found, and reports whether the node goes on.
+func (b *Service) handleRollback(listIndex uint64) bool {
+	if b.isAloneSinceStart() {
 		b.cfg.FailRolledBack()
 		return false
 	}
-	b.cfg.Events.RecordEvent(events.Event{events.ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})
+	b.cfg.Events.Record(events.Event{events.ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})
 	return true
 }

@@ -16,38 +16,38 @@ import (
 )
 
 // memberTimeout bounds the question to one member.
-const MemberTimeout = 2 * time.Second
+const Timeout = 2 * time.Second
 
-func (c *PeerClients) DescribeAll(ctx context.Context, known []protocol.Peer) []protocol.MemberStatus {
-	answers := make([]protocol.MemberStatus, len(known))
+func (c *Clients) Statuses(ctx context.Context, known []protocol.Peer) []protocol.MemberStatus {
+	statuses := make([]protocol.MemberStatus, len(known))
 	var wg sync.WaitGroup
 	for i, m := range known {
-		answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
-		wg.Go(func() { c.describe(ctx, &answers[i]) })
+		statuses[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
+		wg.Go(func() { c.fillStatus(ctx, &statuses[i]) })
 	}
 	wg.Wait()
-	return answers
+	return statuses
 }
 
-func (c *PeerClients) describe(ctx context.Context, m *protocol.MemberStatus) {
+func (c *Clients) fillStatus(ctx context.Context, m *protocol.MemberStatus) {
 	started := time.Now()
 	var err error
 	if m.ID == c.self {
 		m.Status = new(c.localStatus())
 	} else {
-		m.Status, err = askStatus(ctx, c.Client(m.ID))
+		m.Status, err = fetchStatus(ctx, c.Client(m.ID))
 	}
 	m.Error = nodeerr.Message(err)
 	m.Took = time.Since(started)
 }
 
-func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol.NodeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
+func fetchStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol.NodeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	status := new(protocol.NodeStatus)
-	answer, err := peer.Describe(ctx, &clusterpb.DescribeRequest{})
+	response, err := peer.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err == nil {
-		err = json.Unmarshal(answer.StatusJson, status)
+		err = json.Unmarshal(response.StatusJson, status)
 	}
 	if err != nil {
 		return nil, err
@@ -55,39 +55,39 @@ func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol.N
 	return status, nil
 }
 
-type PeerClients struct {
+type Clients struct {
 	self        string
 	transport   *transport.Transport
 	localStatus func() protocol.NodeStatus
 }
 
-func NewPeerClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *PeerClients {
-	return &PeerClients{self: self, transport: t, localStatus: localStatus}
+func NewClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *Clients {
+	return &Clients{self: self, transport: t, localStatus: localStatus}
 }
 
 // peer returns the client for calls to another node. All of them fail once the
 // transport is closed.
-func (c *PeerClients) Client(id string) clusterpb.InternodeClient {
+func (c *Clients) Client(id string) clusterpb.InternodeClient {
 	conn, err := c.transport.Client(id)
 	if err != nil {
-		return clusterpb.NewInternodeClient(noConnection{err})
+		return clusterpb.NewInternodeClient(failedConn{err})
 	}
 	return clusterpb.NewInternodeClient(conn)
 }
 
-// noConnection fails each call with the reason why there is none.
-type noConnection struct{ reason error }
+// failedConn fails each call with the reason why there is none.
+type failedConn struct{ reason error }
 
-func (c noConnection) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+func (c failedConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
 	return c.reason
 }
 
-func (c noConnection) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c failedConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, c.reason
 }
 
-// WhyUnfit goes by the lease, which only a node gets that keeps up.
-func WhyUnfit(s *protocol.NodeStatus) string {
+// UnhealthyReason goes by the lease, which only a node gets that keeps up.
+func UnhealthyReason(s *protocol.NodeStatus) string {
 	switch {
 	case s == nil:
 		return "does not answer"

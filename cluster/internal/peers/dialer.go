@@ -13,8 +13,8 @@ import (
 	"meridian/cluster/transport"
 )
 
-// TransportBy is the Transport with what a Book knows.
-func (c *Dialer) TransportBy(book *members.Book) transport.Config {
+// TransportConfig is the Transport with what a Book knows.
+func (c *Dialer) TransportConfig(book *members.Book) transport.Config {
 	t := c.Transport
 	t.Region = c.Region
 	t.NodeID = c.NodeID
@@ -37,8 +37,8 @@ type Sighting struct {
 	Key         []byte
 }
 
-// Sight calls addresses, all at once, and returns the nodes there that have the name of the region.
-func (c *Dialer) Sight(ctx context.Context, addresses []string) []Sighting {
+// Probe calls addresses, all at once, and returns the nodes there that have the name of the region.
+func (c *Dialer) Probe(ctx context.Context, addresses []string) []Sighting {
 	all := make([]Sighting, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
@@ -51,9 +51,9 @@ func (c *Dialer) Sight(ctx context.Context, addresses []string) []Sighting {
 	return slices.DeleteFunc(all, func(s Sighting) bool { return s.ID == "" })
 }
 
-// AskMembers asks all members but the node of cfg, which does not run.
-func (c *Dialer) AskMembers(ctx context.Context, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
-	connect, err := transport.Caller(c.TransportBy(book))
+// Statuses asks all members but the node of cfg, which does not run.
+func (c *Dialer) Statuses(ctx context.Context, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
+	connect, err := transport.Caller(c.TransportConfig(book))
 	if err != nil {
 		return nil, err
 	}
@@ -66,16 +66,16 @@ func (c *Dialer) AskMembers(ctx context.Context, book *members.Book, all []proto
 			return nil, err
 		}
 		defer conn.Close()
-		return askStatus(ctx, clusterpb.NewInternodeClient(conn))
+		return fetchStatus(ctx, clusterpb.NewInternodeClient(conn))
 	}
-	answers := make([]protocol.MemberStatus, len(all))
+	statuses := make([]protocol.MemberStatus, len(all))
 	var wg sync.WaitGroup
 	for i, m := range all {
 		wg.Go(func() {
 			status, err := ask(m.ID)
-			answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: nodeerr.Message(err)}
+			statuses[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: nodeerr.Message(err)}
 		})
 	}
 	wg.Wait()
-	return answers, nil
+	return statuses, nil
 }

@@ -2,7 +2,7 @@ package peers
 
 import "regexp"
 
-// nodeID is 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit.
-var nodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+// nodeIDPattern is 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit.
+var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
-func ValidNodeID(id string) bool { return nodeID.MatchString(id) }
+func ValidNodeID(id string) bool { return nodeIDPattern.MatchString(id) }

@@ -2,12 +2,15 @@ package peers
 
 import (
 	"testing"
+	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lifecycle"
@@ -25,11 +28,11 @@ func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
 		names["/"+service.ServiceName+"/"+s.StreamName] = true
 	}
 	for name := range names {
-		if admitted[name] == nil {
+		if methodRules[name] == nil {
 			t.Errorf("%s has no rule", name)
 		}
 	}
-	for name := range admitted {
+	for name := range methodRules {
 		if !names[name] {
 			t.Errorf("a rule for %s, which is no method", name)
 		}
@@ -37,11 +40,21 @@ func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
 }
 
 func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
-	book, err := members.OpenBook(raftlog.Values{StableStore: raft.NewInmemStore()}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	var limits disk.Limits
+	limits.SetDefaults()
+	log, err := raftlog.Open(t.TempDir(), func(raft.StableStore) error { return nil }, raftlog.Options{
+		Limits: limits, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil),
+		Fail: func(err error) { t.Error(err) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	policy := &CallerPolicy{NodeID: "a", Region: "r", Members: book, Life: new(lifecycle.State)}
+	t.Cleanup(func() { _ = log.Close() })
+	book, err := members.OpenBook(raftlog.Values{StableStore: log}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy := &Policy{NodeID: "a", Region: "r", Members: book, Life: new(lifecycle.State)}
 	for _, test := range []struct {
 		sender, method string
 		want           codes.Code
@@ -52,7 +65,7 @@ func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
 		{"c", clusterpb.Internode_FetchState_FullMethodName, codes.PermissionDenied},
 		{"b", "/meridian.cluster.v1.Internode/Unheard", codes.PermissionDenied},
 	} {
-		if err := policy.Admit(test.sender, test.method); status.Code(err) != test.want {
+		if err := policy.Authorize(test.sender, test.method); status.Code(err) != test.want {
 			t.Errorf("%s from %s: %v, want %v", test.method, test.sender, err, test.want)
 		}
 	}

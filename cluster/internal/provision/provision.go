@@ -23,65 +23,65 @@ import (
 	"meridian/store/storepb"
 )
 
-type HostConfig struct {
-	datadir.DirConfig
+type Host struct {
+	datadir.Config
 	Address string // the address at which other nodes will dial this one
-	Certs   *certs.CertConfig
+	Certs   *certs.Config
 }
 
 // Found makes the authorities of a new region, and readies its first node, which has these keys.
-func BootstrapRegion(ctx context.Context, cfg HostConfig, nodeKey, apiKey crypto.PublicKey) error {
-	var f certs.Founding
+func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) error {
+	var cas certs.BootstrapCAs
 	node, api := cfg.Certs.Renewers()
-	forNode, errNode := f.Nodes.Make(cfg.Certs, node, nodeKey)
-	forAPI, errAPI := f.API.Make(cfg.Certs, api, apiKey)
-	plain, errPlain := json.Marshal(f)
+	nodeCert, errNode := cas.Nodes.Generate(cfg.Certs, node, nodeKey)
+	apiCert, errAPI := cas.API.Generate(cfg.Certs, api, apiKey)
+	plain, errPlain := json.Marshal(cas)
 	defer clear(plain)
-	own, errOwn := authority.Decode(forNode.Certificate)
-	if err := cmp.Or(errNode, errAPI, errPlain, errOwn); err != nil {
+	chain, errChain := authority.Decode(nodeCert.Certificate)
+	if err := cmp.Or(errNode, errAPI, errPlain, errChain); err != nil {
 		return err
 	}
-	wrapped, err := cfg.Seal.Wrap(ctx, plain, certs.FoundingAAD(cfg.Region))
+	wrapped, err := cfg.Seal.Wrap(ctx, plain, certs.BootstrapAAD(cfg.Region))
 	if err != nil {
 		return err
 	}
-	seat := &storepb.Seat{Id: cfg.NodeID, Address: cfg.Address, Key: authority.Fingerprint(own[0])}
+	spec := &storepb.Seat{Id: cfg.NodeID, Address: cfg.Address, Key: authority.Fingerprint(chain[0])}
 	cfg.FirstMembers = []protocol.Peer{{ID: cfg.NodeID, Address: cfg.NodeID, Voter: true}}
-	return ready(&cfg, forNode, forAPI, func(values raftlog.Values, book *members.Book) error {
-		return errors.Join(values.Save(datadir.IdentityFounding, wrapped), book.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{seat}}))
+	return prepareNode(&cfg, nodeCert, apiCert, func(values raftlog.Values, memberStore *members.Book) error {
+		return errors.Join(values.Save(datadir.KeyBootstrapCAs, wrapped), memberStore.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}))
 	})
 }
 
 // Joined readies the node that a member has admitted.
-func ProvisionJoiner(cfg HostConfig, a *join.Answer) error {
-	return ready(&cfg, a.Nodes, a.API, func(_ raftlog.Values, book *members.Book) error { return book.Merge(a.Book) })
+func Join(cfg Host, response *join.Answer) error {
+	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.Book) error { return memberStore.Merge(response.Book) })
 }
 
-// ready may be repeated until the node has started.
-func ready(cfg *HostConfig, forNode, forAPI join.Issued, first func(raftlog.Values, *members.Book) error) error {
-	if err := Furnish(cfg, forNode, forAPI); err != nil {
+// prepareNode may be repeated until the node has started.
+func prepareNode(cfg *Host, nodeCert, apiCert join.Issued, initialize func(raftlog.Values, *members.Book) error) error {
+	if err := PrepareHost(cfg, nodeCert, apiCert); err != nil {
 		return err
 	}
 	return raftlog.Make(cfg.DataDir, func(stable raft.StableStore) error {
 		values := raftlog.Values{StableStore: stable}
-		book, err := members.OpenBook(values, cfg.FirstMembers, cfg.BootTime)
+		memberStore, err := members.OpenBook(values, cfg.FirstMembers, cfg.BootTime)
 		if err != nil {
 			return err
 		}
-		return errors.Join(datadir.FirstIdentity(cfg.NodeID, cfg.Region)(stable), first(values, book))
+		return errors.Join(datadir.InitIdentity(cfg.NodeID, cfg.Region)(stable), initialize(values, memberStore))
 	})
 }
 
-// Furnish gives a new node its certificates, and a data folder without what a restore has left that was broken off.
-func Furnish(cfg *HostConfig, forNode, forAPI join.Issued) error {
-	if err := cmp.Or(os.MkdirAll(cfg.DataDir, 0o700), datadir.Unused(cfg.DataDir)); err != nil {
+// PrepareHost gives a new node its certificates, and a data folder without what a restore has left that was broken off.
+func PrepareHost(cfg *Host, nodeCert, apiCert join.Issued) error {
+	if err := cmp.Or(os.MkdirAll(cfg.DataDir, 0o700), datadir.CheckUnused(cfg.DataDir)); err != nil {
 		return err
 	}
 	node, api := cfg.Certs.Renewers()
-	return cmp.Or(datadir.DiscardSuccessor(cfg.DataDir), install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir)))
+	return cmp.Or(datadir.DiscardStaged(cfg.DataDir), installCert(node, nodeCert), installCert(api, apiCert), durable.SyncDir(filepath.Dir(cfg.DataDir)))
 }
 
-func install(r *authority.Renewer, issued join.Issued) (err error) {
+func installCert(r *authority.Renewer, issued join.Issued) (err error) {
 	for path, text := range map[string][]byte{r.CertFile: issued.Certificate, r.CAFile: issued.Trusted} {
 		if path != "" && text != nil {
 			err = errors.Join(err, durable.WriteFile(path, text, 0o644))

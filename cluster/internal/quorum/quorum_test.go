@@ -28,12 +28,12 @@ func confirmerOf(others int) *Confirmer {
 func TestQuorumFollowsTheVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := confirmerOf(0)
-		c.confirmed("0", math.MaxUint64, clockReading{})
-		c.confirmed("demoted", math.MaxUint64, clockReading{})
+		c.record("0", math.MaxUint64, clockReading{})
+		c.record("demoted", math.MaxUint64, clockReading{})
 		for others, want := range []bool{true, true, true, false, false} {
 			c.voters = numberedVoters(others)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if err := c.Quorum(ctx, t.Context()); (err == nil) != want {
+			if err := c.Confirm(ctx, t.Context()); (err == nil) != want {
 				t.Errorf("one of %d others has confirmed: %v", others, err)
 			}
 			cancel()
@@ -46,7 +46,7 @@ func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
 		c := confirmerOf(4)
 		ask := func() chan error {
 			done := make(chan error, 1)
-			go func() { done <- c.Quorum(t.Context(), t.Context()) }()
+			go func() { done <- c.Confirm(t.Context(), t.Context()) }()
 			synctest.Wait()
 			return done
 		}
@@ -55,25 +55,25 @@ func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
 			return len(done) == 0
 		}
 		first := ask()
-		c.confirmed("0", 1, clockReading{})
+		c.record("0", 1, clockReading{})
 		if !pending(first) {
 			t.Fatal("two of five are no quorum")
 		}
 		second := ask()
-		c.confirmed("1", 1, clockReading{}) // asked before the second began
+		c.record("1", 1, clockReading{}) // asked before the second began
 		if err := <-first; err != nil {
 			t.Fatal(err)
 		}
-		c.confirmed("2", 1, clockReading{})
-		c.confirmed("3", 1, clockReading{})
+		c.record("2", 1, clockReading{})
+		c.record("3", 1, clockReading{})
 		if !pending(second) {
 			t.Fatal("answers to questions from before the read count")
 		}
-		c.confirmed("3", 2, clockReading{})
+		c.record("3", 2, clockReading{})
 		if !pending(second) {
 			t.Fatal("two of five are no quorum")
 		}
-		c.confirmed("1", 2, clockReading{})
+		c.record("1", 2, clockReading{})
 		if err := <-second; err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestQuorumEndsWithTheTerm(t *testing.T) {
 	c := confirmerOf(2)
 	term, end := context.WithCancel(t.Context())
 	end()
-	if err := c.Quorum(t.Context(), term); !errors.Is(err, errTermClosed) {
+	if err := c.Confirm(t.Context(), term); !errors.Is(err, errTermClosed) {
 		t.Errorf("error %v, want the end of the term", err)
 	}
 }
@@ -110,16 +110,16 @@ func TestDueWorkNeedsClocksThatAgree(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := confirmerOf(len(test.clocks))
 				for i := range test.clocks { // of an earlier round: nobody's count
-					c.confirmed(c.voters()[i].ID, 0, near)
+					c.record(c.voters()[i].ID, 0, near)
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				done := make(chan error, 1)
-				go func() { done <- c.ClocksAgree(ctx, t.Context(), 5*time.Minute) }()
+				go func() { done <- c.ConfirmClocks(ctx, t.Context(), 5*time.Minute) }()
 				synctest.Wait()
 				for i, clock := range test.clocks {
 					if clock.known {
-						c.confirmed(c.voters()[i].ID, 1, clock)
+						c.record(c.voters()[i].ID, 1, clock)
 					}
 				}
 				if err := <-done; !errors.Is(err, test.want) {

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// announcer tells followers at once what is committed. Raft tells them with the
+// Announcer tells followers at once what is committed. Raft tells them with the
 // next entries, or after one or two CommitTimeouts; a write is answered when all
 // have applied it, so each lone write would wait for that, and a CommitTimeout
 // that is short enough has idle nodes send a hundred messages a second.
@@ -15,30 +15,30 @@ import (
 // that this node leads, which names the committed entry as the previous one. A
 // follower that has another entry there, or a newer term, refuses it. One that is
 // lost is made up for by the CommitTimeout.
-type announcer struct {
+type Announcer struct {
 	raft *Replica
 
 	mu     sync.Mutex
 	newest commit
-	peers  map[raft.ServerID]*announced
+	peers  map[raft.ServerID]*followerState
 }
 
 // commit is a committed entry.
 type commit struct{ index, term uint64 }
 
-// announced is what one follower is being told.
-type announced struct {
+// followerState is what one follower is being told.
+type followerState struct {
 	due     bool // something newer than what is under way
 	sending bool
 }
 
-func NewAnnouncer(r *Replica) *announcer {
-	return &announcer{raft: r, peers: map[raft.ServerID]*announced{}}
+func NewAnnouncer(r *Replica) *Announcer {
+	return &Announcer{raft: r, peers: map[raft.ServerID]*followerState{}}
 }
 
 // Committed is called with an entry that this node is about to apply; where the
 // node does not lead, others tell. It does not block.
-func (a *announcer) Committed(index, term uint64) {
+func (a *Announcer) Committed(index, term uint64) {
 	if !a.raft.cfg.Life.Running.Load() || a.raft.State() != raft.Leader {
 		return
 	}
@@ -51,18 +51,18 @@ func (a *announcer) Committed(index, term uint64) {
 		}
 		p := a.peers[s.ID]
 		if p == nil {
-			p = new(announced)
+			p = new(followerState)
 			a.peers[s.ID] = p
 		}
 		p.due = true
 		if !p.sending {
-			p.sending = a.raft.cfg.Life.Go(func() { a.tell(s, p) })
+			p.sending = a.raft.cfg.Life.Go(func() { a.sendUntilCurrent(s, p) })
 		}
 	}
 }
 
-// tell sends the newest commit until the follower has been told of it.
-func (a *announcer) tell(s raft.Server, p *announced) {
+// sendUntilCurrent sends the newest commit until the follower has been told of it.
+func (a *Announcer) sendUntilCurrent(s raft.Server, p *followerState) {
 	for {
 		a.mu.Lock()
 		c := a.newest
@@ -76,9 +76,9 @@ func (a *announcer) tell(s raft.Server, p *announced) {
 	}
 }
 
-func (a *announcer) send(s raft.Server, c commit) {
+func (a *Announcer) send(s raft.Server, c commit) {
 	term := a.raft.CurrentTerm()
-	if !a.raft.Leading(term) {
+	if !a.raft.Leads(term) {
 		return
 	}
 	self := a.raft.Net.EncodePeer(raft.ServerID(a.raft.cfg.NodeID), a.raft.Net.LocalAddr())

@@ -12,13 +12,13 @@ import (
 
 // drainLimit bounds how long a stopping node waits for Raft to answer what it
 // was given. A leader that is cut off answers when its lease ends.
-const DrainLimit = 2 * time.Second
+const DrainTimeout = 2 * time.Second
 
-// futures keeps account of what Raft owes an answer to, and of writes that wait for
+// InFlight keeps account of what Raft owes an answer to, and of writes that wait for
 // the other nodes after it. Raft never answers an
 // entry that stands in its queue when it shuts down, so a node first stops
 // giving, then waits for the answers, then shuts Raft down.
-type futures struct {
+type InFlight struct {
 	mu      sync.Mutex
 	closed  bool
 	pending int
@@ -27,7 +27,7 @@ type futures struct {
 
 // Begin reports whether Raft may still be given something; end is called when it
 // was answered.
-func (f *futures) Begin() bool {
+func (f *InFlight) Begin() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -37,7 +37,7 @@ func (f *futures) Begin() bool {
 	return true
 }
 
-func (f *futures) End() {
+func (f *InFlight) End() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.pending--
@@ -48,7 +48,7 @@ func (f *futures) End() {
 }
 
 // Close lets nothing more begin and waits for the answers, at most for limit.
-func (f *futures) Close(limit time.Duration) {
+func (f *InFlight) Close(limit time.Duration) {
 	f.mu.Lock()
 	f.closed = true
 	if f.pending == 0 {
@@ -64,8 +64,8 @@ func (f *futures) Close(limit time.Duration) {
 	}
 }
 
-// Give starts something in Raft and waits for its answer, at most until ctx ends.
-func (f *futures) Give(ctx context.Context, start func() raft.Future) error {
+// Do starts something in Raft and waits for its answer, at most until ctx ends.
+func (f *InFlight) Do(ctx context.Context, start func() raft.Future) error {
 	if !f.Begin() {
 		return raft.ErrRaftShutdown
 	}
@@ -76,7 +76,7 @@ func (f *futures) Give(ctx context.Context, start func() raft.Future) error {
 }
 
 // Count returns the number of operations in flight.
-func (f *futures) Count() int {
+func (f *InFlight) Count() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.pending

@@ -16,21 +16,21 @@ import (
 
 type Replica struct {
 	*raft.Raft
-	Net     *raft.NetworkTransport
-	Pending futures
+	Net      *raft.NetworkTransport
+	InFlight InFlight
 
-	cfg     ReplicaConfig
+	cfg     Config
 	leaders *leaderWatch
 }
 
-type ReplicaConfig struct {
+type Config struct {
 	NodeID string
 	Hold   time.Duration // timeout for enqueuing a barrier
 	Life   *lifecycle.State
 	Logger *slog.Logger
 }
 
-func NewReplica(cfg ReplicaConfig) *Replica { return &Replica{cfg: cfg} }
+func New(cfg Config) *Replica { return &Replica{cfg: cfg} }
 
 // WatchLeader starts tracking the leader and calls onChange after each change. It must be called once, after Raft is set.
 func (r *Replica) WatchLeader(onChange func()) {
@@ -38,11 +38,11 @@ func (r *Replica) WatchLeader(onChange func()) {
 }
 
 // CurrentLeader returns the leader as far as this node knows.
-func (r *Replica) KnownLeader() *KnownLeader { return r.leaders.current() }
+func (r *Replica) CurrentLeader() *Leader { return r.leaders.current() }
 
 // TakeSnapshot has Raft take a snapshot, and waits for it until ctx is done.
 func (r *Replica) TakeSnapshot(ctx context.Context) error {
-	return r.Pending.Give(ctx, func() raft.Future { return r.Snapshot() })
+	return r.InFlight.Do(ctx, func() raft.Future { return r.Snapshot() })
 }
 
 // Servers returns the latest configuration, which Raft has at hand. It is shared:
@@ -64,7 +64,7 @@ func (r *Replica) IsMember(id string) bool {
 func (r *Replica) TransferTo(ctx context.Context, to string) error {
 	for _, v := range r.OtherVoters() {
 		if string(v.ID) == to {
-			return r.Pending.Give(ctx, func() raft.Future { return r.LeadershipTransferToServer(v.ID, v.Address) })
+			return r.InFlight.Do(ctx, func() raft.Future { return r.LeadershipTransferToServer(v.ID, v.Address) })
 		}
 	}
 	return raft.ErrNotVoter
@@ -81,8 +81,8 @@ func (r *Replica) LastApplied(state *store.Store, logs raft.LogStore) protocol.L
 	return protocol.LogPosition{Term: term, Index: index}
 }
 
-// VotersOf returns those of Raft's latest configuration, and its commit index; nothing while it starts.
-func VotersOf(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
+// Voters returns those of Raft's latest configuration, and its commit index; nothing while it starts.
+func Voters(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
 	if r == nil {
 		return nil, 0
 	}
@@ -94,82 +94,82 @@ func VotersOf(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
 	return ids, r.CommitIndex()
 }
 
-// ObserveRaft keeps the known leader current while nobody asks. It says once that a
+// WatchPeers keeps the known leader current while nobody asks. It says once that a
 // peer no longer answers this leader, and once that it answers again: Raft itself
 // would say so with each failed heartbeat.
-func (r *Replica) ObserveRaft(down *prometheus.GaugeVec) {
+func (r *Replica) WatchPeers(down *prometheus.GaugeVec) {
 	observed := make(chan raft.Observation, 64)
 	r.RegisterObserver(raft.NewObserver(observed, false, nil))
 	r.cfg.Life.Go(func() {
-		mute := make(map[raft.ServerID]bool)
+		unreachable := make(map[raft.ServerID]bool)
 		for {
 			select {
 			case <-r.cfg.Life.Ctx.Done():
 				return
 			case o := <-observed:
-				r.observe(o.Data, mute, down)
+				r.handleObservation(o.Data, unreachable, down)
 			}
 		}
 	})
 }
 
-func (r *Replica) observe(data any, mute map[raft.ServerID]bool, down *prometheus.GaugeVec) {
+func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool, down *prometheus.GaugeVec) {
 	switch seen := data.(type) {
 	case raft.LeaderObservation:
-		r.KnownLeader()
-		for id := range mute {
+		r.CurrentLeader()
+		for id := range unreachable {
 			down.DeleteLabelValues(string(id))
 		}
-		clear(mute) // whoever leads finds out anew
+		clear(unreachable) // whoever leads finds out anew
 	case raft.PeerObservation: // added or removed
-		delete(mute, seen.Peer.ID)
+		delete(unreachable, seen.Peer.ID)
 		down.DeleteLabelValues(string(seen.Peer.ID))
 	case raft.FailedHeartbeatObservation:
-		if !mute[seen.PeerID] && !r.cfg.Life.Stopping.Load() && r.State() == raft.Leader && r.IsMember(string(seen.PeerID)) {
+		if !unreachable[seen.PeerID] && !r.cfg.Life.Stopping.Load() && r.State() == raft.Leader && r.IsMember(string(seen.PeerID)) {
 			down.WithLabelValues(string(seen.PeerID)).Set(1)
-			mute[seen.PeerID] = true
+			unreachable[seen.PeerID] = true
 			r.cfg.Logger.Warn("a peer does not answer", "peer", string(seen.PeerID))
 		}
 	case raft.ResumedHeartbeatObservation:
-		if mute[seen.PeerID] {
-			delete(mute, seen.PeerID)
+		if unreachable[seen.PeerID] {
+			delete(unreachable, seen.PeerID)
 			down.DeleteLabelValues(string(seen.PeerID))
 			r.cfg.Logger.Info("a peer answers again", "peer", string(seen.PeerID))
 		}
 	}
 }
 
-// transferLimit bounds the hand-over of leadership at a clean stop.
-const transferLimit = 2 * time.Second
+// transferTimeout bounds the hand-over of leadership at a clean stop.
+const transferTimeout = 2 * time.Second
 
-// HandOver gives leadership to another voter, so that an orderly stop costs no
+// TransferOnShutdown gives leadership to another voter, so that an orderly stop costs no
 // election timeout.
-func (r *Replica) HandOver(ctx context.Context) {
+func (r *Replica) TransferOnShutdown(ctx context.Context) {
 	if r.State() != raft.Leader || len(r.OtherVoters()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferLimit)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	if err := r.Pending.Give(ctx, r.LeadershipTransfer); err != nil {
+	if err := r.InFlight.Do(ctx, r.LeadershipTransfer); err != nil {
 		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
 	}
 }
 
-// Leading reports whether the node leads term t now. Raft stores a higher term
+// Leads reports whether the node leads term t now. Raft stores a higher term
 // before it answers anything in it, so the term is read on both sides.
-func (r *Replica) Leading(t uint64) bool {
+func (r *Replica) Leads(t uint64) bool {
 	return r.CurrentTerm() == t && r.State() == raft.Leader && r.CurrentTerm() == t
 }
 
 // Barrier returns once this leader has committed a new entry, and applied all before it.
 func (r *Replica) CommitBarrier(ctx context.Context) error {
-	return r.Pending.Give(ctx, func() raft.Future { return r.Barrier(r.cfg.Hold) })
+	return r.InFlight.Do(ctx, func() raft.Future { return r.Barrier(r.cfg.Hold) })
 }
 
-// GiveLeadership gives leadership to another voter, and reports whether it did.
-func (r *Replica) GiveLeadership(ctx context.Context, to raft.Server, why string, more ...any) bool {
+// StepDown gives leadership to another voter, and reports whether it did.
+func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
 	r.cfg.Logger.Warn("leadership is handed over", append([]any{"why", why, "to", string(to.ID)}, more...)...)
-	err := r.Pending.Give(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
+	err := r.InFlight.Do(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
 		return false

@@ -13,15 +13,15 @@ import (
 	"meridian/cluster/transport"
 )
 
-// RollCall is what the members of a region hold, as one of them finds it, and decides whether that one may go on alone.
-type RollCall struct {
+// Preflight is what the members of a region hold, as one of them finds it, and decides whether that one may go on alone.
+type Preflight struct {
 	Self      string
 	DataEpoch string // its own; empty: not known
-	Nodes     []Holding
+	Nodes     []MemberLog
 }
 
-// Holding is what one member has.
-type Holding struct {
+// MemberLog is what one member has.
+type MemberLog struct {
 	ID      string               `json:"id"`
 	Address string               `json:"address"`
 	Voter   bool                 `json:"voter"`
@@ -29,28 +29,28 @@ type Holding struct {
 	Newest  bool                 `json:"newest"`
 	State   string               `json:"state"` // in words
 
-	leader string // that it follows
-	hidden string // the node that runs at its address, but tells nothing
+	leader   string // that it follows
+	occupant string // the node that runs at its address, but tells nothing
 }
 
-func (h Holding) missing() bool { return h.Log.Index == 0 }
+func (h MemberLog) isMissing() bool { return h.Log.Index == 0 }
 
-// NewRollCall goes by what the members have answered the node of cfg, and calls those once more that have not.
-func NewRollCall(ctx context.Context, cfg *peers.Dialer, answers []protocol.MemberStatus) *RollCall {
-	c := &RollCall{Self: cfg.NodeID}
-	var silent []string
-	for _, m := range answers {
-		c.Nodes = append(c.Nodes, holdingOf(m))
+// NewPreflight goes by what the members have answered the node of cfg, and calls those once more that have not.
+func NewPreflight(ctx context.Context, cfg *peers.Dialer, statuses []protocol.MemberStatus) *Preflight {
+	c := &Preflight{Self: cfg.NodeID}
+	var unreachable []string
+	for _, m := range statuses {
+		c.Nodes = append(c.Nodes, newMemberLog(m))
 		if m.Status == nil {
-			silent = append(silent, cmp.Or(cfg.Transport.Via[m.ID], m.Address))
+			unreachable = append(unreachable, cmp.Or(cfg.Transport.Via[m.ID], m.Address))
 		} else if m.ID == c.Self {
 			c.DataEpoch = m.Status.DataEpoch
 		}
 	}
-	for _, seen := range cfg.Sight(ctx, silent) {
+	for _, seen := range cfg.Probe(ctx, unreachable) {
 		for i, h := range c.Nodes {
-			if h.missing() && seen.Address == cmp.Or(cfg.Transport.Via[h.ID], h.Address) && c.find(seen.ID).missing() {
-				c.Nodes[i].hidden = seen.ID
+			if h.isMissing() && seen.Address == cmp.Or(cfg.Transport.Via[h.ID], h.Address) && c.find(seen.ID).isMissing() {
+				c.Nodes[i].occupant = seen.ID
 			}
 		}
 	}
@@ -58,8 +58,8 @@ func NewRollCall(ctx context.Context, cfg *peers.Dialer, answers []protocol.Memb
 	return c
 }
 
-func holdingOf(m protocol.MemberStatus) Holding {
-	h := Holding{ID: m.ID, Address: m.Address, Voter: m.Voter}
+func newMemberLog(m protocol.MemberStatus) MemberLog {
+	h := MemberLog{ID: m.ID, Address: m.Address, Voter: m.Voter}
 	s := m.Status
 	if s == nil {
 		_, cause, _ := strings.Cut(m.Error, "desc = ")
@@ -71,11 +71,11 @@ func holdingOf(m protocol.MemberStatus) Holding {
 	}
 	h.Log = s.LogEnd
 	h.leader = s.LeaderID
-	if h.missing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
+	if h.isMissing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
 		h.Log = protocol.LogPosition{Term: s.Term, Index: s.LastLog}
 	}
 	switch {
-	case h.missing():
+	case h.isMissing():
 		h.State = "has no data"
 	case s.Role == "stopped":
 		h.State = "is stopped"
@@ -91,22 +91,22 @@ func holdingOf(m protocol.MemberStatus) Holding {
 	return h
 }
 
-func (c *RollCall) markNewest() {
+func (c *Preflight) markNewest() {
 	for i, h := range c.Nodes {
-		c.Nodes[i].Newest = !h.missing() && !slices.ContainsFunc(c.Nodes, func(other Holding) bool { return h.Log.Before(other.Log) })
+		c.Nodes[i].Newest = !h.isMissing() && !slices.ContainsFunc(c.Nodes, func(other MemberLog) bool { return h.Log.Before(other.Log) })
 	}
 }
 
-func (c *RollCall) find(id string) Holding {
-	if i := slices.IndexFunc(c.Nodes, func(h Holding) bool { return h.ID == id }); i >= 0 {
+func (c *Preflight) find(id string) MemberLog {
+	if i := slices.IndexFunc(c.Nodes, func(h MemberLog) bool { return h.ID == id }); i >= 0 {
 		return c.Nodes[i]
 	}
-	return Holding{}
+	return MemberLog{}
 }
 
-func (c *RollCall) those(are func(Holding) bool) (ids []string) {
+func (c *Preflight) selectIDs(matches func(MemberLog) bool) (ids []string) {
 	for _, h := range c.Nodes {
-		if are(h) {
+		if matches(h) {
 			ids = append(ids, h.ID)
 		}
 	}
@@ -114,26 +114,26 @@ func (c *RollCall) those(are func(Holding) bool) (ids []string) {
 }
 
 // Own is what the node has that asks.
-func (c *RollCall) Own() Holding { return c.find(c.Self) }
+func (c *Preflight) Own() MemberLog { return c.find(c.Self) }
 
 // Missing are the voters that have to be given up.
-func (c *RollCall) Missing() []string {
-	return c.those(func(h Holding) bool { return h.Voter && h.missing() })
+func (c *Preflight) Missing() []string {
+	return c.selectIDs(func(h MemberLog) bool { return h.Voter && h.isMissing() })
 }
 
 // Allows says why the node may not go on without some others.
-func (c *RollCall) Allows(lost []string) error {
-	return cmp.Or(c.needless(), c.unclear(), c.misnamed(lost))
+func (c *Preflight) Allows(lost []string) error {
+	return cmp.Or(c.checkQuorumLost(), c.checkNewest(), c.checkLostList(lost))
 }
 
-// needless refuses while the region can come back by itself.
-func (c *RollCall) needless() error {
+// checkQuorumLost refuses while the region can come back by itself.
+func (c *Preflight) checkQuorumLost() error {
 	var states []string
 	for _, h := range c.Nodes {
 		if h.leader != "" {
 			return fmt.Errorf("the region has a leader (%s %s), so there is nothing to recover. A lost host is replaced by: meridian join TOKEN --replace NODE", h.ID, h.State)
 		}
-		if h.Voter && !h.missing() {
+		if h.Voter && !h.isMissing() {
 			states = append(states, h.ID+" "+h.State)
 		}
 	}
@@ -147,12 +147,12 @@ func (c *RollCall) needless() error {
 	return nil
 }
 
-// unclear refuses while another node has more, or may have.
-func (c *RollCall) unclear() error {
+// checkNewest refuses while another node has more, or may have.
+func (c *Preflight) checkNewest() error {
 	for _, h := range c.Nodes {
 		switch {
-		case h.hidden != "":
-			return fmt.Errorf("%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: meridian join TOKEN --rejoin. Else mend that, or stop it", h.hidden, h.Address, h.State)
+		case h.occupant != "":
+			return fmt.Errorf("%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: meridian join TOKEN --rejoin. Else mend that, or stop it", h.occupant, h.Address, h.State)
 		case h.Newest && !c.Own().Newest:
 			return fmt.Errorf("%s has more than %s: recover there. To give up what only it has, stop it and name it in --lost", h.ID, c.Self)
 		}
@@ -160,18 +160,18 @@ func (c *RollCall) unclear() error {
 	return nil
 }
 
-func (c *RollCall) misnamed(lost []string) error {
-	right := "--lost " + strings.Join(c.Missing(), ",")
+func (c *Preflight) checkLostList(lost []string) error {
+	expectedFlag := "--lost " + strings.Join(c.Missing(), ",")
 	for _, id := range lost {
 		switch h := c.find(id); {
 		case h.ID == "":
-			return fmt.Errorf("the region has no node %q; missing are: %s", id, right)
-		case !h.missing():
-			return fmt.Errorf("%s is not lost; missing are: %s", id, right)
+			return fmt.Errorf("the region has no node %q; missing are: %s", id, expectedFlag)
+		case !h.isMissing():
+			return fmt.Errorf("%s is not lost; missing are: %s", id, expectedFlag)
 		}
 	}
 	if slices.ContainsFunc(c.Missing(), func(id string) bool { return !slices.Contains(lost, id) }) {
-		return fmt.Errorf("voters that do not answer may still be serving where this host can't reach them. Start those that have their data; if all are gone for good, and off, say so: %s", right)
+		return fmt.Errorf("voters that do not answer may still be serving where this host can't reach them. Start those that have their data; if all are gone for good, and off, say so: %s", expectedFlag)
 	}
 	return nil
 }

@@ -33,15 +33,15 @@ import (
 	"meridian/store/storepb"
 )
 
-type RecoveryConfig struct {
-	provision.HostConfig
+type Config struct {
+	provision.Host
 	Dialer      *peers.Dialer
 	Lease       time.Duration // length of a read lease
 	LeaseMargin time.Duration // allowance for clocks that run at different rates
 }
 
-// indexStep is how far above the last known index the log of a successor begins, so that it meets the min-index of answers that are lost.
-const indexStep = 1 << 32
+// indexGap is how far above the last known index the log of a successor begins, so that it meets the min-index of answers that are lost.
+const indexGap = 1 << 32
 
 // Succession is what came of a restore or a recover: a region of one node with the keys of the former, under a new data epoch.
 type Succession struct {
@@ -59,16 +59,16 @@ type Succession struct {
 	Warnings []string      `json:"warnings,omitempty"`
 }
 
-// untoldFile has the Succession until a command has shown it.
-const untoldFile = "succession.json"
+// reportFile has the Succession until a command has shown it.
+const reportFile = "succession.json"
 
-// maxUntold bounds it: it may name millions of keys.
-const maxUntold = 1 << 30
+// maxReportSize bounds it: it may name millions of keys.
+const maxReportSize = 1 << 30
 
-// Untold returns the Succession of a data folder whose command was broken off or is still at work, nil if there is none.
-func Untold(dir string) (s *Succession, err error) {
-	for _, in := range []string{filepath.Join(dir, datadir.SuccessorDir, datadir.ArrivingDir), dir} {
-		if text, err := bounded.ReadFile(filepath.Join(in, untoldFile), maxUntold); !errors.Is(err, fs.ErrNotExist) {
+// PendingReport returns the Succession of a data folder whose command was broken off or is still at work, nil if there is none.
+func PendingReport(dir string) (s *Succession, err error) {
+	for _, in := range []string{filepath.Join(dir, datadir.StagedDir, datadir.NewFilesDir), dir} {
+		if text, err := bounded.ReadFile(filepath.Join(in, reportFile), maxReportSize); !errors.Is(err, fs.ErrNotExist) {
 			err = cmp.Or(err, json.Unmarshal(text, &s))
 			return s, err
 		}
@@ -76,23 +76,23 @@ func Untold(dir string) (s *Succession, err error) {
 	return nil, nil
 }
 
-// Told notes, after ChangeOver, that the Succession has been shown.
-func Told(dir string) error { return os.RemoveAll(filepath.Join(dir, untoldFile)) }
+// RemoveReport notes, after ChangeOver, that the Succession has been shown.
+func RemoveReport(dir string) error { return os.RemoveAll(filepath.Join(dir, reportFile)) }
 
-// successor is the first node of a region that is restored or recovered, while its files are made.
-type successor struct {
-	cfg *RecoveryConfig
+// newRegion is the first node of a region that is restored or recovered, while its files are made.
+type newRegion struct {
+	cfg *Config
 	Succession
-	roster *roster.Region // as it is to be
-	later  backup.Sequel
+	desired     *roster.Region // as it is to be
+	revocations backup.Sequel
 
 	action                string // of its audit record
 	resetTime, rolledBack bool
 }
 
-// formerRegion is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
-func formerRegion(seats *storepb.Roster, all []protocol.Peer) *roster.Region {
-	r := &roster.Region{Roster: proto.CloneOf(seats)}
+// formerMembership is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
+func formerMembership(desired *storepb.Roster, all []protocol.Peer) *roster.Region {
+	r := &roster.Region{Roster: proto.CloneOf(desired)}
 	for _, m := range all {
 		r.Members = slices.DeleteFunc(r.Members, func(n roster.Node) bool { return n.ID == m.ID })
 		r.Members = append(r.Members, roster.Node{ID: m.ID, Address: m.Address, Voter: m.Voter})
@@ -100,9 +100,9 @@ func formerRegion(seats *storepb.Roster, all []protocol.Peer) *roster.Region {
 	return r
 }
 
-// inherit notes how far the former state goes, and what is known of the time after it.
-func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
-	s.Index, s.Complete, s.Keys, s.Changes, s.later = m.Index, m.Complete(), changes.KeysOf(m.Keys), changes, later
+// recordSource notes how far the former state goes, and what is known of the time after it.
+func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
+	s.Index, s.Complete, s.Keys, s.Changes, s.revocations = m.Index, m.Complete(), changes.KeysOf(m.Keys), changes, later
 	s.Known = s.Complete
 	if later.Known.After(s.Known) {
 		s.Known = later.Known
@@ -112,14 +112,14 @@ func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later ba
 	}
 }
 
-// compare notes what the former state has that a later one had otherwise.
-func (s *successor) compare(inventory backup.Inventory) {
-	s.Differences = s.later.Undone(inventory)
+// recordDifferences notes what the former state has that a later one had otherwise.
+func (s *newRegion) recordDifferences(inventory backup.Inventory) {
+	s.Differences = s.revocations.Undone(inventory)
 	s.Trust = inventory.Trust()
 }
 
 // events returns the audit records of the succession.
-func (s *successor) events() (all []events.Event) {
+func (s *newRegion) events() (all []events.Event) {
 	if s.rolledBack {
 		all = append(all, events.Event{events.ActionRollback, map[string]string{"NodeId": s.cfg.NodeID}})
 	}
@@ -127,15 +127,15 @@ func (s *successor) events() (all []events.Event) {
 		"At":          s.At.Format(time.RFC3339),
 		"Index":       strconv.FormatUint(s.Index, 10),
 		"Complete":    s.Complete.UTC().Format(time.RFC3339),
-		"ListUsed":    strconv.FormatBool(s.later.Index > 0),
+		"ListUsed":    strconv.FormatBool(s.revocations.Index > 0),
 		"TimeReset":   strconv.FormatBool(s.resetTime),
 		"FormerNodes": strings.Join(s.Former, ","),
 	}})
 }
 
-// takeOver makes the node the only one of a region.
-func (s *successor) takeOver(r *roster.Region) {
-	s.roster = r
+// makeSoleMember makes the node the only one of a region.
+func (s *newRegion) makeSoleMember(r *roster.Region) {
+	s.desired = r
 	s.Former = []string{}
 	for _, m := range r.Members {
 		if m.ID != s.cfg.NodeID {
@@ -146,18 +146,18 @@ func (s *successor) takeOver(r *roster.Region) {
 }
 
 // build writes the node's files into an empty folder; fill gives it the former state.
-func (s *successor) build(ctx context.Context, dir string, fill func(*store.Store) error) (err error) {
+func (s *newRegion) build(ctx context.Context, dir string, fill func(*store.Store) error) (err error) {
 	state, err := store.Open(store.Config{Path: filepath.Join(dir, datadir.StateFile)})
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, state.Close()) }()
-	for _, step := range []func(*store.Store) error{fill, s.succeed, func(*store.Store) error { return s.makeLog(ctx, dir, state) }} {
+	for _, step := range []func(*store.Store) error{fill, s.startEpoch, func(*store.Store) error { return s.createLog(ctx, dir, state) }} {
 		if err := step(state); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(writeJSON(filepath.Join(dir, untoldFile), s.Succession), writeJSON(filepath.Join(dir, events.EventsFile), s.events()), ctx.Err())
+	return cmp.Or(writeJSON(filepath.Join(dir, reportFile), s.Succession), writeJSON(filepath.Join(dir, events.PendingFile), s.events()), ctx.Err())
 }
 
 func writeJSON[T any](path string, value T) error {
@@ -168,45 +168,45 @@ func writeJSON[T any](path string, value T) error {
 	return durable.WriteFile(path, text, 0o600)
 }
 
-func (s *successor) date() {
+func (s *newRegion) setTime() {
 	s.At = s.cfg.Now().UTC().Truncate(time.Millisecond)
 	s.Changes = s.Changes.At(s.At)
 }
 
-func (s *successor) succeed(state *store.Store) error {
-	s.date()
+func (s *newRegion) startEpoch(state *store.Store) error {
+	s.setTime()
 	_, term := state.Applied()
 	epoch := make([]byte, 16)
 	id := s.cfg.NodeID
 	rand.Read(epoch)
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
 	return state.Succeed(&store.Succession{
-		DataEpoch: epoch, Index: max(s.Index, s.later.Index) + indexStep, Term: term + 1, At: s.At,
-		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.later.Withdrawals(), Cancelled: s.Cancelled,
+		DataEpoch: epoch, Index: max(s.Index, s.revocations.Index) + indexGap, Term: term + 1, At: s.At,
+		Configuration: raft.EncodeConfiguration(alone), Roster: s.desired.Roster, Withdrawals: s.revocations.Withdrawals(), Cancelled: s.Cancelled,
 		Lockouts: s.Lockouts, ResetTime: s.resetTime,
 	})
 }
 
-// makeLog makes an empty log behind a snapshot of the state.
-func (s *successor) makeLog(ctx context.Context, dir string, state *store.Store) (err error) {
+// createLog makes an empty log behind a snapshot of the state.
+func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Store) (err error) {
 	region, _, err := state.Region()
 	if err != nil {
 		return err
 	}
-	log, id, err := datadir.OpenIdleLog(&s.cfg.DirConfig, dir)
+	log, id, err := datadir.OpenOfflineLog(&s.cfg.Config, dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, log.Close()) }()
-	book, err := members.OpenBook(id.Stable, nil, s.cfg.BootTime)
+	memberStore, err := members.OpenBook(id.Stable, nil, s.cfg.BootTime)
 	if err != nil {
 		return err
 	}
 	_, term := state.Applied()
-	if err := cmp.Or(id.SetFormed(), id.BindCluster(region.ClusterID, region.DataEpoch), id.Stable.Abstain(term), datadir.LoadMembers(book, state)); err != nil {
+	if err := cmp.Or(id.SetFormed(), id.BindCluster(region.ClusterID, region.DataEpoch), id.Stable.Abstain(term), datadir.LoadMembers(memberStore, state)); err != nil {
 		return err
 	}
-	return snapshot.SnapshotState(ctx, state, log.Snapshots, func() bool { return true })
+	return snapshot.Create(ctx, state, log.Snapshots, func() bool { return true })
 }
 
 // checkClock refuses one that is far behind: once it was set, the reprieve of keys that wait for their deletion might be over.

@@ -21,35 +21,35 @@ import (
 	"meridian/store"
 )
 
-type Snapshotter struct {
-	cfg    SnapshotterConfig
-	giving atomic.Bool
+type Service struct {
+	cfg     Config
+	sending atomic.Bool
 }
 
 // Config holds the settings and dependencies of a Service.
-type SnapshotterConfig struct {
-	SnapshotMaxAge time.Duration               // longest time between snapshots of a state that changes
-	TakeSnapshot   func(context.Context) error // has Raft take a snapshot
-	Applied        func() uint64               // returns the applied index of the FSM
-	Life           *lifecycle.State
-	Log            *raftlog.Log
-	Store          *store.Store
-	Logger         *slog.Logger
+type Config struct {
+	MaxAge       time.Duration               // longest time between snapshots of a state that changes
+	TakeSnapshot func(context.Context) error // has Raft take a snapshot
+	Applied      func() uint64               // returns the applied index of the FSM
+	Life         *lifecycle.State
+	Log          *raftlog.Log
+	Store        *store.Store
+	Logger       *slog.Logger
 }
 
-func NewSnapshotter(cfg SnapshotterConfig) *Snapshotter {
-	return &Snapshotter{cfg: cfg}
+func NewService(cfg Config) *Service {
+	return &Service{cfg: cfg}
 }
 
-// KeepSnapshots makes a snapshot at least every SnapshotMaxAge: Raft's own
+// Run makes a snapshot at least every SnapshotMaxAge: Raft's own
 // threshold is never reached in a quiet region, and its log would grow for ever.
-func (s *Snapshotter) KeepSnapshots() {
-	ticker := time.NewTicker(s.cfg.SnapshotMaxAge)
+func (s *Service) Run() {
+	ticker := time.NewTicker(s.cfg.MaxAge)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			if err := s.SnapshotIfChanged(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
+			if err := s.TakeIfChanged(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
 				s.cfg.Logger.Warn("no snapshot by time", "error", err)
 			}
 		case <-s.cfg.Life.Ctx.Done():
@@ -58,11 +58,11 @@ func (s *Snapshotter) KeepSnapshots() {
 	}
 }
 
-// SnapshotIfChanged makes a snapshot unless the newest one holds the state as it
+// TakeIfChanged makes a snapshot unless the newest one holds the state as it
 // is.
-func (s *Snapshotter) SnapshotIfChanged(ctx context.Context) error {
-	newest, inside, err := s.cfg.Log.Snapshots.Newest()
-	if err == nil && newest != nil && inside >= s.cfg.Applied() {
+func (s *Service) TakeIfChanged(ctx context.Context) error {
+	newest, applied, err := s.cfg.Log.Snapshots.Newest()
+	if err == nil && newest != nil && applied >= s.cfg.Applied() {
 		return nil
 	}
 	if err != nil {
@@ -75,21 +75,21 @@ func (s *Snapshotter) SnapshotIfChanged(ctx context.Context) error {
 	return err
 }
 
-// fetchChunk is the size of a piece, in bytes.
-const fetchChunk = 256 << 10
+// chunkSize is the size of a piece, in bytes.
+const chunkSize = 256 << 10
 
 // FetchState gives this node's state to one that lost its own. The snapshot is
 // on disk before the first byte leaves: a slow receiver keeps no transaction
 // open.
-func (s *Snapshotter) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+func (s *Service) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
 	if !s.cfg.Life.Running.Load() || s.cfg.Life.Err() != nil {
 		return nodeerr.ErrNotRunning
 	}
-	if !s.giving.CompareAndSwap(false, true) {
+	if !s.sending.CompareAndSwap(false, true) {
 		return status.Error(codes.ResourceExhausted, "the node gives its state to another one")
 	}
-	defer s.giving.Store(false)
-	err := s.giveState(stream, r.MinIndex)
+	defer s.sending.Store(false)
+	err := s.send(stream, r.MinIndex)
 	if err != nil {
 		s.cfg.Logger.Warn("a state was not given", "error", err)
 		return status.Error(codes.Unavailable, err.Error())
@@ -97,8 +97,8 @@ func (s *Snapshotter) FetchState(r *clusterpb.FetchStateRequest, stream grpc.Ser
 	return nil
 }
 
-func (s *Snapshotter) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], covering uint64) error {
-	meta, err := s.snapshotCovering(stream.Context(), covering)
+func (s *Service) send(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], minIndex uint64) error {
+	meta, err := s.snapshotCovering(stream.Context(), minIndex)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *Snapshotter) giveState(stream grpc.ServerStreamingServer[clusterpb.Fetc
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
 		ClusterId: region.ClusterID, DataEpoch: region.DataEpoch,
 	}})
-	buffer := make([]byte, fetchChunk)
+	buffer := make([]byte, chunkSize)
 	for err == nil {
 		var size int
 		size, err = io.ReadFull(content, buffer)
@@ -134,9 +134,9 @@ func (s *Snapshotter) giveState(stream grpc.ServerStreamingServer[clusterpb.Fetc
 
 // snapshotCovering returns a snapshot of the state as it is now, or at least one
 // whose label is not below an index.
-func (s *Snapshotter) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
-	meta, inside, err := s.cfg.Log.Snapshots.Newest()
-	if err != nil || meta == nil || meta.Index < index || inside < s.cfg.Applied() {
+func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
+	meta, applied, err := s.cfg.Log.Snapshots.Newest()
+	if err != nil || meta == nil || meta.Index < index || applied < s.cfg.Applied() {
 		if err := s.cfg.TakeSnapshot(ctx); err != nil {
 			s.cfg.Logger.Info("raft made no snapshot", "error", err)
 		}
@@ -145,13 +145,13 @@ func (s *Snapshotter) snapshotCovering(ctx context.Context, index uint64) (*raft
 	if err != nil || meta == nil || meta.Index < index {
 		// Raft makes none while it replays its log, and has no leader for that
 		// if the node that asks is needed for one.
-		made := SnapshotState(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
+		errCreate := Create(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 		if err != nil || meta == nil {
-			return nil, errors.Join(errors.New("this node has no snapshot to give"), made, err)
+			return nil, errors.Join(errors.New("this node has no snapshot to give"), errCreate, err)
 		}
 		if meta.Index < index {
-			return nil, errors.Join(fmt.Errorf("this node's state is at %d, not at %d", meta.Index, index), made)
+			return nil, errors.Join(fmt.Errorf("this node's state is at %d, not at %d", meta.Index, index), errCreate)
 		}
 	}
 	return meta, nil

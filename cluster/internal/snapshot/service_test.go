@@ -42,7 +42,7 @@ func TestSnapshotFolderThatCannotBeReadIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = raftLog.Close() }()
-	n := NewSnapshotter(SnapshotterConfig{
+	n := NewService(Config{
 		Logger: log, Life: &lifecycle.State{Ctx: t.Context()}, Store: s, Log: raftLog,
 		Applied:      func() uint64 { return 0 },
 		TakeSnapshot: func(context.Context) error { return raft.ErrRaftShutdown },

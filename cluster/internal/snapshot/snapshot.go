@@ -15,14 +15,14 @@ import (
 )
 
 // machineSnapshot is a snapshot of the state as Raft wants it.
-type MachineSnapshot struct {
-	snapshot *store.View
-	ctx      context.Context // the node's
-	idle     func() bool
+type stateSnapshot struct {
+	view *store.View
+	ctx  context.Context // the node's
+	idle func() bool
 }
 
-func (s MachineSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.snapshot.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle)); err != nil {
+func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
+	if err := s.view.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle)); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
@@ -33,25 +33,25 @@ func (s MachineSnapshot) Persist(sink raft.SnapshotSink) error {
 // leader's is restored, and the restore until nobody reads the state that it
 // replaces: so it takes the snapshot back. One that is being written is given up,
 // too, and waited for, because Raft would label its log with it afterwards.
-type LentSnapshot struct {
-	MachineSnapshot
+type Cancelable struct {
+	stateSnapshot
 	cancel context.CancelCauseFunc
 
 	mu       sync.Mutex
 	writing  bool
-	returned chan struct{} // closed when the state is not read any more
+	released chan struct{} // closed when the state is not read any more
 }
 
 // errTakenBack ends a snapshot that a newer one of the leader's has overtaken.
-var ErrTakenBack = errors.New("cluster: the leader's snapshot came in between")
+var ErrSuperseded = errors.New("cluster: the leader's snapshot came in between")
 
-func LendSnapshot(ctx context.Context, view *store.View, idle func() bool) *LentSnapshot {
-	l := &LentSnapshot{MachineSnapshot: MachineSnapshot{snapshot: view, idle: idle}, returned: make(chan struct{})}
+func NewCancelable(ctx context.Context, view *store.View, idle func() bool) *Cancelable {
+	l := &Cancelable{stateSnapshot: stateSnapshot{view: view, idle: idle}, released: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	return l
 }
 
-func (l *LentSnapshot) Persist(sink raft.SnapshotSink) error {
+func (l *Cancelable) Persist(sink raft.SnapshotSink) error {
 	l.mu.Lock()
 	gone := context.Cause(l.ctx)
 	l.writing = gone == nil
@@ -59,42 +59,42 @@ func (l *LentSnapshot) Persist(sink raft.SnapshotSink) error {
 	if gone != nil {
 		return errors.Join(gone, sink.Cancel())
 	}
-	return l.MachineSnapshot.Persist(sink)
+	return l.stateSnapshot.Persist(sink)
 }
 
 // Release is Raft's.
-func (l *LentSnapshot) Release() {
+func (l *Cancelable) Release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.giveBack()
+	l.releaseLocked()
 }
 
-// TakeBack returns once the snapshot does not read the state any more.
-func (l *LentSnapshot) TakeBack() {
+// Cancel returns once the snapshot does not read the state any more.
+func (l *Cancelable) Cancel() {
 	l.mu.Lock()
-	l.cancel(ErrTakenBack)
+	l.cancel(ErrSuperseded)
 	if !l.writing {
-		l.giveBack()
+		l.releaseLocked()
 	}
 	l.mu.Unlock()
-	<-l.returned
+	<-l.released
 }
 
-// giveBack is called with the lock held, perhaps again.
-func (l *LentSnapshot) giveBack() {
+// releaseLocked is called with the lock held, perhaps again.
+func (l *Cancelable) releaseLocked() {
 	select {
-	case <-l.returned:
+	case <-l.released:
 		return
 	default:
 	}
 	l.cancel(nil)
-	l.snapshot.Close()
-	close(l.returned)
+	l.view.Close()
+	close(l.released)
 }
 
-// SnapshotState makes a Raft snapshot of the state as it is, labelled with the
+// Create makes a Raft snapshot of the state as it is, labelled with the
 // entry that was applied last.
-func SnapshotState(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle func() bool) error {
+func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle func() bool) error {
 	sn, err := s.Snapshot()
 	if err != nil {
 		return err
@@ -107,13 +107,13 @@ func SnapshotState(ctx context.Context, s *store.Store, to *raftlog.Snapshots, i
 	if len(configuration) == 0 {
 		return fmt.Errorf("%w: the state at %d knows no members", nodeerr.ErrLogGap, sn.Index())
 	}
-	sink, err := to.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, AddressBook)
+	sink, err := to.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, PeerEncoder)
 	if err != nil {
 		return err
 	}
-	return MachineSnapshot{sn, ctx, idle}.Persist(sink)
+	return stateSnapshot{sn, ctx, idle}.Persist(sink)
 }
 
 // addressBook writes addresses as they are, which is all that the label of a
 // snapshot needs of a Raft transport.
-var AddressBook = new(raft.InmemTransport)
+var PeerEncoder = new(raft.InmemTransport)

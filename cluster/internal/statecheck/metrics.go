@@ -8,26 +8,26 @@ import (
 	"meridian/cluster/internal/metrics"
 )
 
-// compared notes what a comparison of states came to.
-func (m *ComparerMetrics) compared(v verdict, differs bool, at time.Time) {
+// record notes what a comparison of states came to.
+func (m *Metrics) record(v verdict, differs bool, at time.Time) {
 	m.comparisons.WithLabelValues(v.String()).Inc()
-	m.differs.Set(metrics.Flag(differs))
+	m.differs.Set(metrics.Bool(differs))
 	if v == agreed {
 		m.comparedAt.Set(float64(at.Unix()))
 	}
 }
 
-type ComparerMetrics struct {
+type Metrics struct {
 	comparedAt  prometheus.Gauge
 	comparisons *prometheus.CounterVec
 	differs     prometheus.Gauge
 }
 
-func NewComparerMetrics(r metrics.Registry) *ComparerMetrics {
+func NewMetrics(r metrics.Registry) *Metrics {
 	outcomes := []string{agreed.String(), unsettled.String(), outvoted.String()}
-	return &ComparerMetrics{
+	return &Metrics{
 		comparedAt:  r.Gauge("meridian_state_compared_timestamp_seconds", "When the state was last found equal to that of a majority of the region."),
-		comparisons: r.Counters("meridian_state_comparisons_total", "Comparisons of the state with the other nodes', by what they came to: agreed, unsettled (no majority known), outvoted.", "outcome", outcomes),
+		comparisons: r.CounterVec("meridian_state_comparisons_total", "Comparisons of the state with the other nodes', by what they came to: agreed, unsettled (no majority known), outvoted.", "outcome", outcomes),
 		differs:     r.Gauge("meridian_state_differs", "1 when the last comparison found another state at the same index on some node."),
 	}
 }

@@ -28,23 +28,23 @@ import (
 // right: all alarm, and nobody gives up what it has.
 
 const (
-	// firstComparison is how soon after a start, at most.
-	firstComparison = 2 * time.Second
-	// catchUp is how long a node that is asked waits for its own state to reach
+	// maxFirstDelay is how soon after a start, at most.
+	maxFirstDelay = 2 * time.Second
+	// catchUpTimeout is how long a node that is asked waits for its own state to reach
 	// the index.
-	catchUp = time.Second
+	catchUpTimeout = time.Second
 )
 
 // comparer compares this node's state with the others'.
-type Comparer struct {
-	cfg ComparerConfig
+type Checker struct {
+	cfg Config
 	due chan struct{}
 }
 
 // Config holds the settings and dependencies of a Checker.
-type ComparerConfig struct {
+type Config struct {
 	NodeID        string
-	StateCheck    time.Duration                                 // mean interval between comparisons
+	Interval      time.Duration                                 // mean interval between comparisons
 	Servers       func() []raft.Server                          // of the latest Raft configuration
 	Applied       func() uint64                                 // returns the applied index of the FSM
 	WaitApplied   func(ctx context.Context, index uint64) error // waits until the FSM has applied index
@@ -52,18 +52,18 @@ type ComparerConfig struct {
 	Now           func() time.Time
 	Life          *lifecycle.State
 	Store         *store.Store
-	Peers         *peers.PeerClients
-	Metrics       *ComparerMetrics
+	Peers         *peers.Clients
+	Metrics       *Metrics
 	Logger        *slog.Logger
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
-func NewComparer(cfg ComparerConfig) *Comparer {
-	return &Comparer{cfg: cfg, due: make(chan struct{}, 1)}
+func New(cfg Config) *Checker {
+	return &Checker{cfg: cfg, due: make(chan struct{}, 1)}
 }
 
-// stateAt is what a node says about its state at an index.
-type stateAt struct {
+// peerHash is what a node says about its state at an index.
+type peerHash struct {
 	known bool // false: it did not answer, or has no hash for the index
 	hash  [32]byte
 }
@@ -79,10 +79,10 @@ const (
 
 func (v verdict) String() string { return [...]string{"agreed", "unsettled", "outvoted"}[v] }
 
-// judge compares a node's state with those of the other members. differs reports
+// compareHashes compares a node's state with those of the other members. differs reports
 // that some of them have another one.
-func judge(own [32]byte, others []stateAt) (v verdict, differs bool) {
-	votes := map[[32]byte]int{own: 1}
+func compareHashes(local [32]byte, others []peerHash) (v verdict, differs bool) {
+	votes := map[[32]byte]int{local: 1}
 	for _, s := range others {
 		if s.known {
 			votes[s.hash]++
@@ -92,7 +92,7 @@ func judge(own [32]byte, others []stateAt) (v verdict, differs bool) {
 	for hash, n := range votes {
 		switch {
 		case n < majority:
-		case hash == own:
+		case hash == local:
 			return agreed, len(votes) > 1
 		default:
 			return outvoted, true
@@ -102,9 +102,9 @@ func judge(own [32]byte, others []stateAt) (v verdict, differs bool) {
 }
 
 // Run compares for as long as the node runs.
-func (c *Comparer) Run() {
-	every := c.cfg.StateCheck
-	timer := time.NewTimer(wait.Jitter(min(every, firstComparison)))
+func (c *Checker) Run() {
+	every := c.cfg.Interval
+	timer := time.NewTimer(wait.Jitter(min(every, maxFirstDelay)))
 	defer timer.Stop()
 	var last time.Time
 	for {
@@ -119,22 +119,22 @@ func (c *Comparer) Run() {
 		case <-timer.C:
 		}
 		last = time.Now()
-		c.compareState(c.cfg.Life.Ctx)
+		c.compare(c.cfg.Life.Ctx)
 		timer.Reset(wait.Jitter(every))
 	}
 }
 
-// compareState compares once, at the index that this node's state is at.
-func (c *Comparer) compareState(ctx context.Context) {
+// compare compares once, at the index that this node's state is at.
+func (c *Checker) compare(ctx context.Context) {
 	index := c.cfg.Applied()
-	own, ok := c.cfg.Store.HashAt(index)
+	local, ok := c.cfg.Store.HashAt(index)
 	region, formed, err := c.cfg.Store.Region()
 	if !ok || !formed || err != nil {
 		return
 	}
-	question := &clusterpb.CompareStateRequest{Index: index, Hash: own[:], DataEpoch: region.DataEpoch}
+	request := &clusterpb.CompareStateRequest{Index: index, Hash: local[:], DataEpoch: region.DataEpoch}
 	servers := c.cfg.Servers()
-	var others []stateAt
+	var others []peerHash
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var names []string // of those that differ
@@ -143,11 +143,11 @@ func (c *Comparer) compareState(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			s := c.askState(ctx, string(server.ID), question)
+			s := c.fetchHash(ctx, string(server.ID), request)
 			mu.Lock()
 			defer mu.Unlock()
 			others = append(others, s)
-			if s.known && s.hash != own {
+			if s.known && s.hash != local {
 				names = append(names, string(server.ID))
 			}
 		})
@@ -156,8 +156,8 @@ func (c *Comparer) compareState(ctx context.Context) {
 	if ctx.Err() != nil || len(servers) == 0 {
 		return
 	}
-	v, differs := judge(own, others)
-	c.cfg.Metrics.compared(v, differs, c.cfg.Now())
+	v, differs := compareHashes(local, others)
+	c.cfg.Metrics.record(v, differs, c.cfg.Now())
 	switch {
 	case v == outvoted:
 		c.cfg.Fail(fmt.Errorf("%w at index %d, where a majority with %v agrees; it is fetched from them at the next start", nodeerr.ErrDiffers, index, names))
@@ -168,23 +168,23 @@ func (c *Comparer) compareState(ctx context.Context) {
 	}
 }
 
-// askState asks one member.
-func (c *Comparer) askState(ctx context.Context, id string, question *clusterpb.CompareStateRequest) stateAt {
-	ctx, cancel := context.WithTimeout(ctx, peers.MemberTimeout)
+// fetchHash asks one member.
+func (c *Checker) fetchHash(ctx context.Context, id string, request *clusterpb.CompareStateRequest) peerHash {
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
-	answer, err := c.cfg.Peers.Client(id).CompareState(ctx, question)
-	if err != nil || !answer.Known || len(answer.Hash) != len(stateAt{}.hash) || !bytes.Equal(answer.DataEpoch, question.DataEpoch) {
-		return stateAt{}
+	response, err := c.cfg.Peers.Client(id).CompareState(ctx, request)
+	if err != nil || !response.Known || len(response.Hash) != len(peerHash{}.hash) || !bytes.Equal(response.DataEpoch, request.DataEpoch) {
+		return peerHash{}
 	}
-	return stateAt{known: true, hash: [32]byte(answer.Hash)}
+	return peerHash{known: true, hash: [32]byte(response.Hash)}
 }
 
 // CompareState tells this node's state hash at the sender's index.
-func (c *Comparer) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+func (c *Checker) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
 	if !c.cfg.Life.Running.Load() || c.cfg.Life.Err() != nil {
 		return nil, nodeerr.ErrNotRunning
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUp)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if c.cfg.WaitApplied(ctx, r.Index) != nil {
 		return &clusterpb.CompareStateResponse{}, nil
