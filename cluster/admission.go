@@ -12,11 +12,19 @@ import (
 	"meridian/cluster/wait"
 )
 
-// newGate makes the gate through which a node enters its region, and lets the others in.
+// newGate creates the admission check, which decides whether this node may join Raft at start and serves the same
+// handshake to the other members.
 func newGate(n *Node) *members.Gate {
 	return members.NewGate(members.Config{
-		Self: n.cfg.NodeID, Address: n.cfg.address(), Via: n.cfg.Transport.Via, Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
-		Book: n.members, Log: n.raftLog, Logger: n.log, Connect: n.transport.Connect,
+		Self:      n.cfg.NodeID,
+		Address:   n.cfg.address(),
+		Via:       n.cfg.Transport.Via,
+		Restored:  n.cfg.Restored,
+		Heartbeat: n.cfg.Timing.Heartbeat,
+		Book:      n.members,
+		Log:       n.raftLog,
+		Logger:    n.log,
+		Connect:   n.transport.Connect,
 		Leader: func() protocol.Peer {
 			if !n.life.Running.Load() {
 				return protocol.Peer{}
@@ -29,18 +37,23 @@ func newGate(n *Node) *members.Gate {
 	})
 }
 
-// checkOutgrown returns ErrOutgrown if the node's log has it as the only voter, and lacks the configuration by which others vote. It elects
-// itself without asking anybody, so that no rule about votes can stop it, and may have done so already.
+// checkOutgrown returns ErrOutgrown if the node's Raft log lists it as the only voter although a newer configuration
+// has other voters. This happens when the disk was rolled back. Such a node elects itself without requesting any vote,
+// so no voting rule can stop it, and it may already have done so.
 func (n *Node) checkOutgrown() error {
 	index := n.members.Index()
-	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m protocol.Peer) bool { return m.Voter })
-	if own := (leaseEnv{n}).Latest(); others && index > own.Index && slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)}) {
+	isVoter := func(m protocol.Peer) bool { return m.Voter }
+	hasOtherVoters := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), isVoter)
+	inLog := leaseEnv{n}.Latest()
+	aloneInLog := slices.Equal(inLog.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)})
+	if hasOtherVoters && index > inLog.Index && aloneInLog {
 		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.StaysAway)
 	}
 	return nil
 }
 
-// watchOutgrown is for a disk that knows of no others, and hears of them when they greet it.
+// watchOutgrown repeats checkOutgrown until it fails or ctx is done. A rolled-back disk that knows no other members
+// learns of them only when they send their handshake.
 func (n *Node) watchOutgrown(ctx context.Context) (err error) {
 	for err == nil && wait.Sleep(ctx, n.cfg.Timing.Heartbeat, nil) == nil {
 		err = n.checkOutgrown()

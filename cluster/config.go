@@ -23,103 +23,136 @@ import (
 	"meridian/crypto/seal"
 )
 
-// Voter is a member of the region as it is formed.
+// Voter is one of the members that form a new region.
 type Voter struct {
 	ID      string
-	Address string // host:port of its cluster listener, as its peers dial it
+	Address string // host:port at which the other nodes dial its cluster listener
 }
 
-// Config describes one node. Zero durations and sizes mean their defaults.
+// Config describes one node. Durations and sizes that are zero take their defaults.
 type Config struct {
-	NodeID   string // fixed for the life of the data folder
+	NodeID   string // fixed for the life of the data directory
 	Region   string
 	Account  string
-	Build    string  // of the program, for people
-	Endpoint string  // URL of its API, which others are told
-	DataDir  string  // made, 0700, when it is missing
-	Voters   []Voter // that form the region, this node among them; none for a folder that has taken part, or of Found or Joined
-	// Restored lets a node whose disk has gone back go on without the voters that are away, and without what only they have.
+	Build    string // the program's version, for display
+	Endpoint string // URL of the node's API, as reported to the other nodes
+	DataDir  string // created with mode 0700 if it is missing
+	// Voters are the members that form a new region, including this node. The list may be empty for a data directory
+	// that has already been part of a region, or that Found or Joined has prepared.
+	Voters []Voter
+	// Restored lets a node whose disk was rolled back start without waiting for unreachable voters. Writes that only
+	// those voters have are lost.
 	Restored bool
 
-	// Transport is the cluster listener; all that is about the region and its members
-	// is filled in here, and Admit can only refuse more than the node does.
+	// Transport configures the cluster listener. The node fills in the fields about the region and its members.
+	// Transport.Admit can only reject more calls than the node does.
 	Transport    transport.Config
 	Certificates Certificates
-	// Settings returns what a joiner gets, and a backup has, beside the state. Nil: nothing.
+	// Settings returns the settings that a joining node receives and that a backup stores in addition to the state. It
+	// may be nil.
 	Settings func(withRootKey bool) (join.Settings, error)
-	// RootKeys returns a digest of the access keys that the node accepts for root, for Status. Nil: none is shown.
+	// RootKeys returns a digest of the access keys that the node accepts for root, which Status shows. It may be nil.
 	RootKeys func() []byte
-	// Seal holds the root key. Nil: the node replicates, but stays sealed.
+	// Seal holds the root key. If it is nil, the node replicates but stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()
-	Metrics prometheus.Registerer // nil: none
+	Metrics prometheus.Registerer // nil: metrics are not exported
 
 	Timing  Timing
 	Disk    Disk
-	Backups backup.Schedule // at the start; see Backups.Schedule
+	Backups backup.Schedule // the initial schedule; see Backups.Schedule
 
-	// API says why the node's API refuses calls, if it does for a reason that the node does not know; nil: never.
+	// API returns an error while the node's API rejects requests for a reason that the node does not know. It may be
+	// nil.
 	API func() error
-	// Phase is told what the node does during Open, whenever that changes, such
-	// as "forming: waits for n3 (connection refused)", and "" when it goes on.
-	// Nil: nobody is.
+	// Phase is called whenever the start-up phase changes, with a description such as "forming: waits for n3
+	// (connection refused)", and with "" when the wait is over. It may be nil.
 	Phase func(phase string)
-	// Listening is given the node during Open, once it answers the others. Its Status and Members can be asked from then on.
+	// Listening is called during Open, as soon as the node serves the other nodes. Status and Members may be called
+	// from then on. It may be nil.
 	Listening func(*Node)
-	// Recorder is told what the node does by itself. Nil: nobody is. Whoever has made it closes it.
+	// Recorder writes audit records for the node's own actions. It may be nil. The node does not close it.
 	Recorder Recorder
 
-	// KeyVersions bounds the key versions of the region: the leader makes none
-	// beyond for keys that are due to be rotated. Default: no bound.
+	// KeyVersions limits the number of key versions in the region. The leader does not rotate keys beyond it. Default:
+	// no limit.
 	KeyVersions int
-	// Keys bounds the keys of the region. Rotation leaves versions for those that can still be created.
+	// Keys limits the number of keys in the region. Automatic rotation leaves enough versions for the keys that can
+	// still be created.
 	Keys int
+	// Ciphers was the size of the cache of unwrapped key versions.
+	//
+	// Deprecated: The size is fixed at 10,000, the former default. Validate rejects any other value except zero.
+	Ciphers int
 
 	// Now is the wall clock. Default: time.Now.
 	Now func() time.Time
-	// BootTime is the clock that leases are counted on. Default: CLOCK_BOOTTIME.
+	// BootTime is the clock on which leases are measured. Default: CLOCK_BOOTTIME.
 	BootTime func() time.Duration
-	// Exit ends the process after a fault of storage: the log decides what
-	// happened once it runs again. It may return in tests; the node then
-	// refuses all work. Default: os.Exit(1).
+	// Exit terminates the process after a fatal error, such as a storage failure. After the restart, the replicated log
+	// determines which writes took effect. In tests Exit may return, and the node then rejects all work. Default:
+	// os.Exit(1).
 	Exit func(reason error)
 }
 
-// Timing holds the sizes that belong together; the defaults are those of a
-// region in one or three zones up to 3 ms apart.
+// Timing holds timeouts and intervals that depend on each other. The defaults suit a region in one or three zones that
+// are up to 3 ms apart.
 type Timing struct {
-	Heartbeat   time.Duration // Raft's heartbeat and election timeout. Default: 500 ms
-	LeaderLease time.Duration // Raft's, at most Heartbeat. Default: half of it
-	Commit      time.Duration // followers learn of a commit after 1-2 of these if they are not told (announcer). Default: 200 ms
-	Hold        time.Duration // how long a write is held while there is no leader. Default: 8 s
+	// Heartbeat is Raft's heartbeat and election timeout. Default: 500 ms.
+	Heartbeat time.Duration
+	// LeaderLease is Raft's leader lease timeout, at most Heartbeat. Default: half of Heartbeat.
+	LeaderLease time.Duration
+	// Commit is Raft's commit timeout. A follower that misses the leader's announcement learns of a commit after one
+	// or two of these. Default: 200 ms.
+	Commit time.Duration
+	// Hold is how long a write waits while there is no leader. Default: 8 s.
+	Hold time.Duration
 
-	Lease        time.Duration // how long a node may answer without hearing from the leader. Default: 4 heartbeats
-	LeaseMargin  time.Duration // for clocks that run at different rates. Default: a twentieth of Lease
-	LeaseRenewal time.Duration // time between renewals. Default: a tenth of Lease
-	LeaseWait    time.Duration // how long a read is held for a lease before it is refused. Default: 2 heartbeats
-	MinIndexWait time.Duration // how long a read is held for the index it asks for. Default: 2 s
+	// Lease is how long a node may serve reads without hearing from the leader. Default: 4 heartbeats.
+	Lease time.Duration
+	// LeaseMargin allows for clocks that run at different rates. Default: a twentieth of Lease.
+	LeaseMargin time.Duration
+	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease.
+	LeaseRenewal time.Duration
+	// LeaseWait is how long a read waits for a lease before it fails. Default: 2 heartbeats.
+	LeaseWait time.Duration
+	// MinIndexWait is how long a read waits for ReadOptions.MinIndex. Default: 2 s.
+	MinIndexWait time.Duration
 
-	SnapshotInterval  time.Duration // how often Raft looks whether a snapshot is due. Default: 120 s
-	SnapshotThreshold uint64        // entries since the last one. Default: 8192
-	SnapshotMaxAge    time.Duration // a snapshot at least this often, if anything changed. Default: 24 h
-	TrailingLogs      uint64        // entries kept behind a snapshot. Default: 10240
+	// SnapshotInterval is how often Raft checks whether a snapshot is due. Default: 120 s.
+	SnapshotInterval time.Duration
+	// SnapshotThreshold is the number of new log entries that makes a snapshot due. Default: 8192.
+	SnapshotThreshold uint64
+	// SnapshotMaxAge is the longest time between snapshots of a state that has changed. Default: 24 h.
+	SnapshotMaxAge time.Duration
+	// TrailingLogs is the number of log entries that are kept after a snapshot. Default: 10240.
+	TrailingLogs uint64
 
-	Jobs       time.Duration // how often the leader looks for due rotations, expiries and deletions. Default: 10 s
-	StateCheck time.Duration // how often a node compares its state with the others', give or take a quarter. Default: 1 min
-	CheckDelay time.Duration // from start to the full check after an unclean stop. Default: 60 s
+	// Jobs is how often the leader checks for due rotations, expiries and deletions. Default: 10 s.
+	Jobs time.Duration
+	// StateCheck is how often a node compares its state with the other nodes', with 25% jitter. Default: 1 min.
+	StateCheck time.Duration
+	// CheckDelay is the time from start to the full check of the state after an unclean stop. Default: 60 s.
+	CheckDelay time.Duration
 }
 
-// Disk holds the limits of the data folder's volume.
+// Disk holds the limits for the volume of the data directory.
 type Disk = disk.Limits
 
-// MaxVoters bounds the voters of a region.
+// MaxVoters is the largest number of voters in a region.
 const MaxVoters = roster.MaxVoters
 
-// DefaultTiming returns what a zero Timing means.
-func DefaultTiming() (t Timing) { t.setDefaults(); return t }
+// DefaultTiming returns the values that a zero Timing stands for.
+func DefaultTiming() (t Timing) {
+	t.setDefaults()
+	return t
+}
 
-// DefaultDisk returns what a zero Disk means.
-func DefaultDisk() (d Disk) { d.SetDefaults(); return d }
+// DefaultDisk returns the values that a zero Disk stands for.
+func DefaultDisk() (d Disk) {
+	d.SetDefaults()
+	return d
+}
 
 func (t *Timing) setDefaults() {
 	t.Heartbeat = cmp.Or(t.Heartbeat, 500*time.Millisecond)
@@ -161,7 +194,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// address is where the node is by its own configuration. The region may have another.
+// address returns the node's cluster address according to its own configuration. The region may know it by another.
 func (c *Config) address() string {
 	for _, v := range c.Voters {
 		if v.ID == c.NodeID && c.Transport.Advertise == "" {
@@ -171,6 +204,7 @@ func (c *Config) address() string {
 	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
 }
 
+// initialMembers returns Voters as a list of peers.
 func (c *Config) initialMembers() (first []protocol.Peer) {
 	for _, v := range c.Voters {
 		first = append(first, protocol.Peer{ID: v.ID, Address: v.Address, Voter: true})
@@ -178,7 +212,7 @@ func (c *Config) initialMembers() (first []protocol.Peer) {
 	return first
 }
 
-// Validate reports every mistake in c at once.
+// Validate returns all mistakes in c, joined into one error.
 func (c *Config) Validate() error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -197,12 +231,16 @@ func (c *Config) Validate() error {
 	if c.KeyVersions < 0 {
 		report("limit of key versions: %d is negative", c.KeyVersions)
 	}
+	errs = append(errs, checkDeprecatedFields(c))
 	errs = append(errs, CheckVoters(c.NodeID, c.Voters)...)
 	if err := c.Transport.Validate(); err != nil {
 		errs = append(errs, err)
 	}
 	t := c.Timing
-	for _, d := range []time.Duration{t.Heartbeat, t.LeaderLease, t.Commit, t.Hold, t.Lease, t.LeaseMargin, t.LeaseRenewal, t.LeaseWait, t.SnapshotInterval, t.SnapshotMaxAge, t.Jobs, t.CheckDelay, t.StateCheck, t.MinIndexWait, c.Disk.StallLimit} {
+	for _, d := range []time.Duration{
+		t.Heartbeat, t.LeaderLease, t.Commit, t.Hold, t.Lease, t.LeaseMargin, t.LeaseRenewal, t.LeaseWait,
+		t.SnapshotInterval, t.SnapshotMaxAge, t.Jobs, t.CheckDelay, t.StateCheck, t.MinIndexWait, c.Disk.StallLimit,
+	} {
 		if d < 0 {
 			report("a duration is negative: %v", d)
 		}
@@ -210,18 +248,23 @@ func (c *Config) Validate() error {
 	if t.Heartbeat != 0 && t.LeaderLease > t.Heartbeat {
 		report("leader lease %v is longer than the heartbeat timeout %v", t.LeaderLease, t.Heartbeat)
 	}
-	if t.Heartbeat != 0 && t.Heartbeat < 5*time.Millisecond || t.LeaderLease != 0 && t.LeaderLease < 5*time.Millisecond {
+	isTooShort := func(d time.Duration) bool { return d != 0 && d < 5*time.Millisecond }
+	if isTooShort(t.Heartbeat) || isTooShort(t.LeaderLease) {
 		report("heartbeat timeout and leader lease must be at least 5ms")
 	}
 	t.setDefaults()
 	if t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
-		report("lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, or an election outlives the lease", t.Lease, t.LeaseRenewal, t.Heartbeat)
+		report(
+			"lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, "+
+				"or an election outlives the lease",
+			t.Lease, t.LeaseRenewal, t.Heartbeat,
+		)
 	}
 	return errors.Join(errs...)
 }
 
-// CheckVoters reports every mistake in the voters with which a region is formed,
-// as node sees them.
+// CheckVoters returns all mistakes in a list of initial voters. node is the id of the node that is configured with the
+// list, and must be in it unless it is empty.
 func CheckVoters(node string, voters []Voter) []error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -243,7 +286,8 @@ func CheckVoters(node string, voters []Voter) []error {
 		if addresses[v.Address] {
 			report("address %q is listed twice", v.Address)
 		}
-		ids[v.ID], addresses[v.Address] = true, true
+		ids[v.ID] = true
+		addresses[v.Address] = true
 	}
 	if len(voters) > 0 && !ids[node] {
 		report("this node, %q, is not among the voters", node)
@@ -254,11 +298,12 @@ func CheckVoters(node string, voters []Voter) []error {
 // ValidNodeID reports whether id may name a node.
 func ValidNodeID(id string) bool { return peers.ValidNodeID(id) }
 
-// Certificates says what a node renews besides its own certificate, where the region has the authority.
+// Certificates describes the API certificate, which the node renews along with its cluster certificate if the region
+// holds the CA.
 type Certificates struct {
-	APIFile string           // the certificate of the API; empty: it has none
-	CAFile  string           // where clients on this host find its authority; empty: nowhere
-	Hosts   []string         // by which clients call
-	Renewed func()           // is told when APIFile has changed; may be nil
-	Now     func() time.Time // default: Config.Now
+	APIFile string           // the API's certificate; empty if it has none
+	CAFile  string           // where clients on this host find the API's CA; may be empty
+	Hosts   []string         // the names by which clients reach the API
+	Renewed func()           // called after APIFile has changed; may be nil
+	Now     func() time.Time // the clock for the validity of certificates; default: Config.Now
 }

@@ -1,6 +1,16 @@
 package cluster
 
-import "meridian/cluster/api/protocol"
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
 
 // CertificateStatus is the former name of [protocol.CertificateStatus].
 //
@@ -91,3 +101,50 @@ type LeadingStatus = protocol.LeadingStatus
 //
 // Deprecated: Use [protocol.DiskStatus].
 type DiskStatus = protocol.DiskStatus
+
+// NewVersion is the former name of [keys.NewVersion].
+//
+// Deprecated: Use [keys.NewVersion].
+type NewVersion = keys.NewVersion
+
+// AddVersion is the former name of [keys.AddVersion].
+//
+// Deprecated: Use [keys.AddVersion].
+func AddVersion(k *store.Key, v NewVersion) *storepb.Command { return keys.AddVersion(k, v) }
+
+// SwitchPrimary is the former name of [keys.SwitchPrimary].
+//
+// Deprecated: Use [keys.SwitchPrimary].
+func SwitchPrimary(place crypto.Binding) *storepb.Command { return keys.SwitchPrimary(place) }
+
+// Ticket is the result of [Freshness.Admit].
+//
+// Deprecated: No function of this package takes or returns a Ticket.
+type Ticket struct {
+	// Index is the index that the view must have reached.
+	Index uint64
+}
+
+// Freshness was the node's internal strategy for keeping reads up to date.
+//
+// Deprecated: No function of this package takes or returns a Freshness. Use [ReadOptions].
+type Freshness interface {
+	// Admit is called before the view is opened. again is true if Check has rejected the previous attempt.
+	Admit(ctx context.Context, again bool) (Ticket, error)
+	// Check is called after the read with the index of its view. It returns ErrStale if the read must be repeated.
+	Check(t Ticket, viewIndex uint64) error
+}
+
+// ErrStale is the error of [Freshness.Check] for a view that is too old.
+//
+// Deprecated: No function of this package returns it. A read that stays outdated fails with [ErrUnavailable].
+var ErrStale = errors.New("cluster: the view is too old")
+
+// checkDeprecatedFields rejects values of deprecated settings that the node can no longer honour.
+func checkDeprecatedFields(c *Config) error {
+	const cacheSize = 10_000
+	if c.Ciphers != 0 && c.Ciphers != cacheSize {
+		return fmt.Errorf("the cache of key versions has a fixed size of %d: leave Config.Ciphers unset", cacheSize)
+	}
+	return nil
+}

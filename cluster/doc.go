@@ -1,18 +1,35 @@
-// Package cluster runs one region's node: it replicates the region's state with
-// Raft, applies it to the store, and answers for it.
+// Package cluster runs one node of a region. A [Node] replicates the region's state with Raft, applies it to the store,
+// and serves reads and writes.
 //
-// A write on any node becomes a finished command with an id, goes to the leader,
-// and is held and sent again across elections; the id lets it take effect at most
-// once. A read is answered from the node's own state, without asking anybody,
-// while the node has a lease (see package lease and ReadOptions).
+// # Writes
 //
-// An error of storage is never an answer. The node marks itself unhealthy and
-// ends the process; the replicated log decides what happened.
+// [Node.Propose] works on any node. The command gets an id and goes to the leader, and it is retried across elections;
+// the id makes it take effect at most once. The leader batches commands, timestamps them and appends them to the Raft
+// log. It acknowledges a write only when no node can still serve a read from before it.
 //
-// The nouns: a [Node] has the state (a store.Store), the log (Raft) and a lease. Its opening takes it from its data folder to where
-// Raft can go on; its book says who takes part, and its gate lets them in; its reader takes a read, and its writer a write (a proposal on
-// its way into the log), from arrival to answer. An open term is one that this node leads and for which it has applied all earlier writes; the known leader is the
-// node that leads as far as this one knows.
+// # Reads
 //
-// It may import every other package here but those that answer callers (api, access, migrate), and knows neither HTTP nor the API.
+// [Node.Read] is served from the node's own state without any network call, as long as the node holds a lease from the
+// leader (see package lease). [ReadOptions] can request a linearizable read through the leader instead.
+//
+// # Failures
+//
+// A storage error is never returned as the result of a write. The node marks itself unhealthy and terminates the
+// process, and the replicated log determines the outcome.
+//
+// # Layout
+//
+// This package holds the writer, the reader, the leases, the FSM and the leader's term. The other parts of a node are
+// packages below internal/. None of them imports this package, and wiring.go connects them:
+//
+//   - lifecycle, nodeerr, logging, metrics: run state, shared errors, logs and metrics
+//   - datadir, snapshot: opening, checking and repairing the data directory
+//   - raftnode, quorum, clockguard, diskspace: Raft, proof of leadership, timestamps and the nodes' free space
+//   - peers, peerquery, statecheck, featurelevel: calls to the other nodes
+//   - formation, membership, certs: creating a region, changing its members and renewing their certificates
+//   - nodebackup, events: backups, and audit records of restores and rollbacks
+//   - provision, recovery: preparing a data directory while no node runs (see offline.go)
+//
+// The package does not import the packages that serve clients (api, access, migrate), and knows nothing of HTTP or the
+// API.
 package cluster

@@ -12,74 +12,74 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// What Propose, Read, Cipher and Wrap return besides errors of their callers.
+// Errors of Propose, Read, Cipher and Wrap, and reasons for which a running node stops.
 var (
-	// ErrUnavailable: there was no leader for as long as a call is held. A
-	// write that fails with it has certainly not been started.
+	// ErrUnavailable means that no leader was reachable for as long as the call could wait. A write that fails with it
+	// was not started.
 	ErrUnavailable = nodeerr.ErrUnavailable
-	// ErrOutcomeUnknown: the write may have taken effect or may still do so.
-	// Sending the same command id again tells.
+	// ErrOutcomeUnknown means that the write may have taken effect, or may still do so. Proposing the same command id
+	// again returns the outcome.
 	ErrOutcomeUnknown = nodeerr.ErrOutcomeUnknown
-	// ErrThrottled: too many writes wait. Certainly not started.
+	// ErrThrottled means that too many writes are waiting. The write was not started.
 	ErrThrottled = errors.New("cluster: too many writes are waiting")
-	// ErrDiskFull: the leader's disk is nearly full, or those of so many nodes that
-	// no majority has room; a *DiskFullError names one. Certainly not started.
+	// ErrDiskFull means that the leader's disk is nearly full, or that no majority of the voters has free space. A
+	// *DiskFullError names one such node. The write was not started.
 	ErrDiskFull = errors.New("cluster: the disk is nearly full")
-	// ErrRefused: the leader does not understand the command, or it is too
-	// large. Certainly not started; sending it again does not help.
+	// ErrRefused means that the leader does not understand the command, or that the command is too large. The write was
+	// not started, and retrying does not help.
 	ErrRefused = errors.New("cluster: the leader refuses the command")
-	// ErrSealed: the keyring is not open on this node.
+	// ErrSealed means that this node has not unwrapped the keyring.
 	ErrSealed = keys.ErrSealed
-	// ErrBehind: the node's state has not reached the index that a read asked
-	// for in time.
+	// ErrBehind means that the node's state did not reach ReadOptions.MinIndex in time.
 	ErrBehind = errors.New("cluster: the state has not reached the index asked for")
-	// ErrDiffers: a majority of the region has another state at the same index.
-	// The node stops, and fetches theirs when it starts again.
+	// ErrDiffers means that a majority of the region has a different state at the same index. The node stops, and
+	// fetches the majority's state at its next start.
 	ErrDiffers = nodeerr.ErrDiffers
-	// ErrLogReplaced: the process ends so that Raft starts again from the leader's snapshot.
+	// ErrLogReplaced means that the process exits so that Raft can restart from the leader's snapshot.
 	ErrLogReplaced = raftnet.ErrLogReplaced
-	// ErrForked: the node has applied writes that its region has lost. It ends, and leaves its data as it is.
+	// ErrForked means that the node has applied writes that its region has lost. The node exits and leaves its data
+	// unchanged.
 	ErrForked = raftnet.ErrForked
-	// ErrStopped: the node is shutting down, or stopped after a fault.
+	// ErrStopped means that the node is shutting down or has stopped after a fatal error.
 	ErrStopped = nodeerr.ErrStopped
 )
 
-// Reasons for which Open refuses a data folder. Each error says what to do.
+// Reasons for which Open rejects a data directory. The error that Open returns also says how to fix the problem.
 var (
-	// ErrReplaced: the node id is known with other data: the folder was wiped
-	// or swapped. It must not vote again under this id.
+	// ErrReplaced means that the region knows this node id with different data: the directory was wiped or swapped. The
+	// node must not vote again under this id.
 	ErrReplaced = nodeerr.ErrReplaced
-	// ErrNotMember: the region was formed without this node.
+	// ErrNotMember means that the region was formed without this node.
 	ErrNotMember = nodeerr.ErrNotMember
-	// ErrRemoved: the region goes on without this node.
+	// ErrRemoved means that this node was removed from the region.
 	ErrRemoved = members.ErrRemoved
-	// ErrOutgrown: the disk has gone back to when the node was the only voter.
-	ErrOutgrown = errors.New("cluster: this data folder is from before the other voters joined, and would make a region of its own")
-	// ErrCopy: another process runs as this node, at the address that the region has for it.
+	// ErrOutgrown means that the disk was rolled back to a time when this node was the only voter.
+	ErrOutgrown = errors.New(
+		"cluster: this data folder is from before the other voters joined, and would make a region of its own",
+	)
+	// ErrCopy means that another process runs with this node's id at the address that the region has for it.
 	ErrCopy = members.ErrCopy
-	// ErrLogTail: the state is ahead of the Raft log, which lost its end or
-	// belongs to another node.
+	// ErrLogTail means that the state is ahead of the Raft log, which has lost its end or belongs to another node.
 	ErrLogTail = nodeerr.ErrLogTail
-	// ErrLogGap: entries are missing between the newest snapshot and the log.
+	// ErrLogGap means that entries are missing between the newest snapshot and the Raft log.
 	ErrLogGap = nodeerr.ErrLogGap
-	// ErrLogDamaged: what the Raft log on disk holds is not what was written to it.
+	// ErrLogDamaged means that the Raft log on disk is corrupt.
 	ErrLogDamaged = raftlog.ErrLogDamaged
-	// ErrForeignData: state and Raft log are of different clusters, or of
-	// another region or node than configured.
+	// ErrForeignData means that the state and the Raft log belong to different clusters, or to another region or node
+	// than the configured one.
 	ErrForeignData = keys.ErrForeign
-	// ErrNoLog: there is a state file but no Raft log beside it.
+	// ErrNoLog means that the Raft log is missing although the node needs one.
 	ErrNoLog = raftlog.ErrNoLog
-	// ErrRolledBack: older than the list.
+	// ErrRolledBack means that the data directory of a region's only voter is older than the list of destroyed keys.
 	ErrRolledBack = nodeerr.ErrRolledBack
-	// ErrInUse: another process has the data folder open.
+	// ErrInUse means that another process has the data directory open.
 	ErrInUse = raftlog.ErrInUse
-	// ErrDisk: the data folder cannot be written in time.
+	// ErrDisk means that a write to the data directory did not finish in time.
 	ErrDisk = disk.ErrNoWrites
 )
 
-// DiskFullError is an ErrDiskFull that names the leader that refuses, and a node
-// whose disk it is, one of those without which no majority has room; empty, or the
-// leader's id, where it is the leader's own.
+// DiskFullError is an ErrDiskFull with details. Leader is the leader that rejected the write. Node is a node whose full
+// disk keeps a majority from having space; it is empty or equal to Leader if the leader's own disk is full.
 type DiskFullError struct{ Leader, Node string }
 
 func (e *DiskFullError) Error() string {

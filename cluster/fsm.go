@@ -23,46 +23,44 @@ import (
 	"meridian/store/storepb"
 )
 
-// fsm is Raft's state machine: a thin shell over the store. Raft calls it
-// from one goroutine.
+// fsm is Raft's state machine, a thin adapter around the store. Raft calls it from one goroutine.
 type fsm struct {
 	store    *store.Store
 	watchdog *disk.Watchdog
-	fail     func(error)
+	fail     func(error) // stops the node after a fatal error
 
-	// bindCluster is called with a region's identity before the command that makes
-	// the region is applied, and when a snapshot was restored.
+	// bindCluster ties the data directory to a region's identity. It is called before InitRegion is applied and after a
+	// snapshot is restored.
 	bindCluster func(clusterID, dataEpoch []byte) error
-	// invalidateKeys is called with the keys whose material must leave the caches, and
-	// without any, which means all, when the region is new or was replaced.
+	// invalidateKeys evicts the material of keys from the caches. Without arguments it evicts all keys, which is needed
+	// when the region is new or the state was replaced.
 	invalidateKeys func(keys ...crypto.KeyID)
-	// onCommit is called with the last of the entries that are about to be
-	// applied; it does not block.
+	// onCommit is called with the last entry of a batch before the batch is applied. It must not block.
 	onCommit func(index, term uint64)
-	// onApplied is called when new views show a higher index.
+	// onApplied is called when new views of the store show a higher index.
 	onApplied func()
-	// onMembershipChange is called when the roster may have changed.
+	// onMembershipChange is called when the desired membership may have changed.
 	onMembershipChange func()
 	members            *members.Book
 	backups            *nodebackup.Service
 
-	ctx  context.Context // ends with the node
-	idle func() bool     // nobody is served, so that snapshots need not rest
+	ctx  context.Context // done when the node closes
+	idle func() bool     // true while no requests are served, so that snapshots need no throttling
 
-	applied raftnode.IndexWatch // published once new views show the index
+	applied raftnode.IndexWatch // advanced only once new views show the index
 
-	regionKnown   bool
-	lastDelivered uint64               // index of the last entry that Raft handed over
-	lastSnapshot  *snapshot.Cancelable // the newest that Raft was given
-	failed        atomic.Bool
+	regionKnown   bool                 // the data directory is bound to a region
+	lastDelivered uint64               // index of the last entry that Raft has delivered
+	lastSnapshot  *snapshot.Cancelable // the newest snapshot given to Raft
+	failed        atomic.Bool          // set by a storage error; nothing is applied afterwards
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-// errFSMFailed answers everything that comes after a fault of storage.
+// errFSMFailed is the response to every call after a storage error.
 var errFSMFailed = fmt.Errorf("%w: the state cannot be trusted until the node was restarted", raftlog.ErrStorage)
 
-// errApply marks a fault of the state that applying brought out.
+// errApply marks an error that the store returned while applying entries.
 var errApply = errors.New("applying entries")
 
 // Apply is required by raft.FSM; Raft uses ApplyBatch.
@@ -74,8 +72,8 @@ type applyResult struct {
 	term   uint64
 }
 
-// ApplyBatch applies committed entries in one transaction. Each response is an
-// applyResult, nil for a configuration, or an error when storage failed.
+// ApplyBatch applies committed entries in one transaction. Each response is an applyResult for a command, nil for a
+// configuration, or an error if storage failed.
 func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	results, err := m.apply(logs)
@@ -90,6 +88,8 @@ func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
+// apply writes a batch to the store, and then updates the key caches, the member store, the applied index and the
+// backup scheduler. Any error is fatal for the node.
 func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	if m.failed.Load() {
 		return nil, errFSMFailed
@@ -126,8 +126,12 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	}
 	m.advance(index)
 	first := logs[0].Index
-	if slices.ContainsFunc(results, store.ChangesWithdrawals) || slices.ContainsFunc(logs, nodebackup.ChangesInventory) ||
-		m.store.ChangedAccess(first) || m.members.Index() >= first {
+	// The list of destroyed keys in the backup directory must follow these changes.
+	listIsOutdated := slices.ContainsFunc(results, store.ChangesWithdrawals) ||
+		slices.ContainsFunc(logs, nodebackup.ChangesInventory) ||
+		m.store.ChangedAccess(first) ||
+		m.members.Index() >= first
+	if listIsOutdated {
 		m.backups.Scheduler.Withdrawn()
 	}
 	if !regionWasKnown && m.regionKnown {
@@ -136,7 +140,8 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	return results, nil
 }
 
-// updateMembers passes on what entries have changed about the members; the roster first, which says where a new one is.
+// updateMembers passes the membership changes of a batch to the member store. The desired membership goes first,
+// because it has the address of a new member.
 func (m *fsm) updateMembers(entries []store.Entry, regionWasUnknown bool) error {
 	if index := m.store.RosterChanged(); regionWasUnknown || index >= entries[0].Index {
 		if err := datadir.LoadDesiredMembers(m.members, m.store); err != nil {
@@ -154,7 +159,7 @@ func (m *fsm) updateMembers(entries []store.Entry, regionWasUnknown bool) error 
 	return nil
 }
 
-// failStorage ends the process; nothing is applied any more.
+// failStorage stops the FSM and the node after a storage error, and returns the error wrapped in ErrStorage.
 func (m *fsm) failStorage(err error) error {
 	m.failed.Store(true)
 	err = fmt.Errorf("%w: %w", raftlog.ErrStorage, err)
@@ -162,8 +167,8 @@ func (m *fsm) failStorage(err error) error {
 	return err
 }
 
-// bindOnInitRegion binds the data folder to the cluster before the state knows it,
-// so that a state file can never stand beside a log of another cluster.
+// bindOnInitRegion binds the data directory to the cluster if entries contain the InitRegion command. It runs before
+// the command is applied, so that a state file can never be paired with the log of another cluster.
 func (m *fsm) bindOnInitRegion(entries []store.Entry) error {
 	known, err := store.FromView(m.store, func(v *store.View) (bool, error) {
 		_, known := v.Region()
@@ -179,7 +184,7 @@ func (m *fsm) bindOnInitRegion(entries []store.Entry) error {
 		}
 		var c storepb.Command
 		if proto.Unmarshal(e.Data, &c) != nil {
-			continue // the store will say so
+			continue // the store reports the malformed command
 		}
 		if r := c.GetInitRegion(); r != nil {
 			m.regionKnown = true
@@ -189,7 +194,7 @@ func (m *fsm) bindOnInitRegion(entries []store.Entry) error {
 	return nil
 }
 
-// dropCiphers drops the material of keys that results leave unusable.
+// dropCiphers evicts the cached material of every key that the results have made unusable.
 func (m *fsm) dropCiphers(results []*storepb.Result) {
 	for _, r := range results {
 		if r == nil {
@@ -207,14 +212,13 @@ func (m *fsm) dropCiphers(results []*storepb.Result) {
 	}
 }
 
-// Snapshot opens a read transaction; the copying is done in Persist.
+// Snapshot opens a read transaction on the state. The data is copied later, in Persist.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if m.failed.Load() {
 		return nil, errFSMFailed
 	}
-	// After a start Raft hands over again what the state has long applied. A
-	// snapshot taken meanwhile would be labelled with a lower index than its
-	// content, and the start checks rely on labels.
+	// After a start, Raft replays entries that the state has already applied. A snapshot taken during the replay would
+	// carry a lower index than its content, and the start-up checks rely on that index.
 	if applied, _ := m.store.Applied(); m.lastDelivered < applied {
 		return nil, fmt.Errorf("state is at %d, the log was replayed up to %d only", applied, m.lastDelivered)
 	}
@@ -226,7 +230,8 @@ func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return m.lastSnapshot, nil
 }
 
-// Restore replaces the state by a snapshot, unless the state is ahead of it.
+// Restore replaces the state with a snapshot, unless the state is ahead of it. It first cancels the snapshots and
+// backups in progress, because the store waits for all readers of the old state.
 func (m *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	if m.failed.Load() {
@@ -236,14 +241,14 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 		m.lastSnapshot.Cancel()
 	}
 	defer m.backups.Suspend()()
-	// Not watched: a copy of the state takes as long as it takes.
+	// The disk watchdog is not used here, because copying a large state has no time limit.
 	if err := m.store.Restore(r); err != nil {
 		if v, errView := m.store.View(); errView == nil {
 			v.Close()
 			if errors.Is(err, store.ErrFeatureLevel) {
-				return m.failStorage(err) // it would be sent again and again
+				return m.failStorage(err) // otherwise the leader would resend the snapshot forever
 			}
-			return fmt.Errorf("restoring a snapshot: %w", err) // the state is as it was
+			return fmt.Errorf("restoring a snapshot: %w", err) // the state is unchanged
 		}
 		return m.failStorage(fmt.Errorf("restoring a snapshot: %w", err))
 	}
@@ -270,7 +275,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// advance publishes an index that new views show.
+// advance publishes a new applied index. New views of the store must already show it.
 func (m *fsm) advance(index uint64) {
 	m.applied.Advance(index)
 	m.onApplied()

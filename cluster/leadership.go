@@ -22,18 +22,18 @@ type leadership struct {
 	open atomic.Pointer[openTerm]
 }
 
-// openTerm is a term that this node leads and whose barrier it has applied, so
-// that its state covers everything that earlier leaders can have acknowledged.
+// openTerm is a Raft term that this node leads and whose barrier entry it has applied. The node's state therefore
+// contains every write that an earlier leader can have acknowledged.
 type openTerm struct {
 	number    uint64
 	opened    lease.Instant
 	confirmer *quorum.Confirmer
 	clocks    *clockguard.Monitor
-	ctx       context.Context
+	ctx       context.Context // done when the term closes
 	cancel    context.CancelFunc
 }
 
-// current returns the open term, nil while the node does not lead one.
+// current returns the open term, or nil if this node does not lead one.
 func (l *leadership) current() *openTerm {
 	n := l.node
 	if t := l.open.Load(); t != nil && n.raft.Leads(t.number) {
@@ -42,8 +42,8 @@ func (l *leadership) current() *openTerm {
 	return nil
 }
 
-// run owns the open term: it opens one after each election that the node wins
-// and closes it when the node steps down.
+// run opens a term after each election that the node wins, and closes it when the node steps down. notify is Raft's
+// NotifyCh.
 func (l *leadership) run(ctx context.Context, notify <-chan bool) {
 	n := l.node
 	for {
@@ -62,7 +62,7 @@ func (l *leadership) run(ctx context.Context, notify <-chan bool) {
 	}
 }
 
-// openWhileLeading tries until the term is open or lost.
+// openWhileLeading retries openTerm until it succeeds or the node loses leadership.
 func (l *leadership) openWhileLeading(ctx context.Context) {
 	n := l.node
 	const pause = 50 * time.Millisecond
@@ -72,10 +72,12 @@ func (l *leadership) openWhileLeading(ctx context.Context) {
 			return
 		}
 		n.log.Warn("the term could not be opened", "term", number, "error", err)
-		_ = wait.Sleep(ctx, pause, nil) // the loop looks at ctx
+		_ = wait.Sleep(ctx, pause, nil) // the loop condition checks ctx
 	}
 }
 
+// openTerm commits a barrier, makes the term available to writes and lease grants, and starts the leader's background
+// work. It returns raft.ErrLeadershipLost if the node no longer leads that term.
 func (l *leadership) openTerm(ctx context.Context, number uint64) error {
 	n := l.node
 	opening, ok := n.leases.layer.BeginTerm()
@@ -127,6 +129,7 @@ func (l *leadership) openTerm(ctx context.Context, number uint64) error {
 	return nil
 }
 
+// closeTerm cancels the open term, if there is one, and stops granting leases.
 func (l *leadership) closeTerm() {
 	n := l.node
 	if t := l.open.Swap(nil); t != nil {
@@ -135,6 +138,7 @@ func (l *leadership) closeTerm() {
 	n.leases.layer.CloseTerm()
 }
 
+// newReconciler creates the loop that applies membership changes during a term.
 func (l *leadership) newReconciler(t *openTerm) *membership.Reconciler {
 	n := l.node
 	cfg := membership.LeaderConfig{
@@ -152,19 +156,19 @@ func (l *leadership) newReconciler(t *openTerm) *membership.Reconciler {
 	return membership.NewReconciler(n.membership, cfg)
 }
 
-// runLeaderJobs makes the region if need be, then looks for what is due, for as
-// long as the term is open.
+// runLeaderJobs creates the region if it does not exist yet. Then, until the term closes, it periodically checks the
+// disk, raises the feature level, and runs the rotations, expiries and deletions that are due.
 func (l *leadership) runLeaderJobs(t *openTerm) {
 	n := l.node
 	defer n.metrics.resetLeaderMetrics()
-	t.clocks.AgreedTime()
+	t.clocks.AgreedTime() // compares the clocks before the first tick, and raises the alarm if they differ
 	if !n.formation.EnsureRegion(t.ctx) {
 		return
 	}
 	due := l.newJobs(t)
-	logError := func(what string, err error) {
+	logError := func(message string, err error) {
 		if err != nil && t.ctx.Err() == nil {
-			n.log.Warn(what, "error", err)
+			n.log.Warn(message, "error", err)
 		}
 	}
 	logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
@@ -174,7 +178,7 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 	for {
 		select {
 		case <-ticker.C:
-		case <-n.keys.Opened(): // what needs the keyring, such as the first transport key, was put off
+		case <-n.keys.Opened(): // work that needs the keyring, such as the first transport key, was postponed
 		case <-t.ctx.Done():
 			return
 		}
@@ -189,14 +193,22 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
-		Region: n.cfg.Region, KeyVersions: n.cfg.KeyVersions, KeyLimit: n.cfg.Keys, Hold: n.cfg.Timing.Hold, BootTime: n.cfg.BootTime,
-		Logger: n.log, Metrics: n.metrics.jobs, Store: n.store, Keys: n.Material, Propose: n.Propose, DiskLow: n.disk.Low,
-		Released: func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
+		Region:      n.cfg.Region,
+		KeyVersions: n.cfg.KeyVersions,
+		KeyLimit:    n.cfg.Keys,
+		Hold:        n.cfg.Timing.Hold,
+		BootTime:    n.cfg.BootTime,
+		Logger:      n.log,
+		Metrics:     n.metrics.jobs,
+		Store:       n.store,
+		Keys:        n.Material,
+		Propose:     n.Propose,
+		DiskLow:     n.disk.Low,
+		Released:    func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
 	})
 }
 
-// awaitRelease waits until no node can answer from before an index, which this node
-// has applied.
+// awaitRelease waits until no node can serve a read from before index. This node must have applied index.
 func (l *leadership) awaitRelease(ctx context.Context, term, index uint64) error {
 	n := l.node
 	done := make(chan error, 1)

@@ -17,16 +17,15 @@ import (
 	"meridian/cluster/wait"
 )
 
-// leases is freshness by read leases: reads ask nobody, and a write is released
-// once no node can answer from before it. It drives the protocol of package
-// lease, which has the rules and the reasons.
+// leases drives the protocol of package lease, which documents the rules. With a lease a node serves reads without a
+// network call; in return the leader acknowledges a write only once no node can serve a read from before it.
 type leases struct {
 	node  *Node
 	layer *lease.Node
-	wake  chan struct{} // the loop has something to look at
-	acks  chan struct{} // a follower's state has moved on
+	wake  chan struct{} // wakes run
+	acks  chan struct{} // wakes sendAcks
 
-	renewalError atomic.Pointer[string] // who did not answer the last renewal, and why; nil: somebody did
+	renewalError atomic.Pointer[string] // why the last renewal got no response; nil if it got one
 }
 
 func newLeases(n *Node) (*leases, error) {
@@ -48,10 +47,9 @@ func newLeases(n *Node) (*leases, error) {
 	return &leases{node: n, layer: layer, wake: make(chan struct{}, 1), acks: make(chan struct{}, 1)}, nil
 }
 
-// admit lets a read begin if the state is where some grant wants it. Whether that
-// grant is live is for check: one look at the clock a read is enough. A read that check has refused waits for a live grant, for no
-// longer than Timing.LeaseWait: a node that is cut off refuses, so that its
-// caller asks another.
+// admit lets a read begin once the state has reached the index that some grant requires. On the first attempt it does
+// not check that the grant is still valid: isFresh does that, and one clock reading per read is enough. A retry waits
+// for a valid grant, for at most Timing.LeaseWait, so that a partitioned node fails and its client tries another node.
 func (l *leases) admit(ctx context.Context, again bool) error {
 	if !again && l.layer.Promising(l.node.fsm.applied.Load()) {
 		return nil
@@ -59,7 +57,8 @@ func (l *leases) admit(ctx context.Context, again bool) error {
 	return l.await(ctx)
 }
 
-// await waits until the state is where a live grant wants it.
+// await waits until the node has a valid grant and has applied the index that the grant requires. It returns
+// ErrUnavailable after Timing.LeaseWait.
 func (l *leases) await(ctx context.Context) error {
 	n := l.node
 	if !l.layer.Live() && n.isLeaving() {
@@ -86,8 +85,8 @@ func (l *leases) await(ctx context.Context) error {
 			}
 			n.metrics.readsWithoutLease.Inc()
 			err := fmt.Errorf("%w: %s", ErrUnavailable, noLeaseReason(l.layer.Until(), n.cfg.BootTime()))
-			if gone := caller.Err(); gone != nil {
-				err = fmt.Errorf("%w: %w", err, gone)
+			if errCaller := caller.Err(); errCaller != nil {
+				err = fmt.Errorf("%w: %w", err, errCaller)
 			}
 			return err
 		case <-ticker.C:
@@ -95,7 +94,7 @@ func (l *leases) await(ctx context.Context) error {
 	}
 }
 
-// noLeaseReason says why a read was not admitted in time, by when the last grant ends.
+// noLeaseReason explains why a read was not admitted in time. until is the expiry of the node's last grant.
 func noLeaseReason(until, now lease.Instant) string {
 	switch {
 	case until == lease.Never:
@@ -103,14 +102,16 @@ func noLeaseReason(until, now lease.Instant) string {
 	case until > now:
 		return "this node's state is behind what its lease asks for"
 	default:
-		return fmt.Sprintf("this node has had no lease from a leader for %v", max(now-until, time.Millisecond).Round(time.Millisecond))
+		return fmt.Sprintf(
+			"this node has had no lease from a leader for %v", max(now-until, time.Millisecond).Round(time.Millisecond),
+		)
 	}
 }
 
-// isFresh is the last thing before an answer.
+// isFresh reports whether the lease allows a response from a view at viewIndex. It is the last step of a read.
 func (l *leases) isFresh(viewIndex uint64) bool { return l.layer.MayAnswer(viewIndex) }
 
-// run renews and releases in time, until ctx ends.
+// run sends renewals and releases waiting writes when they are due, until ctx is done.
 func (l *leases) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -134,16 +135,17 @@ func (l *leases) run(ctx context.Context) {
 	}
 }
 
-// wakeLoop wakes the loop.
+// wakeLoop makes run check now for due renewals and for writes that can be released.
 func (l *leases) wakeLoop() { wait.Signal(l.wake) }
 
-// leaderChanged makes a renewal due at once.
+// leaderChanged makes a renewal due immediately.
 func (l *leases) leaderChanged() {
 	l.layer.RenewNow()
 	l.wakeLoop()
 }
 
-// renew sends one renewal; it is not repeated if it is lost.
+// renew renews the lease once. A leader grants it to itself; a follower asks the leader in the background. A lost
+// request is not retried.
 func (l *leases) renew(ctx context.Context) {
 	n := l.node
 	leader := n.raft.CurrentLeader()
@@ -176,7 +178,9 @@ func (l *leases) renew(ctx context.Context) {
 	})
 }
 
-func (l *leases) sendRenewal(ctx context.Context, leader *raftnode.Leader, m lease.Renew) (*clusterpb.RenewResponse, error) {
+func (l *leases) sendRenewal(
+	ctx context.Context, leader *raftnode.Leader, m lease.Renew,
+) (*clusterpb.RenewResponse, error) {
 	n := l.node
 	return n.peers.Client(leader.ID).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
@@ -185,8 +189,7 @@ func (l *leases) sendRenewal(ctx context.Context, leader *raftnode.Leader, m lea
 	})
 }
 
-// recordRenewal counts what became of a renewal, and logs the first in a row that had no
-// answer.
+// recordRenewal counts the outcome of a renewal. Of consecutive failures it logs only the first.
 func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse, err error) {
 	n := l.node
 	switch {
@@ -195,7 +198,9 @@ func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse,
 		reason, _ := transport.Explain(err)
 		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.ID, leader.Address, reason)
 		if l.renewalError.Swap(&text) == nil && n.life.Ctx.Err() == nil {
-			n.log.Warn("a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err)
+			n.log.Warn(
+				"a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err,
+			)
 		}
 		return
 	case g.Granted:
@@ -206,8 +211,8 @@ func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse,
 	l.renewalError.Store(nil)
 }
 
-// sendAcks tells the leader of each move of this node's state: the newest index
-// only, one message at a time.
+// sendAcks reports this node's applied index to the leader whenever it advances, so that writes need not wait for the
+// next renewal. It sends one message at a time, with the newest index.
 func (l *leases) sendAcks(ctx context.Context) {
 	n := l.node
 	for {
@@ -222,23 +227,22 @@ func (l *leases) sendAcks(ctx context.Context) {
 		}
 		ctx, end := leader.Bind(ctx)
 		call, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
-		// A lost ack is made up for by the next one, or by a renewal.
+		// The next ack or renewal makes up for a lost ack.
 		_, _ = n.peers.Client(leader.ID).Ack(call, &clusterpb.AckRequest{Applied: n.fsm.applied.Load()})
 		cancel()
 		end()
 	}
 }
 
-// onApplied is called when new views show a higher index.
+// onApplied is called when new views of the store show a higher index.
 func (l *leases) onApplied() {
 	wait.Signal(l.acks)
 	l.wakeLoop()
 }
 
-// leave gives up the lease at a clean stop and tells the leader, so that no
-// write waits for this node. A node that has just handed leadership over first
-// learns who took it: its message ends the successor's assumption only if it
-// carries the successor's term.
+// leave gives up the lease at shutdown and notifies the leader, so that no write waits for this node. A node that has
+// just transferred leadership first waits to learn the new leader. That leader assumes that this node holds a lease,
+// and drops the assumption only for a message that carries the new term.
 func (l *leases) leave(ctx context.Context) {
 	n := l.node
 	leader := l.awaitOtherLeader(ctx)
@@ -246,14 +250,18 @@ func (l *leases) leave(ctx context.Context) {
 	if leader.ID == "" || leader.ID == n.cfg.NodeID {
 		return
 	}
-	_, err := n.peers.Client(leader.ID).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
+	_, err := n.peers.Client(leader.ID).Left(ctx, &clusterpb.LeftRequest{
+		Term:  left.Term,
+		Start: left.Name.Start,
+		Seq:   left.Name.Seq,
+	})
 	if err != nil {
 		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
 	}
 }
 
-// awaitOtherLeader waits, as long as an election usually takes, until another node than
-// this one is known to lead. A node that goes on leading has none.
+// awaitOtherLeader waits until another node is known to lead, for about as long as an election takes, and returns the
+// known leader. It returns immediately while this node is still the leader.
 func (l *leases) awaitOtherLeader(ctx context.Context) *raftnode.Leader {
 	n := l.node
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.Timing.Heartbeat)
@@ -271,8 +279,7 @@ func (l *leases) awaitOtherLeader(ctx context.Context) *raftnode.Leader {
 	}
 }
 
-// leaseEnv are the clocks, Raft and the state machine as the lease layer
-// sees them.
+// leaseEnv gives package lease access to the node's clocks, Raft and FSM.
 type leaseEnv struct{ n *Node }
 
 func (s leaseEnv) Boot() lease.Instant { return s.n.cfg.BootTime() }
@@ -292,8 +299,8 @@ func (s leaseEnv) Leading() uint64 {
 }
 
 func (s leaseEnv) Latest() lease.Members {
-	// The log has shown what is newer than the state; after a start, or when a
-	// snapshot came, the state's own is the latest.
+	// The log knows the index of any configuration that is newer than the state. After a start or a snapshot, the
+	// configuration in the state is the latest.
 	applied, _ := s.n.members.Applied()
 	return members.BySuffrage(s.n.raft.Servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
 }

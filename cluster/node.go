@@ -32,7 +32,7 @@ import (
 	"meridian/store"
 )
 
-// Node is one member of a region.
+// Node is one member of a region. Create it with [Open]. Its methods are safe for concurrent use.
 type Node struct {
 	// Material gives access to key material while the node is unsealed.
 	*keys.Material
@@ -85,7 +85,7 @@ type Node struct {
 	snapshots         *snapshot.Service
 }
 
-// goOrFail runs a part of the node until that stops; its error ends the process.
+// goOrFail runs a background task until the node closes. An error from the task is fatal for the node.
 func (n *Node) goOrFail(run func(context.Context) error) {
 	n.life.Go(func() {
 		if err := run(n.life.Ctx); err != nil {
@@ -94,7 +94,8 @@ func (n *Node) goOrFail(run func(context.Context) error) {
 	})
 }
 
-// fail ends the process after a fault of storage. The first fault counts.
+// fail handles a fatal error: it gives up the lease, leaves a marker for the next start if the state is affected, and
+// calls Config.Exit. Only the first call has an effect.
 func (n *Node) fail(reason error) {
 	if !n.life.SetFatal(reason) {
 		return
@@ -109,7 +110,8 @@ func (n *Node) fail(reason error) {
 	n.cfg.Exit(reason)
 }
 
-// markerFor is what the next start must know about a fault of the state.
+// markerFor returns the marker file that tells the next start how to treat the state after a fatal error, or "" if the
+// state is not affected.
 func markerFor(reason error) string {
 	switch {
 	case errors.Is(reason, ErrDiffers):
@@ -122,28 +124,26 @@ func markerFor(reason error) string {
 	return ""
 }
 
-// releaseLeaseTimeout bounds how long a node that stops tries to tell the leader.
+// releaseLeaseTimeout limits how long a failing node tries to notify the leader.
 const releaseLeaseTimeout = 300 * time.Millisecond
 
-// releaseLease gives up the lease of a node with a fault: it answers nothing from
-// now on, and no write waits for it.
+// releaseLease gives up the lease of a failing node, so that the node serves no more reads and no write waits for it.
 func (n *Node) releaseLease() {
 	if !n.life.Running.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), releaseLeaseTimeout)
 	defer cancel()
-	// A call that panicked may hold the lease's lock for ever.
-	_ = wait.InTime(ctx, func() error { n.leases.leave(ctx); return nil })
+	// A call that panicked may hold the lease's lock forever, so the wait is bounded from outside.
+	_ = wait.InTime(ctx, func() error {
+		n.leases.leave(ctx)
+		return nil
+	})
 }
 
-// Certificates outlive memberships: who holds one of the region's CA may connect,
-// and is asked here for more before a call of his does anything.
-
-// errPanic is a defect that a call brought out, or a damaged page of the state,
-// at which bbolt panics.
+// errPanic marks a panic in an RPC handler. The cause is a bug, or a corrupt page of the state, on which bbolt panics.
 var errPanic = errors.New("cluster: a call could not be answered")
 
-// failOnPanic ends the process: what the call was changing, the lease among it, may
-// be half done, and a node that cannot vouch for that must not answer.
+// failOnPanic stops the node after a panic in an RPC handler. The handler may have left the lease or other state half
+// updated, so the node must not continue to serve.
 func (n *Node) failOnPanic(reason error) { n.fail(fmt.Errorf("%w: %w", errPanic, reason)) }

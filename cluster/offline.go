@@ -14,7 +14,8 @@ import (
 	"meridian/cluster/roster"
 )
 
-// Found bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are issued for nodeKey and apiKey.
+// Found bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are
+// issued for nodeKey and apiKey.
 func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
 	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey)
@@ -26,25 +27,31 @@ func Joined(cfg Config, response *join.Answer) error {
 	return provision.Join(cfg.hostConfig(), response)
 }
 
-// PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. apiKey is nil if the API has an externally issued certificate.
-func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
+// PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. apiKey
+// is nil if the API has an externally issued certificate.
+func PlanRestore(
+	ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey,
+) (*Restore, error) {
 	cfg.setDefaults()
 	return recovery.PlanRestore(ctx, cfg.recoveryConfig(), b, nodeKey, apiKey)
 }
 
-// PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they would accept.
+// PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they
+// would accept.
 func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
 	return recovery.PlanDrill(cfg.recoveryConfig(), b, nodeKey)
 }
 
-// OpenSurvivor opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
+// OpenSurvivor opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses
+// only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
 func OpenSurvivor(cfg Config, withoutLog bool) (*Survivor, error) {
 	cfg.setDefaults()
 	return recovery.OpenSource(cfg.recoveryConfig(), withoutLog)
 }
 
-// NewRollCall builds the recovery preflight from the statuses that the node of cfg has collected. It probes the addresses of the members that did not respond.
+// NewRollCall builds the recovery preflight from the statuses that the node of cfg has collected. It probes the
+// addresses of the members that did not respond.
 func NewRollCall(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RollCall {
 	return recovery.NewPreflight(ctx, cfg.dialer(), statuses)
 }
@@ -103,8 +110,8 @@ func InUse(dir string) bool { return datadir.InUse(dir) }
 // that is to form a region may start on such a directory.
 func NeedLog(dir string) error { return datadir.RequireLog(dir) }
 
-// AskOthers asks the other members for their status in the name of a node that is down. That node is in the result,
-// with an error.
+// AskOthers asks the other members for their status, using the certificate of a node that is down. That node appears in
+// the result with an error.
 func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
 	memberStore, err := datadir.ReadMembersFile(cfg.DataDir)

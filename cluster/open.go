@@ -25,11 +25,15 @@ import (
 	"meridian/store"
 )
 
-// Open starts a node on its data folder and returns once it takes part in the
-// region, which may have no leader yet. As long as ctx allows it first waits: when the state is lost, until another node has given
-// it one; when the folder is empty, until every other voter has recorded it; and always until it is let in (package members).
-// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
-// ErrNoLog, ErrRolledBack, ErrInUse, ErrDisk.
+// Open starts a node on its data directory and returns once the node has joined Raft. The region may have no leader
+// yet. Until ctx is done, Open waits for:
+//
+//   - a snapshot from another node, if the state is lost
+//   - every other voter to record this node, if the directory is empty
+//   - the other members to admit this node (see package members)
+//
+// Open rejects a directory with ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrCopy, ErrLogTail, ErrLogGap,
+// ErrLogDamaged, ErrForeignData, ErrNoLog, ErrRolledBack, ErrInUse or ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -38,7 +42,11 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
 	var err error
 	n.keys, err = keys.New(keys.Config{
-		Region: cfg.Region, Account: cfg.Account, Seal: cfg.Seal, Logger: cfg.Logger, State: func() *store.Store { return n.store },
+		Region:  cfg.Region,
+		Account: cfg.Account,
+		Seal:    cfg.Seal,
+		Logger:  cfg.Logger,
+		State:   func() *store.Store { return n.store },
 	})
 	if err != nil {
 		return nil, err
@@ -51,7 +59,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.events.Recorder, _ = cfg.Recorder.(events.EventRecorder)
 	n.raft = raftnode.New(raftnode.Config{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
 	n.backups = newBackups(n)
-	n.limitedLog = logging.NewRateLimited(n.log, time.Now, func() bool { return n.life.Stopping.Load() || n.life.Ctx.Err() != nil })
+	n.limitedLog = logging.NewRateLimited(n.log, time.Now, func() bool {
+		return n.life.Stopping.Load() || n.life.Ctx.Err() != nil
+	})
 	if err := n.start(ctx); err != nil {
 		n.close()
 		return nil, err
@@ -59,6 +69,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
+// start opens the files and the listener, repairs the state, waits for admission, and then starts Raft and the
+// background tasks. After an error, the caller must call close.
 func (n *Node) start(ctx context.Context) error {
 	var err error
 	n.disk, err = disk.Open(ctx, n.cfg.DataDir, n.cfg.Disk, n.log, n.fail)
@@ -144,7 +156,7 @@ func (n *Node) openData(ctx context.Context) error {
 	return err
 }
 
-// openLeases makes the lease layer of this process.
+// openLeases records this build in the data directory, and creates the leases and the reader.
 func (n *Node) openLeases() error {
 	written, err := store.FromView(n.store, clockguard.LastTimestamp)
 	if err != nil {
@@ -165,12 +177,14 @@ func (n *Node) openLeases() error {
 	return nil
 }
 
+// openTransport opens the cluster listener, creates the parts that depend on it, and starts serving the other nodes.
 func (n *Node) openTransport() error {
 	cfg := n.cfg.dialer().TransportConfig(n.members)
 	cfg.Logger = n.limitedLog
 	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.Serve(ctx, conn) }
-	// A follower that lags behind may not know its leader yet.
-	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
+	cfg.PeerID = n.members.At
+	// Any node that was not removed may connect, because a follower that lags behind may not know its leader yet.
+	cfg.Member = func(id string) bool { return !n.members.Removed(id) }
 	policy := &peers.Policy{
 		NodeID:     n.cfg.NodeID,
 		Region:     n.cfg.Region,
@@ -198,9 +212,10 @@ func (n *Node) openTransport() error {
 	return nil
 }
 
-// ReloadAuthority reads the CA of the region's nodes again.
+// ReloadAuthority reads the CA file for the region's nodes again.
 func (n *Node) ReloadAuthority() error { return n.transport.ReloadCA() }
 
+// startRaft starts Raft with the loops that depend on it, and marks the node as running.
 func (n *Node) startRaft() error {
 	t := n.cfg.Timing
 	logger := logging.NewRaftLogger(n.limitedLog)
@@ -212,13 +227,13 @@ func (n *Node) startRaft() error {
 	cfg.ElectionTimeout = t.Heartbeat
 	cfg.LeaderLeaseTimeout = t.LeaderLease
 	cfg.CommitTimeout = t.Commit
-	cfg.MaxAppendEntries = 64 // the largest batch of ApplyBatch, too
+	cfg.MaxAppendEntries = 64 // also the largest batch for ApplyBatch
 	cfg.BatchApplyCh = true
 	cfg.TrailingLogs = t.TrailingLogs
 	cfg.SnapshotInterval = t.SnapshotInterval
 	cfg.SnapshotThreshold = t.SnapshotThreshold
 	cfg.ShutdownOnRemove = true
-	cfg.NoSnapshotRestoreOnStart = true // heal has done that, and better
+	cfg.NoSnapshotRestoreOnStart = true // Repair has already restored a snapshot if one was needed
 	cfg.NoLegacyTelemetry = true
 	cfg.Logger = logger
 	cfg.NotifyCh = notify
@@ -227,8 +242,8 @@ func (n *Node) startRaft() error {
 		Stream:  n.transport.Raft(),
 		MaxPool: raftnet.KeptStreams,
 		Timeout: 10 * time.Second,
-		// No pipelining: a follower that answers "no" to a pipelined request can
-		// wedge its replication for good while heartbeats look healthy.
+		// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently while
+		// heartbeats look healthy.
 		MaxRPCsInFlight:         1,
 		MsgpackUseNewTimeFormat: true,
 		Logger:                  logger,
@@ -237,13 +252,16 @@ func (n *Node) startRaft() error {
 	if err != nil {
 		return err
 	}
+	// The transport may call these functions before NewRaft has returned, so they read Raft through an atomic pointer.
 	var running atomic.Pointer[raft.Raft]
 	raftTransport := raftnet.New(n.raft.Net, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
-		Applied: func() (protocol.LogPosition, uint64) { return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm() },
-		Member:  n.members.Has,
-		Judge:   n.clockGuard.CheckEntries,
-		Voters:  func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
+		Applied: func() (protocol.LogPosition, uint64) {
+			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
+		},
+		Member: n.members.Has,
+		Judge:  n.clockGuard.CheckEntries,
+		Voters: func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
@@ -253,7 +271,7 @@ func (n *Node) startRaft() error {
 	if err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
-	if err := n.checkOutgrown(); err != nil { // a heartbeat timeout before Raft would campaign
+	if err := n.checkOutgrown(); err != nil { // Raft does not campaign before a heartbeat timeout has passed
 		return err
 	}
 	running.Store(n.raft.Raft)

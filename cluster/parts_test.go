@@ -86,3 +86,12 @@ func TestWhyAReadWasNotAdmitted(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheSizeThatWouldBeIgnoredIsRejected(t *testing.T) {
+	for size, wantRejected := range map[int]bool{0: false, 10_000: false, 100: true, -1: true} {
+		err := (&Config{Ciphers: size}).Validate()
+		if rejected := strings.Contains(err.Error(), "Config.Ciphers"); rejected != wantRejected {
+			t.Errorf("size %d: %v", size, err)
+		}
+	}
+}

@@ -8,25 +8,23 @@ import (
 	"meridian/store"
 )
 
-// ReadOptions ask for something else than every read gives. The zero value asks
-// for nothing.
+// ReadOptions change the guarantees of a read. The zero value gives those of [Node.Read].
 type ReadOptions struct {
-	// Linearizable has the leader asked how far the region is, after it proved
-	// that it leads: the read shows whatever any read on any node has shown
-	// before it. It costs a round trip, shared by the reads of the moment, and
-	// is held for up to Timing.Hold while there is no leader.
+	// Linearizable obtains a read index from the leader, which first proves that it still leads. The read then shows
+	// everything that any earlier read on any node has shown. This costs a round trip, which concurrent reads share,
+	// and waits for up to Timing.Hold while there is no leader.
 	Linearizable bool
-	// MinIndex is the FSM index, as an earlier answer told it, that the read must
-	// not be behind. It is waited for, up to Timing.MinIndexWait; then ErrBehind.
+	// MinIndex is an applied index, taken from an earlier response, that the state must have reached. The read waits
+	// for up to Timing.MinIndexWait and then fails with ErrBehind.
 	MinIndex uint64
-	// AtOnce fails where a read would be held for a lease.
+	// AtOnce makes the read fail immediately instead of waiting for a lease.
 	AtOnce bool
-	// Stale reads what the node has, without a lease. No answer may rest on it.
+	// Stale reads the local state without a lease. A response to a client must not depend on such a read.
 	Stale bool
 }
 
-// Applied returns the FSM index: that of the last command or configuration that
-// new reads show.
+// Applied returns the applied index of the FSM: the index of the last command or configuration that new reads show. It
+// returns 0 while the node is not running.
 func (n *Node) Applied() uint64 {
 	if !n.life.Running.Load() {
 		return 0
@@ -34,15 +32,15 @@ func (n *Node) Applied() uint64 {
 	return n.fsm.applied.Load()
 }
 
-// maxReadAttempts bounds how often a read does its work. One that takes longer than a
-// lease would, while writes go on, be too old each time.
+// maxReadAttempts limits how often a read runs its function. A read that takes longer than a lease would be outdated on
+// every attempt while writes continue.
 const maxReadAttempts = 4
 
-// Read calls f with a view of the state that shows every write which was
-// acknowledged, on any node, before the call. Without a lease the call is held
-// for a moment (Timing.LeaseWait), then fails with ErrUnavailable. f may run up to
-// maxReadAttempts times and must not have effects; its error is returned as it is. The
-// view is f's only while it runs.
+// Read calls f with a view of the state that shows every write acknowledged on any node before the call. Without a
+// lease, Read waits for up to Timing.LeaseWait and then fails with ErrUnavailable.
+//
+// f may run up to four times and must have no side effects. Its error is returned unchanged. The view is valid only
+// while f runs.
 func (n *Node) Read(ctx context.Context, f func(v *store.View) error) error {
 	return n.ReadWith(ctx, ReadOptions{}, f)
 }
@@ -52,18 +50,17 @@ func (n *Node) ReadWith(ctx context.Context, o ReadOptions, f func(v *store.View
 	return n.reader.read(ctx, o, f)
 }
 
-// freshness decides that a read shows every write that was acknowledged before
-// it began. It is the one seam between reads and the way in which that is known:
-// leases, as a rule, and a read index where a caller asks for it.
+// freshness is a strategy for making sure that a read shows every write acknowledged before it began. The default is
+// leases; a linearizable read uses readIndex.
 type freshness interface {
-	// admit is called before the view is opened. It may wait; again is true when
-	// check has refused what the read came to before.
+	// admit is called before the view is opened, and may wait. again is true if isFresh has rejected the previous
+	// attempt.
 	admit(ctx context.Context, again bool) error
-	// isFresh is called after the work, before the answer, with the index of the
-	// view that was read. false: the read has to be done once more.
+	// isFresh is called with the index of the view after the read has run. If it returns false, the read is repeated.
 	isFresh(viewIndex uint64) bool
 }
 
+// leaseNoWait is the freshness of ReadOptions.AtOnce: like leases, but it never waits.
 type leaseNoWait struct{ *leases }
 
 func (l leaseNoWait) admit(context.Context, bool) error {
@@ -73,6 +70,7 @@ func (l leaseNoWait) admit(context.Context, bool) error {
 	return nil
 }
 
+// staleRead is the freshness of ReadOptions.Stale: it accepts any view of a running node.
 type staleRead struct{ node *Node }
 
 func (staleRead) isFresh(uint64) bool { return true }
@@ -84,17 +82,18 @@ func (s staleRead) admit(context.Context, bool) error {
 	return nil
 }
 
-// reader takes a read from its arrival to its answer.
+// reader serves the node's reads.
 type reader struct {
 	node     *Node
 	byLease  freshness
-	byLeader *readIndex // shared by this node's reads and those that others ask for
+	byLeader *readIndex // shared by local reads and the ReadIndex RPC
 }
 
 func newReader(n *Node) *reader {
 	return &reader{node: n, byLease: n.leases, byLeader: &readIndex{node: n}}
 }
 
+// read implements Node.ReadWith. It repeats f while the view turns out to be outdated.
 func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) error) error {
 	n := r.node
 	fresh := r.byLease
@@ -108,7 +107,7 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 	}
 	for try := range maxReadAttempts {
 		if err := ctx.Err(); err != nil {
-			return err // nobody waits for the answer any more
+			return err // the caller has given up
 		}
 		if n.life.Failed() || n.life.Stopping.Load() {
 			return n.life.Err()
@@ -137,14 +136,14 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 	return fmt.Errorf("%w: %d tries of a read were each overtaken by writes", ErrUnavailable, maxReadAttempts)
 }
 
-// runAndClose gives the view back also when f panics: an open view holds its pages, and
-// a stop, for ever.
+// runAndClose calls f and closes the view even if f panics. A view that stays open pins its pages and blocks shutdown
+// forever.
 func runAndClose(view *store.View, f func(v *store.View) error) error {
 	defer view.Close()
 	return f(view)
 }
 
-// waitForIndex waits until the state is at an index.
+// waitForIndex waits until the FSM has applied index. It returns ErrBehind after Timing.MinIndexWait.
 func (r *reader) waitForIndex(ctx context.Context, index uint64) error {
 	n := r.node
 	limit, cancel := context.WithTimeout(ctx, n.cfg.Timing.MinIndexWait)
@@ -161,7 +160,8 @@ func (r *reader) waitForIndex(ctx context.Context, index uint64) error {
 	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.fsm.applied.Load(), index)
 }
 
-// handleStoreError sorts an error of the store itself: damage ends the process.
+// handleStoreError converts an error of the store into ErrStopped. Unless the store was merely closed, the error is
+// fatal for the node.
 func (r *reader) handleStoreError(err error) error {
 	if errors.Is(err, store.ErrClosed) {
 		return ErrStopped

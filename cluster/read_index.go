@@ -15,32 +15,32 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// readIndex is freshness through the leader: it proves that it still leads and
-// names the index that its state had before the proof. Reads are linearizable.
-// Concurrent reads share a round trip; each waits for a round that began after
-// itself, and no index outlives its round.
+// readIndex implements linearizable reads with Raft's ReadIndex technique: the leader notes its commit index and then
+// proves that it still leads.
+//
+// Concurrent reads share one round trip. Each read waits for a round that began after the read itself, and an index is
+// never reused after its round.
 type readIndex struct {
 	node *Node
 
 	mu      sync.Mutex
-	waiting *readRound // begins when the round under way ends
+	waiting *readRound // the next round, which starts when the current one ends
 	running bool
 }
 
-// readRound is one question to the leader on behalf of all who wait for it.
+// readRound is one read index request, shared by all reads that wait for it.
 type readRound struct {
 	done  chan struct{}
 	index uint64
 	err   error
 }
 
-// admit returns once this node's state has reached the leader's index.
+// admit waits until this node's state has reached the leader's read index. It retries for up to Timing.Hold.
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	n := r.node
 	caller := ctx
 	if len(n.raft.OtherVoters()) == 0 && n.leadership.current() != nil {
-		// The only voter: nobody else can lead, and every acknowledged write is in
-		// the state already.
+		// This node is the only voter, so no other node can lead and its state has every acknowledged write.
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
@@ -66,10 +66,10 @@ func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	}
 }
 
-// isFresh has nothing to refuse: a view is never older than what admit has waited for.
+// isFresh always returns true, because a view is never older than the index that admit waited for.
 func (r *readIndex) isFresh(uint64) bool { return true }
 
-// joinRound joins the next round.
+// joinRound waits for the next round that starts after the call, and returns its read index.
 func (r *readIndex) joinRound(ctx context.Context) (uint64, error) {
 	r.mu.Lock()
 	if r.waiting == nil {
@@ -92,7 +92,7 @@ func (r *readIndex) joinRound(ctx context.Context) (uint64, error) {
 	}
 }
 
-// run does rounds one after the other until nobody waits.
+// run performs rounds one after another until no read is waiting.
 func (r *readIndex) run() {
 	for {
 		r.mu.Lock()
@@ -111,7 +111,7 @@ func (r *readIndex) run() {
 	}
 }
 
-// fetchIndex does one round: here when this node leads, else at the leader.
+// fetchIndex performs one round: locally if this node leads, and otherwise by an RPC to the leader.
 func (r *readIndex) fetchIndex() (uint64, error) {
 	n := r.node
 	ctx, cancel := context.WithTimeout(n.life.Ctx, 2*n.cfg.Timing.Heartbeat)
@@ -135,9 +135,9 @@ func (r *readIndex) fetchIndex() (uint64, error) {
 	return response.Index, nil
 }
 
-// leaderIndex returns an index that covers every write acknowledged before the
-// call, and whatever a read on any node has shown before it. Order matters: the index is read first, and then the
-// proof that no later leader existed at that moment.
+// leaderIndex returns an index that covers every write acknowledged before the call and everything that a read on any
+// node has shown before it. The order matters: it reads the index first, and then proves that no later leader existed
+// at that moment.
 func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	n := r.node
 	t := n.leadership.current()
@@ -157,9 +157,8 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	return index, nil
 }
 
-// committedIndex is the FSM index of the newest entry that is known to be
-// committed, whether it is applied here or not: a follower may have applied it,
-// and shown it, before this leader.
+// committedIndex returns the index of the newest command or configuration known to be committed, even if this node has
+// not applied it. A follower may have applied and shown that entry before the leader.
 func (r *readIndex) committedIndex() (uint64, error) {
 	n := r.node
 	committed := n.raft.CommitIndex()
@@ -168,11 +167,11 @@ func (r *readIndex) committedIndex() (uint64, error) {
 		var entry raft.Log
 		if err := n.raftLog.GetLog(i, &entry); err != nil {
 			if raftlog.IsMissing(err) {
-				break // compacted, so applied meanwhile
+				break // the entry was compacted, so it has been applied by now
 			}
 			return 0, err
 		}
-		// No state machine reaches the index of any other entry.
+		// The FSM never reports the index of any other type of entry.
 		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
 			return i, nil
 		}
@@ -180,7 +179,10 @@ func (r *readIndex) committedIndex() (uint64, error) {
 	return max(applied, n.fsm.applied.Load()), nil
 }
 
-func (s *rpcServer) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
+// ReadIndex returns a read index to a follower. The response has Leading unset if this node cannot prove that it leads.
+func (s *rpcServer) ReadIndex(
+	ctx context.Context, _ *clusterpb.ReadIndexRequest,
+) (*clusterpb.ReadIndexResponse, error) {
 	n := s.node
 	if !n.life.Running.Load() || n.life.Err() != nil || n.leadership.current() == nil {
 		return &clusterpb.ReadIndexResponse{}, nil

@@ -16,10 +16,14 @@ import (
 	"meridian/store"
 )
 
+// statusReporter collects the parts of the node's status, and exports its readiness as Prometheus metrics.
+type statusReporter struct{ node *Node }
+
+// errLeaving rejects work on a node that is being removed from the region.
 var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 
-// Ready returns nil if the node can decrypt now: a read is answered and the
-// keyring opens the region's canary. So it fails exactly while the node refuses.
+// Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. It fails
+// exactly while the node rejects requests.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.isLeaving() {
 		return ErrRemoved
@@ -36,18 +40,20 @@ func (n *Node) Ready(ctx context.Context) error {
 	})
 }
 
-// isLeaving is true from when a node that leaves has given up its vote. It then takes no more writes, whose answers it might not
-// hear, and answers reads while its lease lasts, in which a balancer can turn away from it.
+// isLeaving reports whether this node is being removed and has already lost its vote. Such a node accepts no more
+// writes, because it might never learn their outcome. It serves reads until its lease expires, which gives a load
+// balancer time to stop using it.
 func (n *Node) isLeaving() bool {
 	id := n.cfg.NodeID
 	if n.members.Votes(id) {
 		return false
 	}
-	desired, err := store.FromView(n.store, (*store.View).Roster) // a state that can't be read refuses by itself
+	// if the state is unreadable, reads fail anyway
+	desired, err := store.FromView(n.store, (*store.View).Roster)
 	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: desired}).Role(id) == roster.Leaving
 }
 
-// admissionBlocker returns why the node may not take part, nil if nothing is known.
+// admissionBlocker returns why the other members do not admit this node, or nil if no reason is known.
 func (r statusReporter) admissionBlocker() *members.Obstacle {
 	n := r.node
 	if gate := n.gate.Load(); gate != nil {
@@ -56,7 +62,7 @@ func (r statusReporter) admissionBlocker() *members.Obstacle {
 	return nil
 }
 
-// notReadyReasons returns why the node refuses now, without waiting for anything.
+// notReadyReasons returns the reasons for which the node currently rejects requests. It does not wait for anything.
 func (r statusReporter) notReadyReasons() []string {
 	n := r.node
 	blocker := r.admissionBlocker()
@@ -91,12 +97,13 @@ func (r statusReporter) notReadyReasons() []string {
 	return why
 }
 
-// statusReporter exports whether the node refuses, and why.
-type statusReporter struct{ node *Node }
-
 var (
-	readyDesc    = prometheus.NewDesc("meridian_node_ready", "1 while the node answers reads and can decrypt, as /readyz says.", nil, nil)
-	notReadyDesc = prometheus.NewDesc("meridian_node_refuses", "1 for each reason for which the node refuses.", []string{"reason"}, nil)
+	readyDesc = prometheus.NewDesc(
+		"meridian_node_ready", "1 while the node answers reads and can decrypt, as /readyz says.", nil, nil,
+	)
+	notReadyDesc = prometheus.NewDesc(
+		"meridian_node_refuses", "1 for each reason for which the node refuses.", []string{"reason"}, nil,
+	)
 )
 
 // Describe implements prometheus.Collector.
@@ -107,14 +114,26 @@ func (r statusReporter) Collect(to chan<- prometheus.Metric) {
 	why := r.notReadyReasons()
 	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Bool(len(why) == 0))
 	for _, reason := range []string{
-		protocol.RefusesStarting, protocol.RefusesStopping, protocol.RefusesFault, protocol.RefusesRemoved, protocol.RefusesNoLease, protocol.RefusesBehind, protocol.RefusesNoRegion, protocol.RefusesSealed, protocol.RefusesAPI,
-		protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable,
+		protocol.RefusesStarting,
+		protocol.RefusesStopping,
+		protocol.RefusesFault,
+		protocol.RefusesRemoved,
+		protocol.RefusesNoLease,
+		protocol.RefusesBehind,
+		protocol.RefusesNoRegion,
+		protocol.RefusesSealed,
+		protocol.RefusesAPI,
+		protocol.RefusesWaiting,
+		protocol.RefusesOldDisk,
+		protocol.RefusesUnreachable,
 	} {
-		to <- prometheus.MustNewConstMetric(notReadyDesc, prometheus.GaugeValue, metrics.Bool(slices.Contains(why, reason)), reason)
+		to <- prometheus.MustNewConstMetric(
+			notReadyDesc, prometheus.GaugeValue, metrics.Bool(slices.Contains(why, reason)), reason,
+		)
 	}
 }
 
-// noRegionError says why the node has no region yet.
+// noRegionError returns an error that explains why the region does not exist yet.
 func (n *Node) noRegionError() error {
 	if phase := n.life.Phase(); phase != "" {
 		return errors.New("cluster: " + phase)

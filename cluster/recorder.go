@@ -7,29 +7,34 @@ import (
 	"meridian/store/storepb"
 )
 
-// Principal is who asks for what the region does itself.
+// Principal is the principal of the commands that the region issues on its own.
 const Principal = "meridian"
 
-// Recorder keeps the audit trail of what a node does by itself. What it answers with an error is not done.
+// Recorder writes audit records for the actions that a node takes on its own. If a method returns an error, the node
+// does not perform the action.
 type Recorder interface {
-	// Open is called before the others, and before the node can be read from: that is when it derives keys.
+	// Open is called once, before the other methods. The node cannot serve reads or derive keys yet.
 	Open(*Node) error
-	// Proposes is told of a command before it goes to the leader, and ended what came of it.
+	// Proposes is called before a command is sent to the leader. The node calls ended with the outcome.
 	Proposes(*storepb.Command) (ended func(*storepb.Result, error), err error)
-	// Steps is the same for a change of Raft's members, such as AddMember.
+	// Steps is called before a change of Raft's configuration, such as AddMember. The node calls ended with the
+	// outcome.
 	Steps(step, member string) (ended func(error), err error)
 }
 
-// Incarnation tells the node's data folder from every other that a node of its id has had.
+// Incarnation returns the random id of the data directory. It distinguishes the directory from any other that a node
+// with the same id has used.
 func (n *Node) Incarnation() []byte { return n.identity.Incarnation }
 
-// Watched makes a call to storage, and ends the process if that hangs.
+// Watched runs a storage call under the disk watchdog, which terminates the process if the call hangs.
 func (n *Node) Watched(name string, call func() error) error {
 	defer n.disk.Leave(n.disk.Enter(name))
 	return call()
 }
 
-// proposeAudited is writer.proposeWithRetry. A request has its own lines, and the stamp of an idle region changes nothing.
+// proposeAudited calls proposeWithRetry, and audits the command if the region issued it on its own. Commands of API
+// requests are skipped because the request has its own audit records. So is UseNonce, which only advances the time of
+// an idle region.
 func (w *writer) proposeAudited(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
 	n := w.node
 	if n.cfg.Recorder != nil && c.Origin.RequestId == "" && c.GetUseNonce() == nil {

@@ -15,13 +15,13 @@ import (
 	"meridian/cluster/transport"
 )
 
-// rpcServer answers the other nodes of the region. Who may ask for what is
-// settled before, by admitted.
+// rpcServer serves the other nodes of the region. peers.Policy has authorized each call before it arrives here.
 type rpcServer struct {
 	clusterpb.UnimplementedInternodeServer
 	node *Node
 }
 
+// Describe returns this node's status as JSON.
 func (s *rpcServer) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
 	data, err := json.Marshal(s.node.Status())
 	if err != nil {
@@ -36,7 +36,9 @@ func (s *rpcServer) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clus
 }
 
 // CompareState returns this node's state hash at the sender's index.
-func (s *rpcServer) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+func (s *rpcServer) CompareState(
+	ctx context.Context, r *clusterpb.CompareStateRequest,
+) (*clusterpb.CompareStateResponse, error) {
 	return s.node.stateCheck.CompareState(ctx, r)
 }
 
@@ -46,26 +48,31 @@ func (s *rpcServer) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*cl
 }
 
 // FetchState streams a snapshot to a node that has lost its state.
-func (s *rpcServer) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+func (s *rpcServer) FetchState(
+	r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse],
+) error {
 	return s.node.snapshots.FetchState(r, stream)
 }
 
-// Enter answers the greeting of a node that starts, or hears no leader.
+// Enter serves the admission handshake of a node that is starting or has no contact with a leader.
 func (s *rpcServer) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
-	if !s.node.identity.IsFormed() { // a folder that was wiped would testify that nothing has happened
+	// A wiped data directory must not respond: it would report that nothing has ever happened.
+	if !s.node.identity.IsFormed() {
 		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.gate.Load().Answer(ctx, transport.Sender(ctx), r)
 }
 
-// Identify says which process of this node answers here.
+// Identify reports which process of this node listens here.
 func (s *rpcServer) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
-	if !s.node.identity.IsFormed() { // nor does it make a copy of the node that has the data
+	// A wiped data directory must not make the node that has the data look like a duplicate.
+	if !s.node.identity.IsFormed() {
 		return nil, nodeerr.ErrNotRunning
 	}
 	return s.node.gate.Load().Identify(), nil
 }
 
+// Certify checks this node's certificates, and renews them if they are due or the request forces it.
 func (s *rpcServer) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	if !s.node.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
@@ -73,8 +80,8 @@ func (s *rpcServer) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*
 	return s.node.certificates.Check(ctx, r)
 }
 
-// Confirm answers with the term after the question came in: no vote beyond it
-// was given before.
+// Confirm returns this node's term and clock. The term is read after the request has arrived, which proves that this
+// node had not voted in any later term before.
 func (s *rpcServer) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
 	n := s.node
 	if !n.life.Running.Load() {
@@ -91,6 +98,7 @@ func (s *rpcServer) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*
 	}, nil
 }
 
+// HandOver asks this node, the leader, to transfer leadership to another voter.
 func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) (*clusterpb.HandOverResponse, error) {
 	if !s.node.life.Running.Load() {
 		return nil, nodeerr.ErrNotRunning
@@ -98,8 +106,7 @@ func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) 
 	return &clusterpb.HandOverResponse{}, s.node.raft.TransferTo(ctx, r.To)
 }
 
-// Renew, Ack and Left are the messages of the lease layer.
-
+// Renew serves a follower's lease renewal. The request also reports whether the follower's disk is nearly full.
 func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
 	sender := transport.Sender(ctx)
 	n := s.node
@@ -107,7 +114,8 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 		return nil, nodeerr.ErrNotRunning
 	}
 	if r.Applied > n.Applied() {
-		// Who has more than was committed is of another history, and ends at the next entries (ErrForked).
+		// A node that has applied more than was committed has a forked history. It gets no lease, and stops with
+		// ErrForked when it receives the next entries.
 		if committed, err := n.reader.byLeader.committedIndex(); err != nil || r.Applied > committed {
 			return &clusterpb.RenewResponse{}, err
 		}
@@ -127,6 +135,7 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 	}, nil
 }
 
+// Ack receives a follower's applied index, which may release waiting writes.
 func (s *rpcServer) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
 	sender := transport.Sender(ctx)
 	if s.node.life.Running.Load() {
@@ -135,10 +144,14 @@ func (s *rpcServer) Ack(ctx context.Context, r *clusterpb.AckRequest) (*clusterp
 	return &clusterpb.AckResponse{}, nil
 }
 
+// Left receives the notice that a follower has given up its lease.
 func (s *rpcServer) Left(ctx context.Context, r *clusterpb.LeftRequest) (*clusterpb.LeftResponse, error) {
 	sender := transport.Sender(ctx)
 	if s.node.life.Running.Load() {
-		s.node.leases.layer.OnLeft(lease.NodeID(sender), lease.Left{Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}})
+		s.node.leases.layer.OnLeft(lease.NodeID(sender), lease.Left{
+			Term: r.Term,
+			Name: lease.Name{Start: r.Start, Seq: r.Seq},
+		})
 	}
 	return &clusterpb.LeftResponse{}, nil
 }

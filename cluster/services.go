@@ -18,7 +18,8 @@ func (n *Node) Backups() *Backups { return n.backups }
 // Schedule replaces the schedule of automatic backups.
 func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.Set(s) }
 
-// Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
+// Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
+// leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
 func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	return b.service.Open(ctx, mayBeStale)
 }
@@ -26,7 +27,8 @@ func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 // Membership returns the operations that inspect and change the region's members.
 func (n *Node) Membership() *Membership { return n.membership }
 
-// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the voters responds.
+// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the
+// voters responds.
 func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Levels(ctx) }
 
 // SetMemory registers this node's handler for peer queries on a topic.
@@ -47,16 +49,15 @@ func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byt
 	return n.queries.Query(ctx, id, topic, query)
 }
 
-// Process is the number of this process among those that ran on the node's data folder.
+// Process returns the sequence number of this process among all that have run on the data directory.
 func (n *Node) Process() uint64 { return n.gate.Load().Start() }
 
-// FirstStart reports whether no process before this one can have served from
-// the node's data folder.
+// FirstStart reports whether this is the first process that can have served requests from the data directory.
 func (n *Node) FirstStart() bool { return !n.identity.StartedBefore }
 
-// Restored is when the region was last restored or recovered; zero: never.
+// Restored returns when the region was last restored or recovered, or the zero time if it never was.
 func (n *Node) Restored() time.Time { return n.members.Restored() }
 
-// TryRootKey opens the region's keyring with the root key as it is now, for it may
-// have been replaced. The error is why it does not open; an open node goes on.
+// TryRootKey checks that the current root key, which may have been replaced, unwraps the region's keyring. A failure
+// does not affect a node that is already unsealed.
 func (n *Node) TryRootKey() error { return n.keys.Try(n.life.Ctx) }

@@ -8,15 +8,15 @@ import (
 	"meridian/cluster/internal/raftnode"
 )
 
-// Shutdown stops the node in order: not ready, leadership handed over, a snapshot
-// if the log has grown, Raft stopped, files closed. When ctx ends, what remains
-// of the first steps is left out; the files are closed in any case.
+// Shutdown stops the node gracefully. It stops accepting work, transfers leadership, gives up its lease, takes a
+// snapshot if the state has changed, stops Raft and closes the files. If ctx is done, the remaining steps before
+// stopping Raft are skipped, but the files are always closed.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.life.Stopping.Store(true)
 	if n.life.Running.Load() && !n.life.Failed() {
 		n.raft.TransferOnShutdown(ctx)
 		n.leases.leave(ctx)
-		// The log of a quiet region never reaches the threshold: this trims it.
+		// The log of a quiet region never reaches the snapshot threshold, so it is compacted here.
 		if err := n.snapshots.TakeIfChanged(ctx); err != nil {
 			n.log.Warn("no snapshot at stop", "error", err)
 		}
@@ -29,19 +29,19 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Abort stops the node at once, as a crash would: its connections break, nothing
-// is handed over, and the next start counts as one after a crash.
+// Abort stops the node immediately, like a crash: connections break, leadership is not transferred, and the next start
+// counts as one after an unclean stop.
 func (n *Node) Abort() error {
 	n.life.Stopping.Store(true)
 	return n.close()
 }
 
-// close stops everything that was started, in reverse. It may be called again.
+// close stops everything that was started, in reverse order. Calls after the first do nothing.
 func (n *Node) close() (err error) {
 	n.closeOnce.Do(func() {
 		n.life.Running.Store(false)
 		n.life.Cancel()
-		// Connections first: Raft waits for requests that are under way.
+		// The connections close first, because Raft's shutdown waits for requests in flight.
 		if n.raft.Net != nil {
 			_ = n.raft.Net.Close()
 		}

@@ -19,15 +19,29 @@ import (
 // PeerStatus is a member of Raft's latest configuration.
 type PeerStatus = protocol.Peer
 
-// Status returns the node's state.
+// Status returns the current status of this node.
 func (n *Node) Status() protocol.NodeStatus {
 	s := protocol.NodeStatus{
-		NodeID: n.cfg.NodeID, Region: n.cfg.Region, Role: "forming", Started: n.started,
-		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
-		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
-		Refuses: n.status.notReadyReasons(), Address: n.members.AddressOf(n.cfg.NodeID),
-		Certificates: n.certificates.Status(), Disk: n.status.diskStatus(), Strays: n.gate.Load().Strays(),
-		DataEpoch: datadir.DataEpoch(n.members), LogEnd: n.status.logEnd(), Backups: n.backups.service.Scheduler.Status(),
+		NodeID:       n.cfg.NodeID,
+		Region:       n.cfg.Region,
+		Role:         "forming",
+		Started:      n.started,
+		Sealed:       n.Sealed(),
+		SealError:    n.keys.Why(),
+		Healthy:      true,
+		Lease:        n.cfg.Timing.Lease,
+		Hold:         n.cfg.Timing.Hold,
+		Endpoint:     n.cfg.Endpoint,
+		Build:        n.cfg.Build,
+		BuildLevel:   store.FeatureLevel,
+		Refuses:      n.status.notReadyReasons(),
+		Address:      n.members.AddressOf(n.cfg.NodeID),
+		Certificates: n.certificates.Status(),
+		Disk:         n.status.diskStatus(),
+		Strays:       n.gate.Load().Strays(),
+		DataEpoch:    datadir.DataEpoch(n.members),
+		LogEnd:       n.status.logEnd(),
+		Backups:      n.backups.service.Scheduler.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
 	if o := n.status.admissionBlocker(); o != nil {
@@ -56,26 +70,30 @@ func (n *Node) Status() protocol.NodeStatus {
 	return s
 }
 
+// rootKeysFingerprint returns a keyed fingerprint of the root access keys that this node accepts, so that nodes can be
+// compared. It returns "" if there are none or the node is sealed.
 func (r statusReporter) rootKeysFingerprint() string {
 	n := r.node
 	if n.cfg.RootKeys == nil || n.cfg.RootKeys() == nil {
 		return ""
 	}
 	place := crypto.Binding{Region: n.cfg.Region, Purpose: crypto.PurposeAccessKey, Name: "root"}
-	fingerprint, _ := n.Fingerprint(place, n.cfg.RootKeys()) // a sealed node has none
+	fingerprint, _ := n.Fingerprint(place, n.cfg.RootKeys()) // fails on a sealed node
 	return hex.EncodeToString(fingerprint)
 }
 
-// logEnd does not ask the disk, which may hang.
+// logEnd returns the last position of the Raft log, or of the newest snapshot if that is later. It does not read the
+// disk, which may hang.
 func (r statusReporter) logEnd() protocol.LogPosition {
 	n := r.node
 	if !n.life.Running.Load() {
 		return n.endAtStart
 	}
 	stats := n.raft.Stats()
-	last := func(what string) (p protocol.LogPosition) {
-		p.Term, _ = strconv.ParseUint(stats[what+"_term"], 10, 64) // Raft has them as numbers, but tells them only so
-		p.Index, _ = strconv.ParseUint(stats[what+"_index"], 10, 64)
+	// Raft exposes these numbers only as strings.
+	last := func(prefix string) (p protocol.LogPosition) {
+		p.Term, _ = strconv.ParseUint(stats[prefix+"_term"], 10, 64)
+		p.Index, _ = strconv.ParseUint(stats[prefix+"_index"], 10, 64)
 		return p
 	}
 	if entry := last("last_log"); entry.Index > last("last_snapshot").Index {
@@ -90,7 +108,8 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
 }
 
-// leadingStatus goes by what a write goes by: the open term and the room for it.
+// leadingStatus reports whether this leader accepts writes, using the same conditions as a write: an open term and
+// enough disk space.
 func (r statusReporter) leadingStatus() *protocol.LeadingStatus {
 	n := r.node
 	t := n.leadership.current()
@@ -100,6 +119,7 @@ func (r statusReporter) leadingStatus() *protocol.LeadingStatus {
 	return &protocol.LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
 }
 
+// raftStatus fills in the fields of s that need a running Raft.
 func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 	n := r.node
 	if region, ok, err := n.store.Region(); err == nil && ok {
@@ -107,20 +127,23 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 		s.FeatureLevel = region.FeatureLevel
 	}
 	_, id := n.raft.LeaderWithID()
-	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
+	s.LeaderID = string(id)
+	s.LeaderAddress = n.members.AddressOf(string(id))
 	s.Term = n.raft.CurrentTerm()
 	s.LastLog = n.raft.LastIndex()
 	s.Applied = n.fsm.applied.Load()
 	switch n.raft.State() {
 	case raft.Leader:
-		s.Role, s.Leading = "leader", r.leadingStatus()
+		s.Role = "leader"
+		s.Leading = r.leadingStatus()
 	case raft.Candidate:
 		s.Role = "candidate"
 	case raft.Shutdown:
 		s.Role = "stopped"
 	default:
 		s.Role = "follower"
-		if text := n.leases.renewalError.Load(); text != nil { // a leader asks nobody, and what it said before is over
+		// Only a follower shows this error. A leader sends no renewals, so its last error is outdated.
+		if text := n.leases.renewalError.Load(); text != nil {
 			s.LeaderError = *text
 		}
 		if contact := n.raft.LastContact(); !contact.IsZero() {
@@ -130,8 +153,8 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 	s.Peers = n.members.Located(members.Of(n.raft.Servers()))
 }
 
-// Members asks every member of the region for its state, all at once, and waits
-// for each at most two seconds. A member that does not answer has Error set.
+// Members asks all members of the region for their status concurrently, and waits at most two seconds. A member that
+// does not respond has Error set.
 func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	if n.life.Ctx.Err() != nil {
 		return nil, ErrStopped

@@ -26,7 +26,8 @@ import (
 
 // wireParts creates the parts that need the data directory and the transport. It starts none of them.
 //
-// The FSM, the leases and the reader do not exist yet, so the parts reach them through closures, which they call only once the node is running.
+// The FSM, the leases and the reader do not exist yet. The parts reach them through closures, which they call only
+// after Raft has started.
 func (n *Node) wireParts() {
 	n.peers = peers.NewClients(n.cfg.NodeID, n.transport, n.Status)
 	n.queries = peerquery.New(peerquery.Config{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})

@@ -19,15 +19,15 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxPendingWrites bounds the writes that wait at the leader.
+// maxPendingWrites limits the number of writes in flight at the leader.
 const maxPendingWrites = 4096
 
-// Propose makes a write and returns its result, which may be a refusal, once it is
-// applied. It fills in the command's id, when it is empty, its version and its
-// origin's node. While there is no leader the write is held, for up to
-// Timing.Hold, and the same id is sent again, so that it takes effect at most
-// once. Errors: ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRefused say that
-// it has not been started; ErrOutcomeUnknown says that nobody can tell yet.
+// Propose replicates a command and returns its result once it is applied. The result may be a rejection by the store.
+// Propose sets the origin's node, and fills in the command's id and version if they are empty.
+//
+// While there is no leader, Propose retries for up to Timing.Hold with the same id, so the command takes effect at most
+// once. ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRefused mean that the write was not started. ErrOutcomeUnknown
+// means that it may have been.
 func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	if err := n.life.Err(); err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if c.Version == 0 {
 		c.Version = store.CommandVersion
 	}
-	if c.Origin == nil { // nobody asked for it but the region itself
+	if c.Origin == nil { // the region issues this command on its own
 		c.Origin = &storepb.Origin{Principal: Principal}
 	}
 	c.Origin.Node = n.cfg.NodeID
@@ -63,22 +63,23 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	return result, err
 }
 
-// NewCommandID is unique and begins with the time, so that the results of recent
-// commands lie beside each other in the state: fewer pages to write for a batch.
+// NewCommandID returns a unique id that begins with the current time. The results of recent commands are then adjacent
+// in the state, so a batch writes fewer pages.
 func NewCommandID() []byte {
-	id := uuid.Must(uuid.NewV7()) // fails with the system's random source only
+	id := uuid.Must(uuid.NewV7()) // fails only if the system's random source fails
 	return id[:]
 }
 
-// writer takes a write from its arrival to its answer: on the node that took it until the leader has an answer, and on the leader
-// into the log, and until no node can answer from before it. Either way it waits for its turn in the one queue.
+// writer carries a write from Propose to its result. On a follower it forwards the write to the leader. On the leader
+// it appends the write to the Raft log and waits until no node can serve a read from before it. Both paths use the same
+// queue.
 type writer struct {
 	node             *Node
 	clock            *clockguard.Clock
 	queue            writeQueue
 	disks            diskspace.Reports
-	pending          atomic.Int64 // writes under way at this leader
-	forwardsInFlight atomic.Int64 // under way to other leaders
+	pending          atomic.Int64 // writes in flight at this leader
+	forwardsInFlight atomic.Int64 // Propose RPCs in flight to another node
 }
 
 func newWriter(n *Node) *writer {
@@ -87,7 +88,7 @@ func newWriter(n *Node) *writer {
 	return w
 }
 
-// dispatch passes on the writes at the head of the queue, which are for a leader; nil is this node.
+// dispatch sends off the batch at the head of the queue. to is the leader for that batch, or nil if this node leads.
 func (w *writer) dispatch(to *raftnode.Leader) {
 	if to == nil {
 		w.commit(w.queue.takeBatch(maxPendingWrites, math.MaxInt))
@@ -96,8 +97,8 @@ func (w *writer) dispatch(to *raftnode.Leader) {
 	}
 }
 
-// proposeWithRetry proposes until the outcome is definite or ctx ends. Once an attempt has
-// an unknown outcome, no later refusal makes it definite: only a result does.
+// proposeWithRetry proposes a command until its outcome is definite or ctx is done. Once an attempt has an unknown
+// outcome, only a result makes it definite: a later rejection says nothing about the earlier attempt.
 func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	n := w.node
 	data, err := proto.Marshal(c)
@@ -109,8 +110,8 @@ func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*sto
 	var a attempt
 	for tried := false; ; tried = true {
 		leader := n.raft.CurrentLeader()
-		// A write that was not begun until now is not sent again so late that the
-		// leader's answer may miss the end of the wait: that would make it unknown.
+		// A retry is not forwarded so late that the leader's response could miss the deadline. That would turn a write
+		// that was never started into one with an unknown outcome.
 		if !tried || leader.ID == n.cfg.NodeID || time.Until(deadline(ctx)) > responseMargin {
 			a = w.proposeOnce(ctx, leader, c, data)
 		}
@@ -137,9 +138,8 @@ func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*sto
 	}
 }
 
-// proposeOnce makes one attempt at the leader: it has the command stamped and given to
-// Raft, and waits until it is applied there and no node can answer from before it.
-// data is c, encoded.
+// proposeOnce makes one attempt to commit a command through the leader. It waits until the leader has applied the
+// command and no node can serve a read from before it. data is the encoding of c.
 func (w *writer) proposeOnce(ctx context.Context, leader *raftnode.Leader, c *storepb.Command, data []byte) attempt {
 	n := w.node
 	p := newProposal(data, deadline(ctx))
@@ -157,7 +157,7 @@ func (w *writer) proposeOnce(ctx context.Context, leader *raftnode.Leader, c *st
 	return p.wait(ctx, n.life.Ctx)
 }
 
-// deadline is that of a write, which always has one.
+// deadline returns the deadline of a write's context, which always has one.
 func deadline(ctx context.Context) time.Time {
 	d, _ := ctx.Deadline()
 	return d
@@ -168,12 +168,12 @@ func newRetryBackoff() wait.Backoff {
 	return wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
 }
 
-// maxCommandSize bounds a command in the log, in bytes. The largest, a key with all
-// its tags and a policy, has less than 100 KiB.
+// maxCommandSize limits the size of a command in the log, in bytes. The largest command, a key with all its tags and a
+// policy, is smaller than 100 KiB.
 const maxCommandSize = 256 << 10
 
-// validateCommand returns why a command must not enter the log. A leader proposes only
-// what it understands itself.
+// validateCommand returns an error if a command must not enter the log. A leader proposes only commands that it
+// understands itself.
 func validateCommand(c *storepb.Command) error {
 	if err := store.CheckCommand(c); err != nil {
 		return err

@@ -7,14 +7,15 @@ import (
 	"meridian/store/storepb"
 )
 
-// votersWithSpace is withSpace for the other voters of an open term.
+// votersWithSpace returns the other voters that are reachable and have free space, and the id of one whose disk is
+// nearly full, if any.
 func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
 	n := w.node
 	return w.disks.WithSpace(n.raft.OtherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
 }
 
-// blockingDisk returns the node whose disk is why this leader takes no writes,
-// empty while it does.
+// blockingDisk returns the id of a node whose full disk keeps this leader from accepting writes, or "" if writes are
+// accepted.
 func (w *writer) blockingDisk(t *openTerm) string {
 	n := w.node
 	if n.disk.Low() {
@@ -27,9 +28,9 @@ func (w *writer) blockingDisk(t *openTerm) string {
 	return full
 }
 
-// CheckSpace returns a *DiskFullError if this node should not even record an attempt at a command. low says that the
-// node's disk is below its low-water mark. A leader then rejects most writes. A follower passes them on while it has
-// half of that space, because the region may still take them.
+// CheckSpace returns a *DiskFullError if disk space is too low for this node even to audit an attempt at a command. low
+// reports that the node's disk is below its low-water mark. A leader then rejects most writes. A follower still
+// forwards them while it has half of that space, because the region may accept them.
 func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
 	free, lowWater := n.disk.Room()
@@ -44,8 +45,8 @@ func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	return low, nil
 }
 
-// stepDownIfDiskLow hands leadership to a node whose disk has space, when this one's
-// stays low and a majority has space without it.
+// stepDownIfDiskLow transfers leadership to a voter with free space if this node's disk stays nearly full and the
+// others form a majority with space.
 func (w *writer) stepDownIfDiskLow(t *openTerm) {
 	n := w.node
 	free, _ := w.votersWithSpace(t)

@@ -23,26 +23,25 @@ import (
 )
 
 const (
-	// batchDelay is short beside the syncs that each write waits for.
+	// batchDelay is how long a forwarded batch waits for more writes. It is short compared with the fsyncs that each
+	// write waits for.
 	batchDelay = time.Millisecond
-	// maxForwardBytes and maxForwardCount bound the commands of a call, in bytes and in
-	// number.
+	// maxForwardBytes and maxForwardCount limit the size and the number of the commands in one Propose RPC.
 	maxForwardBytes = transport.MaxMessage - 64<<10
 	maxForwardCount = 64
-	// maxResultSize is more than a result can have, in bytes: it holds a key's record,
-	// with a description of 8,192 characters of up to four bytes.
+	// maxResultSize is an upper bound for the size of a result, in bytes. A result holds a key's record, whose
+	// description has up to 8,192 characters of up to four bytes.
 	maxResultSize = 64 << 10
-	// responseMargin is what the leader's last word has to reach the node that took the
-	// writes before its own wait ends, or a write that was never begun would end
-	// with an unknown outcome.
+	// responseMargin is the time reserved for the leader's response to reach the forwarding node before that node's
+	// deadline. Without it, a write that was never started would end with an unknown outcome.
 	responseMargin = 100 * time.Millisecond
 )
 
-// forward sends writes of the queue to a leader. A write alone goes at once. While others are under way it waits a moment for those
-// that come with it, since a call costs the more CPU the less it carries.
+// forward sends the next batch of the queue to the leader. A lone write is sent immediately. While other RPCs are in
+// flight, forward first waits briefly for more writes, because small RPCs cost more CPU per write.
 func (w *writer) forward(leader *raftnode.Leader) {
 	if w.forwardsInFlight.Load() > 0 {
-		_ = wait.Sleep(leader.Ctx, batchDelay, nil) // who waits is told, also when the leader is gone
+		_ = wait.Sleep(leader.Ctx, batchDelay, nil) // if the leader is gone, send reports that to the callers
 	}
 	abandoned := func(p *proposal) bool { return p.claimed.Swap(true) }
 	batch := slices.DeleteFunc(w.queue.takeBatch(maxForwardCount, maxForwardBytes), abandoned)
@@ -50,7 +49,8 @@ func (w *writer) forward(leader *raftnode.Leader) {
 		return
 	}
 	w.forwardsInFlight.Add(1)
-	w.node.life.Go(func() { // or the node has stopped, which ends every wait
+	// Go fails only after the node has closed, which ends the wait of every proposal.
+	w.node.life.Go(func() {
 		attempts := w.send(leader, batch)
 		w.forwardsInFlight.Add(-1)
 		for i, a := range attempts {
@@ -59,7 +59,7 @@ func (w *writer) forward(leader *raftnode.Leader) {
 	})
 }
 
-// send makes a call and returns an attempt for each proposal.
+// send makes one Propose RPC and returns an attempt for each proposal of the batch.
 func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	all := func(a attempt) []attempt { return slices.Repeat([]attempt{a}, len(batch)) }
 	var last time.Time
@@ -75,9 +75,11 @@ func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	ctx, cancel := context.WithDeadline(leader.Ctx, last)
 	defer cancel()
 	ctx, sent := transport.WatchSend(ctx)
-	response, err := w.node.peers.Client(leader.ID).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwardCount*maxResultSize))
+	response, err := w.node.peers.Client(leader.ID).Propose(
+		ctx, request, grpc.MaxCallRecvMsgSize(maxForwardCount*maxResultSize),
+	)
 	switch {
-	case status.Code(err) == codes.PermissionDenied: // before anything was done
+	case status.Code(err) == codes.PermissionDenied: // rejected before the handler ran
 		return all(attempt{outcome: outcomeRejected, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
 	case err != nil && sent.Left():
 		return all(attempt{outcome: outcomeUnknown, reason: err})
@@ -87,10 +89,14 @@ func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	return decodeAttempts(leader.ID, response.Proposed, len(batch))
 }
 
-// decodeAttempts is what the leader says came of the commands of a call.
+// decodeAttempts converts the leader's response into one attempt per command. If the number of outcomes is wrong, all
+// outcomes are unknown.
 func decodeAttempts(leader string, proposed []*clusterpb.Proposed, commands int) []attempt {
 	if len(proposed) != commands {
-		lost := attempt{outcome: outcomeUnknown, reason: fmt.Errorf("leader %s: %d outcomes of %d writes", leader, len(proposed), commands)}
+		lost := attempt{
+			outcome: outcomeUnknown,
+			reason:  fmt.Errorf("leader %s: %d outcomes of %d writes", leader, len(proposed), commands),
+		}
 		return slices.Repeat([]attempt{lost}, commands)
 	}
 	out := make([]attempt, commands)
@@ -100,7 +106,8 @@ func decodeAttempts(leader string, proposed []*clusterpb.Proposed, commands int)
 	return out
 }
 
-// decodeAttempt is what the leader says came of a command.
+// decodeAttempt converts the leader's outcome for one command. An outcome that this build does not know counts as
+// unknown.
 func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 	a := attempt{outcome: p.Outcome}
 	switch p.Outcome {
@@ -123,8 +130,8 @@ func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 	return a
 }
 
-// Propose proposes all commands before it waits for the first, so that they go to
-// Raft together.
+// Propose serves writes that a follower has forwarded. It submits all commands before it waits for the first, so that
+// they reach Raft in one batch.
 func (s *rpcServer) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*clusterpb.ProposeResponse, error) {
 	n := s.node
 	response := &clusterpb.ProposeResponse{Proposed: make([]*clusterpb.Proposed, len(r.Commands))}
@@ -147,14 +154,15 @@ func (s *rpcServer) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*
 	return response, nil
 }
 
-// submitForwarded is submit for a command that another node made.
+// submitForwarded validates a command from another node and submits it. If ok is false, a holds the rejection.
 func (w *writer) submitForwarded(sender string, p *proposal) (a attempt, ok bool) {
 	var c storepb.Command
 	err := proto.Unmarshal(p.command, &c)
 	if err == nil {
 		err = validateCommand(&c)
 	}
-	if err == nil && len(p.command) > maxCommandSize { // what enters the log is this, not c encoded anew
+	// The log receives these bytes, which may be longer than the encoding of c that validateCommand measured.
+	if err == nil && len(p.command) > maxCommandSize {
 		err = fmt.Errorf("command of %d bytes, at most %d", len(p.command), maxCommandSize)
 	}
 	if err == nil && c.GetOrigin().GetNode() != sender {
@@ -166,16 +174,22 @@ func (w *writer) submitForwarded(sender string, p *proposal) (a attempt, ok bool
 	if err != nil {
 		return attempt{outcome: outcomeRejected, reason: err}, false
 	}
-	if key := c.GetScheduleKeyDeletion().GetKeyId(); len(key) == len(crypto.KeyID{}) { // the record has the principal, which a node can make up
-		w.node.log.Info("a node asks for the deletion of a key", "peer", sender, "key", crypto.KeyID(key).String(), "principal", c.Origin.Principal)
+	// The audit record names only the principal, which a node can forge, so the sending node is logged here.
+	if key := c.GetScheduleKeyDeletion().GetKeyId(); len(key) == len(crypto.KeyID{}) {
+		w.node.log.Info(
+			"a node asks for the deletion of a key",
+			"peer", sender, "key", crypto.KeyID(key).String(), "principal", c.Origin.Principal,
+		)
 	}
 	return w.submit(p, &c)
 }
 
-// checkForwarded refuses what no honest node asks its leader for.
+// checkForwarded rejects commands that a correct node never forwards to its leader.
 func (w *writer) checkForwarded(c *storepb.Command) error {
-	if level := max(c.GetRaiseFeatureLevel().GetLevel(), c.GetInitRegion().GetFeatureLevel()); level > store.FeatureLevel {
-		return fmt.Errorf("feature level %d, the leader knows %d", level, store.FeatureLevel) // applying it would end every node
+	// Applying a feature level that this build does not support would stop every node.
+	level := max(c.GetRaiseFeatureLevel().GetLevel(), c.GetInitRegion().GetFeatureLevel())
+	if level > store.FeatureLevel {
+		return fmt.Errorf("feature level %d, the leader knows %d", level, store.FeatureLevel)
 	}
 	switch c.Body.(type) {
 	case *storepb.Command_DestroyKeys, *storepb.Command_PurgeKeys, *storepb.Command_ExpireKeyMaterial:
@@ -184,7 +198,7 @@ func (w *writer) checkForwarded(c *storepb.Command) error {
 	return nil
 }
 
-// encode is an attempt as the node that took the write is told of it.
+// encode converts an attempt into the outcome that is sent to the forwarding node.
 func (a attempt) encode() *clusterpb.Proposed {
 	p := &clusterpb.Proposed{Outcome: a.outcome}
 	if a.reason != nil {

@@ -13,7 +13,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// submit gives a proposal its place before Raft, or says why it has none.
+// submit queues a proposal for Raft on the leader. If ok is false, the proposal was not queued and a holds the reason.
 func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	n := w.node
 	t := n.leadership.current()
@@ -38,7 +38,8 @@ func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	return attempt{}, true
 }
 
-// reserve enters a proposal among those that wait, until it is answered.
+// reserve counts a new write as in flight until finish is called. It fails if too many writes are pending or the node
+// is closing.
 func (w *writer) reserve() (a attempt, ok bool) {
 	if w.pending.Add(1) > maxPendingWrites {
 		w.pending.Add(-1)
@@ -51,15 +52,17 @@ func (w *writer) reserve() (a attempt, ok bool) {
 	return attempt{}, true
 }
 
-// commit hands a batch to Raft and returns when all of it is answered, which
-// is when it is applied here. The writes are not acknowledged then: that waits for
-// the other nodes, and the next batch does not.
+// commit timestamps a batch, appends it to the Raft log, and returns once this node has applied it or Raft has failed
+// it. The writes are acknowledged later, when no node can serve a read from before them. The next batch does not wait
+// for that.
 func (w *writer) commit(batch []*proposal) {
 	n := w.node
-	timestamp, errClock := w.clock.Next(func(wanted int64) (int64, error) { return n.clockGuard.Limit(n.life.Ctx, wanted) })
+	timestamp, errClock := w.clock.Next(func(wanted int64) (int64, error) {
+		return n.clockGuard.Limit(n.life.Ctx, wanted)
+	})
 	futures := make([]raft.ApplyFuture, len(batch))
 	for i, p := range batch {
-		if p.claimed.Swap(true) { // nobody waits for it
+		if p.claimed.Swap(true) { // the caller has given up
 			w.finish(p, attempt{})
 			continue
 		}
@@ -68,7 +71,8 @@ func (w *writer) commit(batch []*proposal) {
 			continue
 		}
 		data := clockguard.WithTimestamp(p.command, timestamp)
-		futures[i] = n.raft.Apply(data, max(time.Until(p.deadline), time.Millisecond)) // 0 would be no limit
+		// 0 would mean no timeout
+		futures[i] = n.raft.Apply(data, max(time.Until(p.deadline), time.Millisecond))
 	}
 	for i, p := range batch {
 		if futures[i] == nil {
@@ -79,7 +83,7 @@ func (w *writer) commit(batch []*proposal) {
 			w.finish(p, a)
 			continue
 		}
-		// Refusals wait for the other nodes as well: they tell of the state.
+		// A rejection by the store also waits for the other nodes, because it reveals something about the state.
 		n.leases.layer.Await(a.term, a.index, func(err error) {
 			if err != nil {
 				a = attempt{outcome: outcomeUnknown, reason: err}
@@ -90,21 +94,21 @@ func (w *writer) commit(batch []*proposal) {
 	n.leases.wakeLoop()
 }
 
-// finish ends a proposal.
+// finish delivers the outcome of a proposal and releases its reservation.
 func (w *writer) finish(p *proposal, a attempt) {
 	w.node.raft.InFlight.End()
 	w.pending.Add(-1)
 	p.done <- a
 }
 
-// awaitApply waits for a future and sorts its end into decided, not started and
-// unknown.
+// awaitApply waits for a Raft future and classifies its outcome as decided, not started or unknown.
 func awaitApply(f raft.ApplyFuture) attempt {
 	err := f.Error()
 	switch {
 	case err == nil:
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
-		// Raft did not take the entry: these are answered before it enters the log.
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress),
+		errors.Is(err, raft.ErrEnqueueTimeout):
+		// Raft returns these errors before the entry enters the log.
 		return attempt{outcome: outcomeNotLeader, reason: err}
 	default:
 		return attempt{outcome: outcomeUnknown, reason: err}

@@ -12,23 +12,24 @@ import (
 	"meridian/store/storepb"
 )
 
-// writeQueue makes batches of writes: what arrives while one batch has its turn goes with the next. A write alone does not wait, and
-// many share a call to the leader, and the syncs of log and state on every node, which is where the time of a region that is
-// written to goes. Raft by itself shares only what arrives while the leader appends to its log.
+// writeQueue batches writes: all that arrive while one batch is being dispatched go into the next. A lone write does
+// not wait. Under load, many writes share one RPC to the leader and one fsync of the log and of the state on every
+// node, which is where a busy region spends its time. Raft alone batches only the writes that arrive while the leader
+// appends to its log.
 type writeQueue struct {
-	dispatch func(to *raftnode.Leader) // takes a batch, and returns when the next may go
+	dispatch func(to *raftnode.Leader) // takes one batch, and returns when the next may start
 
 	mu      sync.Mutex
 	waiting []*proposal
 	running bool
 }
 
-// proposal is a write that waits for its turn, then for its end.
+// proposal is one attempt at a write, from entering the queue until its outcome is known.
 type proposal struct {
-	command  []byte           // without its stamp
-	to       *raftnode.Leader // nil: this node leads
+	command  []byte           // encoded, without a timestamp
+	to       *raftnode.Leader // nil if this node leads
 	deadline time.Time
-	claimed  atomic.Bool // by whoever is first: the writer, or the caller that gives up
+	claimed  atomic.Bool // set by the writer that dispatches it, or first by a caller that gives up
 	done     chan attempt
 }
 
@@ -36,7 +37,7 @@ func newProposal(command []byte, deadline time.Time) *proposal {
 	return &proposal{command: command, deadline: deadline, done: make(chan attempt, 1)}
 }
 
-// outcome is what one attempt to propose came to.
+// outcome classifies the result of one attempt to propose.
 type outcome = clusterpb.Proposed_Outcome
 
 const (
@@ -48,28 +49,28 @@ const (
 	outcomeRejected  = clusterpb.Proposed_OUTCOME_REFUSED
 )
 
-// attempt is the outcome with what belongs to it.
+// attempt is the outcome of one attempt to propose, with its details.
 type attempt struct {
 	outcome outcome
-	result  *storepb.Result // of decided
-	term    uint64          // of the log entry, of decided
-	index   uint64          // the same
-	reason  error           // of all others
+	result  *storepb.Result // set for outcomeDecided
+	term    uint64          // term of the log entry, for outcomeDecided
+	index   uint64          // index of the log entry, for outcomeDecided
+	reason  error           // set for all other outcomes
 }
 
-// add puts a proposal in the queue.
+// add appends a proposal to the queue and starts the dispatch loop if it is not running.
 func (q *writeQueue) add(p *proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, p)
 	if !q.running {
 		q.running = true
-		// The node does not wait for it: Raft may never answer, see futures.
+		// Shutdown does not wait for this goroutine, because Raft may never resolve a future (see raftnode.InFlight).
 		go q.run()
 	}
 }
 
-// run gives turn after turn until the queue is empty.
+// run dispatches batches until the queue is empty.
 func (q *writeQueue) run() {
 	for {
 		q.mu.Lock()
@@ -85,7 +86,8 @@ func (q *writeQueue) run() {
 	}
 }
 
-// takeBatch returns the first proposals that are for one leader, up to so many with so many bytes.
+// takeBatch removes and returns the proposals at the head of the queue that are for the same leader, up to maxCount
+// proposals and the given number of bytes. The first proposal is returned even if it is larger.
 func (q *writeQueue) takeBatch(maxCount, bytes int) []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,8 +104,8 @@ func (q *writeQueue) takeBatch(maxCount, bytes int) []*proposal {
 	return batch
 }
 
-// wait returns what came of the proposal. One that still waits for its turn when
-// ctx or the node ends is taken back.
+// wait returns the outcome of the proposal. If ctx or the node's context is done first, a proposal that is still queued
+// is withdrawn and counts as not started; one that was dispatched has an unknown outcome.
 func (p *proposal) wait(ctx, node context.Context) attempt {
 	var reason error
 	select {
@@ -118,7 +120,7 @@ func (p *proposal) wait(ctx, node context.Context) attempt {
 		return attempt{outcome: outcomeNotLeader, reason: fmt.Errorf("waiting behind other writes: %w", reason)}
 	}
 	select {
-	case a := <-p.done: // it came at the same time
+	case a := <-p.done: // the outcome arrived at the same moment
 		return a
 	default:
 		return attempt{outcome: outcomeUnknown, reason: reason}

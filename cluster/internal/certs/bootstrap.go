@@ -8,14 +8,17 @@ import (
 	"meridian/store/storepb"
 )
 
-// founding are the authorities of a new region. They wait beside the log, wrapped by the root key, until there is a keyring.
+// BootstrapCAs are the CAs of a new region. Until the region has a keyring, they are stored in raft.db, wrapped by the
+// root key.
 type BootstrapCAs struct{ Nodes, API KeyPair }
 
+// KeyPair is a CA's certificate chain with its private key in plaintext.
 type KeyPair struct{ Chain, Key []byte }
 
+// BootstrapAAD returns the associated data with which the root key wraps BootstrapCAs.
 func BootstrapAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
 
-// Generate makes an authority, and the first certificate by it.
+// Generate creates a CA, stores it in p, and issues its first certificate for key, with the subject of r.
 func (p *KeyPair) Generate(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
 	a, err := NewCA(cfg, r.Use)
 	if err == nil {
@@ -29,6 +32,7 @@ func (p *KeyPair) Generate(cfg *Config, r *authority.Renewer, key crypto.PublicK
 	return IssueWith(a, p.Chain, r.Subject, cfg.CertNow())
 }
 
+// Wrap returns the CA as a record for the replicated state, with its key wrapped by the keyring.
 func (p *KeyPair) Wrap(cas CAs) (*storepb.Authority, error) {
 	a, err := authority.Parse(p.Chain, p.Key, nil)
 	if err != nil {

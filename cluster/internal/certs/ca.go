@@ -1,3 +1,8 @@
+// Package certs issues and renews the certificates of a node from the region's CAs.
+//
+// A region may hold two CAs in its replicated state, one for the nodes and one for the API, with their keys wrapped by
+// the keyring. [CAs] wraps and unwraps them. Every unsealed node can do that, so each node's [Rotator] renews its own
+// certificates without calling another node.
 package certs
 
 import (
@@ -11,9 +16,20 @@ import (
 	"meridian/store/storepb"
 )
 
-// previousCAOverlap is for how long clients on the hosts also trust the API's last authority: the nodes do not change over at one instant.
+// previousCAOverlap is how long clients on the hosts continue to trust the API's previous CA, because the nodes do not
+// all switch at the same instant.
 const previousCAOverlap = time.Hour
 
+// CAs wraps and unwraps the region's CAs with the keyring.
+type CAs struct {
+	cfg  *Config
+	ring keys.Ring
+}
+
+// NewCAs returns a CAs that uses ring.
+func NewCAs(cfg *Config, ring keys.Ring) CAs { return CAs{cfg, ring} }
+
+// caRecord returns the region's CA for a use, or nil if it has none.
 func caRecord(r *storepb.Roster, use authority.Use) *storepb.Authority {
 	if use == authority.Nodes {
 		return r.Nodes
@@ -21,13 +37,7 @@ func caRecord(r *storepb.Roster, use authority.Use) *storepb.Authority {
 	return r.Api
 }
 
-// authorities seals and opens those of a roster.
-type CAs struct {
-	cfg  *Config
-	ring keys.Ring
-}
-
-// Issue makes a new node's certificate.
+// Issue issues a certificate for a new node from the region's CA for a use. That CA must exist.
 func (c CAs) Issue(desired *storepb.Roster, use authority.Use, s authority.Subject) (join.Issued, error) {
 	a, trusted, err := c.Unwrap(desired, use)
 	if err != nil {
@@ -36,11 +46,12 @@ func (c CAs) Issue(desired *storepb.Roster, use authority.Use, s authority.Subje
 	return IssueWith(a, trusted, s, c.cfg.CertNow())
 }
 
+// NewCA generates a CA that is named after the region and its use.
 func NewCA(cfg *Config, use authority.Use) (*authority.Authority, error) {
 	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.CertNow())
 }
 
-// Wrap makes the record of an authority.
+// Wrap returns a CA as a record for the replicated state, with its key wrapped by the keyring.
 func (c CAs) Wrap(a *authority.Authority) (*storepb.Authority, error) {
 	key, err := a.Key()
 	if err != nil {
@@ -52,8 +63,8 @@ func (c CAs) Wrap(a *authority.Authority) (*storepb.Authority, error) {
 	return record, err
 }
 
-// Unwrap returns an authority that the roster has, and what is to be trusted for it. Between nodes that is not its root, under which
-// a company has others.
+// Unwrap returns the region's CA for a use, which must exist, and the encoded certificates that peers should trust for
+// it. Nodes trust the CA's own certificate and not its root, because a company may have other CAs under the same root.
 func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
 	record := caRecord(r, use)
 	key, err := c.ring.Unwrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), record.Wrapped)
@@ -73,15 +84,24 @@ func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.Authorit
 	return a, authority.Encode(a.Root()), nil
 }
 
+// IssueWith issues a certificate from a, and returns it together with the certificates to trust.
 func IssueWith(a *authority.Authority, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
 	certs, err := a.Issue(s, now, authority.Lifetime)
 	if err != nil {
-		return join.Issued{}, roster.Refuse("the authority can't make a certificate for %s %v: %v. Give other names, or import another authority", s.Node, s.Hosts, err)
+		return join.Issued{}, roster.Refuse(
+			"the authority can't make a certificate for %s %v: %v. Give other names, or import another authority",
+			s.Node, s.Hosts, err,
+		)
 	}
-	return join.Issued{Certificate: authority.Encode(certs...), Trusted: trusted, Authority: authority.Fingerprint(a.Certificate())}, nil
+	return join.Issued{
+		Certificate: authority.Encode(certs...),
+		Trusted:     trusted,
+		Authority:   authority.Fingerprint(a.Certificate()),
+	}, nil
 }
 
-// ForExternalCert is what a node gets that has its own certificate: it leaves that alone as long as this is the authority, or none is.
+// ForExternalCert returns the result for a node that brings its own certificate. It holds only the fingerprint of the
+// region's current CA, if there is one. The node leaves its certificate alone until that CA changes.
 func ForExternalCert(record *storepb.Authority) (join.Issued, error) {
 	if record == nil {
 		return join.Issued{}, nil
@@ -92,5 +112,3 @@ func ForExternalCert(record *storepb.Authority) (join.Issued, error) {
 	}
 	return join.Issued{Authority: authority.Fingerprint(chain[0])}, nil
 }
-
-func NewCAs(cfg *Config, ring keys.Ring) CAs { return CAs{cfg, ring} }

@@ -20,17 +20,31 @@ import (
 	"meridian/store/storepb"
 )
 
-// checkInterval is the time between two looks at the certificates.
+// checkInterval is the time between two checks of the certificates.
 const checkInterval = time.Minute
 
-// certificates keeps a node's certificates fresh. It asks nobody: every node that is unsealed can open the authorities.
+// Rotator renews a node's cluster and API certificates before they expire, and when the region's CA changes.
 type Rotator struct {
 	CAs
 	env    Env
-	due    chan struct{}
-	status atomic.Pointer[protocol.CertificateStatus]
+	due    chan struct{}                              // wakes Run
+	status atomic.Pointer[protocol.CertificateStatus] // nil before the first check
 
-	mu sync.Mutex
+	mu sync.Mutex // serializes checks
+}
+
+// Config says where a node's certificates are stored and which names they carry.
+type Config struct {
+	NodeID       string
+	Region       string
+	DataDir      string
+	NodeCertFile string
+	NodeCAFile   string
+	APICertFile  string           // empty if the API has no certificate
+	APICAFile    string           // where clients on this host find the API's CA; may be empty
+	Hosts        []string         // the names by which clients reach the API
+	Now          func() time.Time // the node's wall clock
+	CertNow      func() time.Time // the clock for the validity of certificates
 }
 
 // Env holds the parts of a running node that a Rotator uses.
@@ -48,17 +62,9 @@ type Env struct {
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
-type Config struct {
-	NodeID       string
-	Region       string
-	DataDir      string
-	NodeCertFile string
-	NodeCAFile   string
-	APICertFile  string           // empty if the API has no certificate
-	APICAFile    string           // where clients on this host find the API's CA; may be empty
-	Hosts        []string         // the names by which clients reach the API
-	Now          func() time.Time // the node's wall clock
-	CertNow      func() time.Time // the clock for the validity of certificates
+// NewRotator returns a Rotator. Call Run to start it.
+func NewRotator(cfg *Config, ring keys.Ring, env Env) *Rotator {
+	return &Rotator{CAs: NewCAs(cfg, ring), env: env, due: make(chan struct{}, 1)}
 }
 
 // Wake makes Run check the certificates now.
@@ -67,11 +73,7 @@ func (c *Rotator) Wake() { wait.Signal(c.due) }
 // Status returns the result of the last check, or nil before the first.
 func (c *Rotator) Status() *protocol.CertificateStatus { return c.status.Load() }
 
-func NewRotator(cfg *Config, ring keys.Ring, env Env) *Rotator {
-	return &Rotator{CAs: NewCAs(cfg, ring), env: env, due: make(chan struct{}, 1)}
-}
-
-// Renewers are those of a node's certificates, its own first.
+// Renewers returns the renewers of the node's cluster certificate and of its API certificate.
 func (c *Config) Renewers() (node, api *authority.Renewer) {
 	node = &authority.Renewer{
 		Use: authority.Nodes, CertFile: c.NodeCertFile, CAFile: c.NodeCAFile, DataDir: c.DataDir,
@@ -83,7 +85,8 @@ func (c *Config) Renewers() (node, api *authority.Renewer) {
 	}
 }
 
-// Ready holds a node back that renews its certificates, until it has looked at them: it may have a new address.
+// Ready returns an error until the first check has run on a node whose key is pinned, which is one that renews its
+// certificates. The node may have a new address that its certificates do not name yet.
 func (c *Rotator) Ready() error {
 	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
 		wait.Signal(c.due)
@@ -92,6 +95,7 @@ func (c *Rotator) Ready() error {
 	return nil
 }
 
+// Run checks the certificates every checkInterval, and after Wake, until the node closes.
 func (c *Rotator) Run() {
 	for pause := time.Duration(0); wait.Sleep(c.env.Life.Ctx, pause, c.due) == nil; {
 		pause = c.env.RetryInterval
@@ -110,7 +114,8 @@ func (c *Rotator) Run() {
 	}
 }
 
-// Check renews what is due. The error is why the roster could not be read; what is wrong with the files is in the answer.
+// Check renews the certificates that are due, or all of them if the request forces it. It returns an error only if the
+// CAs cannot be read from the state. Problems with the files are reported in the response.
 func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +135,8 @@ func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clus
 		response.ApiCertificate, status.API, errAPI = c.checkOne(api, desired, r.Force)
 		err = cmp.Or(err, errAPI)
 	}
-	status.Error, response.Error = nodeerr.Message(err), nodeerr.Message(err)
+	status.Error = nodeerr.Message(err)
+	response.Error = status.Error
 	if err != nil {
 		c.env.LimitedLogger.Error("a certificate is not renewed", "error", err)
 	}
@@ -138,15 +144,21 @@ func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clus
 	return response, nil
 }
 
+// checkWritable returns an error if r cannot replace its files, or shares a file with the other certificate.
 func checkWritable(r, other *authority.Renewer) error {
 	if r.CertFile == other.CertFile || r.CAFile == other.CAFile {
-		return errors.New("listen.api.tls and listen.cluster.tls name the same file: give each its own copy, and restart")
+		return errors.New(
+			"listen.api.tls and listen.cluster.tls name the same file: give each its own copy, and restart",
+		)
 	}
 	return r.Writable()
 }
 
-// checkOne renews one certificate if need be, and returns the one that is there then.
-func (c *Rotator) checkOne(r *authority.Renewer, desired *storepb.Roster, force bool) (der []byte, status protocol.CertificateEnd, err error) {
+// checkOne renews one certificate if the region has its CA and it is due. It returns the certificate that is in the
+// file afterwards.
+func (c *Rotator) checkOne(
+	r *authority.Renewer, desired *storepb.Roster, force bool,
+) (der []byte, status protocol.CertificateEnd, err error) {
 	if caRecord(desired, r.Use) != nil {
 		var outcome authority.Outcome
 		outcome, err = c.renew(r, desired, force)
@@ -160,6 +172,7 @@ func (c *Rotator) checkOne(r *authority.Renewer, desired *storepb.Roster, force 
 	return der, status, cmp.Or(err, errRead)
 }
 
+// renew renews one certificate if it is due or force is set, and then notifies the listener that uses it.
 func (c *Rotator) renew(r *authority.Renewer, desired *storepb.Roster, force bool) (authority.Outcome, error) {
 	a, trusted, err := c.Unwrap(desired, r.Use)
 	if err != nil {

@@ -1,3 +1,8 @@
+// Package clockguard assigns timestamps to commands and protects the region's time against wrong clocks.
+//
+// The region's time is the highest timestamp in its log, and it never decreases. [Clock] assigns timestamps on the
+// leader. [Guard] keeps them from running ahead of a majority's clocks, on the leader and on followers. [Monitor] lets
+// the leader do time-driven work, such as destroying keys, only while a quorum agrees on the time.
 package clockguard
 
 import (
@@ -9,37 +14,39 @@ import (
 	"meridian/cluster/internal/lease"
 )
 
-// stamps gives commands their time: the leader's wall clock, never lower than a
-// stamp before it, whatever the clock does. Commands enter the log in the order
-// of their stamps, because one goroutine stamps them and gives them to Raft.
+// Clock assigns timestamps to commands. A timestamp is the leader's wall clock, but never lower than an earlier
+// timestamp. Commands enter the log in timestamp order, because one goroutine timestamps them and passes them to Raft.
 //
-// A stamp cannot be taken back, and what the state keeps for a time it forgets by
-// stamps: nonces of writes, for one. So a wall clock that leaps forward is not
-// followed before a quorum's clocks agree with it; until then time goes on at the
-// pace of the boot clock.
+// A timestamp cannot be taken back, and the state expires data by timestamps, for example the nonces of writes. So when
+// the wall clock jumps forward, Clock does not follow until a quorum's clocks agree. Until then it advances at the pace
+// of the boot clock.
 type Clock struct {
 	now  func() time.Time
 	boot func() lease.Instant
 
 	mu         sync.Mutex
-	last       int64     // Unix milliseconds
-	anchored   bool      // the two below are known
-	anchorWall time.Time // where the wall clock was last followed to
-	anchorBoot lease.Instant
+	last       int64         // the highest timestamp so far, in Unix milliseconds
+	anchored   bool          // the next two fields are set
+	anchorWall time.Time     // the last trusted reading of the wall clock
+	anchorBoot lease.Instant // the boot clock at that reading
 }
 
+// NewClock returns a Clock that reads the wall clock from now and the boot clock from boot.
 func NewClock(now func() time.Time, boot func() lease.Instant) *Clock {
 	return &Clock{now: now, boot: boot}
 }
 
-// anchor takes a reading of the wall clock, of a moment ago, for right.
+// anchor trusts a recent reading of the wall clock.
 func (s *Clock) anchor(wall time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.anchorWall, s.anchorBoot, s.anchored = wall.Round(0), s.boot(), true
+	s.anchorWall = wall.Round(0)
+	s.anchorBoot = s.boot()
+	s.anchored = true
 }
 
-// wallTime is the wall clock's, unless that has leapt.
+// wallTime returns the wall clock, unless that has jumped ahead by more than Tolerance. In that case it returns the
+// last trusted reading plus the boot time since. The caller must hold the lock.
 func (s *Clock) wallTime() time.Time {
 	wall := s.now().Round(0)
 	at := s.boot()
@@ -54,7 +61,7 @@ func (s *Clock) wallTime() time.Time {
 	return wall
 }
 
-// Raise makes sure that later stamps are not below t.
+// Raise ensures that later timestamps are not below t.
 func (s *Clock) Raise(t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,8 +70,8 @@ func (s *Clock) Raise(t time.Time) {
 	}
 }
 
-// Next returns the next stamp. The clock may have been ahead from the start: where limit lowers its time, that of the majority is
-// followed instead.
+// Next returns the next timestamp, in Unix milliseconds. limit caps it, usually with Guard.Limit. If limit lowers it,
+// this node's clock is ahead, perhaps since the start, and Clock continues from the majority's time instead.
 func (s *Clock) Next(limit func(unixMs int64) (int64, error)) (int64, error) {
 	s.mu.Lock()
 	wanted := s.wallTime().UnixMilli()
@@ -83,19 +90,20 @@ func (s *Clock) Next(limit func(unixMs int64) (int64, error)) (int64, error) {
 	return s.last, nil
 }
 
-// timestampField is the number of a command's stamp in its message.
+// timestampField is the protobuf field number of a command's timestamp.
 const timestampField = protowire.Number(3)
 
-// WithTimestamp returns a copy of an encoded command with its stamp. In a message the
-// last value of a field counts, so a stamp from elsewhere has no effect.
+// WithTimestamp returns a copy of an encoded command with the timestamp appended. The last value of a protobuf field
+// wins, so a timestamp that the sender has set has no effect.
 func WithTimestamp(command []byte, unixMs int64) []byte {
-	const maxFieldSize = 11 // bytes of the field
+	const maxFieldSize = 11 // the tag and a varint
 	out := append(make([]byte, 0, len(command)+maxFieldSize), command...)
 	out = protowire.AppendTag(out, timestampField, protowire.VarintType)
 	return protowire.AppendVarint(out, uint64(unixMs))
 }
 
-// readTimestamp reads the stamp of an encoded command, and no more of it. What is malformed is never applied.
+// readTimestamp returns the timestamp of an encoded command without decoding the rest. It stops at malformed data,
+// because such a command is never applied.
 func readTimestamp(command []byte) (unixMs int64) {
 	for {
 		number, kind, size := protowire.ConsumeField(command)

@@ -19,19 +19,24 @@ import (
 	"meridian/store"
 )
 
-// maxLead is how far a stamp may be ahead of a clock that confirms it.
+// maxLead is how far a timestamp may be ahead of the clock of a node that accepts it.
 const maxLead = 3 * Tolerance
 
-// horizon keeps the region's time from running ahead of a majority's clocks, from store.GuardLevel on. Anybody with a node's
-// certificate can speak as a leader, so followers judge the stamps of entries before Raft sees them; and a leader gives none that
-// they would refuse. Times are Unix milliseconds.
+// Guard keeps the region's time from running ahead of a majority's clocks. It is active from feature level
+// store.GuardLevel on.
+//
+// An attacker with a node's certificate can act as a leader, so followers check the timestamps of entries before Raft
+// sees them. A leader assigns no timestamp that they would reject. Times are in Unix milliseconds.
 type Guard struct {
-	cfg       GuardConfig
-	promised  highWater
+	cfg GuardConfig
+	// promised is the highest limit that this node has reported. It stays valid when the clock is set back, because a
+	// leader relies on it.
+	promised highWater
+	// confirmed is the highest timestamp that a majority of the voters is known to accept.
 	confirmed highWater
 }
 
-// Config holds the settings and dependencies of a Guard.
+// GuardConfig holds the settings and dependencies of a Guard.
 type GuardConfig struct {
 	NodeID        string
 	Heartbeat     time.Duration // timeout for asking the voters
@@ -43,12 +48,15 @@ type GuardConfig struct {
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
+// NewGuard returns the Guard of a node.
 func NewGuard(cfg GuardConfig) *Guard {
 	return &Guard{cfg: cfg}
 }
 
+// highWater is an atomic value that only increases.
 type highWater struct{ atomic.Int64 }
 
+// raise sets the value to at least to, and returns the new value.
 func (w *highWater) raise(to int64) int64 {
 	for {
 		if old := w.Load(); old >= to || w.CompareAndSwap(old, to) {
@@ -57,17 +65,19 @@ func (w *highWater) raise(to int64) int64 {
 	}
 }
 
-// Enabled reports whether the region has store.GuardLevel.
+// Enabled reports whether the region has reached feature level store.GuardLevel.
 func Enabled(s *store.Store) (bool, error) {
 	region, _, err := s.Region()
 	return region.FeatureLevel >= store.GuardLevel, err
 }
 
+// clockLimit returns this node's clock plus maxLead, or an earlier result if that is higher.
 func (h *Guard) clockLimit() int64 {
 	return h.promised.raise(h.cfg.Now().Add(maxLead).UnixMilli())
 }
 
-// LocalLimit returns the latest stamp that this node confirms. One that its state has reached moves nothing.
+// LocalLimit returns the highest timestamp that this node accepts: its clock plus the allowed skew, or the last applied
+// timestamp if that is later. Accepting the latter does not advance the region's time.
 func (h *Guard) LocalLimit() (int64, error) {
 	last, err := store.FromView(h.cfg.Store, LastTimestamp)
 	return max(h.clockLimit(), last.UnixMilli()), err
@@ -75,7 +85,8 @@ func (h *Guard) LocalLimit() (int64, error) {
 
 var errNoClocks = errors.New("cluster: no majority of the voters has told its time")
 
-// Limit returns a stamp if a majority confirms it, else the latest that one does. It asks only where it has to.
+// Limit returns timestamp if a majority of the voters accepts it, and otherwise the highest timestamp that a majority
+// accepts. It asks the voters only if earlier responses do not settle the question.
 func (h *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
 	if timestamp <= h.confirmed.Load() {
 		return timestamp, nil
@@ -92,9 +103,11 @@ func (h *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
 	for _, v := range voters {
 		h.cfg.Life.Go(func() { responses <- h.voterLimit(ctx, v.ID) })
 	}
+	// limits stays sorted, with a zero for each voter that has not responded. Its lower median is the highest value
+	// that a majority accepts.
 	for left := len(voters); left > 0 && reached < timestamp; left-- {
 		select {
-		case limits[0] = <-responses: // in place of one of the zeros
+		case limits[0] = <-responses: // replaces one of the zeros
 		case <-ctx.Done():
 		}
 		slices.Sort(limits)
@@ -106,7 +119,7 @@ func (h *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
 	return min(timestamp, h.confirmed.raise(reached)), nil
 }
 
-// voterLimit returns the latest stamp that a voter confirms, 0 if it does not say.
+// voterLimit returns the highest timestamp that a voter accepts, or 0 if the voter does not respond.
 func (h *Guard) voterLimit(ctx context.Context, id string) int64 {
 	if id != h.cfg.NodeID {
 		if response, err := h.cfg.Peers.Client(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
@@ -118,7 +131,8 @@ func (h *Guard) voterLimit(ctx context.Context, id string) int64 {
 	return 0
 }
 
-// CheckEntries refuses entries with a stamp that neither this node confirms nor a majority: one clock that is slow stops nothing.
+// CheckEntries returns an error if entries carry a timestamp that neither this node nor a majority accepts. Asking the
+// majority ensures that one slow clock does not stop replication.
 func (h *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	var latest int64
 	for _, e := range entries {
@@ -131,10 +145,16 @@ func (h *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	}
 	limit, err := h.Limit(ctx, latest)
 	if err == nil && limit < latest {
-		err = fmt.Errorf("cluster: no majority of the voters' clocks confirms the stamp %s", time.UnixMilli(latest).UTC().Format(time.RFC3339))
-		h.cfg.LimitedLogger.Error("entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err)
+		err = fmt.Errorf(
+			"cluster: no majority of the voters' clocks confirms the stamp %s",
+			time.UnixMilli(latest).UTC().Format(time.RFC3339),
+		)
+		h.cfg.LimitedLogger.Error(
+			"entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err,
+		)
 	}
 	return err
 }
 
+// LastTimestamp returns the timestamp of the last applied command, in the form that store.FromView takes.
 func LastTimestamp(v *store.View) (time.Time, error) { return v.LastStamp(), nil }

@@ -8,21 +8,21 @@ import (
 	"meridian/cluster/internal/quorum"
 )
 
-// clockTolerance: no key is destroyed or rotated, and no material expires, unless a quorum of the
+// Tolerance is the allowed clock skew. No key is destroyed or rotated, and no material expires, unless a quorum of the
 // voters has a wall clock this close to the leader's.
 const Tolerance = 5 * time.Minute
 
-// clockWatch compares the leader's clock with the other voters' and raises an
-// alarm when no quorum of them is close to it.
+// Monitor compares the leader's clock with those of the other voters during one term, and raises an alarm when no
+// quorum is close to it.
 //
-// Stamps are given all the same: a leader whose clock is wrong keeps stamping
-// writes, within the horizon, until somebody sees to the alarm.
+// Writes continue during the alarm: a leader with a wrong clock keeps assigning timestamps, within the limits of the
+// Guard, until an operator fixes the clock.
 type Monitor struct {
 	cfg     MonitorConfig
-	alarmed bool
+	alarmed bool // used only by AgreedTime
 }
 
-// Config holds the settings and dependencies of a Monitor.
+// MonitorConfig holds the settings and dependencies of a Monitor.
 type MonitorConfig struct {
 	Term      context.Context // done when the leader's term closes
 	Confirmer *quorum.Confirmer
@@ -34,11 +34,13 @@ type MonitorConfig struct {
 	Logger    *slog.Logger
 }
 
+// NewMonitor returns the Monitor for one term.
 func NewMonitor(cfg MonitorConfig) *Monitor {
 	return &Monitor{cfg: cfg}
 }
 
-// AgreedTime returns the time if a quorum of the voters, asked now, agrees on it.
+// AgreedTime asks the voters for their clocks and returns the current time if a quorum agrees on it. It raises or
+// clears the alarm accordingly. It must not be called concurrently.
 func (w *Monitor) AgreedTime() (time.Time, bool) {
 	agreed, err := w.agreeOnTime()
 	switch {
@@ -47,7 +49,11 @@ func (w *Monitor) AgreedTime() (time.Time, bool) {
 	case err != nil:
 		w.cfg.SetAlarm(true)
 		if !w.alarmed {
-			w.cfg.Logger.Error("no quorum of the voters has a clock close to the leader's: no key is rotated or destroyed and no material expires until one has", "limit", Tolerance, "error", err)
+			w.cfg.Logger.Error(
+				"no quorum of the voters has a clock close to the leader's: "+
+					"no key is rotated or destroyed and no material expires until one has",
+				"limit", Tolerance, "error", err,
+			)
 		}
 		w.alarmed = true
 		return time.Time{}, false
@@ -60,7 +66,8 @@ func (w *Monitor) AgreedTime() (time.Time, bool) {
 	return agreed, true
 }
 
-// CheckBeforeDeletion refuses to schedule a deletion by a clock that no quorum agrees with: one that is behind would shorten the wait.
+// CheckBeforeDeletion returns an error unless a quorum agrees with the leader's clock. It guards the scheduling of a
+// key deletion, whose waiting period a slow clock would shorten. Below store.GuardLevel it checks nothing.
 func (w *Monitor) CheckBeforeDeletion() error {
 	on, err := Enabled(w.cfg.Guard.cfg.Store)
 	if on {
@@ -69,23 +76,25 @@ func (w *Monitor) CheckBeforeDeletion() error {
 	return err
 }
 
-// agreeOnTime asks the voters, and has the stamps follow a time that a quorum agrees on.
+// agreeOnTime asks the voters for their clocks. If a quorum agrees with this node's, it makes Clock and Guard trust
+// that time and returns it.
 func (w *Monitor) agreeOnTime() (time.Time, error) {
 	ctx, cancel := context.WithTimeout(w.cfg.Term, 4*w.cfg.Heartbeat)
 	defer cancel()
-	// Without the monotonic clock, which hides a wall clock that is set.
+	// Round(0) strips the monotonic reading, which would hide a change of the wall clock.
 	before := w.cfg.Now().Round(0)
 	if err := w.cfg.Confirmer.ConfirmClocks(ctx, w.cfg.Term, Tolerance); err != nil {
 		return time.Time{}, err
 	}
 	after := w.cfg.Now().Round(0)
-	// The clock may have been set while the voters were asked: what was due on
-	// one side of it only is left for the next look.
+	// The clock may have been set while the voters were asked. Using the earlier reading leaves work that is due by
+	// only one of them for the next check.
 	agreed := before
 	if after.Before(before) {
 		agreed = after
 	}
 	w.cfg.Clock.anchor(agreed)
-	w.cfg.Guard.confirmed.raise(agreed.Add(Tolerance).UnixMilli()) // less than each has just promised; so no write has to ask
+	// This is below the limit that each agreeing voter has just promised, and it saves writes from asking again.
+	w.cfg.Guard.confirmed.raise(agreed.Add(Tolerance).UnixMilli())
 	return agreed, nil
 }

@@ -5,17 +5,19 @@ import (
 	"time"
 )
 
-// buildRecord is what a data folder knows of the builds that ran on it.
+// buildRecord is the stored history of the builds that have run on a data directory.
 type buildRecord struct {
-	Level uint32 `json:"level"` // feature level that the build knew
-	Since int64  `json:"since"` // Unix seconds from which on builds of that level ran; 0: always
-	Start uint64 `json:"start"` // count of the process that wrote this
+	Level uint32 `json:"level"` // the feature level that the build supports
+	Since int64  `json:"since"` // Unix seconds since which only builds of that level have run; 0: always
+	Start uint64 `json:"start"` // sequence number of the process that wrote the record
 }
 
-// RecordBuild notes that a build runs on the folder, and returns since when only
-// builds have that know its feature level. A process that left no note was of the
-// first release. written is when the region last was: a clock that is not set yet must
-// not make the build old.
+// RecordBuild records that process number start runs a build that supports a feature level. It returns the time since
+// which only builds that support this level have run on the directory. A process that left no record was of the first
+// release.
+//
+// lastWrite is the timestamp of the region's last write. It is a lower bound for now, so that a clock that is not set
+// yet cannot make the build look old.
 func (id *Identity) RecordBuild(start uint64, level uint32, now, lastWrite time.Time) (since time.Time, err error) {
 	if now.Before(lastWrite) {
 		now = lastWrite
@@ -26,7 +28,7 @@ func (id *Identity) RecordBuild(start uint64, level uint32, now, lastWrite time.
 	}
 	var last buildRecord
 	if json.Unmarshal(text, &last) != nil {
-		last = buildRecord{} // there is none
+		last = buildRecord{} // there is no record yet
 	}
 	record := buildRecord{Level: level, Since: now.Unix(), Start: start}
 	if start == 1 {
@@ -42,4 +44,5 @@ func (id *Identity) RecordBuild(start uint64, level uint32, now, lastWrite time.
 	return time.Unix(record.Since, 0), id.Stable.Set([]byte(keyBuild), text)
 }
 
+// BuildAge returns for how long only builds that support this build's feature level have run on the directory.
 func (id *Identity) BuildAge(now time.Time) time.Duration { return now.Sub(id.BuildSince) }

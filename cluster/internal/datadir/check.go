@@ -9,9 +9,8 @@ import (
 	"meridian/store"
 )
 
-// CheckAfterCrash marks the node as running. If the marker of the last run is still
-// there, that run did not stop cleanly, and the whole state is checked in the
-// background, a while after the start so that answers come first.
+// CheckAfterCrash creates the marker of a running node. If the marker still exists, the last run did not stop cleanly,
+// and the whole state is checked in the background. The check starts after delay, so that serving requests comes first.
 func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 	crashed, err := d.env.Disk.Marked(RunningMarker)
 	if err != nil {
@@ -38,7 +37,8 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 	return nil
 }
 
-// checkWithMarker is checkState with a marker, for the next start, that it is under way.
+// checkWithMarker runs checkState with a marker on disk, so that the next start knows if the process died during the
+// check.
 func (d *Dir) checkWithMarker(ctx context.Context) error {
 	call := d.env.Disk.Enter("marker: state is read")
 	_, err := d.env.Disk.CountUp(readingMarker)
@@ -52,8 +52,8 @@ func (d *Dir) checkWithMarker(ctx context.Context) error {
 	return errors.Join(err, d.env.Disk.Unmark(readingMarker))
 }
 
-// checkState checks the whole state, but for the file's own structure where the
-// disk has no room for the copy that takes.
+// checkState verifies the whole state. It skips the structure of the file if the disk has no space for the copy that
+// this needs.
 func (d *Dir) checkState(ctx context.Context) error {
 	size, err := d.Store.Size()
 	if err != nil {
@@ -64,7 +64,10 @@ func (d *Dir) checkState(ctx context.Context) error {
 		return err
 	}
 	if free < uint64(size)+d.cfg.Disk.MinFree {
-		d.cfg.Logger.Warn("the disk has no room to check the structure of the state file: only its records are checked", "free_bytes", free, "needed_bytes", size)
+		d.cfg.Logger.Warn(
+			"the disk has no room to check the structure of the state file: only its records are checked",
+			"free_bytes", free, "needed_bytes", size,
+		)
 		return d.Store.CheckRecords(ctx)
 	}
 	return d.Store.Check(ctx)

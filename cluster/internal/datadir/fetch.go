@@ -23,17 +23,24 @@ import (
 	"meridian/cluster/wait"
 )
 
-// fetchStallTimeout bounds the wait for the next piece of a state, and for the
-// first while the sender makes a snapshot.
+// reportInterval is how often a node logs that it is still waiting for a snapshot.
+const reportInterval = 5 * time.Second
+
+// fetchStallTimeout limits the wait for each chunk of a snapshot, including the first, for which the sender may have to
+// take the snapshot.
 const fetchStallTimeout = 30 * time.Second
 
-// fetchSnapshot gets a snapshot of another node that covers what this node's log does
-// not, and keeps it as a snapshot of its own. It asks all of them, for as long
-// as ctx allows: until one is there the node takes no part in the region.
+// fetchSnapshot downloads a snapshot that covers the entries missing from this node's log, and stores it as a local
+// snapshot. It asks all other members repeatedly until one succeeds or ctx is done. The node does not join Raft
+// meanwhile.
 func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	others := d.Members.Others(d.cfg.NodeID)
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", nodeerr.ErrLogGap, d.first)
+		return fmt.Errorf(
+			"%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; "+
+				"restore a backup: meridian backup restore",
+			nodeerr.ErrLogGap, d.first,
+		)
 	}
 	d.env.Metrics.fetching.Set(1)
 	defer d.env.Metrics.fetching.Set(0)
@@ -44,7 +51,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	retry := wait.Backoff{Least: 200 * time.Millisecond, Most: 5 * time.Second}
 	var reported time.Time
 	for {
-		reasons := make(map[string]error) // id: why not from there
+		reasons := make(map[string]error) // by node id
 		for _, i := range mathrand.Perm(len(others)) {
 			v := others[i]
 			err := d.fetchFrom(ctx, clients.Client(v.ID))
@@ -58,7 +65,9 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 		d.env.Life.SetPhase(phase)
 		if time.Since(reported) > reportInterval {
 			reported = time.Now()
-			d.cfg.Logger.Error("the state is lost and no other node gives one yet", "must_cover", d.minSnapshotIndex(), "phase", phase)
+			d.cfg.Logger.Error(
+				"the state is lost and no other node gives one yet", "must_cover", d.minSnapshotIndex(), "phase", phase,
+			)
 		}
 		if !retry.Wait(ctx) {
 			return fmt.Errorf("waiting for a state from %v: %w", reasons, ctx.Err())
@@ -66,8 +75,8 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	}
 }
 
-// fetchFrom takes the state of one node into this node's snapshots. What it
-// holds is checked when it is restored.
+// fetchFrom downloads the snapshot of one peer into the local snapshot store. Its content is verified later, when it is
+// restored.
 func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -89,7 +98,9 @@ func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) err
 	if err := d.Identity.BindCluster(h.ClusterId, h.DataEpoch); err != nil {
 		return err
 	}
-	sink, err := d.Log.Snapshots.Create(raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, snapshot.PeerEncoder)
+	sink, err := d.Log.Snapshots.Create(
+		raft.SnapshotVersionMax, h.Index, h.Term, configuration, h.ConfigurationIndex, snapshot.PeerEncoder,
+	)
 	if err != nil {
 		return err
 	}
@@ -99,12 +110,14 @@ func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) err
 	return sink.Close()
 }
 
-// checkHeader judges what another node offers.
+// checkHeader checks that an offered snapshot belongs to this cluster and is recent enough, and returns its Raft
+// configuration.
 func checkHeader(h *clusterpb.StateHeader, d *contents) (c raft.Configuration, err error) {
 	switch {
 	case h == nil:
 		return c, errors.New("no header")
-	case len(h.ClusterId) == 0 || d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
+	case len(h.ClusterId) == 0 ||
+		d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
 		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", keys.ErrForeign, h.ClusterId, h.DataEpoch)
 	case h.Index < d.minSnapshotIndex():
 		return c, fmt.Errorf("it is at %d", h.Index)
@@ -112,15 +125,18 @@ func checkHeader(h *clusterpb.StateHeader, d *contents) (c raft.Configuration, e
 		return c, errors.New("no configuration")
 	}
 	defer func() {
-		if r := recover(); r != nil { // Raft's decoder knows no errors
+		if r := recover(); r != nil { // Raft's decoder panics on malformed input
 			err = fmt.Errorf("configuration: %v", r)
 		}
 	}()
 	return raft.DecodeConfiguration(h.Configuration), nil
 }
 
-// receiveState copies a stream's data, all of it or nothing that counts.
-func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse], to io.Writer, size uint64, onProgress func()) error {
+// receiveState copies the data of a stream to a writer and calls onProgress for each chunk. It fails unless exactly
+// size bytes arrive.
+func receiveState(
+	stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse], to io.Writer, size uint64, onProgress func(),
+) error {
 	var received uint64
 	for {
 		m, err := stream.Recv()
@@ -143,7 +159,7 @@ func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse
 	}
 }
 
-// fetchingPhase says why no other node has given its state yet.
+// fetchingPhase returns the start-up phase that lists why each peer has not provided a snapshot.
 func fetchingPhase(failures map[string]error) string {
 	reasons := make(map[string]string, len(failures))
 	for id, err := range failures {
@@ -151,6 +167,3 @@ func fetchingPhase(failures map[string]error) string {
 	}
 	return "rebuilding: waits for the state from " + lifecycle.ListReasons(reasons)
 }
-
-// reportInterval is how often a node that waits for others says so.
-const reportInterval = 5 * time.Second

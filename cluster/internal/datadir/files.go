@@ -11,28 +11,33 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// HasData reports whether a node has ever started on a folder.
+// HasData reports whether a node has ever started on a data directory.
 func HasData(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, StateFile))
 	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
 	return err == nil || errSnapshots == nil
 }
 
-// Exists reports whether a file may be there. Whoever opens it learns what else is wrong.
+// Exists reports whether the file at the joined path may exist. Any error other than "not found" counts as existing,
+// and is left for the code that opens the file.
 func Exists(path ...string) bool {
 	_, err := os.Stat(filepath.Join(path...))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// CheckUnused refuses such a folder to a new node.
+// CheckUnused returns an error if a node has ever started on a data directory.
 func CheckUnused(dir string) error {
 	if HasData(dir) {
-		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", dir)
+		return fmt.Errorf(
+			"%s has the data of a node: move it away if that is not needed any more, "+
+				"or name another folder with --set node.data=FOLDER",
+			dir,
+		)
 	}
 	return nil
 }
 
-// InUse reports whether a node runs on a folder.
+// InUse reports whether a node is running on a data directory.
 func InUse(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, raftlog.File))
 	if err != nil {
@@ -42,10 +47,14 @@ func InUse(dir string) bool {
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) // bbolt's lock
 }
 
-// RequireLog refuses an empty data folder to a node that is not to form a region.
+// RequireLog returns ErrNoLog if a data directory has neither a Raft log nor staged files. Only a node that is to form
+// a region may start on such a directory.
 func RequireLog(dir string) error {
 	if Exists(dir, raftlog.File) || Exists(dir, StagedDir) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", raftlog.ErrNoLog, dir, raftlog.StaysAway)
+	return fmt.Errorf(
+		"%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s",
+		raftlog.ErrNoLog, dir, raftlog.StaysAway,
+	)
 }

@@ -17,59 +17,63 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// Names in the data folder.
+// Files in the data directory.
 const (
 	StateFile     = "state.db"
-	RunningMarker = "running" // there from start to clean stop
+	RunningMarker = "running" // exists from a start until a clean stop
 
 	// Why the last run ended, for the next start.
-	CorruptMarker = "state.damaged" // the state must be set aside
-	SuspectMarker = "state.suspect" // it must be checked
-	DiffersMarker = "state.differs" // it must be set aside, and snapshots of it too
+	// These markers tell the next start why the last run ended.
+	CorruptMarker = "state.damaged" // the state must be quarantined
+	SuspectMarker = "state.suspect" // the state must be checked
+	DiffersMarker = "state.differs" // the state and its snapshots must be quarantined
 
-	// There while all of the state is read, or it is opened: a byte for each run
-	// that ended meanwhile.
+	// readingMarker exists while the state is opened or checked. It has one byte for each run that died meanwhile.
 	readingMarker = "state.reading"
 )
 
-// Keys of the identity, beside Raft's own in the conf bucket of raft.db. They
-// lie there so that a fresh raft.db can never pass for the old one.
+// Keys of the identity. They are stored with Raft's own values in the conf bucket of raft.db, so that a fresh raft.db
+// can never be mistaken for the old one.
 const (
 	keyNode          = "meridian.node"
 	keyIncarnation   = "meridian.incarnation"
 	keyFormed        = "meridian.formed"
 	KeyCluster       = "meridian.cluster"  // cluster id and data epoch
-	KeySnapshotFloor = "meridian.floor"    // highest label of a snapshot that was set aside
+	KeySnapshotFloor = "meridian.floor"    // highest index of a quarantined snapshot
 	keyBuild         = "meridian.build"    // a buildRecord
-	KeyBootstrapCAs  = "meridian.founding" // the authorities of a new region, until its state has them
-	keyPeerPrefix    = "meridian.peer."    // and the id of a voter: its incarnation
+	KeyBootstrapCAs  = "meridian.founding" // the CAs of a new region, until its state has them
+	keyPeerPrefix    = "meridian.peer."    // followed by a voter's id; holds its incarnation
 )
 
 const incarnationBytes = 16
 
-// identity is what a data folder knows about itself and, from before the region
-// was formed, about the data folders of the other voters.
+// Identity records which node, region and cluster a data directory belongs to. It also holds the incarnations of the
+// other voters from when the region was formed. An incarnation is a random id that a data directory gets when it is
+// created.
 type Identity struct {
 	Stable        raftlog.Values
-	StartedBefore bool // the folder had taken part when it was opened
-	// buildSince is since when builds have run on the folder that know this one's feature level, and no others.
+	StartedBefore bool // the node had joined Raft before this process opened the directory
+	// BuildSince is the result of RecordBuild for this process.
 	BuildSince time.Time
 
 	mu          sync.Mutex
 	Incarnation []byte
-	formed      bool // has taken part, or may have taken part, in Raft
+	formed      bool // the node has joined Raft, or may have
 }
 
-// InitIdentity returns what a new data folder knows about itself, to be set before anything else is in its log.
+// InitIdentity returns a function that writes the identity of a new data directory. It must run before anything else is
+// written to the Raft log.
 func InitIdentity(node, region string) func(raft.StableStore) error {
 	return func(stable raft.StableStore) error {
 		incarnation := make([]byte, incarnationBytes)
 		rand.Read(incarnation)
-		return errors.Join(stable.Set([]byte(keyNode), []byte(region+"/"+node)), stable.Set([]byte(keyIncarnation), incarnation))
+		return errors.Join(
+			stable.Set([]byte(keyNode), []byte(region+"/"+node)), stable.Set([]byte(keyIncarnation), incarnation),
+		)
 	}
 }
 
-// loadIdentity reads the identity and checks that it is the configured node's.
+// loadIdentity reads the identity and checks that it belongs to the configured node and region.
 func loadIdentity(stable raft.StableStore, node, region string) (*Identity, error) {
 	id := &Identity{Stable: raftlog.Values{StableStore: stable}}
 	name, err := id.Stable.Bytes(keyNode)
@@ -95,19 +99,20 @@ func loadIdentity(stable raft.StableStore, node, region string) (*Identity, erro
 	return id, err
 }
 
-// raiseSnapshotFloor records that this node has vouched for a log up to a
-// snapshot's label, before the snapshot is taken away.
+// raiseSnapshotFloor records that this node has acknowledged the log up to a snapshot's index. It must be called before
+// that snapshot is removed.
 func (id *Identity) raiseSnapshotFloor(snapshotIndex uint64) error {
 	return id.Stable.Raise(KeySnapshotFloor, snapshotIndex)
 }
 
+// IsFormed reports whether the node has joined Raft with this data directory, or may have.
 func (id *Identity) IsFormed() bool {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	return id.formed
 }
 
-// SetFormed is called before the node takes part in Raft for the first time.
+// SetFormed durably records that the node is about to join Raft for the first time.
 func (id *Identity) SetFormed() error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -118,10 +123,11 @@ func (id *Identity) SetFormed() error {
 	return nil
 }
 
-// AdmitPeer records a voter's incarnation, on disk before it returns true. Once
-// this node is formed only the recorded one is admitted: the voter may have
-// voted, so other data must not speak for it. Before that a voter that starts
-// anew replaces what it was: nobody can have counted its vote.
+// AdmitPeer reports whether a voter may take part with the given incarnation, which is on disk before AdmitPeer returns
+// true.
+//
+// Once this node is formed, only the recorded incarnation is accepted: the voter may have voted, so different data must
+// not use its id. Before that, a new incarnation replaces the old one, because no vote can have been counted yet.
 func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 	if len(incarnation) != incarnationBytes {
 		return false, fmt.Errorf("incarnation of %d bytes", len(incarnation))
@@ -144,7 +150,8 @@ func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 	return true, nil
 }
 
-// BindCluster records the cluster and the data epoch that the log belongs to, once for ever.
+// BindCluster permanently records the cluster id and data epoch that the Raft log belongs to. It fails if the log is
+// bound to different ones.
 func (id *Identity) BindCluster(clusterID, dataEpoch []byte) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -162,7 +169,8 @@ func (id *Identity) BindCluster(clusterID, dataEpoch []byte) error {
 	return id.Stable.Set([]byte(KeyCluster), bound)
 }
 
-// OpenOfflineLog opens the log of a node that does not run, whose errors are only returned.
+// OpenOfflineLog opens or creates the Raft log in dir for a node that is not running. Storage errors are returned and
+// do not terminate the process.
 func OpenOfflineLog(cfg *Config, dir string) (*raftlog.Log, *Identity, error) {
 	ignore := func(error) {}
 	log, err := raftlog.Open(dir, InitIdentity(cfg.NodeID, cfg.Region), raftlog.Options{

@@ -11,6 +11,8 @@ import (
 	"meridian/store/durable"
 )
 
+// LoadDesiredMembers copies the region's identity and desired membership from the state to the member store. It does
+// nothing before the region exists.
 func LoadDesiredMembers(memberStore *members.Book, s *store.Store) error {
 	region, ok, err := s.Region()
 	if err != nil || !ok {
@@ -23,7 +25,8 @@ func LoadDesiredMembers(memberStore *members.Book, s *store.Store) error {
 	return memberStore.ApplyRoster(region.Identity(), region.Restored, desired)
 }
 
-// LoadMembers takes roster and configuration from a state that was opened or replaced.
+// LoadMembers copies the desired membership and the Raft configuration to the member store, from a state that was just
+// opened or replaced.
 func LoadMembers(memberStore *members.Book, s *store.Store) error {
 	if err := LoadDesiredMembers(memberStore, s); err != nil {
 		return err
@@ -40,10 +43,11 @@ func LoadMembers(memberStore *members.Book, s *store.Store) error {
 	return memberStore.Apply(index, data)
 }
 
-// membersFile is a copy of the node's address book for the command line. Reading the original in raft.db would take a
-// lock that keeps the node from starting.
+// membersFile is a copy of the member store for the command line. Reading the original in raft.db would take a lock
+// that keeps the node from starting.
 const membersFile = "members.json"
 
+// MaintainMembersFile rewrites membersFile whenever the members change, until the node closes.
 func (d *Dir) MaintainMembersFile() {
 	var written []byte
 	for {
@@ -62,6 +66,7 @@ func (d *Dir) MaintainMembersFile() {
 	}
 }
 
+// ReadMembersFile reads the copy of the member store that a node has left in dir.
 func ReadMembersFile(dir string) (*members.Book, error) {
 	text, err := bounded.ReadFile(filepath.Join(dir, membersFile), bounded.Settings)
 	if err != nil {
@@ -70,6 +75,7 @@ func ReadMembersFile(dir string) (*members.Book, error) {
 	return members.ReadBook(text)
 }
 
+// DataEpoch returns the region's data epoch in hex. It is the second half of the identity in the member store.
 func DataEpoch(memberStore *members.Book) string {
 	identity := memberStore.Identity()
 	return hex.EncodeToString(identity[len(identity)/2:])

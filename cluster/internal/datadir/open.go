@@ -1,3 +1,11 @@
+// Package datadir opens, checks and repairs the data directory of a node.
+//
+// A node calls [Dir.Open] and then [Dir.Repair] before it starts Raft. The state can always be rebuilt, from the log, a
+// local snapshot or another node, so a corrupt state or snapshot is quarantined and replaced. The Raft log and the
+// [Identity] cannot be rebuilt, because they hold the node's promises to the other voters. A directory whose log cannot
+// be trusted is rejected.
+//
+// [Lock] lets a restore or a recovery replace the files of a stopped node atomically.
 package datadir
 
 import (
@@ -23,20 +31,21 @@ import (
 	"meridian/store"
 )
 
-// opening is the start of a node on its data folder, until Raft can go on from there: it opens the files, sets aside what is
-// damaged, and heals the state.
+// Dir is the data directory of a node. Open sets Log, Identity, Members and Store, and the caller must close Log and
+// Store.
 type Dir struct {
 	Log      *raftlog.Log
 	Identity *Identity
 	Members  *members.Book
 	Store    *store.Store
-	Fetching atomic.Bool
+	Fetching atomic.Bool // true while Repair waits for a snapshot from another node
 
 	cfg *Config
 	env Env
 	contents
 }
 
+// Config holds the settings of a data directory.
 type Config struct {
 	NodeID       string
 	Region       string
@@ -60,6 +69,7 @@ type Env struct {
 	ObserveStorage func(operation string, took time.Duration) // records the latency of the Raft log
 }
 
+// New returns a Dir without touching the disk.
 func New(cfg *Config, env Env) *Dir { return &Dir{cfg: cfg, env: env} }
 
 // SnapshotApplied returns the applied index of the state in the newest snapshot, as of the end of Repair.
@@ -78,10 +88,17 @@ func (d *Dir) FindConfigurations() error {
 	return d.Log.FindConfigurations(max(d.first, d.snapshot+1, applied.Index+1), d.last)
 }
 
-// Open opens the files, and describes what they hold.
+// Open opens the Raft log and the state, quarantines corrupt files, and rejects a directory that the node must not
+// start on. After an error, Log and Store may still be open.
 func (d *Dir) Open(ctx context.Context) error {
 	for _, step := range []func() error{
-		d.openLog, func() error { return d.openState(ctx) }, d.findSnapshot, d.inspectLog, d.inspectState, d.checkLog, d.loadAndCheckMembers,
+		d.openLog,
+		func() error { return d.openState(ctx) },
+		d.findSnapshot,
+		d.inspectLog,
+		d.inspectState,
+		d.checkLog,
+		d.loadAndCheckMembers,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -90,7 +107,8 @@ func (d *Dir) Open(ctx context.Context) error {
 	return nil
 }
 
-// loadAndCheckMembers takes them from the state, for a folder of the first release has them nowhere else.
+// loadAndCheckMembers loads the members from the state, the only place where the first release kept them. It fails if
+// this node was removed or no members are known.
 func (d *Dir) loadAndCheckMembers() error {
 	switch err := LoadMembers(d.Members, d.Store); {
 	case err != nil:
@@ -103,6 +121,7 @@ func (d *Dir) loadAndCheckMembers() error {
 	return nil
 }
 
+// inspectLog reads the range of the Raft log and the stored term.
 func (d *Dir) inspectLog() (err error) {
 	d.first, err = d.Log.FirstIndex()
 	if err != nil {
@@ -116,24 +135,31 @@ func (d *Dir) inspectLog() (err error) {
 	return err
 }
 
-// openLog opens Raft's log, and reads whose it is.
+// openLog installs staged files, if any, and then opens the Raft log, the identity and the member store.
 func (d *Dir) openLog() error {
 	lock, err := Acquire(d.cfg.DataDir)
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // from then on the log's own lock keeps others out
+	defer lock.Close() // afterwards the log's own lock keeps other processes out
 	if err := lock.InstallStaged(); err != nil {
 		return err
 	}
 	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, StateFile) {
-		return fmt.Errorf("%w: %s holds %s but no %s; %s", raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.StaysAway)
+		return fmt.Errorf(
+			"%w: %s holds %s but no %s; %s",
+			raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.StaysAway,
+		)
 	}
 	if err := RequireLog(d.cfg.DataDir); err != nil && len(d.cfg.FirstMembers) == 0 {
 		return err
 	}
 	d.Log, err = raftlog.Open(d.cfg.DataDir, InitIdentity(d.cfg.NodeID, d.cfg.Region), raftlog.Options{
-		Limits: d.cfg.Disk, Logger: logging.NewRaftLogger(d.cfg.Logger), Watch: d.env.Disk.Watchdog, Fail: d.env.Fail, Observe: d.env.ObserveStorage,
+		Limits:  d.cfg.Disk,
+		Logger:  logging.NewRaftLogger(d.cfg.Logger),
+		Watch:   d.env.Disk.Watchdog,
+		Fail:    d.env.Fail,
+		Observe: d.env.ObserveStorage,
 	})
 	if err != nil {
 		return err
@@ -146,13 +172,13 @@ func (d *Dir) openLog() error {
 	return err
 }
 
-// maxInterruptedReads is how many runs in a row may end while they read the state. Where a
-// damaged page leads bbolt back to itself, it descends until the process ends, and
-// no error ever tells; one run may have been killed just then.
+// maxInterruptedReads is the number of consecutive runs that may die while reading the state before it counts as
+// corrupt. A corrupt page that points to itself makes bbolt recurse until the process dies, without any error. A single
+// run may just have been killed at that moment.
 const maxInterruptedReads = 2
 
-// openState opens the state file. One that is damaged, or that an earlier run
-// found so, is set aside, and an empty one made in its place.
+// openState opens the state file. If the file is corrupt, or an earlier run marked it so, it is quarantined and
+// replaced by an empty state.
 func (d *Dir) openState(ctx context.Context) (err error) {
 	path := filepath.Join(d.cfg.DataDir, StateFile)
 	if err := d.applyMarkers(path); err != nil {
@@ -169,7 +195,9 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, d.env.Disk.Unmark(readingMarker)) }()
 	switch {
 	case interrupted >= maxInterruptedReads:
-		d.cfg.Logger.Error("the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted)
+		d.cfg.Logger.Error(
+			"the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted,
+		)
 		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
@@ -187,7 +215,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if errors.Is(err, store.ErrDamaged) {
 		d.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
 		if d.Store != nil {
-			_ = d.Store.Close() // what it holds does not count any more
+			_ = d.Store.Close() // its content is discarded
 		}
 		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
@@ -201,7 +229,8 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	return d.env.Disk.Unmark(SuspectMarker)
 }
 
-// applyMarkers sets aside what an earlier run found wrong with the state.
+// applyMarkers quarantines the state if an earlier run marked it as corrupt or as different from the majority's. In the
+// second case it quarantines the snapshots too.
 func (d *Dir) applyMarkers(path string) error {
 	differs, err := d.env.Disk.Marked(DiffersMarker)
 	if err != nil {
@@ -225,8 +254,8 @@ func (d *Dir) applyMarkers(path string) error {
 	return errors.Join(d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()), d.env.Disk.Unmark(CorruptMarker))
 }
 
-// verifyState reads what the start needs, and all of it after a run that ended
-// while it applied an entry: on a damaged page bbolt panics, again at each start.
+// verifyState reads the records that the start needs. If suspect is set, it first checks the whole state: the last run
+// died while it used the state, and a corrupt page would make bbolt panic again at every start.
 func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 	if suspect {
 		d.cfg.Logger.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
@@ -246,8 +275,7 @@ func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 	return err
 }
 
-// findSnapshot finds the newest snapshot that can be read, as far as its ends
-// tell, and sets others aside.
+// findSnapshot finds the newest snapshot whose beginning and end are readable, and quarantines newer ones that are not.
 func (d *Dir) findSnapshot() error {
 	var err error
 	d.snapshotFloor, err = d.Identity.Stable.Number(KeySnapshotFloor)
@@ -277,17 +305,18 @@ func (d *Dir) findSnapshot() error {
 	}
 }
 
-// quarantineSnapshot takes a snapshot away from Raft, but not what it stood for.
+// quarantineSnapshot moves a snapshot out of Raft's reach. It first records the snapshot's index, which the node must
+// still cover.
 func (d *Dir) quarantineSnapshot(id string, snapshotIndex uint64, why string, cause error) error {
 	d.cfg.Logger.Error("a snapshot is set aside", "snapshot", id, "error", cause)
 	if err := d.Identity.raiseSnapshotFloor(snapshotIndex); err != nil {
 		return err
 	}
-	// Out of Raft's folder, where it would still be found.
+	// The snapshot must leave Raft's snapshot directory, where Raft would still find it.
 	return d.env.Disk.SetAside(d.Log.Snapshots.Path(id), "snapshot", why, d.cfg.Now())
 }
 
-// quarantineAllSnapshots takes all snapshots away.
+// quarantineAllSnapshots quarantines every snapshot, because they may stem from a state that differed.
 func (d *Dir) quarantineAllSnapshots() error {
 	for {
 		newest, _, err := d.Log.Snapshots.Newest()
@@ -301,8 +330,8 @@ func (d *Dir) quarantineAllSnapshots() error {
 	}
 }
 
-// inspectState reads whose state it is and how far, and refuses another
-// region's or node's.
+// inspectState reads the applied index and the cluster of the state. It rejects a state that belongs to another region,
+// account or incarnation of this node.
 func (d *Dir) inspectState() (err error) {
 	d.logCluster, err = d.Identity.Stable.Bytes(KeyCluster)
 	if err != nil {
@@ -328,7 +357,10 @@ func (d *Dir) inspectState() (err error) {
 		return err
 	}
 	if ok && string(node.Incarnation) != string(d.Identity.Incarnation) {
-		return fmt.Errorf("%w: the state beside %s is of another data folder of node %q", nodeerr.ErrReplaced, raftlog.File, d.cfg.NodeID)
+		return fmt.Errorf(
+			"%w: the state beside %s is of another data folder of node %q",
+			nodeerr.ErrReplaced, raftlog.File, d.cfg.NodeID,
+		)
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 	"meridian/store"
 )
 
-// Repair brings the state to where Raft can go on from it, before Raft runs. It
-// takes the nearest source: the state itself, this node's snapshot, another
-// node. Raft's term, vote and log stay as they are.
+// Repair brings the state to a point from which Raft can continue. It uses the cheapest source that works: the state
+// itself, a local snapshot, or a snapshot from another node. Raft's term and vote are not changed. Repair must run
+// before Raft starts.
 func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	var last repairStep
 	for {
@@ -28,7 +28,10 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 		case restoreSnapshot:
 			err = d.restoreNewest()
 		case snapshotState:
-			d.cfg.Logger.Warn("no snapshot connects the log to the state: one is made of the state", "applied", d.applied, "log_begins", d.first)
+			d.cfg.Logger.Warn(
+				"no snapshot connects the log to the state: one is made of the state",
+				"applied", d.applied, "log_begins", d.first,
+			)
 			err = snapshot.Create(d.env.Life.Ctx, d.Store, d.Log.Snapshots, d.env.Life.IsIdle)
 		case fetchState:
 			if err = d.fetchSnapshot(ctx, clients); err == nil {
@@ -45,13 +48,14 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	}
 }
 
-// finishRepair notes what heal has done, the costliest step of it.
+// finishRepair reports from which source the state was rebuilt, if it was, and removes DiffersMarker. last is the most
+// expensive step that Repair took.
 func (d *Dir) finishRepair(last repairStep) error {
 	source := last.String()
 	if last == keepState {
 		source = ""
 		if d.stateLost && d.last > 0 {
-			source = "log" // all of it is there, and Raft hands it over again
+			source = "log" // the log is complete, and Raft will replay it
 		}
 	}
 	if source != "" {
@@ -61,19 +65,19 @@ func (d *Dir) finishRepair(last repairStep) error {
 	return d.env.Disk.Unmark(DiffersMarker)
 }
 
-// String is what the state came from.
+// String returns the source of the state, as shown in logs and metrics.
 func (r repairStep) String() string {
 	return [...]string{"kept", "snapshot", "state", "peer"}[r]
 }
 
-// restoreNewest takes this node's newest snapshot for the state, checked to the
-// last record. One that does not pass is set aside.
+// restoreNewest replaces the state with the newest local snapshot, verifying every record. A snapshot that fails
+// verification is quarantined.
 func (d *Dir) restoreNewest() error {
 	meta, _, err := d.Log.Snapshots.Newest()
 	if err != nil {
 		return err
 	}
-	_, content, err := d.Log.Snapshots.Open(meta.ID) // reads all of it
+	_, content, err := d.Log.Snapshots.Open(meta.ID) // reads the whole snapshot
 	if err == nil {
 		d.cfg.Logger.Info("the state is restored from a snapshot", "snapshot", meta.ID)
 		err = d.Store.Restore(content)

@@ -15,33 +15,40 @@ import (
 	"meridian/store/durable"
 )
 
-// The files of a successor are built within the data folder, which may be a mount point and so can't be exchanged as a whole. One
-// rename decides: before it the folder is as it was, and after it the next to open the folder moves the files into place.
+// A restore or recovery builds the new files inside the data directory, which may be a mount point and so cannot be
+// swapped as a whole. One rename, from partialDir to StagedDir, is the commit point. Before it the directory is
+// unchanged; after it, the next process that opens the directory moves the files into place.
 const (
 	partialDir  = "successor.partial"
 	StagedDir   = "successor"
-	NewFilesDir = "files" // within both
+	NewFilesDir = "files" // a subdirectory of both
 
-	// FormerPrefix begins the name of the folder that has the files from before.
+	// FormerPrefix begins the name of the subdirectory that keeps the replaced files.
 	FormerPrefix = "before-recover-"
 )
 
-// lockedFolder is a data folder on which no node can start until it is closed.
+// Lock is an exclusive lock on a data directory. No node can start on the directory until the Lock is closed.
 type Lock struct{ *os.File }
 
+// Acquire locks a data directory. It returns ErrInUse if another process holds the lock.
 func Acquire(dir string) (Lock, error) {
 	f, err := os.Open(dir)
 	if err == nil && !disk.TryLock(f) {
-		err = errors.Join(fmt.Errorf("%w: a start, a restore or a recover is at work in %s; wait for it", raftlog.ErrInUse, dir), f.Close())
+		err = errors.Join(
+			fmt.Errorf("%w: a start, a restore or a recover is at work in %s; wait for it", raftlog.ErrInUse, dir),
+			f.Close(),
+		)
 	}
 	return Lock{f}, err
 }
 
+// Path returns the path of a file in the locked directory.
 func (f Lock) Path(name ...string) string {
 	return filepath.Join(f.Name(), filepath.Join(name...))
 }
 
-// DiscardStaged takes one back to which no configuration leads yet, and never leaves a part of it.
+// DiscardStaged removes staged files that no configuration refers to yet. It renames them first, so that a crash cannot
+// leave an incomplete StagedDir.
 func DiscardStaged(dir string) error {
 	partial := filepath.Join(dir, partialDir)
 	if err := os.RemoveAll(partial); err != nil {
@@ -57,7 +64,8 @@ func moveIfExists(from, to string) error {
 	return nil
 }
 
-// Stage has build write the successor's files, and makes them those of the node.
+// Stage calls build to write new files into an empty directory, and then commits them as the node's next files. If
+// build fails, the data directory is unchanged.
 func (f Lock) Stage(build func(dir string) error) error {
 	partial := f.Path(partialDir)
 	newFiles := f.Path(partialDir, NewFilesDir)
@@ -76,7 +84,7 @@ func (f Lock) Stage(build func(dir string) error) error {
 	return durable.Sync(f.File)
 }
 
-// chownToOwner gives what root has made to the user whose folder this is.
+// chownToOwner gives the files in tree to the owner of the data directory, if this process runs as root.
 func (f Lock) chownToOwner(tree string) error {
 	info, err := f.Stat()
 	if err != nil || os.Geteuid() != 0 {
@@ -88,7 +96,8 @@ func (f Lock) chownToOwner(tree string) error {
 	})
 }
 
-// InstallStaged moves the files of a successor into place, if there is one. It goes on where it was broken off.
+// InstallStaged moves the staged files into place, if there are any, and keeps the files that they replace under
+// FormerPrefix. It resumes correctly after an interruption.
 func (f Lock) InstallStaged() error {
 	staged := f.Path(StagedDir)
 	newFiles := f.Path(StagedDir, NewFilesDir)
@@ -103,13 +112,18 @@ func (f Lock) InstallStaged() error {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	if err := moveAll(append(names, RunningMarker, CorruptMarker, SuspectMarker, readingMarker, RolledBackMarker, membersFile), f.Name(), staged); err != nil {
+	replaced := append(
+		names, RunningMarker, CorruptMarker, SuspectMarker, readingMarker, RolledBackMarker, membersFile,
+	)
+	if err := moveAll(replaced, f.Name(), staged); err != nil {
 		return err
 	}
 	if err := moveAll(names, newFiles, f.Name()); err != nil {
 		return err
 	}
-	if err = os.RemoveAll(newFiles); err == nil && os.Remove(staged) != nil { // after a restore it is empty
+	// staged now holds the replaced files. After a restore there are none, and it is simply removed.
+	err = os.RemoveAll(newFiles)
+	if err == nil && os.Remove(staged) != nil {
 		err = os.Rename(staged, f.Path(FormerPrefix+time.Now().UTC().Format("20060102T150405.000")))
 	}
 	return cmp.Or(err, durable.Sync(f.File))
@@ -124,7 +138,7 @@ func moveAll(names []string, from, to string) error {
 	return durable.SyncDir(to)
 }
 
-// InstallStaged moves the files of a Succession into place, as the start of the node would.
+// InstallStaged locks dir and moves its staged files into place, as the next start of the node would.
 func InstallStaged(dir string) error {
 	if !Exists(dir, StagedDir) {
 		return nil

@@ -14,26 +14,33 @@ import (
 	"meridian/store"
 )
 
-// Other voters notice a node whose disk was put back from a copy. A region of one voter has only the list of destroyed
-// keys in backups.to: if that list is of a later state than the node's own, the node refuses to serve until
+// The other voters detect a node whose disk was restored from an older copy. A region with one voter has only the list
+// of destroyed keys in backups.to. If that list stems from a later state than the node's, the node does not start until
 // `meridian recover` has applied the list.
 
 const (
-	// rolledBackMarker records a rollback that was found while the node ran. Its writes may have hidden it since.
+	// RolledBackMarker records a rollback that was detected while the node ran. Writes since then may hide the rollback
+	// from the comparison with the list.
 	RolledBackMarker = "rolled-back"
-	// listTimeout bounds the wait for backups.to at the start. The scheduler checks again before it writes there.
+	// listTimeout limits the wait for backups.to at start. The scheduler checks again before it writes there.
 	listTimeout = 5 * time.Second
 )
 
 func (c *Config) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
 
 func (c *Config) errRolledBack() error {
-	return fmt.Errorf("%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
-		"since would work again. Put the current data back if it exists. Otherwise `meridian recover` applies that list. "+
-		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", nodeerr.ErrRolledBack, c.listPath())
+	return fmt.Errorf(
+		"%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
+			"since would work again. Put the current data back if it exists. "+
+			"Otherwise `meridian recover` applies that list. "+
+			"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it",
+		nodeerr.ErrRolledBack, c.listPath(),
+	)
 }
 
-// CheckRollback runs before Raft starts.
+// CheckRollback returns ErrRolledBack if the directory is marked as rolled back, or if this node is the only member and
+// its data is older than the list of destroyed keys. logEnd is the last index of the Raft log. It must run before Raft
+// starts.
 func (d *Dir) CheckRollback(ctx context.Context, logEnd uint64) error {
 	isOnlyMember := len(d.Members.Others(d.cfg.NodeID)) == 0
 	if Exists(d.cfg.DataDir, RolledBackMarker) || isOnlyMember && d.cfg.IsBehindList(ctx, d.Store, logEnd) {
@@ -42,8 +49,8 @@ func (d *Dir) CheckRollback(ctx context.Context, logEnd uint64) error {
 	return nil
 }
 
-// IsBehindList compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
-// must not keep a region from serving.
+// IsBehindList reports whether the list of destroyed keys is newer than a state whose log ends at logEnd. It returns
+// false if the list cannot be read, because that must not keep a region from serving.
 func (c *Config) IsBehindList(ctx context.Context, state *store.Store, logEnd uint64) bool {
 	if c.BackupDir == "" || c.Seal == nil {
 		return false
@@ -55,6 +62,8 @@ func (c *Config) IsBehindList(ctx context.Context, state *store.Store, logEnd ui
 	return ahead
 }
 
+// compareWithList reads the list of destroyed keys, waiting at most listTimeout, and reports whether it is ahead of the
+// state.
 func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -62,7 +71,9 @@ func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd
 	if err != nil || !formed {
 		return false, err
 	}
-	origin, err := store.FromView(state, func(v *store.View) (backup.Origin, error) { return backup.OriginOf(v, time.Time{}), nil })
+	origin, err := store.FromView(state, func(v *store.View) (backup.Origin, error) {
+		return backup.OriginOf(v, time.Time{}), nil
+	})
 	if err != nil {
 		return false, err
 	}

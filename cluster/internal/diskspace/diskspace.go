@@ -1,3 +1,7 @@
+// Package diskspace decides which writes a region accepts while disks are nearly full.
+//
+// A region accepts writes as long as a majority of its voters has space for them. Beyond that it would lose its quorum,
+// and with it the commands that must still work, such as DisableKey.
 package diskspace
 
 import (
@@ -9,10 +13,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// diskReports is what a leader knows about the other nodes' disks: each says with
-// its renewals whether its own is nearly full. A region takes writes as long as a
-// majority has space for them; beyond that it would lose the majority itself, and
-// with it what must still go through, DisableKey for one.
+// Reports holds the leader's knowledge of the other nodes' disks. Each node reports with its lease renewals whether its
+// disk is nearly full. The zero value is ready to use.
 type Reports struct {
 	mu   sync.Mutex
 	last map[string]nodeReport
@@ -23,6 +25,7 @@ type nodeReport struct {
 	at  lease.Instant
 }
 
+// Record stores a node's report, received at the given boot time.
 func (r *Reports) Record(id string, low bool, at lease.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -32,10 +35,9 @@ func (r *Reports) Record(id string, low bool, at lease.Instant) {
 	r.last[id] = nodeReport{low, at}
 }
 
-// WithSpace tells which of some nodes have space, and one that has none, if any. A
-// node that was not heard for as long as a lease, counted from a moment since which
-// it had reason to speak, is neither. One that had no space has none until it says
-// otherwise.
+// WithSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node counts
+// as neither if it has not reported for longer than maxAge, measured from since at the earliest. A node that has
+// reported a full disk counts as full until it reports otherwise.
 func (r *Reports) WithSpace(nodes []raft.Server, since, now, maxAge lease.Instant) (free []raft.Server, full string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,25 +53,25 @@ func (r *Reports) WithSpace(nodes []raft.Server, since, now, maxAge lease.Instan
 	return free, full
 }
 
-// MajorityHasSpace is the rule by which a leader that has space itself takes writes
-// while some disk is nearly full: so many of the voters, itself included, have
-// space and are heard.
+// MajorityHasSpace reports whether withSpace voters, those that are reachable and have free space, are a majority of
+// all voters. Both numbers include the leader.
 func MajorityHasSpace(voters, withSpace int) bool { return withSpace > voters/2 }
 
-// AllowedWhenLow tells commands that must go through on a nearly full disk, because
-// they take material out of use or keep it from being destroyed. Destroying is
-// not among them: it cannot be taken back, and waits until there is room. Imported
-// material that is deleted, or expires, can come again.
+// AllowedWhenLow reports whether a command must be accepted on a nearly full disk, because it takes key material out of
+// use or saves it from destruction. Destroying keys is not allowed: it is irreversible and can wait for space. Imported
+// material may be deleted or expire, because it can be imported again.
 func AllowedWhenLow(c *storepb.Command) bool {
 	switch b := c.Body.(type) {
-	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion, *storepb.Command_UndeleteKey, *storepb.Command_RevokeNode,
-		*storepb.Command_UntrustRegion, *storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
+	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,
+		*storepb.Command_UndeleteKey, *storepb.Command_RevokeNode, *storepb.Command_UntrustRegion,
+		*storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
 		return true
 	case *storepb.Command_SetDeletionProtection:
 		return b.SetDeletionProtection.GetEnabled()
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
-	case *storepb.Command_SetRoster, *storepb.Command_UseNonce: // a node with a larger disk may be the way out
+	// adding a node with a larger disk may be the remedy
+	case *storepb.Command_SetRoster, *storepb.Command_UseNonce:
 		return true
 	}
 	return false

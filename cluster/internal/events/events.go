@@ -1,3 +1,8 @@
+// Package events writes audit records for things that happen to a region's data outside the Raft log: restores,
+// recoveries and rollbacks.
+//
+// A restore or recovery runs without a node. It leaves its events in [PendingFile], and the node records them at its
+// next start.
 package events
 
 import (
@@ -15,14 +20,15 @@ import (
 	"meridian/store/bounded"
 )
 
+// Log passes events to the audit log, and logs failures to do so.
 type Log struct {
 	Recorder EventRecorder // nil: events are dropped
 	Logger   *slog.Logger
 }
 
-// EventRecorder is a Recorder that also records events which are no commands.
+// EventRecorder writes audit records for events.
 type EventRecorder interface {
-	// Happened returns when the record is on disk.
+	// Happened records an event and returns once the record is on disk.
 	Happened(Event) error
 }
 
@@ -32,23 +38,23 @@ type Event struct {
 	Params map[string]string `json:"params"`
 }
 
-// The actions of events.
+// The audit actions of events.
 const (
 	ActionRestore  = "RestoreBackup"
 	ActionRecover  = "RecoverRegion"
 	ActionRollback = "DetectRollback"
 )
 
-// RecordedActions returns the actions of events and of membership changes.
+// RecordedActions returns the audit actions of events and of membership changes.
 func RecordedActions() []string {
 	return append(slices.Collect(maps.Values(StepActions)), ActionRestore, ActionRecover, ActionRollback)
 }
 
-// eventsFile holds the events of a restore or recover, which run without a node, until the node has recorded them.
+// PendingFile holds the events of a restore or recovery until a node has recorded them.
 const PendingFile = "unrecorded-events.json"
 
-// RecordPending records the events from before this start. A full disk must not stop a node, so a failure leaves the
-// file for the next start.
+// RecordPending records the events in PendingFile and then removes the file. A failure only leaves the file for the
+// next start, because a full disk must not stop a node.
 func (l Log) RecordPending(dataDir string) {
 	path := filepath.Join(dataDir, PendingFile)
 	text, err := bounded.ReadFile(path, bounded.Settings)
@@ -65,7 +71,7 @@ func (l Log) RecordPending(dataDir string) {
 	}
 }
 
-// Record reports whether the event needs no further attempt.
+// Record records an event. It returns false if that failed and should be tried again.
 func (l Log) Record(e Event) bool {
 	if l.Recorder == nil {
 		return true
@@ -77,7 +83,11 @@ func (l Log) Record(e Event) bool {
 	return err == nil
 }
 
-// stepNames are what the trail calls the steps.
+// StepActions maps each step of a membership change to its audit action.
 var StepActions = map[roster.Step]string{
-	roster.Add: "AddMember", roster.Promote: "PromoteMember", roster.Demote: "DemoteMember", roster.Remove: "RemoveMember", roster.HandOver: "HandOver",
+	roster.Add:      "AddMember",
+	roster.Promote:  "PromoteMember",
+	roster.Demote:   "DemoteMember",
+	roster.Remove:   "RemoveMember",
+	roster.HandOver: "HandOver",
 }

@@ -1,3 +1,8 @@
+// Package featurelevel coordinates rolling upgrades.
+//
+// A region has a feature level (see store.FeatureLevel), which says which commands may appear in its log. [Checker]
+// rejects commands that need a higher level, and raises the level once every member has run a build that supports it
+// for a day. Older builds cannot rejoin afterwards.
 package featurelevel
 
 import (
@@ -16,42 +21,44 @@ import (
 	"meridian/store/storepb"
 )
 
+// Checker checks and raises the feature level of a region.
 type Checker struct {
 	cfg Config
 }
 
 // Config holds the settings and dependencies of a Checker.
 type Config struct {
-	Members  func(context.Context) ([]protocol.MemberStatus, error) // asks every member for its status
-	BuildAge func() time.Duration                                   // how long this node has run builds that support its feature level
+	Members func(context.Context) ([]protocol.MemberStatus, error) // asks every member for its status
+	// BuildAge returns for how long this node has run only builds that support its feature level.
+	BuildAge func() time.Duration
 	Propose  func(context.Context, *storepb.Command) (*storepb.Result, error)
 	Store    *store.Store
 	Logger   *slog.Logger
 }
 
+// NewChecker returns the Checker of a node.
 func NewChecker(cfg Config) *Checker {
 	return &Checker{cfg: cfg}
 }
 
-// settleTime is how long each member runs a build before the region uses what
-// came with it by itself. Until then an operator can go back to the build before.
+// settleTime is how long every member must have run a build before the region raises its level automatically. Until
+// then an operator can roll back to the previous build.
 const settleTime = 24 * time.Hour
 
-// Levels is what the members of a region say about feature levels
-// (store.FeatureLevel).
+// Levels summarizes the feature levels that the region uses and that its members' builds support.
 type Levels struct {
-	Region  uint32 // that the region has
-	Common  uint32 // the highest that every member knows which answered
-	Highest uint32 // that any of them knows
-	Silent  []string
+	Region  uint32   // the region's current level
+	Common  uint32   // the highest level that all responding members support
+	Highest uint32   // the highest level that any of them supports
+	Silent  []string // the members that did not respond
 
-	supported   map[string]uint32 // by member
-	quorum      bool              // a majority of the voters answered
-	minBuildAge time.Duration     // the least for which one has run a build that knows its level
+	supported   map[string]uint32 // the highest level of each responding member
+	quorum      bool              // a majority of the voters responded
+	minBuildAge time.Duration     // the shortest BuildAge among the responding members
 }
 
-// Levels asks every member which levels its build knows. ErrUnavailable: no
-// majority answered.
+// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the
+// voters responds.
 func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	region, ok, err := c.cfg.Store.Region()
 	if err != nil {
@@ -66,7 +73,9 @@ func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	}
 	l := summarize(region.FeatureLevel, members)
 	if !l.quorum {
-		return l, fmt.Errorf("%w: no majority of the voters answered, %s did not", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "))
+		return l, fmt.Errorf(
+			"%w: no majority of the voters answered, %s did not", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "),
+		)
 	}
 	return l, nil
 }
@@ -86,7 +95,7 @@ func summarize(region uint32, members []protocol.MemberStatus) Levels {
 		if m.Voter {
 			responded++
 		}
-		level := max(m.Status.BuildLevel, store.FirstFeatureLevel) // the first release does not tell
+		level := max(m.Status.BuildLevel, store.FirstFeatureLevel) // the first release reports no level
 		l.supported[m.ID] = level
 		l.Common = min(l.Common, level)
 		l.Highest = max(l.Highest, level)
@@ -96,7 +105,7 @@ func summarize(region uint32, members []protocol.MemberStatus) Levels {
 	return l
 }
 
-// Below returns the members whose builds do not know a level.
+// Below returns the sorted ids of the responding members whose builds do not support a level.
 func (l *Levels) Below(level uint32) (ids []string) {
 	for id, known := range l.supported {
 		if known < level {
@@ -107,14 +116,13 @@ func (l *Levels) Below(level uint32) (ids []string) {
 	return ids
 }
 
-// isSettled says that every member has run a build for long enough that knows a
-// higher level than the region has.
+// isSettled reports whether every member supports a higher level than the region's, and has done so for settleTime.
 func (l *Levels) isSettled() bool {
 	return l.Common > l.Region && len(l.Silent) == 0 && l.minBuildAge >= settleTime
 }
 
-// RaiseIfSettled raises the region's level once every member has run a build
-// that knows it for long enough.
+// RaiseIfSettled raises the region's level to the highest that all members support, once they have all supported it for
+// settleTime. The leader calls it periodically.
 func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 	region, ok, err := c.cfg.Store.Region()
 	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < settleTime {
@@ -125,7 +133,7 @@ func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 		return err
 	}
 	if err != nil || !l.isSettled() {
-		return nil // another time
+		return nil // the next call tries again
 	}
 	result, err := c.cfg.Propose(ctx, &storepb.Command{Body: RaiseTo(l.Common)})
 	switch {
@@ -134,17 +142,19 @@ func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 	case result.Code != storepb.Code_OK:
 		return fmt.Errorf("raising the feature level: %s %s", result.Code, result.What)
 	}
-	c.cfg.Logger.Info("the region has a new feature level: older builds can't take part any more", "level", l.Common, "before", l.Region)
+	c.cfg.Logger.Info(
+		"the region has a new feature level: older builds can't take part any more",
+		"level", l.Common, "before", l.Region,
+	)
 	return nil
 }
 
-// RaiseTo is the body of the command that gives the region a feature level.
+// RaiseTo returns the body of the command that raises the region's feature level.
 func RaiseTo(level uint32) *storepb.Command_RaiseFeatureLevel {
 	return &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: &storepb.RaiseFeatureLevel{Level: level}}
 }
 
-// LevelError refuses a command for which the region has no sufficient feature
-// level yet. Certainly not started.
+// LevelError rejects a command that needs a higher feature level than the region has. The write was not started.
 type LevelError struct {
 	Needed uint32
 	Levels Levels
@@ -161,8 +171,8 @@ func (e *LevelError) Error() string {
 	return text
 }
 
-// Require returns a *LevelError unless the region has a feature level. What
-// this node's state has is in the log before any command that it proposes.
+// Require returns a *LevelError unless the region has at least the needed level. Checking the local state is enough,
+// because the entry that raised the level precedes any command that this node proposes afterwards.
 func (c *Checker) Require(ctx context.Context, needed uint32) error {
 	if needed <= store.FirstFeatureLevel {
 		return nil

@@ -1,3 +1,12 @@
+// Package formation forms a new region from a fixed list of voters. It takes three steps, each of which is safe against
+// a crash at any point.
+//
+//  1. Every voter's data directory has a random incarnation. A voter with an empty directory joins Raft only after all
+//     other voters have recorded its incarnation on disk. Any of them can then recognize a disk that is wiped later.
+//     This matters because a node must not vote again in a term that it has forgotten.
+//  2. The voters start Raft with the same configuration and elect a leader.
+//  3. The leader creates the region with the InitRegion command, and every node registers its incarnation in the
+//     replicated state.
 package formation
 
 import (
@@ -28,16 +37,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// regionFormer is the first start of a node. A region is formed in three steps, each safe against a crash at any point.
-//
-//  1. Every voter's data folder has a random incarnation. A voter with an empty
-//     folder greets all others and takes part in Raft only after each of them has
-//     recorded its incarnation on disk. So a disk that is wiped later is known to
-//     every other voter, whichever of them are up: a node must not vote a second
-//     time in a term that it forgot.
-//  2. The voters start Raft with the same configuration; one is elected.
-//  3. The leader makes the region (InitRegion), and every node registers its
-//     incarnation in the replicated state.
+// Formation performs one node's part in forming a region.
 type Formation struct {
 	cfg Config
 }
@@ -60,6 +60,7 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
+// New returns the Formation of a node.
 func New(cfg Config) *Formation {
 	return &Formation{cfg: cfg}
 }
@@ -69,7 +70,8 @@ const (
 	handshakeTimeout  = 2 * time.Second
 )
 
-// ServeHandshake answers a voter that is about to take part, or asks again.
+// ServeHandshake records the incarnation of a voter that is about to join Raft, and returns this node's. The response
+// has Replaced set if the sender's id is known with a different incarnation.
 func (f *Formation) ServeHandshake(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
 	sender := transport.Sender(ctx)
 	response := &clusterpb.GreetResponse{Incarnation: f.cfg.Identity.Incarnation}
@@ -89,8 +91,7 @@ func (f *Formation) ServeHandshake(ctx context.Context, r *clusterpb.GreetReques
 	return response, nil
 }
 
-// registeredIncarnation returns the incarnation that the replicated state has for a node,
-// nil when it has none.
+// registeredIncarnation returns a node's incarnation from the replicated state, or nil if it has none.
 func (f *Formation) registeredIncarnation(id string) ([]byte, error) {
 	return store.FromView(f.cfg.Store, func(v *store.View) ([]byte, error) {
 		record, _, err := v.Node(id)
@@ -98,8 +99,9 @@ func (f *Formation) registeredIncarnation(id string) ([]byte, error) {
 	})
 }
 
-// Form gives a node that has never taken part the voters of the region, once it has met them. One that has joined meets nobody, and
-// gets them from the leader.
+// Form completes the handshake with the initial voters if this node has never joined Raft, and then bootstraps Raft
+// with them. A node that joins an existing region has no initial voters, and receives its configuration from the
+// leader.
 func (f *Formation) Form(ctx context.Context) error {
 	if !f.cfg.Identity.IsFormed() {
 		if err := f.handshakeUntilAccepted(ctx); err != nil {
@@ -111,8 +113,15 @@ func (f *Formation) Form(ctx context.Context) error {
 	}
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(f.cfg.NodeID)
-	err := raft.BootstrapCluster(cfg, f.cfg.Log, f.cfg.Log, f.cfg.Log.Snapshots, snapshot.PeerEncoder, raft.Configuration{Servers: f.initialServers()})
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // it has them
+	err := raft.BootstrapCluster(
+		cfg,
+		f.cfg.Log,
+		f.cfg.Log,
+		f.cfg.Log.Snapshots,
+		snapshot.PeerEncoder,
+		raft.Configuration{Servers: f.initialServers()},
+	)
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // Raft is already bootstrapped
 		return fmt.Errorf("forming the region: %w", err)
 	}
 	return nil
@@ -120,17 +129,20 @@ func (f *Formation) Form(ctx context.Context) error {
 
 func (f *Formation) initialServers() (servers []raft.Server) {
 	for _, m := range f.cfg.Members.All() {
-		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(f.cfg.Members.Label(m.ID))})
+		servers = append(servers, raft.Server{
+			Suffrage: raft.Voter,
+			ID:       raft.ServerID(m.ID),
+			Address:  raft.ServerAddress(f.cfg.Members.Label(m.ID)),
+		})
 	}
 	return servers
 }
 
-// handshakeUntilAccepted greets every other voter until all have recorded this node, then marks it
-// as formed. It returns ErrReplaced when one of them knows other data under this
-// node's id, ErrNotMember when the region was formed without it, and the error of
-// ctx.
+// handshakeUntilAccepted repeats the handshake until every other voter has recorded this node, and then marks the node
+// as formed. It returns ErrReplaced if a voter knows this node's id with different data, ErrNotMember if the region was
+// formed without this node, or the error of ctx.
 func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
-	pending := make(map[string]string) // id: why not yet
+	pending := make(map[string]string) // by voter id: why it has not accepted yet
 	var others []protocol.Peer
 	for _, v := range f.cfg.Voters {
 		if v.ID != f.cfg.NodeID {
@@ -147,15 +159,25 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 				continue
 			}
 			if errors.Is(err, nodeerr.ErrReplaced) {
-				return fmt.Errorf("%w: node %q knows node %q with another data folder; %s", nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.StaysAway)
+				return fmt.Errorf(
+					"%w: node %q knows node %q with another data folder; %s",
+					nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.StaysAway,
+				)
 			}
 			if status.Code(err) == codes.FailedPrecondition {
-				return fmt.Errorf("%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, with --rejoin if it has had a node", nodeerr.ErrNotMember, id, status.Convert(err).Message())
+				return fmt.Errorf(
+					"%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, "+
+						"with --rejoin if it has had a node",
+					nodeerr.ErrNotMember, id, status.Convert(err).Message(),
+				)
 			}
 			reason, repair := transport.Explain(err)
 			if pending[id] != reason {
 				pending[id] = reason
-				f.cfg.Logger.Warn("forming the region: waits for a voter", "voter", id, "address", f.cfg.Members.AddressOf(id), "error", reason, "repair", repair)
+				f.cfg.Logger.Warn(
+					"forming the region: waits for a voter",
+					"voter", id, "address", f.cfg.Members.AddressOf(id), "error", reason, "repair", repair,
+				)
 			}
 		}
 		if len(pending) == 0 {
@@ -169,8 +191,10 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 	return f.cfg.Identity.SetFormed()
 }
 
-// handshakePending greets the voters that are pending, at the same time.
-func (f *Formation) handshakePending(ctx context.Context, voters []protocol.Peer, pending map[string]string) map[string]error {
+// handshakePending performs the handshake with all pending voters concurrently, and returns the results by id.
+func (f *Formation) handshakePending(
+	ctx context.Context, voters []protocol.Peer, pending map[string]string,
+) map[string]error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var (
@@ -193,8 +217,11 @@ func (f *Formation) handshakePending(ctx context.Context, voters []protocol.Peer
 	return results
 }
 
+// handshake sends this node's incarnation to a voter and records the voter's.
 func (f *Formation) handshake(ctx context.Context, v protocol.Peer) error {
-	response, err := f.cfg.Peers.Client(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: f.cfg.Identity.Incarnation})
+	response, err := f.cfg.Peers.Client(v.ID).Greet(ctx, &clusterpb.GreetRequest{
+		Incarnation: f.cfg.Identity.Incarnation,
+	})
 	switch {
 	case err != nil:
 		return err
@@ -213,7 +240,7 @@ func (f *Formation) handshake(ctx context.Context, v protocol.Peer) error {
 	return nil
 }
 
-// formingPhase says whom a forming node waits for, and why.
+// formingPhase returns the start-up phase that lists the voters this node waits for, with the reasons.
 func formingPhase(pending map[string]string) string {
 	return "forming: waits for " + lifecycle.ListReasons(pending)
 }

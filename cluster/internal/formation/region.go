@@ -14,7 +14,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// EnsureRegion tries until there is a region, and says whether there is.
+// EnsureRegion creates the region on the leader unless it exists, and retries until ctx is done. It reports whether the
+// region exists.
 func (f *Formation) EnsureRegion(ctx context.Context) bool {
 	retry := wait.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
 	defer f.cfg.Life.SetPhase("")
@@ -34,8 +35,8 @@ func (f *Formation) EnsureRegion(ctx context.Context) bool {
 	}
 }
 
-// createRegion proposes InitRegion unless the region is there. The seal provider
-// is tried with wrap and unwrap before anything is written.
+// createRegion generates a keyring and proposes InitRegion, unless the region exists. The seal provider must wrap and
+// unwrap the keyring successfully before anything is written.
 func (f *Formation) createRegion(ctx context.Context) error {
 	if _, ok, err := f.cfg.Store.Region(); err != nil || ok {
 		return err
@@ -51,9 +52,11 @@ func (f *Formation) createRegion(ctx context.Context) error {
 	result, err := f.cfg.Propose(ctx, &storepb.Command{
 		Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
 			ClusterId: clusterID, DataEpoch: epoch, Region: f.cfg.Region, Account: f.cfg.Account,
-			Keyrings:     []*storepb.WrappedKeyring{{Provider: wrapped.Provider, KeyId: wrapped.KeyID, Ciphertext: wrapped.Ciphertext}},
+			Keyrings: []*storepb.WrappedKeyring{
+				{Provider: wrapped.Provider, KeyId: wrapped.KeyID, Ciphertext: wrapped.Ciphertext},
+			},
 			Canary:       canary,
-			FeatureLevel: store.FirstFeatureLevel, // raised as soon as every voter is heard
+			FeatureLevel: store.FirstFeatureLevel, // raised once every voter has reported its build
 		}},
 	})
 	if err != nil {
@@ -69,8 +72,8 @@ func (f *Formation) createRegion(ctx context.Context) error {
 	return fmt.Errorf("making the region: %s %s", result.Code, result.What)
 }
 
-// EnsureRegistered registers the incarnation of the data folder once the region is
-// there. It ends when the state has it.
+// EnsureRegistered registers this node's incarnation in the replicated state once the region exists. It retries until
+// that is done or the node closes. It stops the node if its id is registered with a different incarnation.
 func (f *Formation) EnsureRegistered() {
 	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
 	for f.cfg.Life.Ctx.Err() == nil {
@@ -90,6 +93,7 @@ func (f *Formation) EnsureRegistered() {
 	}
 }
 
+// register makes one attempt to register this node's incarnation. done is false while the region does not exist.
 func (f *Formation) register() (done bool, err error) {
 	if _, ok, err := f.cfg.Store.Region(); err != nil || !ok {
 		return false, err
@@ -116,7 +120,9 @@ func (f *Formation) register() (done bool, err error) {
 		}
 	}
 	if !bytes.Equal(known, f.cfg.Identity.Incarnation) {
-		return false, fmt.Errorf("%w: node %q is registered with another data folder", nodeerr.ErrReplaced, f.cfg.NodeID)
+		return false, fmt.Errorf(
+			"%w: node %q is registered with another data folder", nodeerr.ErrReplaced, f.cfg.NodeID,
+		)
 	}
 	return true, nil
 }

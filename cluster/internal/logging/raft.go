@@ -8,25 +8,25 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftSink gives Raft's log lines to slog, whose handler alone decides which of
-// them are written.
+// raftSink forwards Raft's log messages to slog. The slog handler alone decides which of them are written.
 type raftSink struct{ logger *slog.Logger }
 
+// NewRaftLogger returns a logger for hashicorp/raft that writes to l.
 func NewRaftLogger(l *slog.Logger) hclog.Logger {
-	level := hclog.Info // what it answers when it is asked
+	level := hclog.Info // only reported to Raft; it filters nothing
 	if l.Enabled(context.Background(), slog.LevelDebug) {
 		level = hclog.Debug
 	}
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{
 		Name: "raft", Level: level,
-		Exclude: func(hclog.Level, string, ...any) bool { return true }, // from what it would write itself
+		Exclude: func(hclog.Level, string, ...any) bool { return true }, // hclog itself writes nothing
 	})
 	logger.RegisterSink(raftSink{l})
 	return logger
 }
 
-// unreachablePeerLevels are lines about a peer that is down, which is no error of this
-// node. What observeRaft says already is for debugging only.
+// unreachablePeerLevels lowers the level of messages about a peer that is down, which is not an error of this node.
+// Messages that raftnode.Replica.WatchPeers already covers become DEBUG.
 var unreachablePeerLevels = map[string]slog.Level{
 	"failed to heartbeat to":                    slog.LevelDebug,
 	"failed to contact":                         slog.LevelDebug,
@@ -37,7 +37,7 @@ var unreachablePeerLevels = map[string]slog.Level{
 
 // Accept implements hclog.SinkAdapter.
 func (l raftSink) Accept(name string, level hclog.Level, message string, args ...any) {
-	slogLevel := slog.Level(4 * (level - hclog.Info)) // the same order, four numbers apart
+	slogLevel := slog.Level(4 * (level - hclog.Info)) // slog's levels have the same order, four apart
 	if lower, ok := unreachablePeerLevels[message]; ok {
 		slogLevel = lower
 	}

@@ -1,3 +1,5 @@
+// Package logging provides the loggers of a node: [NewRateLimited] suppresses repeated messages, and [NewRaftLogger]
+// adapts slog for hashicorp/raft.
 package logging
 
 import (
@@ -10,20 +12,18 @@ import (
 
 const (
 	repeatInterval     = 30 * time.Second
-	maxInfoRepeats     = 3   // lines below WARN that may repeat within repeatInterval; of others one
-	maxTrackedMessages = 512 // different lines that are remembered
+	maxInfoRepeats     = 3   // INFO messages that pass per repeatInterval; WARN and above pass once
+	maxTrackedMessages = 512 // the counts are reset when there are more distinct messages
 )
 
-// rateLimitHandler holds back lines of Raft and of the transport that repeat, which a
-// peer that is down would cause several times a second. Once an interval one of
-// them passes, with the number of those held back. Once the node stops, their
-// complaints are about what the stop does, and pass as DEBUG.
+// rateLimitHandler is the slog.Handler behind NewRateLimited.
 type rateLimitHandler struct {
 	slog.Handler
 	limiter  *repeatLimiter
-	attrsKey string // part of the key, from WithAttrs
+	attrsKey string // the part of a message's key that comes from WithAttrs
 }
 
+// repeatLimiter counts messages by key. Handlers derived by WithAttrs and WithGroup share it.
 type repeatLimiter struct {
 	now      func() time.Time
 	stopping func() bool
@@ -32,14 +32,29 @@ type repeatLimiter struct {
 	seen map[string]*repeatCount
 }
 
+// repeatCount counts the occurrences of one message in the interval that began at since.
 type repeatCount struct {
 	since              time.Time
 	passed, suppressed int
 }
 
-// NewRateLimited wraps the handler of l.
+// NewRateLimited returns a logger that writes to l and suppresses repeated messages, such as those that a peer that is
+// down causes several times a second.
+//
+// Within 30 seconds the same message passes three times at INFO, and once at WARN or above. The first message of the
+// next interval reports the number suppressed as "held_back". DEBUG messages are not limited. Two messages are the same
+// if they have the same level, text, peer and error, ignoring digits in the error; other attributes do not count.
+//
+// now is the clock, usually time.Now. While stopping returns true, warnings and errors are lowered to DEBUG, because a
+// shutdown causes them. stopping may be nil.
 func NewRateLimited(l *slog.Logger, now func() time.Time, stopping func() bool) *slog.Logger {
-	return slog.New(&rateLimitHandler{Handler: l.Handler(), limiter: &repeatLimiter{now: now, stopping: stopping, seen: map[string]*repeatCount{}}})
+	if stopping == nil {
+		stopping = func() bool { return false }
+	}
+	return slog.New(&rateLimitHandler{
+		Handler: l.Handler(),
+		limiter: &repeatLimiter{now: now, stopping: stopping, seen: map[string]*repeatCount{}},
+	})
 }
 
 func (h *rateLimitHandler) Handle(ctx context.Context, r slog.Record) error {
@@ -84,8 +99,8 @@ func (h *rateLimitHandler) WithGroup(name string) slog.Handler {
 	return &rateLimitHandler{Handler: h.Handler.WithGroup(name), limiter: h.limiter, attrsKey: h.attrsKey}
 }
 
-// attrKey is what of an attribute makes a line another one: whom it is about, and
-// the error without its numbers, which hold ports and times.
+// attrKey returns the part of an attribute that distinguishes messages: the peer that the message is about, or the
+// error without its digits, which are ports and times.
 func attrKey(a slog.Attr) string {
 	switch a.Key {
 	case "peer", "server-id", "id", "from", "candidate", "target", "remote", "address":
@@ -101,7 +116,8 @@ func attrKey(a slog.Attr) string {
 	return ""
 }
 
-// allow decides whether a line passes, and how many like it were held back.
+// allow reports whether a message may be logged. At the start of a new interval it also returns how many messages with
+// the same key were suppressed in the last one.
 func (m *repeatLimiter) allow(key string, allowed int) (suppressed int, pass bool) {
 	now := m.now()
 	m.mu.Lock()

@@ -12,7 +12,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// FinishBootstrap moves the authorities into the state, on the first node of a region, which is alone until then.
+// FinishBootstrap moves the CAs of a new region from the first node's data directory into the replicated state. That
+// node is the only member until then. On any other node, and once it has succeeded, it does nothing.
 func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) error {
 	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped
@@ -37,12 +38,15 @@ func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) er
 	return id.Stable.Save(datadir.KeyBootstrapCAs, nil)
 }
 
+// addBootstrapCAs adds the CAs and this node's address and key to the desired membership, unless it already has a CA
+// for nodes.
 func (m *Membership) addBootstrapCAs(s *Survey, f *certs.BootstrapCAs) error {
 	if s.Nodes != nil {
 		return nil
 	}
 	spec := s.Seat(m.cfg.NodeID)
-	spec.Address, spec.Key = m.cfg.Members.AddressOf(spec.Id), m.cfg.Members.Key(spec.Id)
+	spec.Address = m.cfg.Members.AddressOf(spec.Id)
+	spec.Key = m.cfg.Members.Key(spec.Id)
 	var errNodes, errAPI error
 	s.Nodes, errNodes = f.Nodes.Wrap(m.cfg.Certificates.CAs)
 	s.Api, errAPI = f.API.Wrap(m.cfg.Certificates.CAs)

@@ -1,37 +1,227 @@
 package membership
 
 import (
+	"cmp"
+	"context"
 	"crypto/x509"
+	"slices"
+	"sync"
 
 	"meridian/cluster/authority"
+	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/peers"
 	"meridian/cluster/roster"
+	"meridian/cluster/transport"
+	"meridian/store/storepb"
 )
 
-// Certified is what a member has answered when it was to look at its certificates.
+// Certified is a member's response to a request to check or renew its certificates.
 type Certified struct {
 	ID        string
-	Node, API *x509.Certificate // nil: not known, or none
-	Error     string            // why they may not be new
+	Node, API *x509.Certificate // nil if unknown or absent
+	Error     string            // why the certificates may not have been renewed
 
-	response *clusterpb.CertifyResponse // nil: none
+	response *clusterpb.CertifyResponse // nil if the member did not respond
 }
 
-// Import says how an authority is brought in.
+// Import describes the import of a CA.
 type Import struct {
 	Authority      *authority.Authority
-	Nodes, API     bool // what it is for
-	ClientsTrustIt bool // so it need not be vouched for by the one that the API has now
+	Nodes, API     bool // which certificates the CA is to issue
+	ClientsTrustIt bool // clients already trust the CA, so the current API CA need not cross-sign it
 	DryRun         bool
 }
 
-// checkImportable refuses an import for a member's sake. The first needs all of them: one that is away could not come back.
+// checkImportable returns an error if this member prevents the import of a CA. problem is the member's reason why it
+// could not renew its certificate. The first import needs every member to respond, because an absent one could not
+// reconnect afterwards.
 func (c *Certified) checkImportable(first bool, problem string) error {
 	switch {
 	case first && c.Node == nil:
-		return roster.Refuse("the first authority comes in while all members serve, and %s does not (%s): start it, or meridian cluster remove %[1]s", c.ID, c.Error)
+		return roster.Refuse(
+			"the first authority comes in while all members serve, and %s does not (%s): "+
+				"start it, or meridian cluster remove %[1]s",
+			c.ID, c.Error,
+		)
 	case problem != "":
 		return roster.Refuse("%s could not renew its certificate: %s", c.ID, problem)
 	}
 	return nil
+}
+
+// certify asks members concurrently to check their certificates, against a state at least as new as this node's. force
+// makes them renew.
+func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force bool) []Certified {
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
+	defer cancel()
+	request := &clusterpb.CertifyRequest{MinIndex: m.cfg.Applied(), Force: force}
+	all := make([]Certified, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { all[i] = m.certifyOne(ctx, node.ID, request) })
+	}
+	wg.Wait()
+	return all
+}
+
+func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.CertifyRequest) Certified {
+	c := Certified{ID: id}
+	var err error
+	if id == m.cfg.NodeID {
+		c.response, err = m.cfg.Certificates.Check(ctx, r)
+	} else {
+		c.response, err = m.cfg.Peers.Client(id).Certify(ctx, r)
+	}
+	if err != nil {
+		c.Error, _ = transport.Explain(err)
+		return c
+	}
+	c.Error = c.response.Error // also explains a missing certificate, so parse errors are dropped
+	c.Node, _ = x509.ParseCertificate(c.response.NodeCertificate)
+	c.API, _ = x509.ParseCertificate(c.response.ApiCertificate)
+	return c
+}
+
+// Renew makes a member renew its certificates now, or all members if id is empty.
+func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certified, error) {
+	s, err := m.readSurvey(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.Nodes == nil && s.Api == nil:
+		return nil, roster.Refuse(
+			"the region was formed by hand and issues no certificates: put new ones in place of the files, %s",
+			ImportCAHint,
+		)
+	case id == "":
+		return m.certify(ctx, s.Members, !dryRun), nil
+	case s.Member(id).ID == "":
+		return nil, cmp.Or(s.Known(id), roster.Refuse("%s is not a member now: name another, or none", id))
+	}
+	return m.certify(ctx, []roster.Node{s.Member(id)}, !dryRun), nil
+}
+
+// ImportAuthority makes a CA the region's, and has all members renew their certificates from it.
+func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified, error) {
+	if err := i.Authority.Usable(m.cfg.Now()); err != nil {
+		return nil, roster.Refuse("the authority will not do: %v", err)
+	}
+	var all []roster.Node
+	for again := true; again; {
+		err := m.edit(ctx, i.DryRun, func(s *Survey) (err error) {
+			all = s.Members
+			again, err = m.applyImport(s, i, m.certify(ctx, all, false))
+			return err
+		})
+		if err != nil || i.DryRun {
+			return nil, err
+		}
+	}
+	return m.certify(ctx, all, true), nil
+}
+
+// applyImport puts the imported CA into s. results are the members' current certificates.
+//
+// If the region had no CA, the members' keys must be pinned first, because a member may present a certificate from a
+// new CA only once all others know its key. In that case applyImport only adds the keys and returns again, and the
+// caller must commit s and call it once more.
+func (m *Membership) applyImport(s *Survey, i Import, results []Certified) (again bool, err error) {
+	nodes := s.Nodes
+	api := s.Api
+	if i.Nodes {
+		nodes, err = m.prepareNodeCA(s, i.Authority, results)
+		if err != nil {
+			return false, err
+		}
+	}
+	if i.API {
+		api, err = m.prepareAPICA(s, i, results)
+		if err != nil {
+			return false, err
+		}
+	}
+	if s.isEdited() {
+		return true, nil
+	}
+	s.Nodes = nodes
+	s.Api = api
+	return false, nil
+}
+
+// prepareNodeCA checks that a can issue node certificates and that every member can renew, and returns its record. On
+// the first import it also pins the members' keys in s.
+func (m *Membership) prepareNodeCA(s *Survey, a *authority.Authority, results []Certified) (*storepb.Authority, error) {
+	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(spec *storepb.Seat) bool { return spec.ArriveByMs != 0 }) {
+		return nil, roster.Refuse("a node is joining: wait until it serves, or remove it (meridian cluster status)")
+	}
+	for _, c := range results {
+		if err := c.checkImportable(s.Nodes == nil, c.response.GetNodeObstacle()); err != nil {
+			return nil, err
+		}
+		if s.Nodes == nil {
+			s.Seat(c.ID).Key = authority.Fingerprint(c.Node)
+		}
+	}
+	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: m.cfg.NodeID, Region: m.cfg.Region}
+	if _, err := a.Issue(probe, s.Now, authority.Lifetime); err != nil {
+		return nil, roster.Refuse(
+			"the authority can't vouch for nodes (%v): import it for the API alone, with --for api", err,
+		)
+	}
+	return m.cfg.Certificates.Wrap(a)
+}
+
+// prepareAPICA checks that the imported CA can issue certificates for all API host names and that clients will still
+// trust the API, and returns its record.
+func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*storepb.Authority, error) {
+	a := i.Authority
+	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: "the API"}
+	for _, c := range results {
+		if err := c.checkImportable(s.Api == nil, c.response.GetApiObstacle()); err != nil {
+			return nil, err
+		}
+		if c.API != nil {
+			probe.Hosts = slices.Concat(probe.Hosts, authority.Hosts(c.API), c.response.Hosts)
+		}
+	}
+	probe.Hosts = slices.Compact(slices.Sorted(slices.Values(probe.Hosts)))
+	if _, err := certs.IssueWith(a, nil, probe, s.Now); err != nil {
+		return nil, err
+	}
+	staysTrusted, previous, err := m.crossSign(s, a, probe)
+	if err != nil {
+		return nil, err
+	}
+	if !i.ClientsTrustIt &&
+		slices.ContainsFunc(results, func(c Certified) bool { return c.API != nil && !staysTrusted(c.API) }) {
+		return nil, roster.Refuse(
+			"clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
+				"give them the new root first and add --clients-trust-it, " +
+				"or import it for the nodes alone, with --for nodes",
+		)
+	}
+	record, err := m.cfg.Certificates.Wrap(a)
+	if err == nil {
+		record.Previous = previous
+	}
+	return record, err
+}
+
+// crossSign has the current API CA cross-sign the next one, if it can. staysTrusted reports whether clients that trust
+// a given certificate will also trust those from next. previous is the encoded root of the current CA.
+func (m *Membership) crossSign(
+	s *Survey, next *authority.Authority, probe authority.Subject,
+) (staysTrusted func(*x509.Certificate) bool, previous []byte, err error) {
+	if s.Api == nil {
+		return next.Signed, nil, nil
+	}
+	old, _, err := m.cfg.Certificates.Unwrap(s.Roster, authority.API)
+	if err != nil {
+		return nil, nil, err
+	}
+	crossSigned, err := next.Succeed(old, probe, s.Now)
+	return func(c *x509.Certificate) bool {
+		return next.Signed(c) || crossSigned && old.Signed(c)
+	}, authority.Encode(old.Root()), err
 }

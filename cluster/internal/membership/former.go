@@ -8,19 +8,20 @@ import (
 	"meridian/store"
 )
 
-// formerNodeInterval is the time between calls to the addresses of former nodes.
+// formerNodeInterval is the time between probes of the addresses of former nodes.
 const formerNodeInterval = 4 * time.Second
 
-// WatchFormerNodes looks out for the nodes from before a restore or a recover. They can't disturb this region, but its clients may be
-// calling them, and making keys that it will never have.
+// WatchFormerNodes probes the addresses of the members from before a restore or recovery, and calls report for each
+// that still responds. Such nodes cannot disturb this region, but clients may still use them and create keys that this
+// region will never have. It returns when the node closes, or immediately if the region was never restored.
 func WatchFormerNodes(m *Membership, d *peers.Dialer, report func(id, address string)) {
 	for !m.cfg.Members.Restored().IsZero() && wait.Sleep(m.cfg.Life.Ctx, formerNodeInterval, nil) == nil {
 		s, err := store.FromView(m.cfg.Store, m.surveyFromView)
 		if err != nil {
-			continue // a joiner that has no state yet
+			continue // a node that has just joined has no state yet
 		}
 		for _, seen := range d.Probe(m.cfg.Life.Ctx, s.Watched()) {
-			// By a fresh roster: a joiner may have taken the address a moment ago.
+			// The membership is read again, because a new member may have just taken over the address.
 			if now, err := m.readSurvey(m.cfg.Life.Ctx); err == nil && !now.Seated(seen.ID, seen.Key) {
 				report(seen.ID, seen.Address)
 			}

@@ -23,7 +23,8 @@ import (
 	"meridian/store"
 )
 
-// joins answers hosts that want to become nodes (package join). All that can be wrong is looked at before the token is used.
+// JoinServer serves hosts that ask to join the region (see package join). It runs all checks before it consumes a use
+// of the token.
 type JoinServer struct {
 	membership *Membership
 	cfg        *Config
@@ -31,20 +32,24 @@ type JoinServer struct {
 	settings   func(withRootKey bool) (join.Settings, error)
 }
 
-// NewJoinServer returns a JoinServer that adds nodes through m. build names this node's build in error messages. settings, which may be nil, returns the settings that a new node receives.
+// NewJoinServer returns a JoinServer that adds nodes through m. build names this node's build in error messages.
+// settings returns the settings that a new node receives, and may be nil.
 func NewJoinServer(m *Membership, build string, settings func(withRootKey bool) (join.Settings, error)) *JoinServer {
 	return &JoinServer{membership: m, cfg: &m.cfg, build: build, settings: settings}
 }
 
-// joinRequest is a request, and the certificates that came with it.
+// joinRequest is a request to join, with the TLS certificates that the host presented.
 type joinRequest struct {
 	join.Request
 	certificates []*x509.Certificate
-	skew         time.Duration // by which its clock is ahead
+	skew         time.Duration // how far the host's clock is ahead of this node's
 }
 
+// key returns the fingerprint of the host's public key.
 func (a *joinRequest) key() []byte { return authority.Fingerprint(a.certificates[0]) }
 
+// Serve reads one join request from conn and writes the response. A rejection by the membership rules is final; any
+// other error is reported to the host as temporary.
 func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	a := &joinRequest{certificates: conn.ConnectionState().PeerCertificates}
 	if err := json.NewDecoder(conn).Decode(&a.Request); err != nil {
@@ -57,13 +62,23 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	if rejection, ok := errors.AsType[*roster.Refusal](err); ok {
 		response = &join.Answer{Refusal: rejection.Text}
 	} else if err != nil {
-		response = &join.Answer{Passing: true, Refusal: fmt.Sprintf("%s can't take a join now (%v): look at `meridian status` there; then the same command goes on", j.cfg.NodeID, err)}
+		response = &join.Answer{
+			Passing: true,
+			Refusal: fmt.Sprintf(
+				"%s can't take a join now (%v): look at `meridian status` there; then the same command goes on",
+				j.cfg.NodeID, err,
+			),
+		}
 	} else {
-		j.cfg.Logger.Info("a node joins", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "")
+		j.cfg.Logger.Info(
+			"a node joins", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
+		)
 	}
 	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.Limit)), json.NewEncoder(conn).Encode(response), err)
 }
 
+// admit validates a request, adds the host to the desired membership, and waits until the leader has added it to Raft's
+// configuration.
 func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Answer, err error) {
 	if !j.cfg.Life.Running.Load() {
 		return nil, errors.New("it is starting")
@@ -73,7 +88,9 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 		a.Secret, err = j.membership.tokenDigest(a.Secret)
 	}
 	if err == nil {
-		_, err = s.Token(a.Secret, a.key()) // first: who has none learns nothing, and has nobody called
+		// The token is checked first, so that a caller without one learns nothing and cannot make this node dial an
+		// address.
+		_, err = s.Token(a.Secret, a.key())
 	}
 	if err == nil {
 		err = j.checkHost(ctx, a)
@@ -101,7 +118,8 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 	return response, nil
 }
 
-// checkHost refuses a host that could not serve.
+// checkHost rejects a host that could not work as a member, because of its name, address, clock, build or root key, or
+// because this node cannot reach it.
 func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	region, _, err := j.cfg.Store.Region()
 	if err != nil {
@@ -112,25 +130,36 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	case malformed != nil || !peers.ValidNodeID(a.Name):
 		return roster.Refuse("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
 	case a.skew.Abs() > clockguard.Tolerance:
-		return roster.Refuse("the clock of this host is off by %v from that of %s, and may be by %v: set the one that is wrong (timedatectl set-ntp true)",
-			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.Tolerance)
+		return roster.Refuse(
+			"the clock of this host is off by %v from that of %s, and may be by %v: "+
+				"set the one that is wrong (timedatectl set-ntp true)",
+			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.Tolerance,
+		)
 	case a.Level < region.FeatureLevel:
-		return roster.Refuse("this build knows feature level %d, the region has %d: install the build of %s, %s", a.Level, region.FeatureLevel, j.cfg.NodeID, j.build)
-	case a.RootKey != "" && !slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
+		return roster.Refuse(
+			"this build knows feature level %d, the region has %d: install the build of %s, %s",
+			a.Level, region.FeatureLevel, j.cfg.NodeID, j.build,
+		)
+	case a.RootKey != "" &&
+		!slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
 		return roster.Refuse("--root-key is not the root key of %s: copy root.key from a member", j.cfg.Region)
 	}
-	if err := j.cfg.Keys.Try(ctx); err != nil && a.RootKey == "" { // the joiner would get a file that is not the root key
+	// A host without a root key receives this node's key file, which must therefore still hold the right key.
+	if err := j.cfg.Keys.Try(ctx); err != nil && a.RootKey == "" {
 		return err
 	}
 	if err := j.cfg.Transport.ReachJoiner(ctx, a.Address, a.key()); err != nil {
 		reason, _ := transport.Explain(err)
-		return roster.Refuse("this host reaches %s, but %[1]s does not reach it at %s (%s): open that port for the other nodes, or give the right --address",
-			j.cfg.NodeID, a.Address, reason)
+		return roster.Refuse(
+			"this host reaches %s, but %[1]s does not reach it at %s (%s): "+
+				"open that port for the other nodes, or give the right --address",
+			j.cfg.NodeID, a.Address, reason,
+		)
 	}
 	return nil
 }
 
-// buildResponse returns all that a new node needs but the Book.
+// buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
 func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.Answer, error) {
 	response := &join.Answer{Node: id}
 	var errNode, errAPI, errSettings error
@@ -142,29 +171,46 @@ func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.
 	return response, cmp.Or(errNode, errAPI, errSettings)
 }
 
+// ImportCAHint ends the messages about a region that has no CA.
 const ImportCAHint = "or first bring the authority in: meridian cluster authority import"
 
+// nodeCertificate issues the new node's cluster certificate. If the region has no CA for nodes, it verifies the
+// certificate that the host presented instead.
 func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
 	if s.Nodes != nil {
-		return j.cfg.Certificates.Issue(s.Roster, authority.Nodes, authority.Subject{Key: a.certificates[0].PublicKey, Node: id, Region: j.cfg.Region})
+		return j.cfg.Certificates.Issue(s.Roster, authority.Nodes, authority.Subject{
+			Key:    a.certificates[0].PublicKey,
+			Node:   id,
+			Region: j.cfg.Region,
+		})
 	}
 	if len(a.certificates[0].URIs) == 0 {
-		return join.Issued{}, roster.Refuse("%s was formed by hand and issues no certificates: give --node-cert, --node-key, --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint)
+		return join.Issued{}, roster.Refuse(
+			"%s was formed by hand and issues no certificates: "+
+				"give --node-cert, --node-key, --api-cert and --api-key, %s",
+			j.cfg.Region, ImportCAHint,
+		)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		if named, err := j.cfg.Transport.Identify(a.certificates, usage); named != id {
-			return join.Issued{}, roster.Refuse("--node-cert does not make this host node %s of %s (%v): have it signed as those of the members are", id, j.cfg.Region, cmp.Or(err, errors.New("it names "+named)))
+			return join.Issued{}, roster.Refuse(
+				"--node-cert does not make this host node %s of %s (%v): have it signed as those of the members are",
+				id, j.cfg.Region, cmp.Or(err, errors.New("it names "+named)),
+			)
 		}
 	}
 	return join.Issued{Trusted: authority.Encode(j.cfg.Transport.Authorities()...)}, nil
 }
 
+// apiCertificate issues the new node's API certificate, unless the host brings its own.
 func (j *JoinServer) apiCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
 	switch {
 	case a.APIKey == nil:
 		return certs.ForExternalCert(s.Api)
 	case s.Api == nil:
-		return join.Issued{}, roster.Refuse("%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint)
+		return join.Issued{}, roster.Refuse(
+			"%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint,
+		)
 	}
 	key, err := x509.ParsePKIXPublicKey(a.APIKey)
 	if err != nil {

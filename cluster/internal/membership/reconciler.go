@@ -15,10 +15,10 @@ import (
 	"meridian/store"
 )
 
-// minHealthyTime is how long a joiner keeps up before it votes.
+// minHealthyTime is how long a new member must keep up before it may vote.
 const minHealthyTime = 10 * time.Second
 
-// steward makes Raft's configuration follow the roster, for as long as a term is open. Nothing else changes it.
+// Reconciler makes Raft's configuration follow the desired membership, during one term of a leader.
 type Reconciler struct {
 	membership   *Membership
 	cfg          *Config
@@ -34,15 +34,18 @@ type LeaderConfig struct {
 	IdleInterval time.Duration   // wait between checks while there is nothing to do
 	Leases       *lease.Node
 	BootTime     func() time.Duration
-	// RecordStep writes the audit record of a step before it runs, and returns a function for its outcome. It may be nil.
+	// RecordStep writes the audit record of a step before it runs, and returns a function that records its outcome. It
+	// may be nil.
 	RecordStep    func(step, member string) (ended func(error), err error)
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
+// NewReconciler returns the Reconciler for one term.
 func NewReconciler(m *Membership, leader LeaderConfig) *Reconciler {
 	return &Reconciler{membership: m, cfg: &m.cfg, leader: leader, healthySince: make(map[string]lease.Instant)}
 }
 
+// Run reconciles until the term closes.
 func (r *Reconciler) Run() {
 	ctx := r.leader.Term
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, r.leader.Changed) == nil; {
@@ -55,7 +58,7 @@ func (r *Reconciler) Run() {
 	}
 }
 
-// reconcileOnce does one thing, if there is one to do now, and returns when to look again.
+// reconcileOnce takes at most one step, and returns how long to wait before the next call.
 func (r *Reconciler) reconcileOnce() (time.Duration, error) {
 	m := r.membership
 	s, err := store.FromView(r.cfg.Store, m.surveyFromView)
@@ -64,7 +67,8 @@ func (r *Reconciler) reconcileOnce() (time.Duration, error) {
 		return r.leader.IdleInterval, err
 	}
 	m.addStatuses(r.leader.Term, s)
-	if !r.leader.IsTermOpen() || !r.leader.Leases.Live() { // to a leader that is cut off all seem dead
+	// To a partitioned leader all members look dead, so it must not act on their statuses.
+	if !r.leader.IsTermOpen() || !r.leader.Leases.Live() {
 		return r.cfg.Heartbeat, nil
 	}
 	r.markSteady(s.Members)
@@ -80,7 +84,7 @@ func (r *Reconciler) reconcileOnce() (time.Duration, error) {
 	return 0, r.withAudit(step, id, func() error { return r.applyStep(step, id, s.configurationIndex) })
 }
 
-// markSteady marks the members that have kept up at every look for long enough.
+// markSteady marks the members that have been healthy at every check for minHealthyTime.
 func (r *Reconciler) markSteady(members []roster.Node) {
 	now := r.leader.BootTime()
 	for i, m := range members {
@@ -96,7 +100,8 @@ func (r *Reconciler) markSteady(members []roster.Node) {
 	}
 }
 
-// applyStep returns when a step is applied here. Raft refuses it unless its latest configuration is the one that it was chosen for.
+// applyStep performs one step and returns once this node has applied it. configuration is the index of the Raft
+// configuration for which the step was chosen; Raft rejects the step if that is no longer the latest.
 func (r *Reconciler) applyStep(step roster.Step, member string, configuration uint64) error {
 	ctx := r.leader.Term
 	switch step {
@@ -123,7 +128,8 @@ func (r *Reconciler) applyStep(step roster.Step, member string, configuration ui
 	})
 }
 
-// waitForLeaseExpiry waits until a node can't answer any more: the next leader would not wait for one that it does not know (lease rule 15).
+// waitForLeaseExpiry stops granting leases to a node and waits until it can no longer serve reads. This must precede
+// its removal, because the next leader would not wait for a node that it does not know (rule 15 of package lease).
 func (r *Reconciler) waitForLeaseExpiry(id lease.NodeID) error {
 	layer := r.leader.Leases
 	err := layer.MarkLeaving(id)
@@ -135,6 +141,7 @@ func (r *Reconciler) waitForLeaseExpiry(id lease.NodeID) error {
 	return err
 }
 
+// withAudit runs apply and audits it as a step. If the audit record cannot be written, apply does not run.
 func (r *Reconciler) withAudit(step roster.Step, member string, apply func() error) (err error) {
 	if r.leader.RecordStep != nil {
 		ended, errRecord := r.leader.RecordStep(events.StepActions[step], member)

@@ -1,10 +1,46 @@
 package membership
 
 import (
+	"context"
 	"fmt"
 
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/internal/peers"
+	"meridian/cluster/roster"
+	"meridian/store"
+	"meridian/store/storepb"
 )
 
-// ErrRevokesItself is for another node to do: this one would not hear how it went.
+// ErrRevokesItself means that a node was asked to revoke its own id. Another node must do that, because this one would
+// be disconnected before it learned the outcome.
 var ErrRevokesItself = fmt.Errorf("%w: a node does not revoke itself: ask another", nodeerr.ErrUnavailable)
+
+// Revoke revokes all certificates of a node id, including future renewals. The node counts as removed immediately and
+// leaves Raft's configuration afterwards. Revoke returns once every serving node has disconnected it. allowUnknown
+// permits an id that was never a member's.
+func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun bool) error {
+	s, err := m.readSurvey(ctx)
+	if err == nil {
+		err = m.cfg.Levels.Require(ctx, store.GuardLevel)
+	}
+	if err == nil && !(allowUnknown && peers.ValidNodeID(id)) {
+		err = s.Known(id)
+	}
+	if err != nil {
+		return err
+	}
+	m.addStatuses(ctx, s)
+	if err := s.Revocable(id); err != nil || dryRun {
+		return err
+	}
+	if id == m.cfg.NodeID {
+		return ErrRevokesItself
+	}
+	result, err := m.cfg.Propose(ctx, &storepb.Command{
+		Body: &storepb.Command_RevokeNode{RevokeNode: &storepb.RevokeNode{Id: id}},
+	})
+	if err == nil && result.Code != storepb.Code_OK {
+		return roster.Refuse("%s is not revoked: %s %s", id, result.Code, result.What)
+	}
+	return err
+}

@@ -1,3 +1,7 @@
+// Package nodebackup connects a running node to package backup, which has the file format and the scheduler.
+//
+// [Service] streams backups from a view of the state. An open view blocks the installation of a Raft snapshot, so the
+// FSM suspends the Service first, which aborts all streams.
 package nodebackup
 
 import (
@@ -31,14 +35,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// Backups makes those of a node, for callers and on schedule.
+// Service makes the backups of a node, on request and on a schedule.
 type Service struct {
 	cfg       Config
 	Scheduler *backup.Scheduler
 
 	mu        sync.Mutex
-	suspended bool
-	streams   map[*io.PipeWriter]bool
+	suspended bool                    // a Raft snapshot is replacing the state
+	streams   map[*io.PipeWriter]bool // the backups in progress
 }
 
 // Config holds the settings and dependencies of a Service.
@@ -63,14 +67,16 @@ type Config struct {
 
 	Read             func(context.Context, func(*store.View) error) error // reads under a lease
 	ReadLinearizable func(context.Context, func(*store.View) error) error
-	Applied          func() uint64     // returns the applied index of the FSM
-	FailRead         func(error) error // stops the node because its state is corrupt, and returns the error for the caller
-	FailRolledBack   func()            // stops the node because its data directory was rolled back
+	Applied          func() uint64 // returns the applied index of the FSM
+	// FailRead stops the node because its state is corrupt, and returns the error for the caller.
+	FailRead       func(error) error
+	FailRolledBack func() // stops the node because its data directory was rolled back
 }
 
-// errReplacing ends a backup that would hold the leader's snapshot up.
+// errReplacing aborts a backup that would delay the installation of the leader's snapshot.
 var errReplacing = fmt.Errorf("%w: the node catches up by a snapshot", nodeerr.ErrUnavailable)
 
+// New returns a Service. The caller must run its Scheduler.
 func New(cfg Config) *Service {
 	b := &Service{cfg: cfg, streams: make(map[*io.PipeWriter]bool)}
 	b.Scheduler = backup.NewScheduler(backup.Config{
@@ -93,8 +99,9 @@ func New(cfg Config) *Service {
 	return b
 }
 
-// Open returns a backup that has all which any node has answered before. Without a leader there is none, unless it may be stale.
-// Errors: those of Read, and ErrSealed.
+// Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
+// leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of a read, and
+// ErrSealed.
 func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	now, err := b.catchUp(ctx)
 	stale := mayBeStale && errors.Is(err, nodeerr.ErrUnavailable)
@@ -107,17 +114,22 @@ func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 		return nil, err
 	}
 	m, err := b.manifest(v, now, stale)
-	if err == nil && b.cfg.Life.Go(func() { defer release(); b.write(w, m, v) }) {
+	stream := func() {
+		defer release()
+		b.write(w, m, v)
+	}
+	if err == nil && b.cfg.Life.Go(stream) {
 		return r, nil
 	}
 	release()
 	return nil, cmp.Or(err, nodeerr.ErrStopped)
 }
 
-// catchUp returns a time, of which the state then has everything.
+// catchUp performs a linearizable read, and returns a time up to which the local state then has every write.
 func (b *Service) catchUp(ctx context.Context) (time.Time, error) {
 	now := b.cfg.Now()
-	readCtx, cancel := context.WithTimeout(ctx, min(b.cfg.Hold, 4*time.Second)) // an election, and well within a client's patience
+	// Four seconds allow for an election and are well within a client's timeout.
+	readCtx, cancel := context.WithTimeout(ctx, min(b.cfg.Hold, 4*time.Second))
 	defer cancel()
 	err := b.cfg.ReadLinearizable(readCtx, func(*store.View) error { return nil })
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -126,8 +138,8 @@ func (b *Service) catchUp(ctx context.Context) (time.Time, error) {
 	return now, err
 }
 
-// openView opens the view for a stream, which is broken off when the node needs the view back. A slow reader costs no more than room:
-// bbolt keeps the pages that the view shows, and goes on reusing others.
+// openView opens a view of the state for the stream w. The stream is aborted when the node closes or Suspend is called.
+// A slow reader costs only disk space: bbolt keeps the pages of the view and continues to reuse others.
 func (b *Service) openView(w *io.PipeWriter) (v *store.View, release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,7 +161,8 @@ func (b *Service) openView(w *io.PipeWriter) (v *store.View, release func(), err
 	}, nil
 }
 
-// Suspend breaks backups off and refuses new ones while the state is replaced, which waits for its readers.
+// Suspend aborts the backups in progress and rejects new ones until resume is called. Replacing the state needs this,
+// because it waits for all open views.
 func (b *Service) Suspend() (resume func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -165,9 +178,12 @@ func (b *Service) Suspend() (resume func()) {
 	}
 }
 
+// manifest describes the backup of a view, including the region's settings without the root key.
 func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
 	m = backup.ManifestOf(v, now)
-	m.Node, m.Build, m.Members = b.cfg.NodeID, b.cfg.Build, b.cfg.Members().All()
+	m.Node = b.cfg.NodeID
+	m.Build = b.cfg.Build
+	m.Members = b.cfg.Members().All()
 	if stale {
 		m.StaleSince = v.LastStamp()
 	}
@@ -178,12 +194,13 @@ func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.
 	return m, cmp.Or(err, m.SetSettings(b.cfg.Material, settings))
 }
 
+// write streams a backup to w, throttled while the node serves requests, and closes w with the result.
 func (b *Service) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
 	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.Burst, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
 	w.CloseWithError(b.failIfCorrupt(err))
 }
 
-// failIfCorrupt ends the process if reading all of the state has found damage.
+// failIfCorrupt stops the node if err shows that the state is corrupt. It returns the error for the caller.
 func (b *Service) failIfCorrupt(err error) error {
 	if errors.Is(err, store.ErrDamaged) {
 		return b.cfg.FailRead(err)
@@ -191,6 +208,7 @@ func (b *Service) failIfCorrupt(err error) error {
 	return err
 }
 
+// origin identifies the current state of the region, read under a lease. It fails on a sealed node.
 func (b *Service) origin(ctx context.Context) (o backup.Origin, err error) {
 	if b.cfg.Material.Sealed() {
 		return o, keys.ErrSealed
@@ -202,7 +220,8 @@ func (b *Service) origin(ctx context.Context) (o backup.Origin, err error) {
 	return o, err
 }
 
-// listRevocations is not made within a Read, which writes would overtake.
+// listRevocations builds the list of destroyed keys. Only the time comes from a read under a lease: building the list
+// takes so long that concurrent writes would outdate such a read.
 func (b *Service) listRevocations(ctx context.Context) (*backup.List, error) {
 	fresh, err := b.origin(ctx)
 	if err != nil {
@@ -215,6 +234,8 @@ func (b *Service) listRevocations(ctx context.Context) (*backup.List, error) {
 	})
 }
 
+// peerStatuses returns the backup status of each other member that responds. An unhealthy member is reported as having
+// no schedule, so that it is not relied on.
 func (b *Service) peerStatuses(ctx context.Context) map[string]protocol.BackupStatus {
 	all := make(map[string]protocol.BackupStatus)
 	for _, m := range b.cfg.Peers().Statuses(ctx, b.cfg.Members().Others(b.cfg.NodeID)) {
@@ -229,12 +250,16 @@ func (b *Service) peerStatuses(ctx context.Context) map[string]protocol.BackupSt
 	return all
 }
 
-// checkFreeSpace keeps backups well above the mark at which the node refuses writes, for they may be on its disk.
+// checkFreeSpace returns an error if dir has less than twice the free space at which the node rejects writes. Backups
+// may share the node's disk and must not fill it.
 func (b *Service) checkFreeSpace(dir string) error {
 	limits := &b.cfg.Disk
 	free, err := limits.Free(dir)
 	if err == nil && free < 2*limits.MinFree {
-		err = fmt.Errorf("%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there", dir, free>>20, 2*limits.MinFree>>20)
+		err = fmt.Errorf(
+			"%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there",
+			dir, free>>20, 2*limits.MinFree>>20,
+		)
 	}
 	return err
 }
@@ -244,7 +269,8 @@ var inventoryCommands = []protoreflect.Name{"trust_region", "untrust_region", "s
 
 var commandFields = new(storepb.Command).ProtoReflect().Descriptor().Fields()
 
-// ChangesInventory recognizes those commands by their field numbers, without decoding them.
+// ChangesInventory reports whether a log entry is one of inventoryCommands. It checks field numbers and does not decode
+// the command.
 func ChangesInventory(entry *raft.Log) bool {
 	for rest := entry.Data; entry.Type == raft.LogCommand; {
 		number, _, size := protowire.ConsumeField(rest)
@@ -259,26 +285,35 @@ func ChangesInventory(entry *raft.Log) bool {
 	return false
 }
 
+// startIndex returns the last index of the log at start. alone reports that this node has been the only member since
+// then and that dir is the backup directory it started with.
 func (b *Service) startIndex(dir string) (index uint64, alone bool) {
 	return b.cfg.StartIndex(), b.isAloneSinceStart() && dir == b.cfg.Schedule.To
 }
 
+// catchUpIndex performs a linearizable read and returns the applied index afterwards.
 func (b *Service) catchUpIndex(ctx context.Context) (uint64, error) {
 	_, err := b.catchUp(ctx)
 	return b.cfg.Applied(), err
 }
 
+// isAloneSinceStart reports whether this node started with existing data and has been the only member ever since.
 func (b *Service) isAloneSinceStart() bool {
 	isOnlyMember := len(b.cfg.Members().Others(b.cfg.NodeID)) == 0
 	return isOnlyMember && b.cfg.StartIndex() > 0 && b.cfg.Members().Index() <= b.cfg.StartIndex()
 }
 
-// handleRollback handles a rollback that the scheduler has found, and reports whether the node goes on.
+// handleRollback is called when the scheduler finds a list of destroyed keys that is ahead of the state. It stops a
+// node that has been alone since its start, and otherwise writes an audit record. It reports whether the node
+// continues.
 func (b *Service) handleRollback(listIndex uint64) bool {
 	if b.isAloneSinceStart() {
 		b.cfg.FailRolledBack()
 		return false
 	}
-	b.cfg.Events.Record(events.Event{events.ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})
+	b.cfg.Events.Record(events.Event{
+		Action: events.ActionRollback,
+		Params: map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)},
+	})
 	return true
 }

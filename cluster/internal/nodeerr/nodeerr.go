@@ -1,5 +1,5 @@
 // Package nodeerr defines the errors that several parts of a node return or test for. Package cluster re-exports
-// those that its callers can see, and documents what each of them means for a caller.
+// those that its callers can see, and documents their meaning for a caller.
 package nodeerr
 
 import (

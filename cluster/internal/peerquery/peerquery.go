@@ -1,3 +1,7 @@
+// Package peerquery lets a node ask the members of its region for data that each keeps for itself, outside the
+// replicated state, such as usage counts and audit records.
+//
+// Each node registers a [Handler] per [Topic]. Queries and responses are opaque bytes.
 package peerquery
 
 import (
@@ -10,6 +14,7 @@ import (
 	"meridian/cluster/members"
 )
 
+// Service sends peer queries and serves those of other nodes.
 type Service struct {
 	cfg      Config
 	handlers sync.Map // Topic to Handler
@@ -22,27 +27,28 @@ type Config struct {
 	Peers   *peers.Clients
 }
 
+// New returns a Service without handlers.
 func New(cfg Config) *Service {
 	return &Service{cfg: cfg}
 }
 
-// Topic names one of a node's memories.
+// Topic names a kind of query.
 type Topic string
 
-// Handler answers from what one node has seen, which is no part of the state.
+// Handler responds to a query from a node's local data.
 type Handler func(ctx context.Context, query []byte) (response []byte, err error)
 
-// Handle gives the node its own of a topic.
+// Handle registers this node's handler for a topic.
 func (q *Service) Handle(topic Topic, m Handler) { q.handlers.Store(topic, m) }
 
-// Response is what a member said to a question.
+// Response is one member's response to a query.
 type Response struct {
-	Node   string
-	Answer []byte
+	Node   string // the member's id
+	Answer []byte // the result of its Handler
 	Err    error
 }
 
-// MemberIDs returns those of the region's nodes, this one among them.
+// MemberIDs returns the ids of the region's members, including this node.
 func (q *Service) MemberIDs() (ids []string) {
 	for _, m := range q.cfg.Members.All() {
 		ids = append(ids, m.ID)
@@ -50,7 +56,7 @@ func (q *Service) MemberIDs() (ids []string) {
 	return ids
 }
 
-// QueryAll asks the memories of all members at once, and waits for each at most two seconds.
+// QueryAll sends a query to all members concurrently, including this node, and waits at most peers.Timeout.
 func (q *Service) QueryAll(ctx context.Context, topic Topic, query []byte) []Response {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
@@ -67,7 +73,8 @@ func (q *Service) QueryAll(ctx context.Context, topic Topic, query []byte) []Res
 	return all
 }
 
-// Query asks one member. Question and answer have less than transport.MaxMessage bytes.
+// Query sends a query to one member, which may be this node. Query and response must be smaller than
+// transport.MaxMessage.
 func (q *Service) Query(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
 	if id == q.cfg.NodeID {
 		if m, ok := q.handlers.Load(topic); ok {
@@ -86,6 +93,7 @@ func errNoHandler(id string, topic Topic) error {
 	return fmt.Errorf("cluster: node %s starts, or keeps no %q", id, topic)
 }
 
+// Serve responds to another node's query with the local handler.
 func (q *Service) Serve(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
 	response, err := q.Query(ctx, q.cfg.NodeID, Topic(r.Topic), r.Question)
 	return &clusterpb.RecallResponse{Topic: r.Topic, Answer: response}, err

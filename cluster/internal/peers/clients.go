@@ -1,3 +1,7 @@
+// Package peers makes and authorizes RPCs between the nodes of a region.
+//
+// [Clients] calls other members from a running node, and [Dialer] does so without one. [Policy] decides which incoming
+// RPCs are served.
 package peers
 
 import (
@@ -15,9 +19,33 @@ import (
 	"meridian/cluster/transport"
 )
 
-// memberTimeout bounds the question to one member.
+// Timeout limits a request to one member.
 const Timeout = 2 * time.Second
 
+// Clients provides RPC clients for the other members, over the transport of a running node.
+type Clients struct {
+	self        string
+	transport   *transport.Transport
+	localStatus func() protocol.NodeStatus
+}
+
+// NewClients returns the Clients of node self. localStatus returns that node's own status.
+func NewClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *Clients {
+	return &Clients{self: self, transport: t, localStatus: localStatus}
+}
+
+// Client returns the RPC client for another node. If there is no connection, for example after the transport has
+// closed, every call on the client fails with the reason.
+func (c *Clients) Client(id string) clusterpb.InternodeClient {
+	conn, err := c.transport.Client(id)
+	if err != nil {
+		return clusterpb.NewInternodeClient(failedConn{err})
+	}
+	return clusterpb.NewInternodeClient(conn)
+}
+
+// Statuses asks the given members for their status concurrently, and returns the results in the same order. A member
+// that does not respond within Timeout has Error set.
 func (c *Clients) Statuses(ctx context.Context, known []protocol.Peer) []protocol.MemberStatus {
 	statuses := make([]protocol.MemberStatus, len(known))
 	var wg sync.WaitGroup
@@ -55,38 +83,21 @@ func fetchStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol
 	return status, nil
 }
 
-type Clients struct {
-	self        string
-	transport   *transport.Transport
-	localStatus func() protocol.NodeStatus
-}
-
-func NewClients(self string, t *transport.Transport, localStatus func() protocol.NodeStatus) *Clients {
-	return &Clients{self: self, transport: t, localStatus: localStatus}
-}
-
-// peer returns the client for calls to another node. All of them fail once the
-// transport is closed.
-func (c *Clients) Client(id string) clusterpb.InternodeClient {
-	conn, err := c.transport.Client(id)
-	if err != nil {
-		return clusterpb.NewInternodeClient(failedConn{err})
-	}
-	return clusterpb.NewInternodeClient(conn)
-}
-
-// failedConn fails each call with the reason why there is none.
+// failedConn is a gRPC connection that fails every call with reason.
 type failedConn struct{ reason error }
 
 func (c failedConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
 	return c.reason
 }
 
-func (c failedConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c failedConn) NewStream(
+	context.Context, *grpc.StreamDesc, string, ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	return nil, c.reason
 }
 
-// UnhealthyReason goes by the lease, which only a node gets that keeps up.
+// UnhealthyReason returns why a member counts as unhealthy, or "" if it is healthy. s is nil for a member that did not
+// respond. Holding a lease shows that a member keeps up with the log, so a momentary lag does not count.
 func UnhealthyReason(s *protocol.NodeStatus) string {
 	switch {
 	case s == nil:

@@ -13,7 +13,15 @@ import (
 	"meridian/cluster/transport"
 )
 
-// TransportConfig is the Transport with what a Book knows.
+// Dialer connects to other nodes with this node's certificate. It needs no running node.
+type Dialer struct {
+	NodeID    string
+	Region    string
+	Transport transport.Config
+}
+
+// TransportConfig returns the transport settings, completed with the addresses, pinned keys and identity from a member
+// store.
 func (c *Dialer) TransportConfig(book *members.Book) transport.Config {
 	t := c.Transport
 	t.Region = c.Region
@@ -25,19 +33,13 @@ func (c *Dialer) TransportConfig(book *members.Book) transport.Config {
 	return t
 }
 
-type Dialer struct {
-	NodeID    string
-	Region    string
-	Transport transport.Config
-}
-
-// Sighting is a node of a region that answers at an address.
+// Sighting is a node that responded at an address.
 type Sighting struct {
 	ID, Address string
-	Key         []byte
+	Key         []byte // identifies the node's public key
 }
 
-// Probe calls addresses, all at once, and returns the nodes there that have the name of the region.
+// Probe dials addresses concurrently and returns the nodes there that claim to belong to a region of this name.
 func (c *Dialer) Probe(ctx context.Context, addresses []string) []Sighting {
 	all := make([]Sighting, len(addresses))
 	var wg sync.WaitGroup
@@ -51,8 +53,11 @@ func (c *Dialer) Probe(ctx context.Context, addresses []string) []Sighting {
 	return slices.DeleteFunc(all, func(s Sighting) bool { return s.ID == "" })
 }
 
-// Statuses asks all members but the node of cfg, which does not run.
-func (c *Dialer) Statuses(ctx context.Context, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
+// Statuses asks the given members for their status concurrently. The Dialer's own node is not running, and appears in
+// the result with an error.
+func (c *Dialer) Statuses(
+	ctx context.Context, book *members.Book, all []protocol.Peer,
+) ([]protocol.MemberStatus, error) {
 	connect, err := transport.Caller(c.TransportConfig(book))
 	if err != nil {
 		return nil, err
@@ -73,7 +78,13 @@ func (c *Dialer) Statuses(ctx context.Context, book *members.Book, all []protoco
 	for i, m := range all {
 		wg.Go(func() {
 			status, err := ask(m.ID)
-			statuses[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: nodeerr.Message(err)}
+			statuses[i] = protocol.MemberStatus{
+				ID:      m.ID,
+				Address: m.Address,
+				Voter:   m.Voter,
+				Status:  status,
+				Error:   nodeerr.Message(err),
+			}
 		})
 	}
 	wg.Wait()

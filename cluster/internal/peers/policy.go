@@ -9,23 +9,24 @@ import (
 	"meridian/cluster/members"
 )
 
+// Policy authorizes incoming RPCs. Any holder of a certificate from the region's CA can connect, and certificates
+// outlive memberships, so each method also has a rule about the sender.
 type Policy struct {
 	NodeID     string
 	Region     string
 	Members    *members.Book
 	Life       *lifecycle.State
-	IsServer   func(id string) bool
-	ExtraCheck func(sender, method string) error
+	IsServer   func(id string) bool              // checks Raft's latest configuration; called only while Raft runs
+	ExtraCheck func(sender, method string) error // can reject further calls; may be nil
 }
 
-// rule says whose calls of a method are answered.
+// rule returns an error if sender may not call a method.
 type rule func(p *Policy, sender string) error
 
-// methodRules has a rule for every method of the service. Methods without one are
-// refused.
+// methodRules has a rule for every method of the service. A method without a rule is denied.
 var methodRules = map[string]rule{
 	clusterpb.Internode_Greet_FullMethodName:    allowInitialVoter,
-	clusterpb.Internode_Enter_FullMethodName:    allowAll, // one that was removed is told so
+	clusterpb.Internode_Enter_FullMethodName:    allowAll, // a removed node must learn that it was removed
 	clusterpb.Internode_Identify_FullMethodName: allowUnlessRemoved,
 
 	clusterpb.Internode_Propose_FullMethodName:      allowMember,
@@ -35,7 +36,7 @@ var methodRules = map[string]rule{
 	clusterpb.Internode_Ack_FullMethodName:          allowMember,
 	clusterpb.Internode_Left_FullMethodName:         allowMember,
 	clusterpb.Internode_CompareState_FullMethodName: allowMember,
-	// A node that lost everything but its log is a member all the same.
+	// A node that has lost everything but its log is still a member.
 	clusterpb.Internode_FetchState_FullMethodName: allowMember,
 	clusterpb.Internode_Describe_FullMethodName:   allowMember,
 	clusterpb.Internode_HandOver_FullMethodName:   allowMember,
@@ -43,6 +44,7 @@ var methodRules = map[string]rule{
 	clusterpb.Internode_Recall_FullMethodName:     allowMember,
 }
 
+// Authorize returns a gRPC error if sender may not call method.
 func (p *Policy) Authorize(sender, method string) error {
 	if extra := p.ExtraCheck; extra != nil {
 		if err := extra(sender, method); err != nil {
@@ -56,13 +58,14 @@ func (p *Policy) Authorize(sender, method string) error {
 	return check(p, sender)
 }
 
-// allowInitialVoter admits the voters of bootstrap.voters, for what is said before
-// there are members. One that comes to a region that was formed without it is
-// told so: it has nothing to wait for.
+// allowInitialVoter allows the voters of bootstrap.voters, for the handshake before the region has members. If the
+// region was formed without the sender, the error code is FailedPrecondition, so that the sender stops waiting.
 func allowInitialVoter(p *Policy, sender string) error {
 	switch {
 	case p.Members.Removed(sender), p.Life.Running.Load() && !p.IsServer(sender):
-		return status.Errorf(codes.FailedPrecondition, "region %s is already formed, %s is not a member", p.Region, sender)
+		return status.Errorf(
+			codes.FailedPrecondition, "region %s is already formed, %s is not a member", p.Region, sender,
+		)
 	case !p.Members.Has(sender):
 		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, p.NodeID)
 	}
@@ -71,15 +74,17 @@ func allowInitialVoter(p *Policy, sender string) error {
 
 func allowAll(*Policy, string) error { return nil }
 
-// allowMember admits those of the Book, and the servers of Raft's latest configuration. A node that catches up has older ones for a while.
+// allowMember allows the nodes in the member store and those in Raft's latest configuration. Both count, because a node
+// that is catching up has an outdated configuration for a while.
 func allowMember(p *Policy, sender string) error {
-	if p.Members.Removed(sender) || !p.Members.Has(sender) && (!p.Life.Running.Load() || !p.IsServer(sender)) {
+	isKnown := func() bool { return p.Members.Has(sender) || p.Life.Running.Load() && p.IsServer(sender) }
+	if p.Members.Removed(sender) || !isKnown() {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, p.Region)
 	}
 	return nil
 }
 
-// allowUnlessRemoved admits also those that may have joined while this node was away.
+// allowUnlessRemoved also allows unknown nodes, which may have joined while this node was down.
 func allowUnlessRemoved(p *Policy, sender string) error {
 	if p.Members.Removed(sender) {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, p.Region)

@@ -1,3 +1,8 @@
+// Package provision prepares a host for the first start of a node, while no node runs. It writes the certificates and a
+// data directory that already knows the region's members.
+//
+// The node's configuration then names no voters. So a node that loses its disk refuses to start, instead of forming a
+// new region in place of its own.
 package provision
 
 import (
@@ -23,13 +28,15 @@ import (
 	"meridian/store/storepb"
 )
 
+// Host holds the settings of the node that is to run on this host.
 type Host struct {
 	datadir.Config
 	Address string // the address at which other nodes will dial this one
 	Certs   *certs.Config
 }
 
-// Found makes the authorities of a new region, and readies its first node, which has these keys.
+// Bootstrap creates the CAs of a new region and prepares its first node, whose certificates are issued for nodeKey and
+// apiKey.
 func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) error {
 	var cas certs.BootstrapCAs
 	node, api := cfg.Certs.Renewers()
@@ -48,16 +55,22 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) 
 	spec := &storepb.Seat{Id: cfg.NodeID, Address: cfg.Address, Key: authority.Fingerprint(chain[0])}
 	cfg.FirstMembers = []protocol.Peer{{ID: cfg.NodeID, Address: cfg.NodeID, Voter: true}}
 	return prepareNode(&cfg, nodeCert, apiCert, func(values raftlog.Values, memberStore *members.Book) error {
-		return errors.Join(values.Save(datadir.KeyBootstrapCAs, wrapped), memberStore.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}))
+		return errors.Join(
+			values.Save(datadir.KeyBootstrapCAs, wrapped),
+			memberStore.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}),
+		)
 	})
 }
 
-// Joined readies the node that a member has admitted.
+// Join prepares a node that a member has admitted with the given response.
 func Join(cfg Host, response *join.Answer) error {
-	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.Book) error { return memberStore.Merge(response.Book) })
+	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.Book) error {
+		return memberStore.Merge(response.Book)
+	})
 }
 
-// prepareNode may be repeated until the node has started.
+// prepareNode installs the certificates and creates the Raft log with the node's identity. initialize adds further
+// initial values. It may be repeated until the node has started.
 func prepareNode(cfg *Host, nodeCert, apiCert join.Issued, initialize func(raftlog.Values, *members.Book) error) error {
 	if err := PrepareHost(cfg, nodeCert, apiCert); err != nil {
 		return err
@@ -72,15 +85,22 @@ func prepareNode(cfg *Host, nodeCert, apiCert join.Issued, initialize func(raftl
 	})
 }
 
-// PrepareHost gives a new node its certificates, and a data folder without what a restore has left that was broken off.
+// PrepareHost creates the data directory, removes the remains of an interrupted restore, and installs the certificates.
+// It fails if a node has ever started on the directory.
 func PrepareHost(cfg *Host, nodeCert, apiCert join.Issued) error {
 	if err := cmp.Or(os.MkdirAll(cfg.DataDir, 0o700), datadir.CheckUnused(cfg.DataDir)); err != nil {
 		return err
 	}
 	node, api := cfg.Certs.Renewers()
-	return cmp.Or(datadir.DiscardStaged(cfg.DataDir), installCert(node, nodeCert), installCert(api, apiCert), durable.SyncDir(filepath.Dir(cfg.DataDir)))
+	return cmp.Or(
+		datadir.DiscardStaged(cfg.DataDir),
+		installCert(node, nodeCert),
+		installCert(api, apiCert),
+		durable.SyncDir(filepath.Dir(cfg.DataDir)),
+	)
 }
 
+// installCert writes a certificate and the CA certificates to trust, where given, and records which CA was current.
 func installCert(r *authority.Renewer, issued join.Issued) (err error) {
 	for path, text := range map[string][]byte{r.CertFile: issued.Certificate, r.CAFile: issued.Trusted} {
 		if path != "" && text != nil {

@@ -1,3 +1,7 @@
+// Package quorum lets a leader prove that it still leads, and compare its clock with those of the other voters.
+//
+// A [Confirmer] works in rounds. Each call starts a round, and only responses to requests sent after the start of that
+// round count for it. Concurrent calls share requests.
 package quorum
 
 import (
@@ -15,32 +19,40 @@ import (
 	"meridian/cluster/wait"
 )
 
-// confirmer proves that a leader still led at some moment: a quorum of the
-// voters, asked after that moment, had not gone beyond the leader's term. A
-// voter stores a new term before it answers a vote, so no later leader can have
-// been elected by then.
+// Config holds the settings and dependencies of a Confirmer.
+type Config struct {
+	OtherVoters func() []raft.Server // of the latest Raft configuration
+	Heartbeat   time.Duration        // timeout of one Confirm RPC
+	Now         func() time.Time
+	Life        *lifecycle.State
+	Members     *members.Book
+	Peers       *peers.Clients
+}
+
+// Confirmer proves that a node was still the leader at some moment: a quorum of the voters, asked after that moment,
+// had no higher term. A voter stores a new term before it grants a vote, so no later leader can have been elected by
+// then.
 //
-// Raft's own VerifyLeader counts answers to heartbeats that were sent before it
-// was called. After a pause of the process such an answer may be old, and the
-// proof with it.
+// Raft's VerifyLeader is not enough. It counts responses to heartbeats that were sent before it was called, and after a
+// pause of the process such a response may be old.
 type Confirmer struct {
-	voters       func() []raft.Server // the others, now
-	startPolling func(raft.ServerID)  // to ask one, for as long as the term is open
+	voters       func() []raft.Server // returns the current voters, without this node
+	startPolling func(raft.ServerID)  // starts asking one voter until the term closes
 
 	mu           sync.Mutex
-	round        uint64        // newest round asked for
-	roundStarted chan struct{} // closed when round rises
-	responded    chan struct{} // closed when a voter confirmed
+	round        uint64        // the newest round
+	roundStarted chan struct{} // closed when a new round starts
+	responded    chan struct{} // closed when a voter confirms a round
 	latest       map[raft.ServerID]confirmation
 }
 
-// confirmation is the newest round that a voter has confirmed, and its clock then.
+// confirmation is the newest round that a voter has confirmed, with its clock at that time.
 type confirmation struct {
 	round uint64
 	clock clockReading
 }
 
-// clockReading is how far a voter's wall clock was from this node's.
+// clockReading is the offset of a voter's wall clock from this node's.
 type clockReading struct {
 	known  bool
 	offset time.Duration
@@ -52,24 +64,29 @@ var (
 )
 
 func newConfirmer(voters func() []raft.Server, startPolling func(raft.ServerID)) *Confirmer {
-	return &Confirmer{voters: voters, startPolling: startPolling, roundStarted: make(chan struct{}), responded: make(chan struct{}), latest: make(map[raft.ServerID]confirmation)}
+	return &Confirmer{
+		voters:       voters,
+		startPolling: startPolling,
+		roundStarted: make(chan struct{}),
+		responded:    make(chan struct{}),
+		latest:       make(map[raft.ServerID]confirmation),
+	}
 }
 
-// isMajorityWithLeader reports whether so many of the other voters are a majority with the leader.
+// isMajorityWithLeader reports whether some of the other voters form a majority together with the leader.
 func isMajorityWithLeader(some, others int) bool { return some >= (others+1)/2 }
 
-// Confirm returns nil once a quorum has confirmed the term, having been asked
-// after the call began. It ends with either context.
+// Confirm returns nil once a quorum has confirmed the term in response to requests sent after the call began. It fails
+// when ctx or term, the term's context, is done.
 func (c *Confirmer) Confirm(ctx, term context.Context) error {
 	return c.runRound(ctx, term, func(clocks []clockReading, others int) (bool, error) {
 		return isMajorityWithLeader(len(clocks), others), nil
 	})
 }
 
-// ConfirmClocks returns nil once a quorum of the voters, this node included, has
-// shown a wall clock within limit of this node's, having been asked after the
-// call began. What they showed before says nothing: this node's clock may have
-// jumped since. It ends with either context, and when every voter has answered.
+// ConfirmClocks returns nil once a quorum of the voters, including this node, has reported a wall clock within limit of
+// this node's. Earlier readings do not count, because this node's clock may have jumped since. It fails when either
+// context is done, or when all voters have responded and too few agree.
 func (c *Confirmer) ConfirmClocks(ctx, term context.Context, limit time.Duration) error {
 	return c.runRound(ctx, term, func(clocks []clockReading, others int) (bool, error) {
 		agree := 0
@@ -85,9 +102,11 @@ func (c *Confirmer) ConfirmClocks(ctx, term context.Context, limit time.Duration
 	})
 }
 
-// runRound begins a round and waits until enough, called with the lock held, is
-// content with the answers to it or fails.
-func (c *Confirmer) runRound(ctx, term context.Context, enough func(clocks []clockReading, others int) (bool, error)) error {
+// runRound starts a round and waits until enough accepts the responses or returns an error. enough is called with the
+// lock held, with one clock reading per voter that has confirmed and with the number of other voters.
+func (c *Confirmer) runRound(
+	ctx, term context.Context, enough func(clocks []clockReading, others int) (bool, error),
+) error {
 	c.mu.Lock()
 	c.round++
 	round := c.round
@@ -111,7 +130,8 @@ func (c *Confirmer) runRound(ctx, term context.Context, enough func(clocks []clo
 	}
 }
 
-// responses are those to a round, of the voters that there are now. The caller holds the lock.
+// responses returns the clock readings of the current voters that have confirmed a round, and the number of other
+// voters. It starts polling any voter that is new. The caller must hold the lock.
 func (c *Confirmer) responses(round uint64) (clocks []clockReading, others int) {
 	voters := c.voters()
 	for _, v := range voters {
@@ -127,7 +147,7 @@ func (c *Confirmer) responses(round uint64) (clocks []clockReading, others int) 
 	return clocks, len(voters)
 }
 
-// nextRound waits until a voter has to be asked, and returns the round.
+// nextRound waits for a round after lastRound and returns the newest. ok is false if ctx is done.
 func (c *Confirmer) nextRound(ctx context.Context, lastRound uint64) (round uint64, ok bool) {
 	for {
 		c.mu.Lock()
@@ -145,6 +165,7 @@ func (c *Confirmer) nextRound(ctx context.Context, lastRound uint64) (round uint
 	}
 }
 
+// record stores a voter's confirmation of a round and wakes the waiting calls.
 func (c *Confirmer) record(id raft.ServerID, round uint64, clock clockReading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,8 +174,8 @@ func (c *Confirmer) record(id raft.ServerID, round uint64, clock clockReading) {
 	c.responded = make(chan struct{})
 }
 
-// poll asks one voter for as long as the term is open: at most one
-// question is under way, and it carries all rounds that began before it.
+// poll asks one voter to confirm each new round, until ctx is done or the voter is removed. At most one request is in
+// flight, and it covers all rounds that started before it.
 func (p *poller) poll(ctx context.Context, id raft.ServerID) {
 	var lastRound uint64
 	retry := wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
@@ -165,11 +186,11 @@ func (p *poller) poll(ctx context.Context, id raft.ServerID) {
 		}
 		voterTerm, clock, err := p.fetchTerm(ctx, id)
 		switch {
-		case err != nil: // the round stays open: ask again
+		case err != nil: // the round is still unconfirmed, so ask again
 			if !retry.Wait(ctx) {
 				return
 			}
-		case voterTerm > p.term: // deposed: Raft will say so
+		case voterTerm > p.term: // this node was deposed, which Raft will notice
 			lastRound = round
 		default:
 			lastRound = round
@@ -179,6 +200,7 @@ func (p *poller) poll(ctx context.Context, id raft.ServerID) {
 	}
 }
 
+// fetchTerm asks a voter for its term and its clock. The offset is measured against the middle of the round trip.
 func (p *poller) fetchTerm(ctx context.Context, id raft.ServerID) (uint64, clockReading, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Heartbeat)
 	defer cancel()
@@ -192,22 +214,15 @@ func (p *poller) fetchTerm(ctx context.Context, id raft.ServerID) (uint64, clock
 	return response.Term, clockReading{true, time.UnixMilli(response.WallUnixMs).Sub(middle)}, nil
 }
 
+// poller sends the Confirm RPCs of one term.
 type poller struct {
 	cfg       Config
 	term      uint64
 	confirmer *Confirmer
 }
 
-type Config struct {
-	OtherVoters func() []raft.Server // of the latest Raft configuration
-	Heartbeat   time.Duration        // timeout of one Confirm RPC
-	Now         func() time.Time
-	Life        *lifecycle.State
-	Members     *members.Book
-	Peers       *peers.Clients
-}
-
-// ForTerm returns the Confirmer for a term that this node leads. Its goroutines run until ctx, the term's context, is done.
+// ForTerm returns the Confirmer for a term that this node leads. Its goroutines run until ctx, the term's context, is
+// done.
 func ForTerm(ctx context.Context, term uint64, cfg Config) *Confirmer {
 	p := &poller{cfg: cfg, term: term}
 	p.confirmer = newConfirmer(cfg.OtherVoters, func(id raft.ServerID) {

@@ -6,15 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Announcer tells followers at once what is committed. Raft tells them with the
-// next entries, or after one or two CommitTimeouts; a write is answered when all
-// have applied it, so each lone write would wait for that, and a CommitTimeout
-// that is short enough has idle nodes send a hundred messages a second.
+// Announcer notifies followers of a new commit index immediately. Raft itself sends it with the next entries, or after
+// one or two CommitTimeouts. A write is acknowledged only when all followers have applied it, so each lone write would
+// wait that long, and a short CommitTimeout would make idle nodes send a hundred messages a second.
 //
-// What it sends is what Raft would: an AppendEntries without entries, of the term
-// that this node leads, which names the committed entry as the previous one. A
-// follower that has another entry there, or a newer term, refuses it. One that is
-// lost is made up for by the CommitTimeout.
+// The notification is the message that Raft would send: an AppendEntries without entries, in the current term, that
+// names the committed entry as the previous one. A follower with a different entry there, or a newer term, rejects it.
+// The CommitTimeout makes up for a lost notification.
 type Announcer struct {
 	raft *Replica
 
@@ -26,18 +24,19 @@ type Announcer struct {
 // commit is a committed entry.
 type commit struct{ index, term uint64 }
 
-// followerState is what one follower is being told.
+// followerState tracks the notifications to one follower.
 type followerState struct {
-	due     bool // something newer than what is under way
-	sending bool
+	due     bool // there is a newer commit than the one last sent
+	sending bool // a goroutine is sending to the follower
 }
 
+// NewAnnouncer returns an Announcer that sends through r.
 func NewAnnouncer(r *Replica) *Announcer {
 	return &Announcer{raft: r, peers: map[raft.ServerID]*followerState{}}
 }
 
-// Committed is called with an entry that this node is about to apply; where the
-// node does not lead, others tell. It does not block.
+// Committed announces an entry that this node is about to apply. It does nothing unless the node leads, and it does not
+// block.
 func (a *Announcer) Committed(index, term uint64) {
 	if !a.raft.cfg.Life.Running.Load() || a.raft.State() != raft.Leader {
 		return
@@ -61,13 +60,14 @@ func (a *Announcer) Committed(index, term uint64) {
 	}
 }
 
-// sendUntilCurrent sends the newest commit until the follower has been told of it.
+// sendUntilCurrent sends the newest commit to one follower until no newer one is due.
 func (a *Announcer) sendUntilCurrent(s raft.Server, p *followerState) {
 	for {
 		a.mu.Lock()
 		c := a.newest
 		due := p.due
-		p.due, p.sending = false, due
+		p.due = false
+		p.sending = due
 		a.mu.Unlock()
 		if !due {
 			return
@@ -83,12 +83,16 @@ func (a *Announcer) send(s raft.Server, c commit) {
 	}
 	self := a.raft.Net.EncodePeer(raft.ServerID(a.raft.cfg.NodeID), a.raft.Net.LocalAddr())
 	request := &raft.AppendEntriesRequest{
-		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.raft.cfg.NodeID), Addr: self},
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax,
+			ID:              []byte(a.raft.cfg.NodeID),
+			Addr:            self,
+		},
 		Term:              term,
 		PrevLogEntry:      c.index,
 		PrevLogTerm:       c.term,
 		LeaderCommitIndex: c.index,
 	}
-	// Nobody waits for the answer, and Raft hears of a newer term by itself.
+	// The response is not needed: Raft learns of a newer term on its own.
 	_ = a.raft.Net.AppendEntries(s.ID, s.Address, request, new(raft.AppendEntriesResponse))
 }

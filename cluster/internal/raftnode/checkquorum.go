@@ -11,26 +11,29 @@ import (
 	"meridian/cluster/wait"
 )
 
-// Times of unheard, in heartbeat timeouts: 5 s, a minute and ten minutes with the default.
+// These times are multiples of the heartbeat timeout. With its default, the first three are 5 s, 1 min and 10 min.
 const (
 	maxChecksWithoutQuorum = 10
 	minCampaignDelay       = 120
 	maxCampaignDelay       = 1200
-	delayedTimeoutFactor   = 10 // how many times longer the timeouts are of a node that campaigns late
+	delayedTimeoutFactor   = 10 // lengthens Raft's timeouts while campaigns are delayed
 )
 
-// unheard gives leadership up when the others can't reach this node, as after a change of firewall rules. Raft does not notice: it
-// goes by what a leader sends. But a lease is asked for by whoever holds it, so that no node of the region would answer anything
-// for as long as this one leads. Afterwards it campaigns late, but not never: it may be the only one that a majority votes for.
+// CheckQuorum makes the leader step down when the other nodes cannot connect to it, for example after a firewall
+// change. Raft does not notice this, because it relies on connections that the leader opens. But followers request
+// their leases themselves, so no node could serve reads while this one leads.
+//
+// After stepping down, the node delays its campaigns for a while. It does not stop campaigning, because it may be the
+// only node that can win a majority.
 type CheckQuorum struct {
 	cfg CheckQuorumConfig
 
 	mu         sync.Mutex
-	stepDowns  int
-	delayTimer *time.Timer
+	stepDowns  int         // since a majority last reached this node
+	delayTimer *time.Timer // ends the delay of campaigns; nil if there is none
 }
 
-// Config holds the settings and dependencies of a CheckQuorum.
+// CheckQuorumConfig holds the settings and dependencies of a CheckQuorum.
 type CheckQuorumConfig struct {
 	Raft         *Replica
 	Heartbeat    time.Duration // Raft's normal heartbeat and election timeout
@@ -41,16 +44,22 @@ type CheckQuorumConfig struct {
 	Logger       *slog.Logger
 }
 
+// NewCheckQuorum returns a CheckQuorum, which is used for all terms of a node.
 func NewCheckQuorum(cfg CheckQuorumConfig) *CheckQuorum {
 	return &CheckQuorum{cfg: cfg}
 }
 
-// Watch looks for as long as a term is open, and gives leadership to each of the others in turn, for one may be no better.
+// Watch checks once per heartbeat timeout that a majority reaches this leader, until ctx, the term's context, is done.
+// After too many failed checks it transfers leadership. It tries the other voters in rotation, because some may be
+// unreachable too.
 func (u *CheckQuorum) Watch(ctx context.Context) {
-	// Followers that renew their leases rarely get the time for three renewals, or leadership would never settle.
+	// Followers get time for at least three renewals. Otherwise leadership would never settle if renewals are rare.
 	limit := max(maxChecksWithoutQuorum, int(3*u.cfg.LeaseRenewal/u.cfg.Heartbeat))
-	// Looks are counted, and no clock is read: a host that slept has heard nobody for long, and that means nothing.
-	for next, failedChecks := 0, 0; wait.Sleep(ctx, u.cfg.Heartbeat, nil) == nil; {
+	// The loop counts checks instead of reading a clock. A host that was suspended has had no contact for a long time,
+	// which says nothing about the network.
+	next := 0
+	failedChecks := 0
+	for wait.Sleep(ctx, u.cfg.Heartbeat, nil) == nil {
 		others := u.cfg.Raft.OtherVoters()
 		if len(others) == 0 || u.cfg.HasLease() {
 			failedChecks = 0
@@ -64,7 +73,8 @@ func (u *CheckQuorum) Watch(ctx context.Context) {
 		failedChecks = 0
 		to := others[next%len(others)]
 		next++
-		why := "no majority reaches this leader, and nobody gets a lease: check whether the others can connect to its address"
+		why := "no majority reaches this leader, and nobody gets a lease: " +
+			"check whether the others can connect to its address"
 		if u.cfg.Raft.StepDown(ctx, to, why, "address", u.cfg.Address()) {
 			u.cfg.StepDowns.Inc()
 			u.delayCampaigns()
@@ -78,7 +88,7 @@ func (u *CheckQuorum) resetStepDowns() {
 	u.stepDowns = 0
 }
 
-// delayCampaigns gives Raft longer timeouts for a while, the longer the more often it was needed.
+// delayCampaigns lengthens Raft's timeouts for a period that doubles with each consecutive step-down.
 func (u *CheckQuorum) delayCampaigns() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -86,10 +96,11 @@ func (u *CheckQuorum) delayCampaigns() {
 	u.setTimeouts(delayedTimeoutFactor * heartbeat)
 	late := min(minCampaignDelay*heartbeat<<u.stepDowns, maxCampaignDelay*heartbeat)
 	u.delayTimer = time.AfterFunc(late, u.RestoreTimeouts)
-	u.stepDowns = min(u.stepDowns+1, 4) // later ones are as long
+	u.stepDowns = min(u.stepDowns+1, 4) // the delay has reached its maximum by then
 }
 
-// RestoreTimeouts takes that back. A leader needs it at once, for it sends its heartbeats by the same timeouts.
+// RestoreTimeouts undoes delayCampaigns. A new leader must call it immediately, because the same timeouts pace its
+// heartbeats.
 func (u *CheckQuorum) RestoreTimeouts() {
 	u.mu.Lock()
 	defer u.mu.Unlock()

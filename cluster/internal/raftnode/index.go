@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// indexWatch publishes an index that only rises and lets callers wait for it.
+// IndexWatch publishes an index that only increases, and lets callers wait for it. The zero value is ready to use.
 type IndexWatch struct {
 	value atomic.Uint64
 
 	mu      sync.Mutex
-	waiting chan struct{} // closed at the next rise; nil: nobody waits
+	waiting chan struct{} // closed at the next increase; nil if there are no waiters
 }
 
-// Advance publishes an index; one that is not above the last is ignored.
+// Advance publishes an index. It ignores an index that is not above the current one.
 func (w *IndexWatch) Advance(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

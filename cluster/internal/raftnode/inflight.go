@@ -10,23 +10,21 @@ import (
 	"meridian/cluster/wait"
 )
 
-// drainLimit bounds how long a stopping node waits for Raft to answer what it
-// was given. A leader that is cut off answers when its lease ends.
+// DrainTimeout limits how long a stopping node waits for operations in flight. A partitioned leader fails them when its
+// Raft leader lease expires.
 const DrainTimeout = 2 * time.Second
 
-// InFlight keeps account of what Raft owes an answer to, and of writes that wait for
-// the other nodes after it. Raft never answers an
-// entry that stands in its queue when it shuts down, so a node first stops
-// giving, then waits for the answers, then shuts Raft down.
+// InFlight counts unresolved Raft futures, and writes that still wait for the other nodes afterwards. Raft never
+// resolves a future that is still queued when it shuts down. So a node first closes InFlight, which waits for the count
+// to reach zero, and only then shuts Raft down.
 type InFlight struct {
 	mu      sync.Mutex
 	closed  bool
 	pending int
-	idle    chan struct{} // closed when the last answer came after close
+	idle    chan struct{} // closed when the last operation ends after Close
 }
 
-// Begin reports whether Raft may still be given something; end is called when it
-// was answered.
+// Begin registers an operation, or returns false after Close. The caller must call End when the operation has finished.
 func (f *InFlight) Begin() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -37,6 +35,7 @@ func (f *InFlight) Begin() bool {
 	return true
 }
 
+// End marks an operation as finished.
 func (f *InFlight) End() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -47,7 +46,7 @@ func (f *InFlight) End() {
 	}
 }
 
-// Close lets nothing more begin and waits for the answers, at most for limit.
+// Close rejects new operations and waits for those in flight, for at most limit.
 func (f *InFlight) Close(limit time.Duration) {
 	f.mu.Lock()
 	f.closed = true
@@ -64,7 +63,7 @@ func (f *InFlight) Close(limit time.Duration) {
 	}
 }
 
-// Do starts something in Raft and waits for its answer, at most until ctx ends.
+// Do starts a Raft operation and waits for its future until ctx is done. After Close it returns raft.ErrRaftShutdown.
 func (f *InFlight) Do(ctx context.Context, start func() raft.Future) error {
 	if !f.Begin() {
 		return raft.ErrRaftShutdown

@@ -7,16 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// knownLeader is the node that is known here as the leader, for as long as it is.
-// Its context ends when another leader, or none, is known: calls that wait for a
-// leader which is gone end with it.
+// Leader is the leader as this node knows it. Ctx is cancelled as soon as a different leader, or none, is known, which
+// ends the calls that wait for the old one.
 type Leader struct {
-	ID     string // empty: no leader is known
+	ID     string // empty if no leader is known
 	Ctx    context.Context
 	cancel context.CancelFunc
 }
 
-// leaderWatch follows who leads.
+// leaderWatch turns Raft's current leader into a Leader value that stays the same until the leader changes.
 type leaderWatch struct {
 	base     context.Context
 	query    func() (raft.ServerAddress, raft.ServerID)
@@ -26,7 +25,9 @@ type leaderWatch struct {
 	leader *Leader
 }
 
-func newLeaderWatch(base context.Context, query func() (raft.ServerAddress, raft.ServerID), onChange func()) *leaderWatch {
+func newLeaderWatch(
+	base context.Context, query func() (raft.ServerAddress, raft.ServerID), onChange func(),
+) *leaderWatch {
 	w := &leaderWatch{base: base, query: query, onChange: onChange}
 	w.leader = w.newLeader("")
 	return w
@@ -37,7 +38,7 @@ func (w *leaderWatch) newLeader(id string) *Leader {
 	return &Leader{ID: id, Ctx: ctx, cancel: end}
 }
 
-// current asks Raft who leads, and ends what was known if that has changed.
+// current asks Raft for the leader. If it has changed, current cancels the previous Leader and calls onChange.
 func (w *leaderWatch) current() *Leader {
 	_, id := w.query()
 	w.mu.Lock()
@@ -50,9 +51,12 @@ func (w *leaderWatch) current() *Leader {
 	return w.leader
 }
 
-// Bind returns ctx, ended also when the node is not known as the leader any more.
+// Bind returns a child of ctx that is also cancelled when l is no longer the known leader.
 func (l *Leader) Bind(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(l.Ctx, cancel)
-	return ctx, func() { stop(); cancel() }
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }

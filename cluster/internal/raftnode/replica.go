@@ -1,3 +1,8 @@
+// Package raftnode extends hashicorp/raft with the operations that the parts of a node share.
+//
+// [Replica] wraps the Raft instance: it tracks the leader, reads the latest configuration and transfers leadership.
+// Every operation that yields a Raft future goes through [InFlight], so that shutdown leaves no caller waiting forever.
+// [Announcer] speeds up commit notifications, and [CheckQuorum] deposes a leader that its followers cannot reach.
 package raftnode
 
 import (
@@ -14,6 +19,8 @@ import (
 	"meridian/store"
 )
 
+// Replica is a node's Raft instance. It exists before Raft starts, so that other parts can hold it; the node sets Raft
+// and Net when it starts Raft.
 type Replica struct {
 	*raft.Raft
 	Net      *raft.NetworkTransport
@@ -23,6 +30,7 @@ type Replica struct {
 	leaders *leaderWatch
 }
 
+// Config holds the settings and dependencies of a Replica.
 type Config struct {
 	NodeID string
 	Hold   time.Duration // timeout for enqueuing a barrier
@@ -30,9 +38,11 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// New returns a Replica whose Raft has not started.
 func New(cfg Config) *Replica { return &Replica{cfg: cfg} }
 
-// WatchLeader starts tracking the leader and calls onChange after each change. It must be called once, after Raft is set.
+// WatchLeader starts tracking the leader and calls onChange after each change. It must be called once, after Raft is
+// set.
 func (r *Replica) WatchLeader(onChange func()) {
 	r.leaders = newLeaderWatch(r.cfg.Life.Ctx, r.LeaderWithID, onChange)
 }
@@ -45,22 +55,25 @@ func (r *Replica) TakeSnapshot(ctx context.Context) error {
 	return r.InFlight.Do(ctx, func() raft.Future { return r.Snapshot() })
 }
 
-// Servers returns the latest configuration, which Raft has at hand. It is shared:
-// never modify it.
+// Servers returns the servers of Raft's latest configuration. The slice is shared and must not be modified.
 func (r *Replica) Servers() []raft.Server { return r.GetConfiguration().Configuration().Servers }
 
-// OtherVoters are those of the latest configuration, committed or not: only it has a quorum in common with every one that can elect
-// another leader. It changes within a term, so nobody keeps them.
+// OtherVoters returns the voters of the latest configuration, committed or not, without this node. Only that
+// configuration's quorums overlap with every quorum that can elect another leader. It can change within a term, so
+// callers must not cache the result.
 func (r *Replica) OtherVoters() []raft.Server {
-	return slices.DeleteFunc(slices.Clone(r.Servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == r.cfg.NodeID })
+	return slices.DeleteFunc(slices.Clone(r.Servers()), func(s raft.Server) bool {
+		return s.Suffrage != raft.Voter || string(s.ID) == r.cfg.NodeID
+	})
 }
 
-// IsMember reports whether the latest configuration has a node.
+// IsMember reports whether a node is in Raft's latest configuration.
 func (r *Replica) IsMember(id string) bool {
 	return slices.ContainsFunc(r.Servers(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// handOver is the leader's part.
+// TransferTo transfers leadership from this node to another voter. It returns raft.ErrNotVoter if there is no such
+// voter.
 func (r *Replica) TransferTo(ctx context.Context, to string) error {
 	for _, v := range r.OtherVoters() {
 		if string(v.ID) == to {
@@ -70,18 +83,20 @@ func (r *Replica) TransferTo(ctx context.Context, to string) error {
 	return raft.ErrNotVoter
 }
 
-// LastApplied is the last entry that the state has, or that Raft has passed on to it.
+// LastApplied returns the last entry that the state has applied or that Raft has dispatched to the FSM.
 func (r *Replica) LastApplied(state *store.Store, logs raft.LogStore) protocol.LogPosition {
 	index, term := state.Applied()
 	var entry raft.Log
-	if passed := r.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
+	// If the log no longer has the entry, a snapshot covers it.
+	if passed := r.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil {
 		index = entry.Index
 		term = entry.Term
 	}
 	return protocol.LogPosition{Term: term, Index: index}
 }
 
-// Voters returns those of Raft's latest configuration, and its commit index; nothing while it starts.
+// Voters returns the voters of r's latest configuration and its commit index. It returns nothing if r is nil, as it is
+// while Raft starts.
 func Voters(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
 	if r == nil {
 		return nil, 0
@@ -94,9 +109,9 @@ func Voters(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
 	return ids, r.CommitIndex()
 }
 
-// WatchPeers keeps the known leader current while nobody asks. It says once that a
-// peer no longer answers this leader, and once that it answers again: Raft itself
-// would say so with each failed heartbeat.
+// WatchPeers starts a goroutine that follows Raft's observations and keeps CurrentLeader up to date. On the leader it
+// logs once when a peer stops responding and once when it responds again, whereas Raft logs every failed heartbeat. The
+// gauge down has a 1 for each such peer.
 func (r *Replica) WatchPeers(down *prometheus.GaugeVec) {
 	observed := make(chan raft.Observation, 64)
 	r.RegisterObserver(raft.NewObserver(observed, false, nil))
@@ -120,12 +135,13 @@ func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool
 		for id := range unreachable {
 			down.DeleteLabelValues(string(id))
 		}
-		clear(unreachable) // whoever leads finds out anew
+		clear(unreachable) // the new leader finds out for itself
 	case raft.PeerObservation: // added or removed
 		delete(unreachable, seen.Peer.ID)
 		down.DeleteLabelValues(string(seen.Peer.ID))
 	case raft.FailedHeartbeatObservation:
-		if !unreachable[seen.PeerID] && !r.cfg.Life.Stopping.Load() && r.State() == raft.Leader && r.IsMember(string(seen.PeerID)) {
+		if !unreachable[seen.PeerID] && !r.cfg.Life.Stopping.Load() && r.State() == raft.Leader &&
+			r.IsMember(string(seen.PeerID)) {
 			down.WithLabelValues(string(seen.PeerID)).Set(1)
 			unreachable[seen.PeerID] = true
 			r.cfg.Logger.Warn("a peer does not answer", "peer", string(seen.PeerID))
@@ -139,10 +155,10 @@ func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool
 	}
 }
 
-// transferTimeout bounds the hand-over of leadership at a clean stop.
+// transferTimeout limits the leadership transfer at shutdown.
 const transferTimeout = 2 * time.Second
 
-// TransferOnShutdown gives leadership to another voter, so that an orderly stop costs no
+// TransferOnShutdown transfers leadership to any other voter if this node leads, so that a graceful stop costs no
 // election timeout.
 func (r *Replica) TransferOnShutdown(ctx context.Context) {
 	if r.State() != raft.Leader || len(r.OtherVoters()) == 0 {
@@ -155,18 +171,19 @@ func (r *Replica) TransferOnShutdown(ctx context.Context) {
 	}
 }
 
-// Leads reports whether the node leads term t now. Raft stores a higher term
-// before it answers anything in it, so the term is read on both sides.
+// Leads reports whether this node is the leader of term t now. The term is read before and after the state, which is
+// enough because Raft stores a higher term before it acts in it.
 func (r *Replica) Leads(t uint64) bool {
 	return r.CurrentTerm() == t && r.State() == raft.Leader && r.CurrentTerm() == t
 }
 
-// Barrier returns once this leader has committed a new entry, and applied all before it.
+// CommitBarrier returns once this leader has committed a new entry and applied all entries before it.
 func (r *Replica) CommitBarrier(ctx context.Context) error {
 	return r.InFlight.Do(ctx, func() raft.Future { return r.Barrier(r.cfg.Hold) })
 }
 
-// StepDown gives leadership to another voter, and reports whether it did.
+// StepDown transfers leadership to another voter and reports whether it succeeded. ctx is the term's context. why and
+// more are logged.
 func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
 	r.cfg.Logger.Warn("leadership is handed over", append([]any{"why", why, "to", string(to.ID)}, more...)...)
 	err := r.InFlight.Do(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
@@ -174,5 +191,5 @@ func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more
 		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
 		return false
 	}
-	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by this or because the node stops
+	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by the transfer or by a shutdown
 }

@@ -13,29 +13,31 @@ import (
 	"meridian/cluster/transport"
 )
 
-// Preflight is what the members of a region hold, as one of them finds it, and decides whether that one may go on alone.
+// Preflight lists the log position of each member, as seen from one node, and decides whether that node may continue as
+// a region of its own.
 type Preflight struct {
-	Self      string
-	DataEpoch string // its own; empty: not known
+	Self      string // the node that collected the positions
+	DataEpoch string // of that node; empty if unknown
 	Nodes     []MemberLog
 }
 
-// MemberLog is what one member has.
+// MemberLog is the log position and condition of one member.
 type MemberLog struct {
 	ID      string               `json:"id"`
 	Address string               `json:"address"`
 	Voter   bool                 `json:"voter"`
-	Log     protocol.LogPosition `json:"log,omitzero"` // its last entry; none: the node is missing
-	Newest  bool                 `json:"newest"`
-	State   string               `json:"state"` // in words
+	Log     protocol.LogPosition `json:"log,omitzero"` // its last entry; zero if it is unreachable or has no data
+	Newest  bool                 `json:"newest"`       // no other member has a later entry
+	State   string               `json:"state"`        // a description for the operator
 
-	leader   string // that it follows
-	occupant string // the node that runs at its address, but tells nothing
+	leader   string // the leader that it knows, if any
+	occupant string // a node that listens at its address but reports no log position
 }
 
 func (h MemberLog) isMissing() bool { return h.Log.Index == 0 }
 
-// NewPreflight goes by what the members have answered the node of cfg, and calls those once more that have not.
+// NewPreflight builds a Preflight from the statuses that the members have reported to the node of cfg. It probes the
+// addresses of those that did not respond, to find nodes that are running all the same.
 func NewPreflight(ctx context.Context, cfg *peers.Dialer, statuses []protocol.MemberStatus) *Preflight {
 	c := &Preflight{Self: cfg.NodeID}
 	var unreachable []string
@@ -49,7 +51,8 @@ func NewPreflight(ctx context.Context, cfg *peers.Dialer, statuses []protocol.Me
 	}
 	for _, seen := range cfg.Probe(ctx, unreachable) {
 		for i, h := range c.Nodes {
-			if h.isMissing() && seen.Address == cmp.Or(cfg.Transport.Via[h.ID], h.Address) && c.find(seen.ID).isMissing() {
+			address := cmp.Or(cfg.Transport.Via[h.ID], h.Address)
+			if h.isMissing() && seen.Address == address && c.find(seen.ID).isMissing() {
 				c.Nodes[i].occupant = seen.ID
 			}
 		}
@@ -58,6 +61,7 @@ func NewPreflight(ctx context.Context, cfg *peers.Dialer, statuses []protocol.Me
 	return c
 }
 
+// newMemberLog extracts the log position from a member's status and describes its condition.
 func newMemberLog(m protocol.MemberStatus) MemberLog {
 	h := MemberLog{ID: m.ID, Address: m.Address, Voter: m.Voter}
 	s := m.Status
@@ -71,7 +75,8 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 	}
 	h.Log = s.LogEnd
 	h.leader = s.LeaderID
-	if h.isMissing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
+	// The first release does not report the term of its last entry. Its current term is an upper bound.
+	if h.isMissing() && s.LastLog > 0 {
 		h.Log = protocol.LogPosition{Term: s.Term, Index: s.LastLog}
 	}
 	switch {
@@ -93,7 +98,8 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 
 func (c *Preflight) markNewest() {
 	for i, h := range c.Nodes {
-		c.Nodes[i].Newest = !h.isMissing() && !slices.ContainsFunc(c.Nodes, func(other MemberLog) bool { return h.Log.Before(other.Log) })
+		c.Nodes[i].Newest = !h.isMissing() &&
+			!slices.ContainsFunc(c.Nodes, func(other MemberLog) bool { return h.Log.Before(other.Log) })
 	}
 }
 
@@ -113,53 +119,73 @@ func (c *Preflight) selectIDs(matches func(MemberLog) bool) (ids []string) {
 	return ids
 }
 
-// Own is what the node has that asks.
+// Own returns the entry of the node that collected the positions.
 func (c *Preflight) Own() MemberLog { return c.find(c.Self) }
 
-// Missing are the voters that have to be given up.
+// Missing returns the voters that are unreachable or have no data, which a recovery must give up.
 func (c *Preflight) Missing() []string {
 	return c.selectIDs(func(h MemberLog) bool { return h.Voter && h.isMissing() })
 }
 
-// Allows says why the node may not go on without some others.
+// Allows returns nil if this node may continue alone, and otherwise an error that says why not. lost lists the nodes
+// that the operator has declared permanently lost.
 func (c *Preflight) Allows(lost []string) error {
 	return cmp.Or(c.checkQuorumLost(), c.checkNewest(), c.checkLostList(lost))
 }
 
-// checkQuorumLost refuses while the region can come back by itself.
+// checkQuorumLost returns an error if the region has a leader or can still elect one.
 func (c *Preflight) checkQuorumLost() error {
 	var states []string
 	for _, h := range c.Nodes {
 		if h.leader != "" {
-			return fmt.Errorf("the region has a leader (%s %s), so there is nothing to recover. A lost host is replaced by: meridian join TOKEN --replace NODE", h.ID, h.State)
+			return fmt.Errorf(
+				"the region has a leader (%s %s), so there is nothing to recover. A lost host is replaced by: "+
+					"meridian join TOKEN --replace NODE",
+				h.ID, h.State,
+			)
 		}
 		if h.Voter && !h.isMissing() {
 			states = append(states, h.ID+" "+h.State)
 		}
 	}
 	if len(states) == 1 && len(c.Missing()) == 0 && c.Own().Voter {
-		return fmt.Errorf("1 of 1 voters are there: %s loses nothing if it is simply started. If it refuses to start because of its log: meridian recover --without-log", c.Self)
+		return fmt.Errorf(
+			"1 of 1 voters are there: %s loses nothing if it is simply started. "+
+				"If it refuses to start because of its log: meridian recover --without-log",
+			c.Self,
+		)
 	}
 	if missing := len(c.Missing()); len(states) > missing {
-		return fmt.Errorf("%d of %d voters are there, a majority, which elects without losing anything once all of them run and reach each other (listen.cluster). Now: %s",
-			len(states), len(states)+missing, strings.Join(states, "; "))
+		return fmt.Errorf(
+			"%d of %d voters are there, a majority, which elects without losing anything once all of them run and "+
+				"reach each other (listen.cluster). Now: %s",
+			len(states), len(states)+missing, strings.Join(states, "; "),
+		)
 	}
 	return nil
 }
 
-// checkNewest refuses while another node has more, or may have.
+// checkNewest returns an error if another node has a newer log than this one, or may have.
 func (c *Preflight) checkNewest() error {
 	for _, h := range c.Nodes {
 		switch {
 		case h.occupant != "":
-			return fmt.Errorf("%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: meridian join TOKEN --rejoin. Else mend that, or stop it", h.occupant, h.Address, h.State)
+			return fmt.Errorf(
+				"%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: "+
+					"meridian join TOKEN --rejoin. Else mend that, or stop it",
+				h.occupant, h.Address, h.State,
+			)
 		case h.Newest && !c.Own().Newest:
-			return fmt.Errorf("%s has more than %s: recover there. To give up what only it has, stop it and name it in --lost", h.ID, c.Self)
+			return fmt.Errorf(
+				"%s has more than %s: recover there. To give up what only it has, stop it and name it in --lost",
+				h.ID, c.Self,
+			)
 		}
 	}
 	return nil
 }
 
+// checkLostList returns an error unless lost names every missing voter and only missing members.
 func (c *Preflight) checkLostList(lost []string) error {
 	expectedFlag := "--lost " + strings.Join(c.Missing(), ",")
 	for _, id := range lost {
@@ -171,7 +197,11 @@ func (c *Preflight) checkLostList(lost []string) error {
 		}
 	}
 	if slices.ContainsFunc(c.Missing(), func(id string) bool { return !slices.Contains(lost, id) }) {
-		return fmt.Errorf("voters that do not answer may still be serving where this host can't reach them. Start those that have their data; if all are gone for good, and off, say so: %s", expectedFlag)
+		return fmt.Errorf(
+			"voters that do not answer may still be serving where this host can't reach them. "+
+				"Start those that have their data; if all are gone for good, and off, say so: %s",
+			expectedFlag,
+		)
 	}
 	return nil
 }

@@ -1,3 +1,9 @@
+// Package recovery creates a new one-node region from the data of a region that can no longer serve.
+//
+// [Restore] starts from a backup. [Source] starts from the data directory of a stopped node after the permanent loss of
+// quorum, and [Preflight] guards it against needless loss of writes. Both run without a node. They give the region a
+// new data epoch, so that former members are rejected, apply again the revocations that are known to have happened
+// later, and stage the new files atomically (see datadir.Lock).
 package recovery
 
 import (
@@ -33,6 +39,7 @@ import (
 	"meridian/store/storepb"
 )
 
+// Config holds the settings of the node on which a region is restored or recovered.
 type Config struct {
 	provision.Host
 	Dialer      *peers.Dialer
@@ -40,35 +47,40 @@ type Config struct {
 	LeaseMargin time.Duration // allowance for clocks that run at different rates
 }
 
-// indexGap is how far above the last known index the log of a successor begins, so that it meets the min-index of answers that are lost.
+// indexGap is how far above the last known index the new region's log begins. The region then satisfies the minimum
+// indexes that clients remember from writes that were lost.
 const indexGap = 1 << 32
 
-// Succession is what came of a restore or a recover: a region of one node with the keys of the former, under a new data epoch.
+// Succession is the report of a restore or a recovery. The result is a one-node region with the keys of the former
+// region and a new data epoch.
 type Succession struct {
 	At       time.Time `json:"at"`
-	Index    uint64    `json:"index"`    // of the former region, up to which it has everything
-	Complete time.Time `json:"complete"` // writes that were acknowledged later may be lost
-	Known    time.Time `json:"known"`    // keys and access keys that were destroyed or disabled later are in use again
+	Index    uint64    `json:"index"`    // the former region's writes up to this index are kept
+	Complete time.Time `json:"complete"` // writes acknowledged after this time may be lost
+	Known    time.Time `json:"known"`    // keys and access keys revoked after this time work again
 	Keys     uint64    `json:"keys"`
-	Former   []string  `json:"former"` // nodes that are refused from now on
+	Former   []string  `json:"former"` // former members, which are rejected from now on
 	backup.Changes
-	// Differences are the users, access keys, policies, trust and CAs that the list of destroyed keys shows otherwise.
+	// Differences lists the users, access keys, policies, trusted regions and CAs that differ from the list of
+	// destroyed keys.
 	Differences []backup.Difference `json:"differences,omitempty"`
-	// Trust is the trusted regions and the CAs that are in force from now on.
+	// Trust lists the trusted regions and the CAs that apply from now on.
 	Trust    []backup.Item `json:"trust,omitempty"`
 	Warnings []string      `json:"warnings,omitempty"`
 }
 
-// reportFile has the Succession until a command has shown it.
+// reportFile holds the report until a command has shown it to the operator.
 const reportFile = "succession.json"
 
-// maxReportSize bounds it: it may name millions of keys.
+// maxReportSize limits the size of reportFile, which may list millions of keys.
 const maxReportSize = 1 << 30
 
-// PendingReport returns the Succession of a data folder whose command was broken off or is still at work, nil if there is none.
+// PendingReport returns the report that has not been shown yet because its command was interrupted or is still running.
+// It returns nil if there is none.
 func PendingReport(dir string) (s *Succession, err error) {
 	for _, in := range []string{filepath.Join(dir, datadir.StagedDir, datadir.NewFilesDir), dir} {
-		if text, err := bounded.ReadFile(filepath.Join(in, reportFile), maxReportSize); !errors.Is(err, fs.ErrNotExist) {
+		text, err := bounded.ReadFile(filepath.Join(in, reportFile), maxReportSize)
+		if !errors.Is(err, fs.ErrNotExist) {
 			err = cmp.Or(err, json.Unmarshal(text, &s))
 			return s, err
 		}
@@ -76,21 +88,22 @@ func PendingReport(dir string) (s *Succession, err error) {
 	return nil, nil
 }
 
-// RemoveReport notes, after ChangeOver, that the Succession has been shown.
+// RemoveReport deletes the report once it has been shown. The staged files must have been installed.
 func RemoveReport(dir string) error { return os.RemoveAll(filepath.Join(dir, reportFile)) }
 
-// newRegion is the first node of a region that is restored or recovered, while its files are made.
+// newRegion builds the files and the report of the only node of a restored or recovered region.
 type newRegion struct {
 	cfg *Config
 	Succession
-	desired     *roster.Region // as it is to be
-	revocations backup.Sequel
+	desired     *roster.Region // the membership of the new region
+	revocations backup.Sequel  // those that happened after the source data
 
-	action                string // of its audit record
+	action                string // the action of the audit record
 	resetTime, rolledBack bool
 }
 
-// formerMembership is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
+// formerMembership returns an editable copy of the desired membership with the given members. If an id appears twice,
+// the last entry wins.
 func formerMembership(desired *storepb.Roster, all []protocol.Peer) *roster.Region {
 	r := &roster.Region{Roster: proto.CloneOf(desired)}
 	for _, m := range all {
@@ -100,30 +113,38 @@ func formerMembership(desired *storepb.Roster, all []protocol.Peer) *roster.Regi
 	return r
 }
 
-// recordSource notes how far the former state goes, and what is known of the time after it.
+// recordSource records in the report how far the source data goes, and the revocations known to have happened later.
 func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
-	s.Index, s.Complete, s.Keys, s.Changes, s.revocations = m.Index, m.Complete(), changes.KeysOf(m.Keys), changes, later
+	s.Index = m.Index
+	s.Complete = m.Complete()
+	s.Keys = changes.KeysOf(m.Keys)
+	s.Changes = changes
+	s.revocations = later
 	s.Known = s.Complete
 	if later.Known.After(s.Known) {
 		s.Known = later.Known
 	}
 	if !later.Restored.IsZero() {
-		s.Warnings = append(s.Warnings, "The region was restored or recovered once more after this data, on "+later.Restored.UTC().Format(time.DateTime)+" UTC: a backup from after that may have more")
+		when := later.Restored.UTC().Format(time.DateTime)
+		warning := "The region was restored or recovered once more after this data, on " + when +
+			" UTC: a backup from after that may have more"
+		s.Warnings = append(s.Warnings, warning)
 	}
 }
 
-// recordDifferences notes what the former state has that a later one had otherwise.
+// recordDifferences records in the report where the source data differs from the later list of destroyed keys.
 func (s *newRegion) recordDifferences(inventory backup.Inventory) {
 	s.Differences = s.revocations.Undone(inventory)
 	s.Trust = inventory.Trust()
 }
 
-// events returns the audit records of the succession.
+// events returns the audit events of the restore or recovery.
 func (s *newRegion) events() (all []events.Event) {
 	if s.rolledBack {
-		all = append(all, events.Event{events.ActionRollback, map[string]string{"NodeId": s.cfg.NodeID}})
+		params := map[string]string{"NodeId": s.cfg.NodeID}
+		all = append(all, events.Event{Action: events.ActionRollback, Params: params})
 	}
-	return append(all, events.Event{s.action, map[string]string{
+	return append(all, events.Event{Action: s.action, Params: map[string]string{
 		"At":          s.At.Format(time.RFC3339),
 		"Index":       strconv.FormatUint(s.Index, 10),
 		"Complete":    s.Complete.UTC().Format(time.RFC3339),
@@ -133,7 +154,7 @@ func (s *newRegion) events() (all []events.Event) {
 	}})
 }
 
-// makeSoleMember makes the node the only one of a region.
+// makeSoleMember edits r so that this node is its only member, and lists the others in the report.
 func (s *newRegion) makeSoleMember(r *roster.Region) {
 	s.desired = r
 	s.Former = []string{}
@@ -145,19 +166,26 @@ func (s *newRegion) makeSoleMember(r *roster.Region) {
 	r.Succeed(s.cfg.NodeID, s.cfg.Address)
 }
 
-// build writes the node's files into an empty folder; fill gives it the former state.
+// build writes the node's state, Raft log, report and audit events into an empty directory. fill loads the source data
+// into the new state.
 func (s *newRegion) build(ctx context.Context, dir string, fill func(*store.Store) error) (err error) {
 	state, err := store.Open(store.Config{Path: filepath.Join(dir, datadir.StateFile)})
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, state.Close()) }()
-	for _, step := range []func(*store.Store) error{fill, s.startEpoch, func(*store.Store) error { return s.createLog(ctx, dir, state) }} {
+	for _, step := range []func(*store.Store) error{
+		fill, s.startEpoch, func(*store.Store) error { return s.createLog(ctx, dir, state) },
+	} {
 		if err := step(state); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(writeJSON(filepath.Join(dir, reportFile), s.Succession), writeJSON(filepath.Join(dir, events.PendingFile), s.events()), ctx.Err())
+	return cmp.Or(
+		writeJSON(filepath.Join(dir, reportFile), s.Succession),
+		writeJSON(filepath.Join(dir, events.PendingFile), s.events()),
+		ctx.Err(),
+	)
 }
 
 func writeJSON[T any](path string, value T) error {
@@ -168,26 +196,39 @@ func writeJSON[T any](path string, value T) error {
 	return durable.WriteFile(path, text, 0o600)
 }
 
+// setTime sets the time of the report to now, and updates the changes that depend on it.
 func (s *newRegion) setTime() {
 	s.At = s.cfg.Now().UTC().Truncate(time.Millisecond)
 	s.Changes = s.Changes.At(s.At)
 }
 
+// startEpoch turns the loaded state into that of the new region: it gets a new data epoch, this node as its only voter,
+// and the later revocations.
 func (s *newRegion) startEpoch(state *store.Store) error {
 	s.setTime()
 	_, term := state.Applied()
 	epoch := make([]byte, 16)
 	id := s.cfg.NodeID
 	rand.Read(epoch)
-	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
+	alone := raft.Configuration{
+		Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}},
+	}
 	return state.Succeed(&store.Succession{
-		DataEpoch: epoch, Index: max(s.Index, s.revocations.Index) + indexGap, Term: term + 1, At: s.At,
-		Configuration: raft.EncodeConfiguration(alone), Roster: s.desired.Roster, Withdrawals: s.revocations.Withdrawals(), Cancelled: s.Cancelled,
-		Lockouts: s.Lockouts, ResetTime: s.resetTime,
+		DataEpoch:     epoch,
+		Index:         max(s.Index, s.revocations.Index) + indexGap,
+		Term:          term + 1,
+		At:            s.At,
+		Configuration: raft.EncodeConfiguration(alone),
+		Roster:        s.desired.Roster,
+		Withdrawals:   s.revocations.Withdrawals(),
+		Cancelled:     s.Cancelled,
+		Lockouts:      s.Lockouts,
+		ResetTime:     s.resetTime,
 	})
 }
 
-// createLog makes an empty log behind a snapshot of the state.
+// createLog creates an empty Raft log that is bound to the new region, and a snapshot of the state for it to start
+// from.
 func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Store) (err error) {
 	region, _, err := state.Region()
 	if err != nil {
@@ -203,16 +244,25 @@ func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Stor
 		return err
 	}
 	_, term := state.Applied()
-	if err := cmp.Or(id.SetFormed(), id.BindCluster(region.ClusterID, region.DataEpoch), id.Stable.Abstain(term), datadir.LoadMembers(memberStore, state)); err != nil {
+	if err := cmp.Or(
+		id.SetFormed(),
+		id.BindCluster(region.ClusterID, region.DataEpoch),
+		id.Stable.Abstain(term),
+		datadir.LoadMembers(memberStore, state),
+	); err != nil {
 		return err
 	}
 	return snapshot.Create(ctx, state, log.Snapshots, func() bool { return true })
 }
 
-// checkClock refuses one that is far behind: once it was set, the reprieve of keys that wait for their deletion might be over.
+// checkClock returns an error if now is more than a day before the time of the data. Once such a clock was corrected,
+// the grace period of keys that await deletion could be over immediately.
 func checkClock(now, known time.Time) error {
 	if known.Sub(now) > 24*time.Hour {
-		return fmt.Errorf("the clock of this host says %s, and the data is of %s: set it (timedatectl set-ntp true)", now.UTC().Format(time.DateOnly), known.UTC().Format(time.DateOnly))
+		return fmt.Errorf(
+			"the clock of this host says %s, and the data is of %s: set it (timedatectl set-ntp true)",
+			now.UTC().Format(time.DateOnly), known.UTC().Format(time.DateOnly),
+		)
 	}
 	return nil
 }

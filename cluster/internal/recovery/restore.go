@@ -21,28 +21,35 @@ import (
 	"meridian/store/storepb"
 )
 
-// RestoredName returns the id of the node on which a backup is restored, as a joiner would get it.
+// RestoredName returns the id for the node on which a backup is restored, chosen as for a joining node.
 func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
-	return formerMembership(b.Roster, slices.Concat([]protocol.Peer{{ID: a.Former}}, b.Members, b.Sequel.Members)).FreeName(a)
+	former := slices.Concat([]protocol.Peer{{ID: a.Former}}, b.Members, b.Sequel.Members)
+	return formerMembership(b.Roster, former).FreeName(a)
 }
 
-// Restore readies a host for the first start of a region from a backup. Nothing is written before Do.
+// Restore is a plan to start a new region from a backup on this host. Nothing is written before Do.
 type Restore struct {
 	newRegion
 	backup            *backup.Checked
 	nodeCert, apiCert join.Issued
 }
 
-// PlanRestore refuses what would not do. apiKey is nil where the API has a ready certificate.
-func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
+// PlanRestore plans a restore. It fails if a former member still responds or this host's clock is far behind the
+// backup. apiKey is nil if the API has an externally issued certificate.
+func PlanRestore(
+	ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey,
+) (*Restore, error) {
 	var addresses []string
 	former := slices.Concat(b.Members, b.Sequel.Members)
 	for _, m := range former {
 		addresses = append(addresses, m.Address)
 	}
 	if seen := cfg.Dialer.Probe(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))); len(seen) > 0 {
-		return nil, fmt.Errorf("%s still answers for region %s at %s, and a restore would make a second one. If it serves, join it; if it has its data, `meridian recover` there loses less; else stop it first",
-			seen[0].ID, cfg.Region, seen[0].Address)
+		return nil, fmt.Errorf(
+			"%s still answers for region %s at %s, and a restore would make a second one. "+
+				"If it serves, join it; if it has its data, `meridian recover` there loses less; else stop it first",
+			seen[0].ID, cfg.Region, seen[0].Address,
+		)
 	}
 	if err := cmp.Or(ctx.Err(), checkClock(cfg.Now(), b.Time)); err != nil {
 		return nil, err
@@ -50,12 +57,15 @@ func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, ap
 	return planRestore(&cfg, b, formerMembership(b.Roster, former), nodeKey, apiKey)
 }
 
-// PlanDrill is PlanRestore for a node that knows nothing of the region's others, and has no certificate that they would take.
+// PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they
+// would accept.
 func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	return planRestore(&cfg, b, formerMembership(new(storepb.Roster), nil), nodeKey, nil)
 }
 
-func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
+func planRestore(
+	cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey,
+) (*Restore, error) {
 	r := &Restore{backup: b, newRegion: newRegion{cfg: cfg, action: events.ActionRestore}}
 	r.recordSource(&b.Manifest, b.Changes, b.Sequel)
 	r.recordDifferences(b.Inventory)
@@ -67,6 +77,7 @@ func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey,
 	return r, cmp.Or(r.certifyNode(nodeKey), r.certifyAPI(apiKey))
 }
 
+// certifyNode issues the node's cluster certificate and pins its key in the desired membership.
 func (r *Restore) certifyNode(key crypto.PublicKey) (err error) {
 	node, _ := r.cfg.Certs.Renewers()
 	r.nodeCert, _, err = r.certify(&r.desired.Nodes, node, key)
@@ -80,6 +91,7 @@ func (r *Restore) certifyNode(key crypto.PublicKey) (err error) {
 	return err
 }
 
+// certifyAPI issues the API certificate, unless key is nil. It adds a warning if that needs a new CA.
 func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 	if key == nil {
 		r.apiCert, err = certs.ForExternalCert(r.desired.Api)
@@ -89,18 +101,25 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 	var fresh bool
 	r.apiCert, fresh, err = r.certify(&r.desired.Api, api, key)
 	if fresh {
-		r.Warnings = append(r.Warnings, "The backup has no authority for the API that is still good, so there is a new one: give "+api.CAFile+
-			" to the clients, or bring in the one that they trust: meridian cluster authority import")
+		r.Warnings = append(
+			r.Warnings,
+			"The backup has no authority for the API that is still good, so there is a new one: give "+api.CAFile+
+				" to the clients, or bring in the one that they trust: meridian cluster authority import",
+		)
 	}
 	return err
 }
 
-// certify has an authority of the roster issue a certificate. It is a fresh one if the region was formed by hand, or its own has ended.
-func (r *Restore) certify(record **storepb.Authority, renewer *authority.Renewer, key crypto.PublicKey) (issued join.Issued, fresh bool, err error) {
+// certify issues a certificate from the CA in *record. It first replaces that CA with a fresh one if the region has
+// none, or if the CA has expired or cannot be unwrapped.
+func (r *Restore) certify(
+	record **storepb.Authority, renewer *authority.Renewer, key crypto.PublicKey,
+) (issued join.Issued, fresh bool, err error) {
 	cas := certs.NewCAs(r.cfg.Certs, r.backup.Ring())
 	fresh = *record == nil
 	if !fresh {
-		a, _, err := cas.Unwrap(r.desired.Roster, renewer.Use) // Unopened tells of one that does not
+		// planRestore has already warned of such an error
+		a, _, err := cas.Unwrap(r.desired.Roster, renewer.Use)
 		fresh = err != nil || !r.cfg.Certs.CertNow().Before(a.End())
 	}
 	if fresh {
@@ -117,7 +136,8 @@ func (r *Restore) certify(record **storepb.Authority, renewer *authority.Renewer
 	return issued, fresh, err
 }
 
-// Do writes the certificates and the data, from the backup's file. It may be repeated until ChangeOver, or the node's start.
+// Do writes the certificates and stages the data from the backup's file. It may be repeated until the staged files are
+// installed, explicitly or by the node's start.
 func (r *Restore) Do(ctx context.Context, file io.Reader) error {
 	if err := provision.PrepareHost(&r.cfg.Host, r.nodeCert, r.apiCert); err != nil {
 		return err

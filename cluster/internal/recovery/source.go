@@ -22,20 +22,21 @@ import (
 	"meridian/store"
 )
 
-// Source is the data folder of a node that is stopped, and can't start until Close.
+// Source is the data directory of a stopped node, opened to recover its region. The node cannot start until Close.
 type Source struct {
 	cfg         Config
 	lock        datadir.Lock
 	log         *raftlog.Log
 	memberStore *members.Book
-	members     []protocol.Peer
-	end         protocol.LogPosition
+	members     []protocol.Peer      // of the latest Raft configuration
+	end         protocol.LogPosition // the last entry that this node has
 	withoutLog  bool
 	resetTime   bool
 	rolledBack  bool
 }
 
-// OpenSource opens the folder of a node; withoutLog, its state file alone. Errors: ErrInUse, and those by which Open refuses one.
+// OpenSource locks and opens the data directory of a stopped node. With withoutLog it ignores the Raft log and uses
+// only the state file. It returns ErrInUse, or an error with which a node rejects a directory at start.
 func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
 	if !datadir.HasData(cfg.DataDir) && !datadir.Exists(cfg.DataDir, datadir.StagedDir) {
 		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, otherOptionsHint)
@@ -54,6 +55,7 @@ func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
 
 const otherOptionsHint = "recover on another node, or else restore a backup"
 
+// open opens the log, and rejects a directory that a region cannot be recovered from.
 func (s *Source) open() (err error) {
 	if err := s.lock.InstallStaged(); err != nil {
 		return err
@@ -92,9 +94,10 @@ func (s *Source) openLog(dir string) (err error) {
 	return err
 }
 
-// placeholderDir has an empty log, in the place of one that can't be read.
+// placeholderDir holds an empty Raft log that replaces an unreadable one.
 const placeholderDir = "log.partial"
 
+// openPlaceholderLog opens an empty log, and takes the log position and the members from the state.
 func (s *Source) openPlaceholderLog() error {
 	dir := s.lock.Path(placeholderDir)
 	if err := cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700), s.openLog(dir)); err != nil {
@@ -106,16 +109,18 @@ func (s *Source) openPlaceholderLog() error {
 	})
 }
 
-// explainLogError gives an error of the log the advice for a node that has no others.
+// explainLogError replaces the advice in an error about an unusable Raft log with advice that suits a recovery. Other
+// errors are returned unchanged.
 func (s *Source) explainLogError(err error) error {
-	if err == nil || errors.Is(err, raftlog.ErrInUse) || errors.Is(err, keys.ErrForeign) || errors.As(err, new(syscall.Errno)) {
+	if err == nil || errors.Is(err, raftlog.ErrInUse) || errors.Is(err, keys.ErrForeign) ||
+		errors.As(err, new(syscall.Errno)) {
 		return err
 	}
 	return fmt.Errorf("%s. Recover on another node, or give up the last writes that %s has not applied: --without-log",
 		strings.TrimSuffix(err.Error(), "; "+raftlog.StaysAway), s.cfg.NodeID)
 }
 
-// findMembers goes by the latest configuration, committed or not, as an election does.
+// findMembers takes the members from the latest configuration in the log, committed or not, as an election does.
 func (s *Source) findMembers() error {
 	s.members = s.memberStore.All()
 	first, err := s.log.FirstIndex()
@@ -123,13 +128,14 @@ func (s *Source) findMembers() error {
 		return err
 	}
 	return s.eachEntry(max(first, s.memberStore.Index()+1), func(entry *raft.Log, errRead error) error {
-		if errRead == nil && entry.Type == raft.LogConfiguration { // replay tells of one that is needed
+		if errRead == nil && entry.Type == raft.LogConfiguration { // replay reports read errors that matter
 			s.members = s.memberStore.Located(members.Of(raft.DecodeConfiguration(entry.Data).Servers))
 		}
 		return nil
 	})
 }
 
+// eachEntry calls f for each log entry from an index to the end, with the error of reading it, until f fails.
 func (s *Source) eachEntry(from uint64, f func(entry *raft.Log, errRead error) error) error {
 	last, err := s.log.LastIndex()
 	for ; from <= last && err == nil; from++ {
@@ -139,7 +145,7 @@ func (s *Source) eachEntry(from uint64, f func(entry *raft.Log, errRead error) e
 	return err
 }
 
-// Close lets a node start on the folder.
+// Close releases the data directory, so that a node can start on it.
 func (s *Source) Close() error {
 	if s.log == nil {
 		return s.lock.Close()
@@ -147,7 +153,7 @@ func (s *Source) Close() error {
 	return errors.Join(s.log.Close(), os.RemoveAll(s.lock.Path(placeholderDir)), s.lock.Close())
 }
 
-// RollCall asks the other members in the node's name.
+// RollCall asks the other members for their log positions, using this node's certificate, and returns the Preflight.
 func (s *Source) RollCall(ctx context.Context) (*Preflight, error) {
 	statuses, err := s.cfg.Dialer.Statuses(ctx, s.memberStore, s.members)
 	if err != nil {
@@ -157,30 +163,39 @@ func (s *Source) RollCall(ctx context.Context) (*Preflight, error) {
 		if own := &statuses[i]; own.ID == s.cfg.NodeID {
 			// A node that cannot simply be started does not count towards a majority.
 			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack
-			own.Status = &protocol.NodeStatus{Role: "stopped", DataEpoch: datadir.DataEpoch(s.memberStore), LogEnd: s.end}
+			own.Status = &protocol.NodeStatus{
+				Role:      "stopped",
+				DataEpoch: datadir.DataEpoch(s.memberStore),
+				LogEnd:    s.end,
+			}
 			own.Error = ""
 		}
 	}
 	return NewPreflight(ctx, s.cfg.Dialer, statuses), ctx.Err()
 }
 
-// ResetTime makes Recover set the region's time back to this host's clock. It is the way back after the clock of a
-// region's only voter jumped ahead, because a running region never lowers its timestamps.
+// ResetTime makes Recover set the region's time back to this host's clock. This is the only remedy after the clock of a
+// region's only voter has jumped ahead, because a running region never lowers its timestamps.
 func (s *Source) ResetTime() { s.resetTime = true }
 
-// Recover makes the node a region of one, with all that it has, unless the RollCall refuses. ChangeOver, or the node's start, puts that in place.
-// lists may be nil; else the Config needs its Seal.
+// Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. The staged
+// files take effect when they are installed, explicitly or by the node's start. lost names the nodes that are
+// permanently lost. lists holds the lists of destroyed keys; it may be nil, and otherwise Config.Seal must be set.
 func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.Lists) error {
-	// A leader may have counted on this node until it stopped, and until a lease later have granted more.
+	// Wait until all leases have expired. A leader may have counted this node towards its quorum until the node
+	// stopped, and may have granted leases for one more lease period.
 	if err := wait.Sleep(ctx, 2*(s.cfg.Lease+s.cfg.LeaseMargin), nil); err != nil {
 		return err
 	}
 	return s.lock.Stage(func(dir string) error {
 		next := &newRegion{cfg: &s.cfg, action: events.ActionRecover, resetTime: s.resetTime, rolledBack: s.rolledBack}
-		if err := next.build(ctx, dir, func(state *store.Store) error { return s.fill(ctx, state, next, lists) }); err != nil {
+		if err := next.build(ctx, dir, func(state *store.Store) error {
+			return s.fill(ctx, state, next, lists)
+		}); err != nil {
 			return err
 		}
-		preflight, err := s.RollCall(ctx) // last, for a lost node may have come back meanwhile
+		// The preflight runs last, because a lost node may have come back meanwhile.
+		preflight, err := s.RollCall(ctx)
 		if err != nil {
 			return err
 		}

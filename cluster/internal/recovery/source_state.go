@@ -19,9 +19,10 @@ import (
 	"meridian/store"
 )
 
-// fill gives an empty state all that the survivor has, and tells the successor about it.
+// fill loads all data of this node into an empty state, from its state file, its snapshot and its log, and fills in the
+// report of next.
 func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, lists *backup.Lists) error {
-	// Of state file and snapshot either may be damaged: what is missing in the end, replay finds.
+	// Either the state file or the snapshot may be corrupt. replay detects whether anything is missing in the end.
 	errCorrupt := s.copyState(ctx, state)
 	if errCorrupt != nil && !errors.Is(errCorrupt, store.ErrDamaged) {
 		return errCorrupt
@@ -48,7 +49,7 @@ func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, 
 	return s.fillReport(v, next, later)
 }
 
-// copyState goes record by record, so that damage to what bbolt keeps for itself does not count.
+// copyState copies the state record by record, so that corruption of bbolt's own metadata does not matter.
 func (s *Source) copyState(ctx context.Context, into *store.Store) error {
 	return s.withState(func(old *store.Store) error {
 		_, err := store.FromView(old, func(v *store.View) (any, error) { return nil, into.Copy(ctx, v) })
@@ -56,7 +57,7 @@ func (s *Source) copyState(ctx context.Context, into *store.Store) error {
 	})
 }
 
-// withState opens the survivor's state file, if it has one.
+// withState calls use with this node's state. It does nothing if there is no state file.
 func (s *Source) withState(use func(*store.Store) error) error {
 	if !datadir.Exists(s.lock.Path(datadir.StateFile)) {
 		return nil
@@ -68,7 +69,8 @@ func (s *Source) withState(use func(*store.Store) error) error {
 	return cmp.Or(use(old), old.Close())
 }
 
-// copySnapshot takes the newest one if the state is behind it, and returns the last entry that the state covers then.
+// copySnapshot restores the newest snapshot if it is readable and ahead of the state. It returns the last log entry
+// that the state covers afterwards.
 func (s *Source) copySnapshot(into *store.Store) (covered protocol.LogPosition, err error) {
 	covered.Index, covered.Term = into.Applied()
 	meta, applied, errRead := s.log.Snapshots.Newest()
@@ -76,7 +78,7 @@ func (s *Source) copySnapshot(into *store.Store) (covered protocol.LogPosition, 
 		return covered, nil
 	}
 	if applied > covered.Index {
-		_, content, errRead := s.log.Snapshots.Open(meta.ID) // checks all of it
+		_, content, errRead := s.log.Snapshots.Open(meta.ID) // verifies the whole snapshot
 		if errRead != nil {
 			return covered, nil
 		}
@@ -86,15 +88,19 @@ func (s *Source) copySnapshot(into *store.Store) (covered protocol.LogPosition, 
 	return protocol.LogPosition{Term: meta.Term, Index: meta.Index}, err
 }
 
-// replay applies the rest of the log. What the node does not know to be committed may have been acknowledged all the same.
+// replay applies the commands in the log after covered. That includes entries not known to be committed, because the
+// leader may have acknowledged them.
 func (s *Source) replay(into *store.Store, covered protocol.LogPosition) error {
 	first, errFirst := s.log.FirstIndex()
 	floor, errFloor := raftlog.Values{StableStore: s.log}.Number(datadir.KeySnapshotFloor)
 	replaced, errReplaced := s.log.Replaced()
+	hasGap := first > covered.Index+1
+	isBelowFloor := max(s.end.Index, covered.Index) < floor
+	needsLostSnapshot := (first == 0 || replaced) && covered.Before(s.end)
 	switch err := cmp.Or(errFirst, errFloor, errReplaced); {
 	case err != nil:
 		return err
-	case first > covered.Index+1, max(s.end.Index, covered.Index) < floor, (first == 0 || replaced) && covered.Before(s.end):
+	case hasGap, isBelowFloor, needsLostSnapshot:
 		return fmt.Errorf("neither the state of %s nor its snapshot can be used: %s", s.cfg.NodeID, otherOptionsHint)
 	case replaced:
 		return nil
@@ -120,6 +126,8 @@ func (s *Source) replay(into *store.Store, covered protocol.LogPosition) error {
 	return cmp.Or(err, flush())
 }
 
+// checkState checks that the rebuilt state belongs to the region of the log, and that this host's clock is not far
+// behind it.
 func (s *Source) checkState(v *store.View) error {
 	region, _ := v.Region()
 	bound, err := raftlog.Values{StableStore: s.log}.Bytes(datadir.KeyCluster)
@@ -132,7 +140,7 @@ func (s *Source) checkState(v *store.View) error {
 	return err
 }
 
-// laterRevocations is what the others have listed while the survivor was away.
+// laterRevocations returns the revocations that other nodes listed after this node's state.
 func (s *Source) laterRevocations(ctx context.Context, v *store.View, lists *backup.Lists) (backup.Sequel, error) {
 	if lists == nil {
 		return backup.Sequel{}, nil
@@ -144,12 +152,14 @@ func (s *Source) laterRevocations(ctx context.Context, v *store.View, lists *bac
 	}
 	defer ring.Close()
 	state := backup.OriginOf(v, v.LastStamp())
-	if datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker) { // writes on the old copy may have taken its index past that of the list
+	// Writes to the rolled-back copy may have raised its index above that of the list, so the index is ignored.
+	if datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker) {
 		state.Index = 0
 	}
 	return lists.After(state, ring)
 }
 
+// fillReport fills in the report and the desired membership of next from the rebuilt state.
 func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Sequel) error {
 	desired, errDesired := v.Roster()
 	changes, err := backup.ChangesOf(v, &later)
@@ -166,21 +176,26 @@ func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Sequel)
 	next.recordDifferences(inventory)
 	next.makeSoleMember(formerMembership(desired, slices.Concat(s.members, later.Members)))
 	if desired.Nodes == nil || desired.Api == nil {
-		next.Warnings = append(next.Warnings, "The region was formed by hand: give the joins ready certificates (--node-cert, --api-cert), "+membership.ImportCAHint)
+		next.Warnings = append(
+			next.Warnings,
+			"The region was formed by hand: give the joins ready certificates (--node-cert, --api-cert), "+
+				membership.ImportCAHint,
+		)
 	}
-	if spec := next.desired.Seat(s.cfg.NodeID); spec.Key == nil { // a joiner that had not caught up as far as its own seat
+	// A node that had just joined may not have applied the entry that pins its own key.
+	if spec := next.desired.Seat(s.cfg.NodeID); spec.Key == nil {
 		spec.Key = s.memberStore.Key(spec.Id)
 	}
 	return nil
 }
 
-// detectRollback is checkRollback for a node that is stopped.
+// detectRollback sets rolledBack under the same conditions as datadir.Dir.CheckRollback.
 func (s *Source) detectRollback() {
 	s.rolledBack = datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker)
 	if s.rolledBack || len(s.members) > 1 {
 		return
 	}
-	_ = s.withState(func(state *store.Store) error { // Recover deals with a state that is damaged
+	_ = s.withState(func(state *store.Store) error { // Recover handles a corrupt state
 		s.rolledBack = s.cfg.IsBehindList(context.Background(), state, s.end.Index)
 		return nil
 	})

@@ -21,9 +21,13 @@ import (
 	"meridian/store"
 )
 
+// chunkSize is the size of one message of a transfer, in bytes.
+const chunkSize = 256 << 10
+
+// Service takes periodic snapshots on a running node, and sends snapshots to nodes that have lost their state.
 type Service struct {
 	cfg     Config
-	sending atomic.Bool
+	sending atomic.Bool // only one transfer runs at a time
 }
 
 // Config holds the settings and dependencies of a Service.
@@ -37,12 +41,13 @@ type Config struct {
 	Logger       *slog.Logger
 }
 
+// NewService returns the Service of a node.
 func NewService(cfg Config) *Service {
 	return &Service{cfg: cfg}
 }
 
-// Run makes a snapshot at least every SnapshotMaxAge: Raft's own
-// threshold is never reached in a quiet region, and its log would grow for ever.
+// Run takes a snapshot every MaxAge if the state has changed, until the node closes. A quiet region never reaches
+// Raft's snapshot threshold, so its log would otherwise never be compacted.
 func (s *Service) Run() {
 	ticker := time.NewTicker(s.cfg.MaxAge)
 	defer ticker.Stop()
@@ -58,8 +63,7 @@ func (s *Service) Run() {
 	}
 }
 
-// TakeIfChanged makes a snapshot unless the newest one holds the state as it
-// is.
+// TakeIfChanged takes a snapshot unless the newest one already holds the current state.
 func (s *Service) TakeIfChanged(ctx context.Context) error {
 	newest, applied, err := s.cfg.Log.Snapshots.Newest()
 	if err == nil && newest != nil && applied >= s.cfg.Applied() {
@@ -75,13 +79,11 @@ func (s *Service) TakeIfChanged(ctx context.Context) error {
 	return err
 }
 
-// chunkSize is the size of a piece, in bytes.
-const chunkSize = 256 << 10
-
-// FetchState gives this node's state to one that lost its own. The snapshot is
-// on disk before the first byte leaves: a slow receiver keeps no transaction
-// open.
-func (s *Service) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+// FetchState streams a snapshot to a node that has lost its state. The snapshot is written to disk first, so that a
+// slow receiver does not keep a transaction open.
+func (s *Service) FetchState(
+	r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse],
+) error {
 	if !s.cfg.Life.Running.Load() || s.cfg.Life.Err() != nil {
 		return nodeerr.ErrNotRunning
 	}
@@ -97,6 +99,7 @@ func (s *Service) FetchState(r *clusterpb.FetchStateRequest, stream grpc.ServerS
 	return nil
 }
 
+// send streams a header and then the content of a snapshot whose index is at least minIndex.
 func (s *Service) send(stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse], minIndex uint64) error {
 	meta, err := s.snapshotCovering(stream.Context(), minIndex)
 	if err != nil {
@@ -132,8 +135,8 @@ func (s *Service) send(stream grpc.ServerStreamingServer[clusterpb.FetchStateRes
 	return err
 }
 
-// snapshotCovering returns a snapshot of the state as it is now, or at least one
-// whose label is not below an index.
+// snapshotCovering returns a snapshot of the current state if it can, and otherwise any snapshot whose Raft index is at
+// least index.
 func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
 	meta, applied, err := s.cfg.Log.Snapshots.Newest()
 	if err != nil || meta == nil || meta.Index < index || applied < s.cfg.Applied() {
@@ -143,8 +146,8 @@ func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.Sna
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 	}
 	if err != nil || meta == nil || meta.Index < index {
-		// Raft makes none while it replays its log, and has no leader for that
-		// if the node that asks is needed for one.
+		// Raft takes no snapshot until it has replayed its log, which needs a leader. There may be no leader until the
+		// requesting node is back, so the snapshot is created directly.
 		errCreate := Create(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 		if err != nil || meta == nil {

@@ -1,3 +1,7 @@
+// Package snapshot writes Raft snapshots of a node's state and sends them to other nodes.
+//
+// [Cancelable] is the snapshot that the FSM gives to Raft, [Create] writes one without Raft, and [Service] runs the
+// periodic snapshots and the transfers. Writing is throttled while the node serves requests.
 package snapshot
 
 import (
@@ -14,11 +18,11 @@ import (
 	"meridian/store"
 )
 
-// machineSnapshot is a snapshot of the state as Raft wants it.
+// stateSnapshot writes a view of the state to a Raft snapshot sink.
 type stateSnapshot struct {
 	view *store.View
-	ctx  context.Context // the node's
-	idle func() bool
+	ctx  context.Context // aborts the write
+	idle func() bool     // turns throttling off while it returns true
 }
 
 func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
@@ -28,48 +32,52 @@ func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// lentSnapshot is one that Raft holds. Between asking for it and writing it Raft
-// waits for its main goroutine. That may be waiting until a snapshot of the
-// leader's is restored, and the restore until nobody reads the state that it
-// replaces: so it takes the snapshot back. One that is being written is given up,
-// too, and waited for, because Raft would label its log with it afterwards.
+// Cancelable is a raft.FSMSnapshot that the FSM can cancel, which prevents a deadlock. Between requesting a snapshot
+// and writing it, Raft waits for its main goroutine. That goroutine may be waiting for the FSM to restore the leader's
+// snapshot, and the restore waits until all views of the old state are closed. So the FSM cancels its snapshot first.
+//
+// A snapshot that is already being written is also aborted and waited for, because Raft would otherwise record it as
+// the newest after the restore.
 type Cancelable struct {
 	stateSnapshot
 	cancel context.CancelCauseFunc
 
 	mu       sync.Mutex
 	writing  bool
-	released chan struct{} // closed when the state is not read any more
+	released chan struct{} // closed once the view is closed
 }
 
-// errTakenBack ends a snapshot that a newer one of the leader's has overtaken.
+// ErrSuperseded aborts a local snapshot because a newer one from the leader is being restored.
 var ErrSuperseded = errors.New("cluster: the leader's snapshot came in between")
 
+// NewCancelable returns a snapshot that owns view. Writing stops when ctx is done, and is throttled unless idle returns
+// true.
 func NewCancelable(ctx context.Context, view *store.View, idle func() bool) *Cancelable {
 	l := &Cancelable{stateSnapshot: stateSnapshot{view: view, idle: idle}, released: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	return l
 }
 
+// Persist implements raft.FSMSnapshot.
 func (l *Cancelable) Persist(sink raft.SnapshotSink) error {
 	l.mu.Lock()
-	gone := context.Cause(l.ctx)
-	l.writing = gone == nil
+	cause := context.Cause(l.ctx)
+	l.writing = cause == nil
 	l.mu.Unlock()
-	if gone != nil {
-		return errors.Join(gone, sink.Cancel())
+	if cause != nil {
+		return errors.Join(cause, sink.Cancel())
 	}
 	return l.stateSnapshot.Persist(sink)
 }
 
-// Release is Raft's.
+// Release implements raft.FSMSnapshot.
 func (l *Cancelable) Release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.releaseLocked()
 }
 
-// Cancel returns once the snapshot does not read the state any more.
+// Cancel aborts the snapshot and returns once its view is closed.
 func (l *Cancelable) Cancel() {
 	l.mu.Lock()
 	l.cancel(ErrSuperseded)
@@ -80,7 +88,7 @@ func (l *Cancelable) Cancel() {
 	<-l.released
 }
 
-// releaseLocked is called with the lock held, perhaps again.
+// releaseLocked closes the view unless it is already closed. The caller must hold the lock.
 func (l *Cancelable) releaseLocked() {
 	select {
 	case <-l.released:
@@ -92,8 +100,8 @@ func (l *Cancelable) releaseLocked() {
 	close(l.released)
 }
 
-// Create makes a Raft snapshot of the state as it is, labelled with the
-// entry that was applied last.
+// Create writes a snapshot of the current state without going through Raft. Its index and term are those of the last
+// applied entry.
 func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle func() bool) error {
 	sn, err := s.Snapshot()
 	if err != nil {
@@ -107,13 +115,15 @@ func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle fun
 	if len(configuration) == 0 {
 		return fmt.Errorf("%w: the state at %d knows no members", nodeerr.ErrLogGap, sn.Index())
 	}
-	sink, err := to.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, PeerEncoder)
+	sink, err := to.Create(
+		raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, PeerEncoder,
+	)
 	if err != nil {
 		return err
 	}
 	return stateSnapshot{sn, ctx, idle}.Persist(sink)
 }
 
-// addressBook writes addresses as they are, which is all that the label of a
-// snapshot needs of a Raft transport.
+// PeerEncoder encodes addresses unchanged. Creating a snapshot or bootstrapping Raft takes a transport, but uses it for
+// nothing else.
 var PeerEncoder = new(raft.InmemTransport)

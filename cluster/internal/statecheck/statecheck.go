@@ -1,3 +1,9 @@
+// Package statecheck detects replicas whose states have diverged.
+//
+// Nodes that have applied the same entries must have the same rolling hash of their state. Each node periodically
+// compares its hash with those of the other members at the same index. A node that a majority disagrees with stops
+// immediately, and fetches the majority's state at its next start. If no majority agrees, the correct state is unknown:
+// all nodes raise an alarm and keep their data.
 package statecheck
 
 import (
@@ -20,25 +26,17 @@ import (
 	"meridian/store"
 )
 
-// Nodes of a region that have applied the same entries have the same state, and
-// the rolling hash over it shows that. Every node compares its own with the
-// others', at an index that all of them know. One that finds itself in a minority
-// stops at once: it leaves its lease, ends, and fetches the majority's state when
-// it starts again. Where no majority agrees on another state, nobody knows who is
-// right: all alarm, and nobody gives up what it has.
-
 const (
-	// maxFirstDelay is how soon after a start, at most.
+	// maxFirstDelay is the longest delay before the first comparison after a start, apart from jitter.
 	maxFirstDelay = 2 * time.Second
-	// catchUpTimeout is how long a node that is asked waits for its own state to reach
-	// the index.
+	// catchUpTimeout is how long a node waits for its state to reach the index that a peer asks about.
 	catchUpTimeout = time.Second
 )
 
-// comparer compares this node's state with the others'.
+// Checker compares this node's state with those of the other members.
 type Checker struct {
 	cfg Config
-	due chan struct{}
+	due chan struct{} // requests a comparison now
 }
 
 // Config holds the settings and dependencies of a Checker.
@@ -58,29 +56,30 @@ type Config struct {
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
 
+// New returns a Checker. Call Run to start it.
 func New(cfg Config) *Checker {
 	return &Checker{cfg: cfg, due: make(chan struct{}, 1)}
 }
 
-// peerHash is what a node says about its state at an index.
+// peerHash is another node's state hash at an index.
 type peerHash struct {
-	known bool // false: it did not answer, or has no hash for the index
+	known bool // false if the node did not respond or has no hash for the index
 	hash  [32]byte
 }
 
-// verdict is what a comparison comes to for the node that made it.
+// verdict is the result of a comparison for the node that made it.
 type verdict uint8
 
 const (
-	agreed    verdict = iota // with a majority, itself included; perhaps some other node differs
-	unsettled                // no majority is known
-	outvoted                 // a majority has another state
+	agreed    verdict = iota // a majority, including this node, has this node's state
+	unsettled                // no state is known to have a majority
+	outvoted                 // a majority has a different state
 )
 
 func (v verdict) String() string { return [...]string{"agreed", "unsettled", "outvoted"}[v] }
 
-// compareHashes compares a node's state with those of the other members. differs reports
-// that some of them have another one.
+// compareHashes compares the local hash with those of all other members. differs reports that at least one of them has
+// a different hash.
 func compareHashes(local [32]byte, others []peerHash) (v verdict, differs bool) {
 	votes := map[[32]byte]int{local: 1}
 	for _, s := range others {
@@ -101,7 +100,7 @@ func compareHashes(local [32]byte, others []peerHash) (v verdict, differs bool) 
 	return unsettled, len(votes) > 1
 }
 
-// Run compares for as long as the node runs.
+// Run compares the states periodically, and when a peer reports a different hash, until the node closes.
 func (c *Checker) Run() {
 	every := c.cfg.Interval
 	timer := time.NewTimer(wait.Jitter(min(every, maxFirstDelay)))
@@ -112,7 +111,7 @@ func (c *Checker) Run() {
 		case <-c.cfg.Life.Ctx.Done():
 			return
 		case <-c.due:
-			// Two nodes that differ would ask each other for ever.
+			// Without this limit, two nodes that differ would trigger each other forever.
 			if time.Since(last) < every/10 {
 				continue
 			}
@@ -124,7 +123,8 @@ func (c *Checker) Run() {
 	}
 }
 
-// compare compares once, at the index that this node's state is at.
+// compare compares the states once, at this node's applied index. It stops the node if a majority has a different
+// state.
 func (c *Checker) compare(ctx context.Context) {
 	index := c.cfg.Applied()
 	local, ok := c.cfg.Store.HashAt(index)
@@ -137,7 +137,7 @@ func (c *Checker) compare(ctx context.Context) {
 	var others []peerHash
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var names []string // of those that differ
+	var names []string // the nodes whose hash differs
 	for _, server := range servers {
 		if string(server.ID) == c.cfg.NodeID {
 			continue
@@ -160,27 +160,41 @@ func (c *Checker) compare(ctx context.Context) {
 	c.cfg.Metrics.record(v, differs, c.cfg.Now())
 	switch {
 	case v == outvoted:
-		c.cfg.Fail(fmt.Errorf("%w at index %d, where a majority with %v agrees; it is fetched from them at the next start", nodeerr.ErrDiffers, index, names))
+		c.cfg.Fail(
+			fmt.Errorf(
+				"%w at index %d, where a majority with %v agrees; it is fetched from them at the next start",
+				nodeerr.ErrDiffers, index, names,
+			),
+		)
 	case differs && v == agreed:
-		c.cfg.Logger.Error("the state of a node differs from this one's and the majority's", "index", index, "nodes", names)
+		c.cfg.Logger.Error(
+			"the state of a node differs from this one's and the majority's", "index", index, "nodes", names,
+		)
 	case differs:
-		c.cfg.Logger.Error("the states of nodes differ, and no majority tells which is right: none of them is given up", "index", index, "nodes", names)
+		c.cfg.Logger.Error(
+			"the states of nodes differ, and no majority tells which is right: none of them is given up",
+			"index", index, "nodes", names,
+		)
 	}
 }
 
-// fetchHash asks one member.
+// fetchHash asks one member for its hash. A response from another data epoch counts as unknown.
 func (c *Checker) fetchHash(ctx context.Context, id string, request *clusterpb.CompareStateRequest) peerHash {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	response, err := c.cfg.Peers.Client(id).CompareState(ctx, request)
-	if err != nil || !response.Known || len(response.Hash) != len(peerHash{}.hash) || !bytes.Equal(response.DataEpoch, request.DataEpoch) {
+	if err != nil || !response.Known || len(response.Hash) != len(peerHash{}.hash) ||
+		!bytes.Equal(response.DataEpoch, request.DataEpoch) {
 		return peerHash{}
 	}
 	return peerHash{known: true, hash: [32]byte(response.Hash)}
 }
 
-// CompareState tells this node's state hash at the sender's index.
-func (c *Checker) CompareState(ctx context.Context, r *clusterpb.CompareStateRequest) (*clusterpb.CompareStateResponse, error) {
+// CompareState serves a peer's request for this node's state hash at an index. If the peer's hash differs, it also
+// triggers a comparison on this node.
+func (c *Checker) CompareState(
+	ctx context.Context, r *clusterpb.CompareStateRequest,
+) (*clusterpb.CompareStateResponse, error) {
 	if !c.cfg.Life.Running.Load() || c.cfg.Life.Err() != nil {
 		return nil, nodeerr.ErrNotRunning
 	}
