@@ -15,11 +15,9 @@ import (
 	"meridian/crypto"
 )
 
-// damagedCluster is a region whose nodes are damaged while they do not run. Its logs
-// are trimmed often, so that they do not reach back to the beginning, and yet
-// reach far enough that a node which was away for a few writes, or elections, gets
-// entries and no snapshot: what is left of a log, a state and snapshots is then
-// what the test left.
+// damagedCluster is a region whose nodes' files are corrupted while the nodes are stopped. Its logs are compacted
+// often, so they do not reach back to the first entry. They are still long enough that a node that missed a few writes
+// or elections receives entries and no snapshot, so its files stay as the test left them.
 type damagedCluster struct {
 	*clustertest.Cluster
 	t       *testing.T
@@ -63,7 +61,7 @@ func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {
 	return r
 }
 
-// shortLogs lets a node that was away get a snapshot.
+// shortLogs keeps so few log entries that a node that was down receives a snapshot.
 func shortLogs(_ int, c *cluster.Config) { c.Timing.TrailingLogs = 4 }
 
 // trimmed reports whether no node's log reaches back to the beginning.
@@ -100,7 +98,7 @@ func (r *damagedCluster) metric(i int, name, label string) float64 {
 	return -1 // the node has not got so far
 }
 
-// write makes keys, enough for a snapshot now and then.
+// write creates keys, enough to trigger an occasional snapshot.
 func (r *damagedCluster) write(keys int) {
 	r.t.Helper()
 	ctx := within(r.t, healLimit)
@@ -118,7 +116,7 @@ func (r *damagedCluster) write(keys int) {
 	}
 }
 
-// supervise starts nodes again that have ended themselves.
+// supervise restarts nodes that have exited on their own.
 func (r *damagedCluster) supervise() {
 	r.t.Helper()
 	for i := range r.Len() {
@@ -136,7 +134,7 @@ func (r *damagedCluster) path(i int, elements ...string) string {
 	return filepath.Join(append([]string{r.Dir(i)}, elements...)...)
 }
 
-// snapshots returns the folders of a node's snapshots, oldest first.
+// snapshots returns the directories of a node's snapshots, oldest first.
 func (r *damagedCluster) snapshots(i int) []string {
 	r.t.Helper()
 	names, err := filepath.Glob(r.path(i, "snapshots", "*-*-*"))
@@ -146,9 +144,8 @@ func (r *damagedCluster) snapshots(i int) []string {
 	return names
 }
 
-// run starts a node, again after each time that it ends itself, until it is ready
-// and has all keys, and compares its state with another node's. It returns why
-// the node ended itself, the last time.
+// run starts a node, and restarts it whenever it exits, until it is ready and has all keys. It then compares the node's
+// state with another node's, and returns the reason for the last exit.
 func (r *damagedCluster) run(i int) (ended error) {
 	r.t.Helper()
 	ctx := within(r.t, healLimit)
@@ -176,7 +173,7 @@ func (r *damagedCluster) run(i int) (ended error) {
 	}
 }
 
-// complete reports what a node lacks.
+// complete returns an error if a node lacks any data.
 func (r *damagedCluster) complete(ctx context.Context, i int) error {
 	n := r.Node(i)
 	if err := n.Ready(ctx); err != nil {

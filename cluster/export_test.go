@@ -15,13 +15,13 @@ import (
 	"meridian/store/storepb"
 )
 
-// ReadTries is how often a read does its work at the most.
+// ReadTries is the maximum number of attempts of a read.
 const ReadTries = maxReadAttempts
 
-// JobBatch is how many keys the leader's jobs take in one go.
+// JobBatch is how many keys the leader's jobs process in one batch.
 const JobBatch = jobs.Batch
 
-// NeedLevel refuses as a command does that needs a feature level.
+// NeedLevel returns the error that a command needing the given feature level would get.
 func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
 	return n.levels.Require(ctx, level)
 }
@@ -46,12 +46,12 @@ func (n *Node) Configurations() (latest, applied uint64) {
 	return leaseEnv{n}.Latest().Index, members.Index
 }
 
-// ReadUnchecked is Read without a look at a lease, to measure what that costs.
+// ReadUnchecked is Read without the lease check, to measure the cost of that check.
 func (n *Node) ReadUnchecked(ctx context.Context, f func(*store.View) error) error {
 	return (&reader{node: n, byLease: unchecked{}}).read(ctx, ReadOptions{}, f)
 }
 
-// ReadOvertaken is a Read that finds each of its views too old.
+// ReadOvertaken is a Read whose every view turns out to be outdated.
 func (n *Node) ReadOvertaken(ctx context.Context, f func(*store.View) error) error {
 	return (&reader{node: n, byLease: alwaysStale{}}).read(ctx, ReadOptions{}, f)
 }
@@ -65,8 +65,8 @@ type unchecked struct{}
 func (unchecked) admit(context.Context, bool) error { return nil }
 func (unchecked) isFresh(uint64) bool               { return true }
 
-// SendAgain has the leader n ask another node whether its log follows on behind its
-// newest snapshot, as it does when an answer was lost.
+// SendAgain makes the leader n ask another node whether its log continues after its newest snapshot, as the leader does
+// after a lost response.
 func (n *Node) SendAgain(to *Node) (follows bool, err error) {
 	meta, _, err := to.raftLog.Snapshots.Newest()
 	if err != nil {
@@ -83,9 +83,8 @@ func (n *Node) SendAgain(to *Node) (follows bool, err error) {
 // TakeSnapshot has Raft make a snapshot.
 func (n *Node) TakeSnapshot() error { return n.raft.Snapshot().Error() }
 
-// SnapshotWaits reports whether a snapshot that Raft makes holds the state and waits
-// for Raft's main goroutine, which nothing else asks for the configuration. Raft
-// does not tell, but for the length of that goroutine's queue.
+// SnapshotWaits reports whether a Raft snapshot holds the state open while it waits for Raft's main goroutine. The only
+// sign of that is the length of the goroutine's queue of configuration requests, which nothing else uses.
 func (n *Node) SnapshotWaits() bool {
 	return reflect.ValueOf(n.raft.Raft).Elem().FieldByName("configurationsCh").Len() > 0
 }
@@ -154,7 +153,7 @@ func (n *Node) sendAll(commands ...[]byte) (outcomes []string) {
 	return outcomes
 }
 
-// ForwardPadded sends one command with so many bytes, by repeating its id.
+// ForwardPadded forwards one command, padded to size bytes by repeating its id field.
 func (n *Node) ForwardPadded(c *storepb.Command, size int) (outcome string, err error) {
 	data, err := proto.Marshal(c)
 	if err != nil {
@@ -179,16 +178,15 @@ func (n *Node) ForwardPadded(c *storepb.Command, size int) (outcome string, err 
 	return n.sendAll(data)[0], nil
 }
 
-// Waiting is the number of writes under way at this leader.
+// Waiting is the number of writes in flight at this leader.
 func (n *Node) Waiting() int64 { return n.writer.pending.Load() }
 
-// LastStamp is the stamp of the newest write that was given to Raft, in Unix
-// milliseconds.
+// LastStamp is the timestamp of the newest write that was passed to Raft, in Unix milliseconds.
 func (n *Node) LastStamp() int64 {
 	return n.writer.clock.Last()
 }
 
-// Timeouts is how long Raft waits for a leader here.
+// Timeouts is Raft's current heartbeat timeout on this node.
 func (n *Node) Timeouts() time.Duration { return n.raft.ReloadableConfig().HeartbeatTimeout }
 
 // AddAndRemove makes a node a member for a moment, as the leader.

@@ -21,7 +21,7 @@ import (
 	"meridian/store/storetest"
 )
 
-// newTestFSM is a state machine of its own, over a new state or the given one.
+// newTestFSM returns an FSM without a node, on top of s or, if s is nil, a new state.
 func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 	t.Helper()
 	if s == nil {
@@ -46,7 +46,7 @@ func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 		onMembershipChange: func() {}, onApplied: func() {}, members: book, onCommit: func(uint64, uint64) {}, idle: func() bool { return true }}
 }
 
-// noConfiguration is an entry that leaves the state as it is, but for the index.
+// noConfiguration returns an entry that changes nothing in the state except the index.
 func noConfiguration(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}
 }
@@ -209,7 +209,7 @@ func TestRestoreTakesALentSnapshotBack(t *testing.T) {
 	takeSnapshot(follower).Release()
 }
 
-// memorySink keeps a snapshot. It may stop at the first write until it is let go on.
+// memorySink keeps a snapshot in memory. It can block at the first write until the test releases it.
 type memorySink struct {
 	bytes.Buffer
 	cancelled     bool

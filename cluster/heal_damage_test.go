@@ -24,7 +24,7 @@ func remove(t *testing.T, paths ...string) {
 	}
 }
 
-// flip turns a bit of a file over.
+// flip inverts one bit of a file.
 func flip(t *testing.T, path string, at int64, bit int) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -42,7 +42,7 @@ func flip(t *testing.T, path string, at int64, bit int) {
 	}
 }
 
-// makeDiffer changes a state so that it passes every check of its own.
+// makeDiffer makes a state differ from the other nodes' in a way that no local check detects.
 func makeDiffer(t *testing.T, path string) {
 	t.Helper()
 	wrap := func(_ crypto.Binding, material []byte) ([]byte, error) { return material, nil }

@@ -12,8 +12,8 @@ import (
 	"meridian/store"
 )
 
-// sends counts what the nodes of a region write to each other, Raft's streams
-// and calls alike: a message is one write to a connection, or more.
+// sends counts the writes to all connections between the nodes of a region, for Raft and for RPCs. Each message takes
+// at least one write.
 type sends struct{ count atomic.Int64 }
 
 // attach counts at both ends of a node's connections.

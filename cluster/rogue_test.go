@@ -93,7 +93,8 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 	})
 }
 
-// refusesEveryCall makes every call of the service but some with an empty message.
+// refusesEveryCall calls every method of the service, except those in but, with an empty message and expects each to be
+// denied.
 func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter, but ...string) {
 	t.Helper()
 	conn, err := from.Connect(to.ID, to.Address)

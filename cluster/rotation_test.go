@@ -20,7 +20,7 @@ import (
 
 const week = 7 * 24 * time.Hour
 
-// sealed is what a node made under the primary version of a key.
+// sealed is a ciphertext that a node produced with the primary version of a key.
 type sealed struct {
 	version crypto.VersionID
 	data    []byte
@@ -28,8 +28,8 @@ type sealed struct {
 
 var sealedText, sealedFor = []byte("text"), []byte("aad")
 
-// sealOn has a node seal under the primary version, as a request would. It also
-// tells how many versions the node's state has.
+// sealOn encrypts on a node with the primary version, as a request would. It also returns how many versions the node's
+// state has.
 func sealOn(ctx context.Context, n *cluster.Node, key crypto.KeyID) (s sealed, versions int, err error) {
 	err = n.Read(ctx, func(v *store.View) error {
 		k, err := v.Key(key)
@@ -46,7 +46,7 @@ func sealOn(ctx context.Context, n *cluster.Node, key crypto.KeyID) (s sealed, v
 	return s, versions, err
 }
 
-// openOn has a node open it.
+// openOn decrypts s on a node.
 func openOn(ctx context.Context, n *cluster.Node, key crypto.KeyID, s sealed) error {
 	return n.Read(ctx, func(v *store.View) error {
 		k, err := v.Key(key)
@@ -118,9 +118,8 @@ func TestLeaderFinishesARotationThatEveryNodeHas(t *testing.T) {
 	})
 }
 
-// rotateBehind has a rotation take place while one node does not apply anything,
-// and has that node open whatever the others seal, until it did so once the others
-// had the new version.
+// rotateBehind rotates a key while one node applies no entries. That node must decrypt everything that the others
+// encrypt, until it has done so once after they had the new version.
 func rotateBehind(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypto.KeyID, begin func(*cluster.Node)) {
 	t.Helper()
 	for range 10 {

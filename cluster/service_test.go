@@ -66,7 +66,7 @@ func TestCipherOpensOnEveryNode(t *testing.T) {
 	})
 }
 
-// otherRoot is a provider with a root key that did not make the region.
+// otherRoot returns a seal provider whose root key is not the region's.
 func otherRoot(t *testing.T) seal.Provider {
 	path := filepath.Join(t.TempDir(), "other.key")
 	must(t, seal.GenerateFile(path))

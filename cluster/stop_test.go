@@ -45,8 +45,7 @@ func TestStopAfterACommandThatIsTooLarge(t *testing.T) {
 	})
 }
 
-// stopsSoon stops the only node within the time that an orderly stop may take
-// when nothing holds it up.
+// stopsSoon stops the only node and expects that to take no longer than an unobstructed graceful stop.
 func stopsSoon(t *testing.T, r *clustertest.Cluster) {
 	t.Helper()
 	done := make(chan error, 1)

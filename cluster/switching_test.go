@@ -14,7 +14,7 @@ import (
 	"meridian/store"
 )
 
-// addBadVersion does the first half of a rotation with material that does not open.
+// addBadVersion does the first half of a rotation with material that cannot be unwrapped.
 func addBadVersion(ctx context.Context, t *testing.T, n *cluster.Node, key crypto.KeyID) crypto.VersionID {
 	t.Helper()
 	primary, err := primaryOn(ctx, n, key)

@@ -15,7 +15,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// lateRoot is a root key that opens a keyring at the third attempt: the first one is the proof of who made the keyring.
+// lateRoot is a root key whose second Unwrap fails. The first is the check made when the keyring is generated, so the
+// node unseals only on a retry.
 type lateRoot struct {
 	seal.Provider
 	asked atomic.Int32

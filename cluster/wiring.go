@@ -126,7 +126,7 @@ func (n *Node) wireParts() {
 
 // newCertRotator creates the part that renews the node's certificates.
 func newCertRotator(n *Node) *certs.Rotator {
-	readRoster := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
+	readDesired := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
 		err = n.ReadWith(ctx, ReadOptions{MinIndex: minIndex}, func(v *store.View) (err error) {
 			desired, err = v.Roster()
 			return err
@@ -137,7 +137,7 @@ func newCertRotator(n *Node) *certs.Rotator {
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
 		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership, n.identity, n.cfg.Seal) },
-		ReadRoster:    readRoster,
+		ReadDesired:   readDesired,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,
 		Life:          &n.life,

@@ -10,7 +10,7 @@ import (
 	"meridian/cluster/clustertest"
 )
 
-// disks are the free space of each node's disk: nearly none, or plenty.
+// disks simulates for each node whether its disk is nearly full.
 type disks [3]atomic.Bool
 
 func (d *disks) configure(i int, c *cluster.Config) {

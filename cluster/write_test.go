@@ -61,9 +61,8 @@ func TestSameCommandIDTakesEffectOnce(t *testing.T) {
 	})
 }
 
-// history is what one writer knows of its key's number: reads must return at
-// least what was acknowledged before they began and at most what was sent before
-// they ended.
+// history tracks the number that one writer stores in its key. A read must return at least the last number acknowledged
+// before it began, and at most the last number sent before it ended.
 type history struct {
 	acknowledged, invoked atomic.Int64
 	// starting is a node that was started and is not ready yet, from 1: it may
@@ -71,8 +70,8 @@ type history struct {
 	starting *atomic.Int64
 }
 
-// write sets the next number. A node that stops leaves the outcome open; the same
-// command on another node settles it.
+// write stores the next number. If a node stops and the outcome is unknown, it resends the same command to another
+// node.
 func (h *history) write(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypto.KeyID, prefer int) {
 	next := h.invoked.Add(1)
 	command := clustertest.Describe(key, strconv.FormatInt(next, 10))

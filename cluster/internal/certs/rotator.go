@@ -52,8 +52,8 @@ type Env struct {
 	RetryInterval time.Duration // wait after a check that failed or could not run
 	CanCheck      func() bool   // true while the node is unsealed and has a lease
 	BeforeCheck   func() error  // runs before each periodic check
-	// ReadRoster reads the desired membership under a lease, from a state that has reached minIndex.
-	ReadRoster    func(ctx context.Context, minIndex uint64) (*storepb.Roster, error)
+	// ReadDesired reads the desired membership under a lease, from a state that has reached minIndex.
+	ReadDesired   func(ctx context.Context, minIndex uint64) (*storepb.Roster, error)
 	ReloadCA      func() error // makes the cluster transport read its CA file again
 	OnAPIRenewed  func()       // called after the API certificate has changed; may be nil
 	Life          *lifecycle.State
@@ -120,7 +120,7 @@ func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clus
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The read needs a lease: a state that is being rebuilt passes through past CAs.
-	desired, err := c.env.ReadRoster(ctx, r.MinIndex)
+	desired, err := c.env.ReadDesired(ctx, r.MinIndex)
 	if err != nil {
 		return nil, err
 	}

@@ -37,57 +37,57 @@ func NewClock(now func() time.Time, boot func() lease.Instant) *Clock {
 }
 
 // anchor trusts a recent reading of the wall clock.
-func (s *Clock) anchor(wall time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.anchorWall = wall.Round(0)
-	s.anchorBoot = s.boot()
-	s.anchored = true
+func (c *Clock) anchor(wall time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.anchorWall = wall.Round(0)
+	c.anchorBoot = c.boot()
+	c.anchored = true
 }
 
 // wallTime returns the wall clock, unless that has jumped ahead by more than Tolerance. In that case it returns the
 // last trusted reading plus the boot time since. The caller must hold the lock.
-func (s *Clock) wallTime() time.Time {
-	wall := s.now().Round(0)
-	at := s.boot()
-	if s.anchored {
-		if paced := s.anchorWall.Add(at - s.anchorBoot); wall.Sub(paced) > Tolerance {
+func (c *Clock) wallTime() time.Time {
+	wall := c.now().Round(0)
+	at := c.boot()
+	if c.anchored {
+		if paced := c.anchorWall.Add(at - c.anchorBoot); wall.Sub(paced) > Tolerance {
 			return paced
 		}
 	}
-	s.anchorWall = wall
-	s.anchorBoot = at
-	s.anchored = true
+	c.anchorWall = wall
+	c.anchorBoot = at
+	c.anchored = true
 	return wall
 }
 
 // Raise ensures that later timestamps are not below t.
-func (s *Clock) Raise(t time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (c *Clock) Raise(t time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if !t.IsZero() {
-		s.last = max(s.last, t.UnixMilli())
+		c.last = max(c.last, t.UnixMilli())
 	}
 }
 
 // Next returns the next timestamp, in Unix milliseconds. limit caps it, usually with Guard.Limit. If limit lowers it,
 // this node's clock is ahead, perhaps since the start, and Clock continues from the majority's time instead.
-func (s *Clock) Next(limit func(unixMs int64) (int64, error)) (int64, error) {
-	s.mu.Lock()
-	wanted := s.wallTime().UnixMilli()
-	s.mu.Unlock()
+func (c *Clock) Next(limit func(unixMs int64) (int64, error)) (int64, error) {
+	c.mu.Lock()
+	wanted := c.wallTime().UnixMilli()
+	c.mu.Unlock()
 	timestamp, err := limit(wanted)
 	if err != nil {
 		return 0, err
 	}
 	if timestamp < wanted {
 		timestamp -= maxLead.Milliseconds()
-		s.anchor(time.UnixMilli(timestamp))
+		c.anchor(time.UnixMilli(timestamp))
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last = max(s.last, timestamp)
-	return s.last, nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last = max(c.last, timestamp)
+	return c.last, nil
 }
 
 // timestampField is the protobuf field number of a command's timestamp.
@@ -120,8 +120,8 @@ func readTimestamp(command []byte) (unixMs int64) {
 }
 
 // Last returns the highest timestamp assigned so far, in Unix milliseconds.
-func (s *Clock) Last() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
+func (c *Clock) Last() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last
 }

@@ -72,36 +72,36 @@ func Enabled(s *store.Store) (bool, error) {
 }
 
 // clockLimit returns this node's clock plus maxLead, or an earlier result if that is higher.
-func (h *Guard) clockLimit() int64 {
-	return h.promised.raise(h.cfg.Now().Add(maxLead).UnixMilli())
+func (g *Guard) clockLimit() int64 {
+	return g.promised.raise(g.cfg.Now().Add(maxLead).UnixMilli())
 }
 
 // LocalLimit returns the highest timestamp that this node accepts: its clock plus the allowed skew, or the last applied
 // timestamp if that is later. Accepting the latter does not advance the region's time.
-func (h *Guard) LocalLimit() (int64, error) {
-	last, err := store.FromView(h.cfg.Store, LastTimestamp)
-	return max(h.clockLimit(), last.UnixMilli()), err
+func (g *Guard) LocalLimit() (int64, error) {
+	last, err := store.FromView(g.cfg.Store, LastTimestamp)
+	return max(g.clockLimit(), last.UnixMilli()), err
 }
 
 var errNoClocks = errors.New("cluster: no majority of the voters has told its time")
 
 // Limit returns timestamp if a majority of the voters accepts it, and otherwise the highest timestamp that a majority
 // accepts. It asks the voters only if earlier responses do not settle the question.
-func (h *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
-	if timestamp <= h.confirmed.Load() {
+func (g *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
+	if timestamp <= g.confirmed.Load() {
 		return timestamp, nil
 	}
-	if on, err := Enabled(h.cfg.Store); !on {
+	if on, err := Enabled(g.cfg.Store); !on {
 		return timestamp, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.cfg.Heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, g.cfg.Heartbeat)
 	defer cancel()
-	voters := slices.DeleteFunc(h.cfg.Members.All(), func(m protocol.Peer) bool { return !m.Voter })
+	voters := slices.DeleteFunc(g.cfg.Members.All(), func(m protocol.Peer) bool { return !m.Voter })
 	responses := make(chan int64, len(voters))
 	limits := make([]int64, len(voters))
 	reached := int64(0)
 	for _, v := range voters {
-		h.cfg.Life.Go(func() { responses <- h.voterLimit(ctx, v.ID) })
+		g.cfg.Life.Go(func() { responses <- g.voterLimit(ctx, v.ID) })
 	}
 	// limits stays sorted, with a zero for each voter that has not responded. Its lower median is the highest value
 	// that a majority accepts.
@@ -116,16 +116,16 @@ func (h *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
 	if reached == 0 {
 		return 0, errNoClocks
 	}
-	return min(timestamp, h.confirmed.raise(reached)), nil
+	return min(timestamp, g.confirmed.raise(reached)), nil
 }
 
 // voterLimit returns the highest timestamp that a voter accepts, or 0 if the voter does not respond.
-func (h *Guard) voterLimit(ctx context.Context, id string) int64 {
-	if id != h.cfg.NodeID {
-		if response, err := h.cfg.Peers.Client(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
+func (g *Guard) voterLimit(ctx context.Context, id string) int64 {
+	if id != g.cfg.NodeID {
+		if response, err := g.cfg.Peers.Client(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
 			return max(response.HorizonUnixMs, 0)
 		}
-	} else if limit, err := h.LocalLimit(); err == nil {
+	} else if limit, err := g.LocalLimit(); err == nil {
 		return limit
 	}
 	return 0
@@ -133,23 +133,23 @@ func (h *Guard) voterLimit(ctx context.Context, id string) int64 {
 
 // CheckEntries returns an error if entries carry a timestamp that neither this node nor a majority accepts. Asking the
 // majority ensures that one slow clock does not stop replication.
-func (h *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
+func (g *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	var latest int64
 	for _, e := range entries {
 		if e.Type == raft.LogCommand {
 			latest = max(latest, readTimestamp(e.Data))
 		}
 	}
-	if latest <= h.clockLimit() {
+	if latest <= g.clockLimit() {
 		return nil
 	}
-	limit, err := h.Limit(ctx, latest)
+	limit, err := g.Limit(ctx, latest)
 	if err == nil && limit < latest {
 		err = fmt.Errorf(
 			"cluster: no majority of the voters' clocks confirms the stamp %s",
 			time.UnixMilli(latest).UTC().Format(time.RFC3339),
 		)
-		h.cfg.LimitedLogger.Error(
+		g.cfg.LimitedLogger.Error(
 			"entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err,
 		)
 	}

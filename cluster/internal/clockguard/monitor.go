@@ -41,60 +41,60 @@ func NewMonitor(cfg MonitorConfig) *Monitor {
 
 // AgreedTime asks the voters for their clocks and returns the current time if a quorum agrees on it. It raises or
 // clears the alarm accordingly. It must not be called concurrently.
-func (w *Monitor) AgreedTime() (time.Time, bool) {
-	agreed, err := w.agreeOnTime()
+func (m *Monitor) AgreedTime() (time.Time, bool) {
+	agreed, err := m.agreeOnTime()
 	switch {
-	case w.cfg.Term.Err() != nil:
+	case m.cfg.Term.Err() != nil:
 		return time.Time{}, false
 	case err != nil:
-		w.cfg.SetAlarm(true)
-		if !w.alarmed {
-			w.cfg.Logger.Error(
+		m.cfg.SetAlarm(true)
+		if !m.alarmed {
+			m.cfg.Logger.Error(
 				"no quorum of the voters has a clock close to the leader's: "+
 					"no key is rotated or destroyed and no material expires until one has",
 				"limit", Tolerance, "error", err,
 			)
 		}
-		w.alarmed = true
+		m.alarmed = true
 		return time.Time{}, false
 	}
-	w.cfg.SetAlarm(false)
-	if w.alarmed {
-		w.cfg.Logger.Info("a quorum of the voters has a clock close to the leader's again")
+	m.cfg.SetAlarm(false)
+	if m.alarmed {
+		m.cfg.Logger.Info("a quorum of the voters has a clock close to the leader's again")
 	}
-	w.alarmed = false
+	m.alarmed = false
 	return agreed, true
 }
 
 // CheckBeforeDeletion returns an error unless a quorum agrees with the leader's clock. It guards the scheduling of a
 // key deletion, whose waiting period a slow clock would shorten. Below store.GuardLevel it checks nothing.
-func (w *Monitor) CheckBeforeDeletion() error {
-	on, err := Enabled(w.cfg.Guard.cfg.Store)
+func (m *Monitor) CheckBeforeDeletion() error {
+	on, err := Enabled(m.cfg.Guard.cfg.Store)
 	if on {
-		_, err = w.agreeOnTime()
+		_, err = m.agreeOnTime()
 	}
 	return err
 }
 
 // agreeOnTime asks the voters for their clocks. If a quorum agrees with this node's, it makes Clock and Guard trust
 // that time and returns it.
-func (w *Monitor) agreeOnTime() (time.Time, error) {
-	ctx, cancel := context.WithTimeout(w.cfg.Term, 4*w.cfg.Heartbeat)
+func (m *Monitor) agreeOnTime() (time.Time, error) {
+	ctx, cancel := context.WithTimeout(m.cfg.Term, 4*m.cfg.Heartbeat)
 	defer cancel()
 	// Round(0) strips the monotonic reading, which would hide a change of the wall clock.
-	before := w.cfg.Now().Round(0)
-	if err := w.cfg.Confirmer.ConfirmClocks(ctx, w.cfg.Term, Tolerance); err != nil {
+	before := m.cfg.Now().Round(0)
+	if err := m.cfg.Confirmer.ConfirmClocks(ctx, m.cfg.Term, Tolerance); err != nil {
 		return time.Time{}, err
 	}
-	after := w.cfg.Now().Round(0)
+	after := m.cfg.Now().Round(0)
 	// The clock may have been set while the voters were asked. Using the earlier reading leaves work that is due by
 	// only one of them for the next check.
 	agreed := before
 	if after.Before(before) {
 		agreed = after
 	}
-	w.cfg.Clock.anchor(agreed)
+	m.cfg.Clock.anchor(agreed)
 	// This is below the limit that each agreeing voter has just promised, and it saves writes from asking again.
-	w.cfg.Guard.confirmed.raise(agreed.Add(Tolerance).UnixMilli())
+	m.cfg.Guard.confirmed.raise(agreed.Add(Tolerance).UnixMilli())
 	return agreed, nil
 }

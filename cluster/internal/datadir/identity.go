@@ -22,7 +22,6 @@ const (
 	StateFile     = "state.db"
 	RunningMarker = "running" // exists from a start until a clean stop
 
-	// Why the last run ended, for the next start.
 	// These markers tell the next start why the last run ended.
 	CorruptMarker = "state.damaged" // the state must be quarantined
 	SuspectMarker = "state.suspect" // the state must be checked

@@ -86,9 +86,9 @@ type Survey struct {
 
 // surveyFromView builds a Survey without the members' statuses.
 func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
-	committed, errRoster := v.Roster()
+	committed, errDesired := v.Roster()
 	index, configuration, errConfiguration := v.Configuration()
-	if err := errors.Join(errRoster, errConfiguration); err != nil {
+	if err := errors.Join(errDesired, errConfiguration); err != nil {
 		return nil, err
 	}
 	if index == 0 {

@@ -52,18 +52,18 @@ func NewCheckQuorum(cfg CheckQuorumConfig) *CheckQuorum {
 // Watch checks once per heartbeat timeout that a majority reaches this leader, until ctx, the term's context, is done.
 // After too many failed checks it transfers leadership. It tries the other voters in rotation, because some may be
 // unreachable too.
-func (u *CheckQuorum) Watch(ctx context.Context) {
+func (q *CheckQuorum) Watch(ctx context.Context) {
 	// Followers get time for at least three renewals. Otherwise leadership would never settle if renewals are rare.
-	limit := max(maxChecksWithoutQuorum, int(3*u.cfg.LeaseRenewal/u.cfg.Heartbeat))
+	limit := max(maxChecksWithoutQuorum, int(3*q.cfg.LeaseRenewal/q.cfg.Heartbeat))
 	// The loop counts checks instead of reading a clock. A host that was suspended has had no contact for a long time,
 	// which says nothing about the network.
 	next := 0
 	failedChecks := 0
-	for wait.Sleep(ctx, u.cfg.Heartbeat, nil) == nil {
-		others := u.cfg.Raft.OtherVoters()
-		if len(others) == 0 || u.cfg.HasLease() {
+	for wait.Sleep(ctx, q.cfg.Heartbeat, nil) == nil {
+		others := q.cfg.Raft.OtherVoters()
+		if len(others) == 0 || q.cfg.HasLease() {
 			failedChecks = 0
-			u.resetStepDowns()
+			q.resetStepDowns()
 			continue
 		}
 		failedChecks++
@@ -75,47 +75,47 @@ func (u *CheckQuorum) Watch(ctx context.Context) {
 		next++
 		why := "no majority reaches this leader, and nobody gets a lease: " +
 			"check whether the others can connect to its address"
-		if u.cfg.Raft.StepDown(ctx, to, why, "address", u.cfg.Address()) {
-			u.cfg.StepDowns.Inc()
-			u.delayCampaigns()
+		if q.cfg.Raft.StepDown(ctx, to, why, "address", q.cfg.Address()) {
+			q.cfg.StepDowns.Inc()
+			q.delayCampaigns()
 		}
 	}
 }
 
-func (u *CheckQuorum) resetStepDowns() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.stepDowns = 0
+func (q *CheckQuorum) resetStepDowns() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.stepDowns = 0
 }
 
 // delayCampaigns lengthens Raft's timeouts for a period that doubles with each consecutive step-down.
-func (u *CheckQuorum) delayCampaigns() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	heartbeat := u.cfg.Heartbeat
-	u.setTimeouts(delayedTimeoutFactor * heartbeat)
-	late := min(minCampaignDelay*heartbeat<<u.stepDowns, maxCampaignDelay*heartbeat)
-	u.delayTimer = time.AfterFunc(late, u.RestoreTimeouts)
-	u.stepDowns = min(u.stepDowns+1, 4) // the delay has reached its maximum by then
+func (q *CheckQuorum) delayCampaigns() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	heartbeat := q.cfg.Heartbeat
+	q.setTimeouts(delayedTimeoutFactor * heartbeat)
+	late := min(minCampaignDelay*heartbeat<<q.stepDowns, maxCampaignDelay*heartbeat)
+	q.delayTimer = time.AfterFunc(late, q.RestoreTimeouts)
+	q.stepDowns = min(q.stepDowns+1, 4) // the delay has reached its maximum by then
 }
 
 // RestoreTimeouts undoes delayCampaigns. A new leader must call it immediately, because the same timeouts pace its
 // heartbeats.
-func (u *CheckQuorum) RestoreTimeouts() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.delayTimer != nil {
-		u.delayTimer.Stop()
-		u.delayTimer = nil
-		u.setTimeouts(u.cfg.Heartbeat)
+func (q *CheckQuorum) RestoreTimeouts() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.delayTimer != nil {
+		q.delayTimer.Stop()
+		q.delayTimer = nil
+		q.setTimeouts(q.cfg.Heartbeat)
 	}
 }
 
-func (u *CheckQuorum) setTimeouts(timeout time.Duration) {
-	c := u.cfg.Raft.ReloadableConfig()
+func (q *CheckQuorum) setTimeouts(timeout time.Duration) {
+	c := q.cfg.Raft.ReloadableConfig()
 	c.HeartbeatTimeout = timeout
 	c.ElectionTimeout = timeout
-	if err := u.cfg.Raft.ReloadConfig(c); err != nil {
-		u.cfg.Logger.Error("Raft's timeouts stay as they are", "error", err)
+	if err := q.cfg.Raft.ReloadConfig(c); err != nil {
+		q.cfg.Logger.Error("Raft's timeouts stay as they are", "error", err)
 	}
 }
