@@ -110,6 +110,7 @@ var searchAuditTrailAction = actions.Action{
 			Note: "the entries of Who that are no user and no user's access key now",
 		},
 		{Path: "RestoreDate", Type: "timestamp", Note: "set if the region was restored or recovered after Since"},
+		{Path: "Warning", Type: "string", Note: "only if the node could not check UnknownCallers and RestoreDate"},
 	},
 	Errors: []string{
 		protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion,
@@ -229,9 +230,16 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 		if region.Restored.After(since) {
 			restored = region.Restored
 		}
-		unknown = slices.DeleteFunc(actions.SplitList(c.Param("Who")), func(who string) bool {
-			return mayBeCaller(c, v, who)
-		})
+		unknown = nil
+		for _, who := range actions.SplitList(c.Param("Who")) {
+			exists, err := isCaller(c, v, who)
+			if err != nil {
+				return err
+			}
+			if !exists {
+				unknown = append(unknown, who)
+			}
+		}
 		return nil
 	})
 	c.WriteStrings("UnknownCallers", "Who", unknown)
@@ -241,17 +249,16 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 	}
 }
 
-// mayBeCaller reports whether a name, ARN or access key ID belongs to a current caller of the region. It returns true
-// if the lookup fails.
-func mayBeCaller(c *actions.Call, v *store.View, who string) bool {
+// isCaller reports whether a name, ARN or access key ID belongs to a current caller of the region.
+func isCaller(c *actions.Call, v *store.View, who string) (bool, error) {
 	account := c.Config().Account
 	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
-		return true
+		return true, nil
 	}
 	name := strings.TrimPrefix(strings.TrimPrefix(who, policy.UserARN(account, "")), "user/")
 	user, errUser := v.User(name)
 	owner, _, errOwner := v.Owner(who)
-	return user != nil || owner != nil || cmp.Or(errUser, errOwner) != nil
+	return user != nil || owner != nil, cmp.Or(errUser, errOwner)
 }
 
 // filterByKey restricts f to the key that KeyId names, and returns that key's ID. For an alias, f matches both the

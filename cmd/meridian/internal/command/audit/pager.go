@@ -25,6 +25,7 @@ type searchPage struct {
 	SampledCallers     struct{ Who []string }
 	UnknownCallers     *struct{ Who []string } // nil if the node runs an earlier release
 	RestoreDate        string
+	Warning            string // set if the node could not check the two fields above
 
 	origin cli.Answered
 }

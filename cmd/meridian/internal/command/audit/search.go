@@ -209,6 +209,9 @@ func (s *searchRun) warnAboutMissingRecords() {
 			strings.Join(callers, ", "),
 		)
 	}
+	if s.firstPage.Warning != "" {
+		s.Warn("%s", s.firstPage.Warning)
+	}
 	if s.firstPage.RestoreDate != "" {
 		s.Warn(
 			"The region was restored or recovered at %s. Earlier records are found only on hosts that kept their disks.",

@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
@@ -19,7 +21,7 @@ import (
 // apiParam returns a parameter's specification from the server's action table.
 func apiParam(t *testing.T, action, name string) actions.ParamSpec {
 	t.Helper()
-	for _, a := range actions.KMS() {
+	for _, a := range api.Actions().OfVersion(protocol.KMSVersion) {
 		for _, p := range a.Params {
 			if a.Name == action && p.Name == name {
 				return p
