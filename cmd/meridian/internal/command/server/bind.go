@@ -11,78 +11,85 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// bound are the listeners that are bound before the node opens, so that a taken
-// port is an error at once. Nil: off.
-type bound struct {
+// boundSockets holds the sockets that are bound before the node opens, so that a port conflict fails the start
+// immediately. A nil field means that the listener is turned off.
+type boundSockets struct {
 	cluster   net.Listener
-	api, http *gate
+	api, http *reservedPort
 }
 
-// bind binds all listeners but listen.ops, which is there already, and reads the
-// API's certificate.
+// bind binds every configured address except listen.ops, which is already being served, and loads the API certificate.
 func (s *server) bind() (err error) {
 	listen := &s.cfg.Listen
-	s.bound.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address)
+	s.sockets.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address)
 	if err != nil {
 		return err
 	}
 	if listen.API.Address != "" {
-		s.certificate, err = openCertificate(listen.API.TLS.Cert, listen.API.TLS.Key, s.log, s.metrics)
+		s.certificate, err = openAPICertificate(listen.API.TLS.Cert, listen.API.TLS.Key, s.log, s.metrics)
 		if err != nil {
 			return fmt.Errorf("listen.api: %w", err)
 		}
-		s.bound.api, err = bindGate("listen.api.address", listen.API.Address)
+		s.sockets.api, err = reservePort("listen.api.address", listen.API.Address)
 		if err != nil {
 			return err
 		}
 	}
 	if listen.HTTP.Address != "" {
-		s.bound.http, err = bindGate("listen.http.address", listen.HTTP.Address)
+		s.sockets.http, err = reservePort("listen.http.address", listen.HTTP.Address)
 	}
 	return err
 }
 
-// Close closes what nobody else has closed.
-func (b *bound) Close() {
+// Close closes the sockets that are still open.
+func (b *boundSockets) Close() {
 	b.api.Close()
 	b.http.Close()
 	if b.cluster != nil {
-		_ = b.cluster.Close() // an error means that it is closed
+		_ = b.cluster.Close() // it fails only if the listener is already closed
 	}
 }
 
-// formingStatus is what is told of the node before it is open.
+// formingStatus returns the status that /status reports until the node can report its own.
 func (s *server) formingStatus() protocol.NodeStatus {
 	return protocol.NodeStatus{
-		NodeID: s.cfg.Node.ID, Region: s.cfg.Region.ID, Role: "forming", Healthy: true, Sealed: true, Started: time.Now(), Address: s.cfg.Advertised(),
+		NodeID:  s.cfg.Node.ID,
+		Region:  s.cfg.Region.ID,
+		Role:    "forming",
+		Healthy: true,
+		Sealed:  true,
+		Started: time.Now(),
+		Address: s.cfg.Advertised(),
 	}
 }
 
-// bindTCP listens on the address of a setting.
+// bindTCP listens on address. Its error names the setting that the address came from.
 func bindTCP(setting, address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, explainBind(setting, address, err)
+		return nil, explainBindError(setting, address, err)
 	}
 	return l, nil
 }
 
-// explainBind says for the usual mistakes what to do.
-func explainBind(setting, address string, err error) error {
-	host, port, split := net.SplitHostPort(address)
+// explainBindError adds the name of the setting to a bind error and, for the common mistakes, advice on how to fix it.
+func explainBindError(setting, address string, err error) error {
+	host, port, splitErr := net.SplitHostPort(address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%s: %s: %w: another process has it, perhaps another server here; stop that one (ss -ltnp shows it) or choose another port",
+		return fmt.Errorf("%s: %s: %w: another process has it, perhaps another server here; "+
+			"stop that one (ss -ltnp shows it) or choose another port",
 			setting, address, syscall.EADDRINUSE)
-	case errors.Is(err, syscall.EADDRNOTAVAIL) && split == nil:
-		next := ""
+	case errors.Is(err, syscall.EADDRNOTAVAIL) && splitErr == nil:
+		advice := ""
 		if strings.HasPrefix(setting, "listen.cluster") {
-			next = ", and put the one by which others reach it into listen.cluster.advertise"
+			advice = ", and put the one by which others reach it into listen.cluster.advertise"
 		}
 		return fmt.Errorf("%s: %s: %w: this machine has no address %s; take one of its own, or :%s for all%s",
-			setting, address, syscall.EADDRNOTAVAIL, host, port, next)
+			setting, address, syscall.EADDRNOTAVAIL, host, port, advice)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("%s: %s: %w: this user may not have a port below 1024; choose a higher one", setting, address, syscall.EACCES)
+		return fmt.Errorf("%s: %s: %w: this user may not have a port below 1024; choose a higher one",
+			setting, address, syscall.EACCES)
 	}
 	return fmt.Errorf("%s: %w", setting, err)
 }

@@ -31,32 +31,36 @@ import (
 	"meridian/store/textfile"
 )
 
+// newRegistry returns a metrics registry with the Go runtime, process and build collectors.
 func newRegistry() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		collectors.NewBuildInfoCollector(),
-		buildMetric(cli.ThisBuild()),
+		newBuildInfoMetric(cli.ThisBuild()),
 	)
 	return r
 }
 
-// prepareProcess sets what holds for the whole process.
+// prepareProcess applies the process-wide settings: memory hardening and garbage collector tuning. It warns if key
+// material could be written to swap.
 func (s *server) prepareProcess() {
 	if err := cli.HardenForGood(); err != nil {
-		s.log.Warn("The process's memory is not protected as it should be.", "event", "hardening_failed", "error", err.Error())
+		s.log.Warn("The process's memory is not protected as it should be.",
+			"event", "hardening_failed", "error", err.Error())
 	}
 	if devices := swapInUse(); len(devices) > 0 {
-		s.log.Warn("Swap is on: keys in memory may be written to disk. Switch it off, or forbid it to this service (MemorySwapMax=0).",
+		s.log.Warn("Swap is on: keys in memory may be written to disk. "+
+			"Switch it off, or forbid it to this service (MemorySwapMax=0).",
 			"event", "swap_enabled", "devices", devices)
 	}
-	s.warnUnlocked(keyMemoryLocked())
+	s.warnIfKeyMemoryUnlocked(keyMemoryLocked())
 	cli.TuneMemory(s.cfg.Memory)
-	boundGarbage(s.cfg.Memory.GOGC)
+	limitHeapGrowth(s.cfg.Memory.GOGC)
 }
 
-// keyMemoryLocked tries whether memory for keys can be kept out of swap.
+// keyMemoryLocked allocates a trial key arena and reports whether it could be locked into RAM.
 func keyMemoryLocked() (bool, error) {
 	arena, err := crypto.NewArena(crypto.KeyBytes)
 	if err != nil {
@@ -66,19 +70,20 @@ func keyMemoryLocked() (bool, error) {
 	return arena.Locked(), nil
 }
 
-// warnUnlocked says what keyMemoryLocked found, if it is not as it should be.
-func (s *server) warnUnlocked(locked bool, err error) {
+// warnIfKeyMemoryUnlocked logs a warning if the result of keyMemoryLocked is an error or false.
+func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 	const event = "key_memory_unlocked"
 	switch {
 	case err != nil:
 		s.log.Warn("Memory for keys cannot be reserved.", "event", event, "error", err.Error())
 	case !locked:
-		s.log.Warn("Memory for keys cannot be locked: they may be written to swap. Raise the limit of locked memory (LimitMEMLOCK=, ulimit -l).",
+		s.log.Warn("Memory for keys cannot be locked: they may be written to swap. "+
+			"Raise the limit of locked memory (LimitMEMLOCK=, ulimit -l).",
 			"event", event)
 	}
 }
 
-// clusterConfig is the node's part of the configuration.
+// clusterConfig builds the node's configuration and connects its callbacks to this server.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c := s.cfg.Member()
 	c.Build = cli.Version()
@@ -86,9 +91,9 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Seal = provider
 	c.Logger = s.log
 	c.Metrics = s.metrics
-	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
-	c.API = s.whyAPIRefuses
-	c.Phase = s.ops.phase
+	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.sockets.cluster, nil }
+	c.API = s.checkAPIReady
+	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.Exit = s.exit
 	c.RootKeys = func() []byte {
@@ -97,7 +102,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		}
 		return nil
 	}
-	c.Listening = func(n *cluster.Node) { s.ops.report(n) }
+	c.Listening = func(n *cluster.Node) { s.ops.setStatusNode(n) }
 	if s.audit != nil {
 		c.Recorder = s.audit
 	}
@@ -107,56 +112,63 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	return c
 }
 
-// newRecorder is nil where the trail is off.
-func (s *server) newRecorder() *audit.Recorder {
+// newAuditRecorder returns the recorder that writes the audit log, or nil if audit.trail is off.
+func (s *server) newAuditRecorder() *audit.Recorder {
 	cfg := s.cfg
 	if cfg.Audit.Trail == config.AuditOff {
 		s.log.Warn("No audit trail is written (audit.trail).", "event", "audit_off")
 		return nil
 	}
 	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
-		Dir: cfg.TrailDir(), Node: cfg.Node.ID, Logger: s.log,
-		KeepChanges: cfg.Audit.Keep.Changes, KeepUses: int64(cfg.Audit.Keep.Uses), SyncAlways: cfg.Audit.Sync == config.SyncAlways,
-		MinFree: uint64(cfg.Disk.MinFree),
+		Dir:         cfg.TrailDir(),
+		Node:        cfg.Node.ID,
+		Logger:      s.log,
+		KeepChanges: cfg.Audit.Keep.Changes,
+		KeepUses:    int64(cfg.Audit.Keep.Uses),
+		SyncAlways:  cfg.Audit.Sync == config.SyncAlways,
+		MinFree:     uint64(cfg.Disk.MinFree),
 	}})
 }
 
-// closeTrail ends the audit trail. What keeps it from that does not change how the process ends.
-func (s *server) closeTrail() {
+// closeAuditLog closes the audit log. A failure is logged and does not affect the exit code.
+func (s *server) closeAuditLog() {
 	if err := s.audit.Close(); err != nil {
-		s.log.Warn("The last lines of the audit trail have no checkpoint.", "event", "audit_not_closed", "error", err.Error())
+		s.log.Warn("The last lines of the audit trail have no checkpoint.",
+			"event", "audit_not_closed", "error", err.Error())
 	}
 }
 
-// exit ends the process for a reason that the node has found.
+// exit terminates the process because of a fatal error that the node reported. Requests are drained first only if the
+// node was removed from the cluster.
 func (s *server) exit(reason error) {
-	text := "Storage failed; the process ends, and its log decides what happened once it runs again."
+	message := "Storage failed; the process ends, and its log decides what happened once it runs again."
 	event := "storage_failed"
 	switch {
 	case errors.Is(reason, cluster.ErrRemoved):
-		text = "The node was removed; the process ends."
+		message = "The node was removed; the process ends."
 		event = "node_removed"
 		if s.serving.Load() {
 			s.drain()
-			s.closeTrail()
+			s.closeAuditLog()
 		}
-	case lasts(reason):
-		text = "The node can't go on with this data; the process ends."
+	case isPermanent(reason):
+		message = "The node can't go on with this data; the process ends."
 	case errors.Is(reason, cluster.ErrLogReplaced):
-		text = "The process ends, and has to be started again."
+		message = "The process ends, and has to be started again."
 	}
-	s.log.Error(text, "event", event, "error", joinLines(reason))
-	s.supervisor.failed(reason)
+	s.log.Error(message, "event", event, "error", joinLines(reason))
+	s.systemd.notifyFailed(reason)
 	s.flushLog()
-	os.Exit(exitOfServer(reason))
+	os.Exit(exitCode(reason))
 }
 
-// joinerSettings are what a new node gets of this one's configuration.
+// joinerSettings returns the shared settings and root secrets that this node hands to a joining node or writes into a
+// backup. The root key is included only if withRootKey is set.
 func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err error) {
-	s.reloading.Lock()
+	s.cfgMu.Lock()
 	cfg := *s.cfg
-	s.reloading.Unlock()
-	keys, err := rootKeys(&cfg.Access.Root)
+	s.cfgMu.Unlock()
+	keys, err := readRootAccessKeys(&cfg.Access.Root)
 	if err != nil {
 		return settings, err
 	}
@@ -171,31 +183,33 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 	return settings, err
 }
 
-// readRootKey reads the access keys of the account's root.
-func (s *server) readRootKey() error {
-	keys, err := rootKeys(&s.cfg.Access.Root)
+// loadRootAccessKeys reads the access keys of the account's root user and creates s.identities from them.
+func (s *server) loadRootAccessKeys() error {
+	keys, err := readRootAccessKeys(&s.cfg.Access.Root)
 	if err != nil {
 		return err
 	}
-	s.noteRootKeys(keys)
+	s.storeRootKeysDigest(keys)
 	s.identities, err = access.NewRoot(s.cfg.Region.Account, keys...)
 	return err
 }
 
-// noteRootKeys remembers a digest of the access keys that root can use, whichever of them is the previous one.
-func (s *server) noteRootKeys(keys []access.Key) {
+// storeRootKeysDigest stores a digest of the root user's access keys. The digest does not depend on which key is the
+// current one and which the previous one.
+func (s *server) storeRootKeysDigest(keys []access.Key) {
 	sum := sha256.New()
-	for _, k := range slices.SortedFunc(slices.Values(keys), func(a, b access.Key) int { return strings.Compare(a.ID, b.ID) }) {
+	byID := func(a, b access.Key) int { return strings.Compare(a.ID, b.ID) }
+	for _, k := range slices.SortedFunc(slices.Values(keys), byID) {
 		fmt.Fprintf(sum, "%q %d ", k.ID, len(k.Secret))
 		sum.Write(k.Secret)
 	}
 	s.rootKeysDigest.Store(new(sum.Sum(nil)))
 }
 
-// rootKeys are the access keys that the configuration gives the account's root, the
-// previous one last.
-func rootKeys(cfg *config.RootKey) ([]access.Key, error) {
-	signature, _ := access.ParseSignature(cfg.MinSignature) // checked with the configuration
+// readRootAccessKeys reads the root user's access keys: the current key, followed by the previous key if one is
+// configured.
+func readRootAccessKeys(cfg *config.RootKey) ([]access.Key, error) {
+	signature, _ := access.ParseSignature(cfg.MinSignature) // validated when the configuration was loaded
 	secret, err := cfg.Secret.Read(os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("access.root.secret: %w", err)
@@ -212,21 +226,21 @@ func rootKeys(cfg *config.RootKey) ([]access.Key, error) {
 	return keys, nil
 }
 
-// peersOf is what the API knows of the other regions.
-func peersOf(cfg *config.Config) actions.Peers {
+// peerRegions converts the peers and export settings into the API's description of the trusted regions.
+func peerRegions(cfg *config.Config) actions.Peers {
 	peers := actions.Peers{ExportToAny: cfg.Export.Allow == config.ExportAny}
 	for _, p := range cfg.Peers {
 		peers.Regions = append(peers.Regions, p.Region)
-		hashes, _ := p.TransportKeyHashes() // checked with the configuration
+		hashes, _ := p.TransportKeyHashes() // validated when the configuration was loaded
 		peers.Pinned = append(peers.Pinned, hashes...)
 	}
 	return peers
 }
 
-// openAPI makes the API and puts it on its listeners.
+// openAPI creates the API server and starts listening on its ports. Connections are accepted later, by serve.
 func (s *server) openAPI() (err error) {
 	cfg := s.cfg
-	connections, err := s.connections()
+	connections, err := s.maxAPIConnections()
 	if err != nil {
 		return err
 	}
@@ -235,15 +249,22 @@ func (s *server) openAPI() (err error) {
 		RegionID:   cfg.Region.ID,
 		Account:    cfg.Region.Account,
 		NodeID:     cfg.Node.ID,
-		Peers:      peersOf(cfg),
+		Peers:      peerRegions(cfg),
 		Identities: s.identities,
 		Audit:      s.audit,
 		Limits: api.Limits{
-			Keys: cfg.Limits.Keys, Aliases: cfg.Limits.Aliases, Plaintext: cfg.Limits.Plaintext,
-			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections, Connections: connections, RequestMemory: int(cfg.Limits.RequestMemory),
-			KeyVersions: cfg.Limits.KeyVersions, VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1), // there zero is the default, here none
+			Keys:                  cfg.Limits.Keys,
+			Aliases:               cfg.Limits.Aliases,
+			Plaintext:             cfg.Limits.Plaintext,
+			NoncesPerKey:          cfg.Limits.NoncesPerKey,
+			ConnectionsPerAddress: cfg.Limits.Connections,
+			Connections:           connections,
+			RequestMemory:         int(cfg.Limits.RequestMemory),
+			KeyVersions:           cfg.Limits.KeyVersions,
+			// In the configuration zero means no limit, but to the API it means the default.
+			VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1),
 		},
-		Hosts:        ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
+		Hosts:        localHostNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
 		NonceFile:    filepath.Join(cfg.Node.Data, "seen-nonces"),
 		LastUsedFile: filepath.Join(cfg.Node.Data, "last-used"),
 		UsageFile:    filepath.Join(cfg.Node.Data, "usage.db"),
@@ -256,42 +277,43 @@ func (s *server) openAPI() (err error) {
 	if err != nil {
 		return err
 	}
-	s.awaitPresent()
-	if l := s.bound.api; l != nil {
-		if err := s.listen("api", l, s.certificate.TLS(), cfg.Listen.API.Proxies); err != nil {
+	s.waitForAPIReady()
+	if l := s.sockets.api; l != nil {
+		if err := s.listen("api", l, s.certificate.TLSConfig(), cfg.Listen.API.Proxies); err != nil {
 			return err
 		}
 	}
-	if l := s.bound.http; l != nil {
+	if l := s.sockets.http; l != nil {
 		return s.listen("http", l, nil, cfg.Listen.HTTP.Proxies)
 	}
 	return nil
 }
 
-// awaitPresent waits for the second from which on requests are not refused as dated before the start: until the listeners
-// are open their clients ask another node.
-func (s *server) awaitPresent() {
-	for end := time.Now().Add(time.Second); s.api.Ready() != nil && time.Now().Before(end); {
+// waitForAPIReady waits up to a second until the API no longer rejects fresh requests as dated before its start. The
+// ports are still closed during the wait, so clients use another node.
+func (s *server) waitForAPIReady() {
+	for deadline := time.Now().Add(time.Second); s.api.Ready() != nil && time.Now().Before(deadline); {
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// whyAPIRefuses is why the API refuses all calls, or all of some kind.
-func (s *server) whyAPIRefuses() error {
+// checkAPIReady returns the reason why the API rejects all calls, or all calls of some kind. It returns nil if there is
+// none.
+func (s *server) checkAPIReady() error {
 	if !s.serving.Load() {
 		return errStarting
 	}
 	if s.certificate != nil {
-		if err := expired(s.certificate.certFile, s.certificate.current.Load()); err != nil {
+		if err := checkNotExpired(s.certificate.certFile, s.certificate.current.Load()); err != nil {
 			return err
 		}
 	}
 	return s.api.Ready()
 }
 
-// ownNames are the hosts by which clients may call this node: those configured,
-// those it listens on, and what the machine calls itself.
-func ownNames(configured []string, addresses ...string) []string {
+// localHostNames returns the sorted host names that clients may use for this node: the configured names, the machine's
+// host name and the names in the listen addresses.
+func localHostNames(configured []string, addresses ...string) []string {
 	names := slices.Clone(configured)
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, name)
@@ -299,7 +321,7 @@ func ownNames(configured []string, addresses ...string) []string {
 	for _, address := range addresses {
 		host, _, err := net.SplitHostPort(address)
 		if err != nil {
-			continue // empty: off
+			continue // the address is empty: the listener is off
 		}
 		ip := net.ParseIP(host)
 		switch {
@@ -313,11 +335,13 @@ func ownNames(configured []string, addresses ...string) []string {
 	return slices.Compact(names)
 }
 
-// buildMetric is always 1 and has the build in its labels.
-func buildMetric(b cli.Build) prometheus.Collector {
+// newBuildInfoMetric returns a gauge whose value is always 1 and whose labels describe the build.
+func newBuildInfoMetric(b cli.Build) prometheus.Collector {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "meridian_build_info", Help: "1; the labels tell which build runs.",
-		ConstLabels: prometheus.Labels{"version": b.Version, "commit": b.Commit, "commit_date": b.Date, "modified": strconv.FormatBool(b.Modified)},
+		ConstLabels: prometheus.Labels{
+			"version": b.Version, "commit": b.Commit, "commit_date": b.Date, "modified": strconv.FormatBool(b.Modified),
+		},
 	})
 	g.Set(1)
 	return g

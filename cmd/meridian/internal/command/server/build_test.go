@@ -20,7 +20,7 @@ func TestUnlockedKeyMemoryIsReported(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		s := &server{log: newLogger(&out, "json", slog.LevelWarn)}
-		s.warnUnlocked(tt.locked, tt.err)
+		s.warnIfKeyMemoryUnlocked(tt.locked, tt.err)
 		text := out.String()
 		if tt.want == "" && text != "" || !strings.Contains(text, tt.want) || tt.want != "" && !strings.Contains(text, "key_memory_unlocked") {
 			t.Errorf("%s: the log says %q, want %q", name, text, tt.want)

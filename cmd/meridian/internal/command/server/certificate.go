@@ -16,23 +16,24 @@ import (
 	clustertransport "meridian/cluster/transport"
 )
 
-// settle is how long the files of a certificate must have been quiet before
-// they are read: certificate and key are two files and change one after the
-// other.
-const settle = 200 * time.Millisecond
+// reloadDebounce is how long the certificate files must stay unchanged before they are reloaded. The certificate and
+// the key are two files and are replaced one after the other.
+const reloadDebounce = 200 * time.Millisecond
 
-// certificate is the API's certificate and key, read again when their files
-// change. A pair that cannot be used leaves the old one in place.
-type certificate struct {
+// apiCertificate holds the API's TLS certificate and key, and reloads them when their files change. If the new pair is
+// unusable, the old pair stays in use.
+type apiCertificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
 }
 
-// openCertificate reads the pair and registers its expiry with metrics.
-func openCertificate(certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer) (*certificate, error) {
-	c := &certificate{certFile: certFile, keyFile: keyFile, log: log}
-	pair, err := clustertransport.LoadPair(certFile, keyFile) // one that has ended is refused before, unless the node renews it
+// openAPICertificate loads the key pair and registers a metric for its expiry time.
+func openAPICertificate(certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer) (*apiCertificate, error) {
+	c := &apiCertificate{certFile: certFile, keyFile: keyFile, log: log}
+	// Expiry is not checked here. checkCertificates has already rejected an expired certificate, unless the node is
+	// going to renew it.
+	pair, err := clustertransport.LoadPair(certFile, keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +46,7 @@ func openCertificate(certFile, keyFile string, log *slog.Logger, metrics prometh
 	return c, metrics.Register(expiry)
 }
 
-func (c *certificate) load() error {
+func (c *apiCertificate) load() error {
 	pair, err := loadPair(c.certFile, c.keyFile)
 	if err == nil {
 		c.current.Store(pair)
@@ -53,34 +54,36 @@ func (c *certificate) load() error {
 	return err
 }
 
-// loadPair reads a certificate and its key.
+// loadPair reads a certificate and its key, and fails if the certificate has expired.
 func loadPair(certFile, keyFile string) (*tls.Certificate, error) {
 	pair, err := clustertransport.LoadPair(certFile, keyFile)
 	if err == nil {
-		err = expired(certFile, &pair)
+		err = checkNotExpired(certFile, &pair)
 	}
 	return &pair, err
 }
 
-// expired is an error while clients refuse a certificate.
-func expired(file string, pair *tls.Certificate) error {
-	if end := pair.Leaf.NotAfter; time.Now().After(end) {
-		return fmt.Errorf("%s expired on %s", file, end.UTC().Format(time.DateOnly))
+// checkNotExpired returns an error that names file if the certificate has expired.
+func checkNotExpired(file string, pair *tls.Certificate) error {
+	if notAfter := pair.Leaf.NotAfter; time.Now().After(notAfter) {
+		return fmt.Errorf("%s expired on %s", file, notAfter.UTC().Format(time.DateOnly))
 	}
 	return nil
 }
 
-// Reload reads the files again and says so in the log.
-func (c *certificate) Reload() {
+// Reload reads the files again and logs the outcome.
+func (c *apiCertificate) Reload() {
 	if err := c.load(); err != nil {
-		c.log.Error("The certificate was not reloaded; the old one stays.", "event", "certificate_reload_failed", "error", err.Error())
+		c.log.Error("The certificate was not reloaded; the old one stays.",
+			"event", "certificate_reload_failed", "error", err.Error())
 		return
 	}
-	c.log.Info("The certificate is reloaded.", "event", "certificate_reloaded", "not_after", c.current.Load().Leaf.NotAfter)
+	c.log.Info("The certificate is reloaded.",
+		"event", "certificate_reloaded", "not_after", c.current.Load().Leaf.NotAfter)
 }
 
-// TLS is the configuration of a listener that always shows the newest pair.
-func (c *certificate) TLS() *tls.Config {
+// TLSConfig returns a server configuration that always presents the most recently loaded certificate.
+func (c *apiCertificate) TLSConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		NextProtos: []string{"h2", "http/1.1"},
@@ -90,10 +93,9 @@ func (c *certificate) TLS() *tls.Config {
 	}
 }
 
-// Watch reloads when the files change, until ctx ends. It watches their
-// folders: what replaces files by renaming or switches a link to a folder, as
-// Kubernetes does, would be lost on the files themselves.
-func (c *certificate) Watch(ctx context.Context) error {
+// Watch reloads the certificate whenever its files change, until ctx is done. It watches the parent directories,
+// because a watch on the files would miss a replacement by rename or by switching a symlink, as Kubernetes does.
+func (c *apiCertificate) Watch(ctx context.Context) error {
 	watcher, err := fsnotify.NewWatcher()
 	if err != nil {
 		return err
@@ -104,8 +106,8 @@ func (c *certificate) Watch(ctx context.Context) error {
 			return err
 		}
 	}
-	quiet := time.NewTimer(time.Hour)
-	quiet.Stop()
+	debounce := time.NewTimer(time.Hour)
+	debounce.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -114,23 +116,24 @@ func (c *certificate) Watch(ctx context.Context) error {
 			if !ok {
 				return errors.New("the watch ended")
 			}
-			if c.concerns(e) {
-				quiet.Reset(settle)
+			if c.isAffectedBy(e) {
+				debounce.Reset(reloadDebounce)
 			}
-		case <-quiet.C:
+		case <-debounce.C:
 			c.Reload()
 		case err, ok := <-watcher.Errors:
 			if !ok {
 				return errors.New("the watch ended")
 			}
-			c.log.Warn("Changes of certificates may go unseen; SIGHUP reloads too.", "event", "certificate_watch_failed", "error", err.Error())
+			c.log.Warn("Changes of certificates may go unseen; SIGHUP reloads too.",
+				"event", "certificate_watch_failed", "error", err.Error())
 		}
 	}
 }
 
-// concerns says whether an event may have changed the pair: its files by name,
-// or the link ..data that Kubernetes switches.
-func (c *certificate) concerns(e fsnotify.Event) bool {
+// isAffectedBy reports whether the event may have changed the key pair: it names one of the two files, or the ..data
+// symlink that Kubernetes switches.
+func (c *apiCertificate) isAffectedBy(e fsnotify.Event) bool {
 	if e.Op == fsnotify.Chmod {
 		return false
 	}

@@ -44,8 +44,8 @@ func writePair(t *testing.T, certFile, keyFile string) (serial string) {
 	return pair.Leaf.SerialNumber.String()
 }
 
-// shownSerial connects and answers the serial of the certificate it is shown.
-func shownSerial(t *testing.T, address string) string {
+// servedSerial connects and answers the serial of the certificate it is shown.
+func servedSerial(t *testing.T, address string) string {
 	t.Helper()
 	var serial string
 	conn, err := tls.Dial("tcp", address, &tls.Config{
@@ -95,7 +95,7 @@ func TestCertificateIsReloaded(t *testing.T) {
 				}
 			}
 			first := replace()
-			c, err := openCertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+			c, err := openAPICertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -119,18 +119,18 @@ func TestCertificateIsReloaded(t *testing.T) {
 					if err != nil {
 						return
 					}
-					_, _ = io.Copy(io.Discard, tls.Server(conn, c.TLS())) // until the client goes
+					_, _ = io.Copy(io.Discard, tls.Server(conn, c.TLSConfig())) // until the client goes
 					conn.Close()
 				}
 			})
-			if got := shownSerial(t, l.Addr().String()); got != first {
+			if got := servedSerial(t, l.Addr().String()); got != first {
 				t.Errorf("serial %s is shown, want %s", got, first)
 			}
 			// A change before the watch has begun goes unseen: make another now
 			// and then.
 			last, tries := "none", 0
 			if !clitest.Eventually(func() bool {
-				if shownSerial(t, l.Addr().String()) == last {
+				if servedSerial(t, l.Addr().String()) == last {
 					return true
 				}
 				if tries%100 == 0 {
@@ -149,7 +149,7 @@ func TestBrokenCertificateLeavesTheOldOne(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "api.crt"), filepath.Join(dir, "api.key")
 	want := writePair(t, certFile, keyFile)
-	c, err := openCertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
+	c, err := openAPICertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestBrokenCertificateLeavesTheOldOne(t *testing.T) {
 	if got := c.current.Load().Leaf.SerialNumber.String(); got != want {
 		t.Errorf("serial %s, want %s", got, want)
 	}
-	if _, err := openCertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry()); err == nil {
+	if _, err := openAPICertificate(certFile, keyFile, slog.New(slog.DiscardHandler), prometheus.NewRegistry()); err == nil {
 		t.Error("a broken key was accepted at start")
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"meridian/store/textfile"
 )
 
-// NewConfigCommand is `meridian config`.
+// NewConfigCommand returns the `meridian config` command.
 func NewConfigCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",
@@ -55,7 +55,7 @@ place. Nothing is changed.`,
 			if err != nil {
 				return err
 			}
-			if err := checkFiles(l); err != nil {
+			if err := CheckFiles(l); err != nil {
 				return err
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", flags.File)
@@ -101,11 +101,11 @@ func newConfigShowCommand() *cobra.Command {
 	return c
 }
 
-// checkFiles opens every file that the configuration names and reports every
-// mistake at once.
-func checkFiles(l *config.Loaded) error {
+// CheckFiles checks the certificates, secrets, root key and data directory that the configuration names, without
+// changing them. It returns all mistakes together as config.Problems.
+func CheckFiles(l *config.Loaded) error {
 	problems := certificateProblems(l)
-	report := reporter(l, &problems)
+	report := problemReporter(l, &problems)
 	cfg := &l.Config
 	report("access.root.secret", checkSecret(cfg.Access.Root.Secret))
 	report("access.root.previous.secret", checkSecret(cfg.Access.Root.Previous.Secret))
@@ -114,7 +114,7 @@ func checkFiles(l *config.Loaded) error {
 		err = provider.Close()
 	}
 	report("seal.path", err)
-	report("node.data", checkFolder(cfg.Node.Data))
+	report("node.data", checkDataDir(cfg.Node.Data))
 	if len(cfg.Bootstrap.Voters) == 0 {
 		report("bootstrap.voters", cluster.NeedLog(cfg.Node.Data))
 	}
@@ -124,7 +124,7 @@ func checkFiles(l *config.Loaded) error {
 	return nil
 }
 
-// checkSecret reads a secret. None is none that is wrong.
+// checkSecret checks that the secret can be read and is acceptable. An empty reference passes.
 func checkSecret(ref config.SecretRef) error {
 	if ref == "" {
 		return nil
@@ -134,8 +134,9 @@ func checkSecret(ref config.SecretRef) error {
 	return cmp.Or(err, access.CheckSecret(secret))
 }
 
-// reporter adds what is wrong with a value to problems, with its place.
-func reporter(l *config.Loaded, problems *config.Problems) func(path string, err error) {
+// problemReporter returns a function that appends a non-nil error to problems, along with the place where the setting
+// at path was defined.
+func problemReporter(l *config.Loaded, problems *config.Problems) func(path string, err error) {
 	return func(path string, err error) {
 		if err != nil {
 			*problems = append(*problems, config.Problem{Where: l.Origin(path), Text: path + ": " + err.Error()})
@@ -143,12 +144,13 @@ func reporter(l *config.Loaded, problems *config.Problems) func(path string, err
 	}
 }
 
-// certificateProblems is what is wrong with the certificates that the configuration names.
+// certificateProblems checks the API and cluster certificates that the configuration names.
 func certificateProblems(l *config.Loaded) (problems config.Problems) {
-	report := reporter(l, &problems)
+	report := problemReporter(l, &problems)
 	cfg := &l.Config
 	if cfg.Listen.API.Address != "" {
-		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, authority.Renews(cfg.Node.Data, authority.API)))
+		renewsAPI := authority.Renews(cfg.Node.Data, authority.API)
+		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, renewsAPI))
 	}
 	renews := authority.Renews(cfg.Node.Data, authority.Nodes)
 	pairErr := checkPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key, renews)
@@ -157,20 +159,24 @@ func certificateProblems(l *config.Loaded) (problems config.Problems) {
 	report("listen.cluster.tls.ca", caErr)
 	if pairErr == nil && caErr == nil && !renews {
 		report("listen.cluster.tls.cert", clustertransport.CheckCertificate(clustertransport.Config{
-			Region: cfg.Region.ID, NodeID: cfg.Node.ID,
-			CertFile: cfg.Listen.Cluster.TLS.Cert, KeyFile: cfg.Listen.Cluster.TLS.Key, CAFile: cfg.Listen.Cluster.TLS.CA,
+			Region:   cfg.Region.ID,
+			NodeID:   cfg.Node.ID,
+			CertFile: cfg.Listen.Cluster.TLS.Cert,
+			KeyFile:  cfg.Listen.Cluster.TLS.Key,
+			CAFile:   cfg.Listen.Cluster.TLS.CA,
 		}))
 	}
 	return problems
 }
 
-// checkPair minds the end of a certificate only where the node does not renew it.
+// checkPair checks that a certificate and its key can be loaded. An expired certificate is an error unless the node
+// renews it by itself.
 func checkPair(certFile, keyFile string, renews bool) error {
 	pair, err := clustertransport.LoadPair(certFile, keyFile)
 	if err != nil || renews {
 		return err
 	}
-	return expired(certFile, &pair)
+	return checkNotExpired(certFile, &pair)
 }
 
 func checkCA(path string) error {
@@ -184,26 +190,26 @@ func checkCA(path string) error {
 	return nil
 }
 
-// checkFolder accepts a folder that is not there yet if the server can make it,
-// and says whether it can be written to.
-func checkFolder(path string) error {
+// checkDataDir checks that path is a writable directory or, if it does not exist yet, that its nearest existing
+// ancestor is.
+func checkDataDir(path string) error {
 	info, err := os.Stat(path)
-	at := path
-	for errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at) {
-		at = filepath.Dir(at)
-		info, err = os.Stat(at)
+	existing := path
+	for errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
+		info, err = os.Stat(existing)
 	}
 	switch {
 	case errors.Is(err, syscall.ENOTDIR):
-		return fmt.Errorf("%s cannot be made: %s is not a folder", path, filepath.Dir(at))
+		return fmt.Errorf("%s cannot be made: %s is not a folder", path, filepath.Dir(existing))
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder", at)
-	case unix.Access(at, unix.W_OK|unix.X_OK) == nil:
+		return fmt.Errorf("%s is not a folder", existing)
+	case unix.Access(existing, unix.W_OK|unix.X_OK) == nil:
 		return nil
-	case at == path:
+	case existing == path:
 		return fmt.Errorf("%s cannot be written to by this user", path)
 	}
-	return fmt.Errorf("%s cannot be made: %s cannot be written to by this user", path, at)
+	return fmt.Errorf("%s cannot be made: %s cannot be written to by this user", path, existing)
 }

@@ -55,7 +55,7 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 			if err := os.WriteFile(secretFile, []byte(tt.secret), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			found := checkOf(t, "node.id="+tt.node, "bootstrap.voters=["+strings.Join(items, ", ")+"]",
+			found := checkSettings(t, "node.id="+tt.node, "bootstrap.voters=["+strings.Join(items, ", ")+"]",
 				"access.root.id="+tt.accessKey, "access.root.secret=file://"+secretFile)
 			_, keys := access.NewRoot("1", access.Key{ID: tt.accessKey, Secret: crypto.Secret(tt.secret)})
 			if refusal := errors.Join(node.Validate(), keys); (refusal != nil) != (tt.want != "") {
@@ -86,9 +86,9 @@ func voterList(n int) string {
 	return strings.Join(all, " ")
 }
 
-// checkOf is what `meridian config check` finds in a configuration that is right
+// checkSettings is what `meridian config check` finds in a configuration that is right
 // but for its files and the given settings.
-func checkOf(t *testing.T, settings ...string) config.Problems {
+func checkSettings(t *testing.T, settings ...string) config.Problems {
 	t.Helper()
 	dir := t.TempDir()
 	var problems config.Problems
@@ -98,7 +98,7 @@ func checkOf(t *testing.T, settings ...string) config.Problems {
 		"listen.cluster.tls.cert=c", "listen.cluster.tls.key=k", "listen.cluster.tls.ca=a",
 	}, settings...)})
 	if err == nil {
-		err = checkFiles(l)
+		err = CheckFiles(l)
 	}
 	if err != nil && !errors.As(err, &problems) {
 		t.Fatal(err)

@@ -8,50 +8,49 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// gate is an address that is bound and not listened on. Until Open, connections
-// to it are refused, so that clients turn to another node at once, and know that
-// nothing was done: one that is accepted and closed leaves them in doubt.
-type gate struct {
+// reservedPort is a TCP socket that is bound but not yet listening. Until Listen is called the kernel refuses
+// connections, so clients fail over immediately and know that their request was not executed. Accepting a connection
+// and then closing it would leave them in doubt.
+type reservedPort struct {
 	setting, address string
-	socket           *os.File // without a listener
+	socket           *os.File // bound, not listening
 }
 
-func bindGate(setting, address string) (*gate, error) {
+// reservePort binds address without listening on it. Errors name the given setting.
+func reservePort(setting, address string) (*reservedPort, error) {
 	socket, err := bindSocket(address)
 	if err != nil {
-		return nil, explainBind(setting, address, err)
+		return nil, explainBindError(setting, address, err)
 	}
-	return &gate{setting: setting, address: address, socket: socket}, nil
+	return &reservedPort{setting: setting, address: address, socket: socket}, nil
 }
 
-// Open returns the listener for whoever serves it now. Its error may be that the
-// address is taken: the system lets several sockets have one until the first of
-// them listens.
-func (g *gate) Open() (net.Listener, error) {
+// Listen starts listening and hands the socket over to the returned listener. It can still fail because the address is
+// in use: the kernel lets several sockets bind one address until the first of them listens.
+func (p *reservedPort) Listen() (net.Listener, error) {
 	const backlog = 1<<16 - 1 // the kernel lowers it to net.core.somaxconn
-	defer g.Close()
-	if err := unix.Listen(int(g.socket.Fd()), backlog); err != nil {
-		return nil, explainBind(g.setting, g.address, os.NewSyscallError("listen", err))
+	defer p.Close()
+	if err := unix.Listen(int(p.socket.Fd()), backlog); err != nil {
+		return nil, explainBindError(p.setting, p.address, os.NewSyscallError("listen", err))
 	}
-	return net.FileListener(g.socket) // a duplicate
+	return net.FileListener(p.socket) // duplicates the file descriptor
 }
 
-// Close gives the address up, unless Open passed it on; a nil gate has none.
-func (g *gate) Close() {
-	if g != nil {
-		_ = g.socket.Close() // an error means that it is closed
+// Close releases the port, unless Listen has handed it over. It does nothing on a nil receiver.
+func (p *reservedPort) Close() {
+	if p != nil {
+		_ = p.socket.Close() // it fails only if the socket is already closed
 	}
 }
 
-// bindSocket binds a TCP socket as net.Listen does, which cannot stop before it
-// listens.
+// bindSocket binds a TCP socket the way net.Listen does, but does not listen on it.
 func bindSocket(address string) (*os.File, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil {
 		return nil, err
 	}
 	if len(tcp.IP) == 0 || tcp.IP.IsUnspecified() {
-		// All addresses, of both families where the system has both.
+		// Bind all addresses, dual-stack if the system supports IPv6.
 		f, err := bindAddress(unix.AF_INET6, &unix.SockaddrInet6{Port: tcp.Port})
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EADDRNOTAVAIL) {
 			return bindAddress(unix.AF_INET, &unix.SockaddrInet4{Port: tcp.Port})
@@ -61,18 +60,19 @@ func bindSocket(address string) (*os.File, error) {
 	if ip := tcp.IP.To4(); ip != nil {
 		return bindAddress(unix.AF_INET, &unix.SockaddrInet4{Port: tcp.Port, Addr: [4]byte(ip)})
 	}
-	to := &unix.SockaddrInet6{Port: tcp.Port, Addr: [16]byte(tcp.IP)}
+	addr := &unix.SockaddrInet6{Port: tcp.Port, Addr: [16]byte(tcp.IP)}
 	if tcp.Zone != "" {
 		zone, err := net.InterfaceByName(tcp.Zone)
 		if err != nil {
 			return nil, err
 		}
-		to.ZoneId = uint32(zone.Index)
+		addr.ZoneId = uint32(zone.Index)
 	}
-	return bindAddress(unix.AF_INET6, to)
+	return bindAddress(unix.AF_INET6, addr)
 }
 
-func bindAddress(family int, to unix.Sockaddr) (*os.File, error) {
+// bindAddress creates a stream socket of the given family and binds it to addr.
+func bindAddress(family int, addr unix.Sockaddr) (*os.File, error) {
 	fd, err := unix.Socket(family, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
@@ -82,11 +82,11 @@ func bindAddress(family int, to unix.Sockaddr) (*os.File, error) {
 	if family == unix.AF_INET6 {
 		err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0))
 	}
-	if err == nil { // connections of a server that has ended keep nobody out
+	if err == nil { // connections left over from a previous process must not block the port
 		err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
 	}
 	if err == nil {
-		err = os.NewSyscallError("bind", unix.Bind(fd, to))
+		err = os.NewSyscallError("bind", unix.Bind(fd, addr))
 	}
 	if err != nil {
 		f.Close()

@@ -19,7 +19,7 @@ import (
 // TestGateRefusesUntilItOpens dials a gate all the time while it opens: a
 // connection is refused, or it is served.
 func TestGateRefusesUntilItOpens(t *testing.T) {
-	g, address := boundGate(t, "127.0.0.1:0")
+	g, address := reserveTestPort(t, "127.0.0.1:0")
 
 	var refused, served atomic.Int64
 	var opened atomic.Bool
@@ -49,7 +49,7 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 	if !clitest.Eventually(func() bool { return refused.Load() > 100 }) {
 		t.Error("nobody was refused")
 	}
-	l, err := g.Open()
+	l, err := g.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,10 +71,10 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 	}
 }
 
-// boundGate is a gate and its address.
-func boundGate(t *testing.T, address string) (*gate, string) {
+// reserveTestPort is a gate and its address.
+func reserveTestPort(t *testing.T, address string) (*reservedPort, string) {
 	t.Helper()
-	g, err := bindGate("listen.http.address", address)
+	g, err := reservePort("listen.http.address", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,12 +108,12 @@ func TestGateAddresses(t *testing.T) {
 		if strings.Contains(tt.address, "::") && !hasIPv6() {
 			continue
 		}
-		g, address := boundGate(t, tt.address)
+		g, address := reserveTestPort(t, tt.address)
 		_, port, err := net.SplitHostPort(address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, err := g.Open()
+		l, err := g.Listen()
 		if err != nil {
 			t.Errorf("%s: %v", tt.address, err)
 			continue
@@ -146,19 +146,19 @@ func hasIPv6() bool {
 // TestGateIsTaken binds an address that another process listens on, and one that it
 // only has bound: then the first to listen has it.
 func TestGateIsTaken(t *testing.T) {
-	g, address := boundGate(t, "127.0.0.1:0")
-	second, err := bindGate("listen.api.address", address)
+	g, address := reserveTestPort(t, "127.0.0.1:0")
+	second, err := reservePort("listen.api.address", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	l, err := g.Open()
+	l, err := g.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	_, late := second.Open()
-	_, later := bindGate("listen.api.address", address)
+	_, late := second.Listen()
+	_, later := reservePort("listen.api.address", address)
 	for _, err := range []error{late, later} {
 		if !errors.Is(err, syscall.EADDRINUSE) || !strings.HasPrefix(err.Error(), "listen.api.address: "+address) || !strings.Contains(err.Error(), "choose another port") {
 			t.Errorf("of a taken port the error is %v", err)

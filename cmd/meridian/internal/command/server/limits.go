@@ -17,46 +17,55 @@ import (
 )
 
 const (
-	// reservedFiles are not for the API: they are for the other listeners, other nodes and the data.
+	// reservedFiles is the number of file descriptors withheld from the API, for the other listeners, peer connections
+	// and data files.
 	reservedFiles = 512
-	// Of listen.ops.
-	opsConnections = 96
-	opsHeadBytes   = 16 << 10
-	opsMemory      = 4 << 20
-	// mostGarbage is what the heap grows by between two collections, or a quarter if that is more.
-	mostGarbage = 64 << 20
+	// Limits of the listen.ops listener.
+	maxOpsConnections = 96
+	maxOpsHeaderBytes = 16 << 10
+	maxOpsMemory      = 4 << 20
+	// maxHeapGrowth is how many bytes the heap may grow between two garbage collections. A large heap may grow by a
+	// quarter instead, if that is more.
+	maxHeapGrowth = 64 << 20
 )
 
-// connections is how many the API serves.
-func (s *server) connections() (int, error) {
+// maxAPIConnections returns how many connections the API may hold: the configured number, or fewer, with a warning, if
+// the open-file limit is too low for it.
+func (s *server) maxAPIConnections() (int, error) {
 	var files unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
 		return 0, fmt.Errorf("the limit of open files: %w", err)
 	}
 	l := &s.cfg.Limits
 	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.Connections))
-	possible := connectionsWithin(int(min(files.Cur, math.MaxInt32)))
+	possible := connectionsForFileLimit(int(min(files.Cur, math.MaxInt32)))
 	if possible < wanted {
-		s.log.Warn("The limit of open files allows fewer connections than limits.connections. Raise it (LimitNOFILE=, ulimit -Hn).",
+		s.log.Warn("The limit of open files allows fewer connections than limits.connections. "+
+			"Raise it (LimitNOFILE=, ulimit -Hn).",
 			"event", "few_files", "files", files.Cur, "connections", possible)
 	}
 	return min(wanted, possible), nil
 }
 
-func connectionsWithin(files int) int { return conns.Within(max(files-reservedFiles, files/4)) }
+// connectionsForFileLimit returns how many API connections fit into an open-file limit. The API gets all descriptors
+// but reservedFiles, and at least a quarter of them.
+func connectionsForFileLimit(files int) int { return conns.Within(max(files-reservedFiles, files/4)) }
 
-// boundGarbage sets the collector's percentage anew after each collection. What is right for a small heap would let callers
-// take five times the memory that they are charged. Who sets more than the default, or GOGC, gets just that.
-func boundGarbage(gogc int) {
+// limitHeapGrowth recomputes the GC percentage now and after every collection, so that the heap grows by about
+// maxHeapGrowth at most. The percentage that suits a small heap would let callers occupy five times the memory that
+// they are charged for. It does nothing if the operator has set GOGC, or memory.gogc above its default.
+func limitHeapGrowth(gogc int) {
 	if os.Getenv("GOGC") != "" || gogc > config.Defaults().Memory.GOGC {
 		return
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
 	metrics.Read(live)
 	debug.SetGCPercent(growthPercent(gogc, live[0].Value.Uint64()+live[1].Value.Uint64()))
-	runtime.AddCleanup(new(*byte), boundGarbage, gogc)
+	runtime.AddCleanup(new(*byte), limitHeapGrowth, gogc)
 }
 
+// growthPercent returns the GC percentage that lets a heap of live bytes grow by maxHeapGrowth, raised to at least 25
+// and then capped at gogc.
 func growthPercent(gogc int, live uint64) int {
-	return int(min(uint64(gogc), max(25, 100*mostGarbage/(live+1))))
+	return int(min(uint64(gogc), max(25, 100*maxHeapGrowth/(live+1))))
 }

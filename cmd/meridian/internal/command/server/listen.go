@@ -13,58 +13,61 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// linger bounds how long clients are given to leave when a server stops.
-const linger = time.Second
+// drainLinger is how long a stopping server waits for clients to close their connections.
+const drainLinger = time.Second
 
-// listener is the API on one address.
-type listener struct {
+// apiListener serves the API on one address and can drain its connections.
+type apiListener struct {
 	net.Listener
 	name   string // api or http
 	server *http.Server
-	tls    *tls.Config // nil: plain
+	tls    *tls.Config // nil for plain HTTP
 
-	draining atomic.Bool
-	open     atomic.Int64 // connections
+	draining  atomic.Bool
+	openConns atomic.Int64
 }
 
-// listen puts the API on a bound address, to be served later.
-func (s *server) listen(name string, l *gate, secured *tls.Config, proxies []string) error {
-	networks, _ := config.Prefixes(proxies) // checked with the configuration
-	bound, err := l.Open()
+// listen starts listening on a reserved port and adds it to s.listeners, which serve runs later.
+func (s *server) listen(name string, port *reservedPort, tlsConfig *tls.Config, proxies []string) error {
+	networks, _ := config.Prefixes(proxies) // validated when the configuration was loaded
+	bound, err := port.Listen()
 	if err != nil {
 		return err
 	}
-	s.listeners = append(s.listeners, newListener(name, s.api.Listener(bound, networks), s.api.HTTPServer(), secured))
+	l := newAPIListener(name, s.api.Listener(bound, networks), s.api.HTTPServer(), tlsConfig)
+	s.listeners = append(s.listeners, l)
 	return nil
 }
 
-func newListener(name string, bound net.Listener, server *http.Server, config *tls.Config) *listener {
-	l := &listener{Listener: bound, name: name, server: server, tls: config}
-	answer := server.Handler
-	state := server.ConnState
+// newAPIListener hooks into server so that it counts open connections and, while draining, asks clients to close
+// theirs.
+func newAPIListener(name string, bound net.Listener, server *http.Server, config *tls.Config) *apiListener {
+	l := &apiListener{Listener: bound, name: name, server: server, tls: config}
+	handler := server.Handler
+	onConnState := server.ConnState
 	server.TLSConfig = config
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if l.draining.Load() {
 			w.Header().Set("Connection", "close") // over HTTP/2 net/http makes it a GOAWAY
 		}
-		answer.ServeHTTP(w, r)
+		handler.ServeHTTP(w, r)
 	})
-	server.ConnState = func(c net.Conn, now http.ConnState) {
-		switch now {
+	server.ConnState = func(c net.Conn, state http.ConnState) {
+		switch state {
 		case http.StateNew:
-			l.open.Add(1)
+			l.openConns.Add(1)
 		case http.StateClosed, http.StateHijacked:
-			l.open.Add(-1)
+			l.openConns.Add(-1)
 		}
-		if state != nil {
-			state(c, now)
+		if onConnState != nil {
+			onConnState(c, state)
 		}
 	}
 	return l
 }
 
-// serve answers until Shutdown; then the error is nil.
-func (l *listener) serve() error {
+// serve serves requests until the listener fails or is shut down. It returns nil after Shutdown.
+func (l *apiListener) serve() error {
 	var err error
 	if l.tls != nil {
 		err = l.server.ServeTLS(l.Listener, "", "")
@@ -77,39 +80,37 @@ func (l *listener) serve() error {
 	return fmt.Errorf("listen.%s: %w", l.name, err)
 }
 
-// Shutdown takes no more connections, has clients leave theirs, and waits for
-// running requests; when ctx ends first it cuts them off and says so.
+// Shutdown stops accepting connections, asks clients to close theirs and waits for requests in flight. If ctx is done
+// first, it aborts those requests and returns the error.
 //
-// A request that is sent just as http.Server shuts down is dropped, and its
-// client cannot know whether a write was done. So every answer tells its client
-// to take another connection for the next request, which is refused by then, so
-// that the client asks another node. Only connections that stay idle for longer
-// than linger are closed on their client, and one that comes in the moment in
-// which the listener closes is reset before it was accepted.
-func (l *listener) Shutdown(ctx context.Context) error {
+// http.Server drops a request that arrives just as it shuts down, and the client then cannot know whether its write was
+// executed. To avoid that, every response during the drain tells the client to use a new connection. That connection is
+// refused, so the client fails over to another node. The server closes only connections that stay idle for longer than
+// drainLinger. A connection that arrives at the moment the listener closes is reset before it is accepted.
+func (l *apiListener) Shutdown(ctx context.Context) error {
 	l.draining.Store(true)
-	_ = l.Close() // nothing was written to it
-	l.awaitLeave(ctx)
+	_ = l.Close() // a listener has no data to lose
+	l.waitForClientsToLeave(ctx)
 	err := l.server.Shutdown(ctx)
 	if errors.Is(err, net.ErrClosed) {
-		err = nil // of the listener, which Close above may have closed first
+		err = nil // the listener was already closed above
 	}
 	if err != nil {
-		// Closing a connection that is in use has nothing more to report.
+		// The error of a forced close adds nothing to err.
 		_ = l.server.Close()
 	}
 	return err
 }
 
-// awaitLeave waits until no connection is open, for linger at most.
-func (l *listener) awaitLeave(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, linger)
+// waitForClientsToLeave waits until no connection is open, for at most drainLinger.
+func (l *apiListener) waitForClientsToLeave(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, drainLinger)
 	defer cancel()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for l.open.Load() > 0 && ctx.Err() == nil {
+	ticker := time.NewTicker(5 * time.Millisecond)
+	defer ticker.Stop()
+	for l.openConns.Load() > 0 && ctx.Err() == nil {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 		}
 	}

@@ -24,7 +24,7 @@ func TestShutdownMeetsNoRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	var reached, answered atomic.Int64
-	l := newListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	l := newAPIListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reached.Add(1)
 		_, _ = io.Copy(io.Discard, r.Body)
 		_, _ = io.WriteString(w, "ok")
@@ -82,7 +82,7 @@ func TestShutdownEndsWithItsTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	arrived := make(chan struct{})
-	l := newListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	l := newAPIListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		close(arrived)
 		<-r.Context().Done() // until it is cut off
 	})}, nil)

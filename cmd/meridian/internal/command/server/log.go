@@ -9,10 +9,9 @@ import (
 	"strings"
 )
 
-// newLogger writes one line an event on w. The level can be changed while it
-// runs. Every line has an "event", a name for machines that does not change
-// between versions; "msg" is for people. identity, key and value in turn, stands
-// in every line.
+// newLogger returns a logger that writes one line per record to w, as JSON unless format is "text". Every record has an
+// "event" attribute, a name for programs that is stable across versions; "msg" is for people. identity holds
+// alternating keys and values that are added to every record.
 func newLogger(w io.Writer, format string, level slog.Leveler, identity ...string) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	var inner slog.Handler = slog.NewJSONHandler(w, options)
@@ -21,53 +20,53 @@ func newLogger(w io.Writer, format string, level slog.Leveler, identity ...strin
 	}
 	h := &eventHandler{Handler: inner}
 	for i := 0; i+1 < len(identity); i += 2 {
-		h.taken = append(h.taken, identity[i])
+		h.reservedKeys = append(h.reservedKeys, identity[i])
 		h.Handler = h.Handler.WithAttrs([]slog.Attr{slog.String(identity[i], identity[i+1])})
 	}
 	return slog.New(h)
 }
 
-// eventHandler gives lines of libraries, which know nothing of events, what
-// every line has: an event, made from the message, and no key twice.
+// eventHandler is a slog.Handler that makes the records of libraries follow the server's conventions: it derives a
+// missing "event" attribute from the message, and keeps identity keys from appearing twice.
 type eventHandler struct {
 	slog.Handler
-	taken []string // keys that stand in every line
-	named bool     // an attribute "event" was given with With
+	reservedKeys []string // the identity keys, which every record already has
+	hasEvent     bool     // an "event" attribute was added with With
 }
 
 func (h *eventHandler) Handle(ctx context.Context, r slog.Record) error {
-	line := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
-	named := h.named
+	record := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	hasEvent := h.hasEvent
 	r.Attrs(func(a slog.Attr) bool {
-		named = named || a.Key == "event"
-		line.AddAttrs(h.fit(a))
+		hasEvent = hasEvent || a.Key == "event"
+		record.AddAttrs(h.normalize(a))
 		return true
 	})
-	if !named {
-		line.AddAttrs(slog.String("event", eventName(r.Message)))
+	if !hasEvent {
+		record.AddAttrs(slog.String("event", eventName(r.Message)))
 	}
-	return h.Handler.Handle(ctx, line)
+	return h.Handler.Handle(ctx, record)
 }
 
 func (h *eventHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	next := &eventHandler{taken: h.taken, named: h.named}
-	fitting := make([]slog.Attr, len(attrs))
+	next := &eventHandler{reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
+	normalized := make([]slog.Attr, len(attrs))
 	for i, a := range attrs {
-		next.named = next.named || a.Key == "event"
-		fitting[i] = h.fit(a)
+		next.hasEvent = next.hasEvent || a.Key == "event"
+		normalized[i] = h.normalize(a)
 	}
-	next.Handler = h.Handler.WithAttrs(fitting)
+	next.Handler = h.Handler.WithAttrs(normalized)
 	return next
 }
 
 func (h *eventHandler) WithGroup(name string) slog.Handler {
-	return &eventHandler{Handler: h.Handler.WithGroup(name), taken: h.taken, named: h.named}
+	return &eventHandler{Handler: h.Handler.WithGroup(name), reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
 }
 
-// fit renames an attribute whose key stands in the line already, and has values
-// that know how to print themselves do so: as JSON they would be empty.
-func (h *eventHandler) fit(a slog.Attr) slog.Attr {
-	if slices.Contains(h.taken, a.Key) {
+// normalize prefixes the key with "about_" if it collides with an identity key. It also replaces a fmt.Stringer value
+// by its string, because such values would often be encoded as empty JSON objects.
+func (h *eventHandler) normalize(a slog.Attr) slog.Attr {
+	if slices.Contains(h.reservedKeys, a.Key) {
 		a.Key = "about_" + a.Key
 	}
 	if a.Value.Kind() == slog.KindAny {
@@ -78,10 +77,10 @@ func (h *eventHandler) fit(a slog.Attr) slog.Attr {
 	return a
 }
 
-// eventName makes a name of a message: its words up to a colon. Raft's lines are
-// all called raft: their texts are not ours to keep.
+// eventName derives an event name from the part of a message before the first colon, in lower case with underscores.
+// All of Raft's messages thus become "raft", since their wording is not under our control.
 func eventName(message string) string {
-	head, _, _ := strings.Cut(message, ":")
+	prefix, _, _ := strings.Cut(message, ":")
 	name := strings.Map(func(c rune) rune {
 		switch {
 		case c >= 'a' && c <= 'z', c >= '0' && c <= '9':
@@ -90,12 +89,12 @@ func eventName(message string) string {
 			return c - 'A' + 'a'
 		}
 		return '_'
-	}, head)
+	}, prefix)
 	return strings.Trim(name, "_")
 }
 
-// logLevel reads a checked log.level.
-func logLevel(text string) slog.Level {
+// parseLogLevel converts a validated log.level setting.
+func parseLogLevel(text string) slog.Level {
 	switch text {
 	case "debug":
 		return slog.LevelDebug
@@ -107,5 +106,5 @@ func logLevel(text string) slog.Level {
 	return slog.LevelInfo
 }
 
-// joinLines puts the lines of an error on one, for a log.
+// joinLines returns the error's message on a single line.
 func joinLines(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

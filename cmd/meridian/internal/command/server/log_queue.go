@@ -8,32 +8,31 @@ import (
 )
 
 const (
-	// queuedLines bounds the lines that wait for whoever reads the log.
-	queuedLines = 4096
-	// logFlushLimit is how long an ending server waits for that reader.
-	logFlushLimit = time.Second
+	// maxQueuedLines is how many log lines may wait to be written.
+	maxQueuedLines = 4096
+	// logFlushTimeout is how long an exiting server waits for the queued lines to be written.
+	logFlushTimeout = time.Second
 )
 
-// logQueue hands lines to a writer that may block, such as a pipe that nobody
-// reads: logging itself never waits. Beyond queuedLines, lines are dropped and
-// counted. A write that fails loses its line and nothing else.
+// logQueue is an io.Writer that never blocks. It passes log lines on to a writer that may block, such as a pipe that is
+// not being read. Lines beyond maxQueuedLines are dropped and counted. A failed write loses only its own line.
 type logQueue struct {
-	to    io.Writer
+	out   io.Writer
 	lines chan []byte
 	done  chan struct{}
 
 	mu      sync.Mutex
 	closed  bool
-	dropped uint64 // since the last line that said so
+	dropped uint64 // lines dropped since the last warning about it
 }
 
-func newLogQueue(to io.Writer) *logQueue {
-	q := &logQueue{to: to, lines: make(chan []byte, queuedLines), done: make(chan struct{})}
+func newLogQueue(out io.Writer) *logQueue {
+	q := &logQueue{out: out, lines: make(chan []byte, maxQueuedLines), done: make(chan struct{})}
 	go q.run()
 	return q
 }
 
-// Write takes one line.
+// Write queues a copy of one log line. It never fails.
 func (q *logQueue) Write(line []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -48,22 +47,24 @@ func (q *logQueue) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// run writes the queued lines, and a warning after lines were dropped, until the queue is closed.
 func (q *logQueue) run() {
 	defer close(q.done)
 	for line := range q.lines {
-		_, _ = q.to.Write(line) // nobody is left to tell
+		_, _ = q.out.Write(line) // there is nowhere to report a failure
 		q.mu.Lock()
 		n := q.dropped
 		q.dropped = 0
 		q.mu.Unlock()
 		if n > 0 {
-			_, _ = fmt.Fprintf(q.to, "{\"level\":\"WARN\",\"msg\":\"Lines of the log were dropped: it is read too slowly.\",\"event\":\"log_lines_dropped\",\"lines\":%d}\n", n)
+			_, _ = fmt.Fprintf(q.out, `{"level":"WARN","msg":"Lines of the log were dropped: it is read too slowly.",`+
+				`"event":"log_lines_dropped","lines":%d}`+"\n", n)
 		}
 	}
 }
 
-// Close takes no more lines and waits for those that are queued, no longer than
-// logFlushLimit: a reader that has stopped must not keep a server from ending.
+// Close stops accepting lines and waits for the queued ones to be written. It waits at most logFlushTimeout, so that a
+// stalled reader cannot keep the server from exiting.
 func (q *logQueue) Close() {
 	q.mu.Lock()
 	if !q.closed {
@@ -73,6 +74,6 @@ func (q *logQueue) Close() {
 	q.mu.Unlock()
 	select {
 	case <-q.done:
-	case <-time.After(logFlushLimit):
+	case <-time.After(logFlushTimeout):
 	}
 }

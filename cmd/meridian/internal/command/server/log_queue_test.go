@@ -9,22 +9,22 @@ import (
 	"testing/synctest"
 )
 
-// stuck is a writer that blocks until it is let go.
-type stuck struct {
+// blockedWriter is a writer that blocks until it is let go.
+type blockedWriter struct {
 	release chan struct{}
 	text    bytes.Buffer
 }
 
-func (s *stuck) Write(line []byte) (int, error) {
+func (s *blockedWriter) Write(line []byte) (int, error) {
 	<-s.release
 	return s.text.Write(line)
 }
 
 func TestLogNeverWaitsForItsReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		to := &stuck{release: make(chan struct{})}
+		to := &blockedWriter{release: make(chan struct{})}
 		q := newLogQueue(to)
-		for i := range queuedLines + 100 {
+		for i := range maxQueuedLines + 100 {
 			fmt.Fprintf(q, "line %d\n", i) // blocks for ever if the queue does
 		}
 		q.Close() // gives up on a reader that has stopped
@@ -51,12 +51,12 @@ func TestLogIsWholeWhenItIsRead(t *testing.T) {
 	}
 }
 
-type broken struct{ writes int }
+type failingWriter struct{ writes int }
 
-func (b *broken) Write([]byte) (int, error) { b.writes++; return 0, errors.New("broken pipe") }
+func (b *failingWriter) Write([]byte) (int, error) { b.writes++; return 0, errors.New("broken pipe") }
 
 func TestLogGoesOnAfterAFailedWrite(t *testing.T) {
-	to := new(broken)
+	to := new(failingWriter)
 	q := newLogQueue(to)
 	for range 3 {
 		if _, err := q.Write([]byte("line\n")); err != nil {

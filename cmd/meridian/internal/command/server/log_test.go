@@ -12,9 +12,9 @@ import (
 	"meridian/crypto"
 )
 
-type printed struct{}
+type selfPrinting struct{}
 
-func (printed) String() string { return "itself" }
+func (selfPrinting) String() string { return "itself" }
 
 // TestLogLines holds lines of ours and of libraries to one form.
 func TestLogLines(t *testing.T) {
@@ -27,7 +27,7 @@ func TestLogLines(t *testing.T) {
 			map[string]any{"msg": "It is done.", "event": "done"}},
 		{"with an event for several", func(l *slog.Logger) { l.With("event", "done").Info("It is done.") },
 			map[string]any{"msg": "It is done.", "event": "done"}},
-		{"of a library", func(l *slog.Logger) { l.Info("raft: election won", "node", printed{}) },
+		{"of a library", func(l *slog.Logger) { l.Info("raft: election won", "node", selfPrinting{}) },
 			map[string]any{"msg": "raft: election won", "event": "raft", "about_node": "itself"}},
 		{"without an event", func(l *slog.Logger) { l.Info("Disk nearly full: writes are refused") },
 			map[string]any{"msg": "Disk nearly full: writes are refused", "event": "disk_nearly_full"}},

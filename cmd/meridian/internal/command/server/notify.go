@@ -11,73 +11,77 @@ import (
 	"time"
 )
 
-// notifySocket is the variable by which systemd names the socket that it listens on; without it nobody is told anything.
-const notifySocket = "NOTIFY_SOCKET"
+// notifySocketEnv is the environment variable in which systemd names its sd_notify socket. If it is unset, no
+// notifications are sent.
+const notifySocketEnv = "NOTIFY_SOCKET"
 
 const (
-	// startPatience is how long `systemctl start` waits for what does not lie with this node: other nodes, or its root key.
-	// Started again in a region that works, a node can decrypt within a second or two.
-	startPatience = 10 * time.Second
-	// announceStart and announceOn are the times between two looks, before and after systemd counts the server as started.
-	announceStart = 20 * time.Millisecond
-	announceOn    = time.Second
-	// notifyLimit bounds each word to systemd: if that hangs, the server has to end all the same.
-	notifyLimit = time.Second
+	// maxStartWait is how long `systemctl start` is kept waiting for things outside this node's control: other nodes,
+	// or the root key. A node that restarts in a healthy region is ready within a second or two.
+	maxStartWait = 10 * time.Second
+	// pollIntervalStarting and pollIntervalStarted are the intervals between readiness checks before and after systemd
+	// is told that the server has started.
+	pollIntervalStarting = 20 * time.Millisecond
+	pollIntervalStarted  = time.Second
+	// notifyTimeout bounds each notification, so that the server can exit even if systemd hangs.
+	notifyTimeout = time.Second
 )
 
-// announce tells the log when the node can decrypt for the first time, and systemd what the node does, until ctx ends.
+// reportReadiness polls the node's readiness until ctx is done. It logs when the node can decrypt for the first time
+// and keeps systemd's status text up to date.
 //
-// The server counts as started once it can decrypt: who restarts one node after another never takes two away. But it also does
-// after startPatience of waiting for others. The first node of a new region, or of one that lost its power, would else
-// keep whoever starts the nodes in a row from ever starting the next.
-func (s *server) announce(ctx context.Context) {
-	began := time.Now()
-	var waits time.Time // since when only others can help
-	decrypts := false
-	pause := announceStart
+// systemd is told that the server has started once the node can decrypt, so that a rolling restart never takes down two
+// nodes. It is also told so after maxStartWait of waiting for other nodes. Otherwise a script that starts the nodes one
+// by one would block forever on the first node of a new region, or of a region that lost power.
+func (s *server) reportReadiness(ctx context.Context) {
+	start := time.Now()
+	var waitingSince time.Time // when the node began to depend on other nodes or the root key
+	wasReady := false
+	interval := pollIntervalStarting
 	for {
-		err := s.ops.notReady(ctx)
+		err := s.ops.checkReady(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		s.supervisor.status(s.describe(err))
-		if err == nil && !decrypts {
-			decrypts = true
-			s.log.Info("The node can decrypt.", "event", "server_ready", "after_ms", time.Since(began).Milliseconds())
+		s.systemd.notifyStatus(s.statusText(err))
+		if err == nil && !wasReady {
+			wasReady = true
+			s.log.Info("The node can decrypt.", "event", "server_ready", "after_ms", time.Since(start).Milliseconds())
 		}
-		if waits.IsZero() && !errors.Is(err, errStarting) {
-			waits = time.Now()
+		if waitingSince.IsZero() && !errors.Is(err, errStarting) {
+			waitingSince = time.Now()
 		}
-		if decrypts || !waits.IsZero() && time.Since(waits) >= startPatience {
-			s.supervisor.started()
-			pause = announceOn
+		waitedTooLong := !waitingSince.IsZero() && time.Since(waitingSince) >= maxStartWait
+		if wasReady || waitedTooLong {
+			s.systemd.notifyReady()
+			interval = pollIntervalStarted
 		}
-		if decrypts && !supervised() {
+		if wasReady && !isUnderSystemd() {
 			return
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// announcing runs announce until the function is called that it returns.
-func (s *server) announcing(ctx context.Context) (stop func()) {
+// startReportingReadiness runs reportReadiness in a goroutine. The returned function stops it and waits for it.
+func (s *server) startReportingReadiness(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { s.announce(ctx) })
+	running.Go(func() { s.reportReadiness(ctx) })
 	return func() {
 		cancel()
 		running.Wait()
 	}
 }
 
-// describe says in a few words what the node does, given why it is not ready.
-func (s *server) describe(notReady error) string {
+// statusText returns the status line for systemd. notReady is the result of the readiness check.
+func (s *server) statusText(notReady error) string {
 	if notReady != nil {
-		return "not ready: " + joinLines(notReady) // as /readyz answers
+		return "not ready: " + joinLines(notReady) // the same text as /readyz
 	}
 	status := (*s.ops.node.Load()).Status()
 	if status.Role == "follower" && status.LeaderID != "" {
@@ -86,62 +90,63 @@ func (s *server) describe(notReady error) string {
 	return "ready, " + status.Role
 }
 
-// supervised says whether systemd wants to be told.
-func supervised() bool { return os.Getenv(notifySocket) != "" }
+// isUnderSystemd reports whether systemd expects notifications from this process.
+func isUnderSystemd() bool { return os.Getenv(notifySocketEnv) != "" }
 
-// supervisor is systemd, or nobody.
-type supervisor struct {
+// systemdNotifier reports the server's state to systemd with the sd_notify protocol. Without systemd its methods have
+// no effect.
+type systemdNotifier struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	told   string // the status that it has
-	up     bool   // it counts the server as started
-	ending bool   // the status is that of the end
-	deaf   bool   // it could not be told the last time
+	mu             sync.Mutex
+	lastStatus     string // the last status that was delivered
+	readySent      bool   // READY=1 was delivered, or is no longer needed
+	exiting        bool   // the final status was sent and must not be overwritten
+	lastSendFailed bool
 }
 
-// status tells what the node does, if that is new.
-func (v *supervisor) status(text string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if !v.ending && text != v.told && v.tell("STATUS="+text) {
-		v.told = text
+// notifyStatus sends the status text if it has changed and the server is not exiting.
+func (n *systemdNotifier) notifyStatus(text string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.exiting && text != n.lastStatus && n.send("STATUS="+text) {
+		n.lastStatus = text
 	}
 }
 
-// started tells once that the start is over.
-func (v *supervisor) started() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.up = v.up || v.ending || v.tell("READY=1")
+// notifyReady tells systemd, once, that the start is complete.
+func (n *systemdNotifier) notifyReady() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.readySent = n.readySent || n.exiting || n.send("READY=1")
 }
 
-// stopping tells that the server ends as it should.
-func (v *supervisor) stopping() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.ending = true
-	v.tell("STOPPING=1", "STATUS=stopping")
+// notifyStopping tells systemd that a graceful shutdown has begun.
+func (n *systemdNotifier) notifyStopping() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.exiting = true
+	n.send("STOPPING=1", "STATUS=stopping")
 }
 
-// failed tells why the server ends; `systemctl status` shows it until the next start.
-func (v *supervisor) failed(err error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.ending = true
-	v.tell(failedStatus(err))
+// notifyFailed tells systemd why the server is exiting. `systemctl status` shows the reason until the next start.
+func (n *systemdNotifier) notifyFailed(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.exiting = true
+	n.send(failedStatus(err))
 }
 
 func failedStatus(err error) string {
-	if lasts(err) {
+	if isPermanent(err) {
 		return "STATUS=refuses to start: " + joinLines(err)
 	}
 	return "STATUS=failed: " + joinLines(err)
 }
 
-// notify sends a text to systemd, if that listens. A path that begins with @ is one without a file.
-func notify(text string) error {
-	path := os.Getenv(notifySocket)
+// sdNotify sends a message to systemd's socket, if there is one. A path that begins with @ is an abstract socket.
+func sdNotify(text string) error {
+	path := os.Getenv(notifySocketEnv)
 	if path == "" {
 		return nil
 	}
@@ -150,17 +155,18 @@ func notify(text string) error {
 		return err
 	}
 	defer conn.Close()
-	_ = conn.SetWriteDeadline(time.Now().Add(notifyLimit)) // never fails on an open socket
+	_ = conn.SetWriteDeadline(time.Now().Add(notifyTimeout)) // never fails on an open socket
 	_, err = conn.Write([]byte(text))
 	return err
 }
 
-// tell sends lines, and says whether they went out. Of failures in a row the log gets the first.
-func (v *supervisor) tell(lines ...string) bool {
-	err := notify(strings.Join(lines, "\n"))
-	if err != nil && !v.deaf {
-		v.log.Warn("The supervisor could not be told.", "event", "notify_failed", "error", err.Error())
+// send sends the lines as one notification and reports whether that succeeded. Only the first of consecutive failures
+// is logged.
+func (n *systemdNotifier) send(lines ...string) bool {
+	err := sdNotify(strings.Join(lines, "\n"))
+	if err != nil && !n.lastSendFailed {
+		n.log.Warn("The supervisor could not be told.", "event", "notify_failed", "error", err.Error())
 	}
-	v.deaf = err != nil
+	n.lastSendFailed = err != nil
 	return err == nil
 }

@@ -24,22 +24,22 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// opsNode is the part of a node that is reported about. *cluster.Node is one.
+// opsNode is the part of *cluster.Node that the ops endpoints use.
 type opsNode interface {
 	Ready(ctx context.Context) error
 	Status() protocol.NodeStatus
 	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 }
 
-// opsServer answers health, readiness, metrics and status. It starts before the
-// node does and ends after it.
+// opsServer serves /healthz, /readyz, /metrics and /status. It starts before the node opens and stops after the node
+// has closed.
 type opsServer struct {
-	node     atomic.Pointer[opsNode]                            // nil: not open yet
-	reported atomic.Pointer[opsNode]                            // the same, from when it can tell its status
-	before   atomic.Pointer[protocol.NodeStatus]                // what is told of the node until then
-	rootUse  atomic.Pointer[func(context.Context) *cli.RootUse] // nil: the API is not open yet
-	stopping atomic.Bool
-	servers  []*http.Server
+	node          atomic.Pointer[opsNode]                            // nil until the node is open
+	statusNode    atomic.Pointer[opsNode]                            // the same node, set as soon as it can report its status
+	startupStatus atomic.Pointer[protocol.NodeStatus]                // reported until statusNode is set
+	rootUse       atomic.Pointer[func(context.Context) *cli.RootUse] // nil until the node is open
+	stopping      atomic.Bool
+	servers       []*http.Server
 }
 
 const (
@@ -47,7 +47,8 @@ const (
 	membersTimeout = 2 * time.Second
 )
 
-// startOps serves listen.ops, and Go's profiles on listen.pprof's socket.
+// startOps starts serving the ops endpoints on listen.ops and Go's profiles on the listen.pprof socket, each if it is
+// configured.
 func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger) (*opsServer, error) {
 	o := &opsServer{}
 	if cfg.Ops.Address != "" {
@@ -55,8 +56,9 @@ func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger)
 		if err != nil {
 			return nil, err
 		}
-		guard := conns.NewGuard(opsConnections, opsConnections, &share.Pool{Size: opsMemory}, log.With("listener", "ops"))
-		o.start(guard.Listener(l, nil), counted(o.handler(metrics)), log)
+		memory := &share.Pool{Size: maxOpsMemory}
+		guard := conns.NewGuard(maxOpsConnections, maxOpsConnections, memory, log.With("listener", "ops"))
+		o.start(guard.Listener(l, nil), limitConnections(o.handler(metrics)), log)
 	}
 	if socket := cfg.Pprof.Socket; socket != "" {
 		if err := removeSocket(socket); err != nil {
@@ -73,7 +75,7 @@ func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger)
 	return o, nil
 }
 
-// removeSocket removes the socket of an earlier process, and nothing else.
+// removeSocket removes a Unix socket that an earlier process left behind. Any other kind of file is an error.
 func removeSocket(path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -87,11 +89,11 @@ func removeSocket(path string) error {
 	return os.Remove(path)
 }
 
-// counted refuses requests on connections that are too many.
-func counted(h http.Handler) http.Handler {
+// limitConnections wraps h so that requests on connections beyond the limit get status 429.
+func limitConnections(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := conns.Of(r)
-		defer c.End(opsHeadBytes, false)
+		defer c.End(maxOpsHeaderBytes, false)
 		if _, err := c.Begin(r); err != nil {
 			w.Header().Set("Connection", "close")
 			http.Error(w, err.Error(), http.StatusTooManyRequests)
@@ -101,10 +103,11 @@ func counted(h http.Handler) http.Handler {
 	})
 }
 
+// start serves h on l in a goroutine, until Close.
 func (o *opsServer) start(l net.Listener, h http.Handler, log *slog.Logger) {
 	s := &http.Server{
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, IdleTimeout: 60 * time.Second,
-		MaxHeaderBytes: opsHeadBytes, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		MaxHeaderBytes: maxOpsHeaderBytes, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	o.servers = append(o.servers, conns.Watch(s))
 	go func() {
@@ -114,51 +117,51 @@ func (o *opsServer) start(l net.Listener, h http.Handler, log *slog.Logger) {
 	}()
 }
 
-// Close ends all its listeners.
+// Close stops the ops and pprof listeners.
 func (o *opsServer) Close() {
 	for _, s := range o.servers {
-		_ = s.Close() // the process ends: nobody is left to tell
+		_ = s.Close() // the process is exiting
 	}
 }
 
-// report makes a node, open or not, the one whose status is told.
-func (o *opsServer) report(n opsNode) { o.reported.Store(&n) }
+// setStatusNode makes /status report on n, which need not be open yet.
+func (o *opsServer) setStatusNode(n opsNode) { o.statusNode.Store(&n) }
 
-// serve takes a node that is open.
-func (o *opsServer) serve(n opsNode) {
-	o.report(n)
+// setOpenNode makes all endpoints report on n, which must be open.
+func (o *opsServer) setOpenNode(n opsNode) {
+	o.setStatusNode(n)
 	o.node.Store(&n)
 }
 
-// describe sets what is told of the node until it is open.
-func (o *opsServer) describe(s protocol.NodeStatus) { o.before.Store(&s) }
+// setStartupStatus sets the status to report until the node can report its own.
+func (o *opsServer) setStartupStatus(s protocol.NodeStatus) { o.startupStatus.Store(&s) }
 
-// phase takes what the node does before it is open.
-func (o *opsServer) phase(phase string) {
+// setPhase records which phase of its start the node is in.
+func (o *opsServer) setPhase(phase string) {
 	s := protocol.NodeStatus{}
-	if known := o.before.Load(); known != nil {
+	if known := o.startupStatus.Load(); known != nil {
 		s = *known
 	}
 	s.Phase = phase
-	o.describe(s)
+	o.setStartupStatus(s)
 }
 
-// draining makes the node not ready for good.
-func (o *opsServer) draining() { o.stopping.Store(true) }
+// setStopping makes the readiness check fail from now on.
+func (o *opsServer) setStopping() { o.stopping.Store(true) }
 
 var (
 	errStarting = errors.New("starting: the API is not open yet")
 	errStopping = errors.New("stopping")
 )
 
-// notReady says why the node should get no requests; nil: it can decrypt now.
-func (o *opsServer) notReady(ctx context.Context) error {
+// checkReady returns nil if the node can decrypt now, or else the reason why it should get no requests.
+func (o *opsServer) checkReady(ctx context.Context) error {
 	if o.stopping.Load() {
 		return errStopping
 	}
 	n := o.node.Load()
 	if n == nil {
-		if s := o.before.Load(); s != nil && s.Phase != "" {
+		if s := o.startupStatus.Load(); s != nil && s.Phase != "" {
 			return errors.New(s.Phase)
 		}
 		return errStarting
@@ -170,9 +173,9 @@ func (o *opsServer) notReady(ctx context.Context) error {
 
 func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", o.health)
-	mux.HandleFunc("GET /readyz", o.ready)
-	mux.HandleFunc("GET /status", o.status)
+	mux.HandleFunc("GET /healthz", o.handleHealth)
+	mux.HandleFunc("GET /readyz", o.handleReady)
+	mux.HandleFunc("GET /status", o.handleStatus)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
 		http.Error(w, cli.OpsElsewhere, http.StatusNotFound)
@@ -181,8 +184,8 @@ func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	return mux
 }
 
-// health answers whether the process is worth keeping.
-func (o *opsServer) health(w http.ResponseWriter, _ *http.Request) {
+// handleHealth is the liveness probe. It fails only if the node is open and reports itself unhealthy.
+func (o *opsServer) handleHealth(w http.ResponseWriter, _ *http.Request) {
 	if n := o.node.Load(); n != nil {
 		if s := (*n).Status(); !s.Healthy {
 			http.Error(w, "not healthy: "+s.Fault, http.StatusServiceUnavailable)
@@ -192,9 +195,9 @@ func (o *opsServer) health(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, "healthy\n")
 }
 
-// ready answers whether the node can decrypt now.
-func (o *opsServer) ready(w http.ResponseWriter, r *http.Request) {
-	if err := o.notReady(r.Context()); err != nil {
+// handleReady is the readiness probe. It succeeds only while the node can decrypt.
+func (o *opsServer) handleReady(w http.ResponseWriter, r *http.Request) {
+	if err := o.checkReady(r.Context()); err != nil {
 		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
 		return
 	}
@@ -203,41 +206,42 @@ func (o *opsServer) ready(w http.ResponseWriter, r *http.Request) {
 
 func writeText(w http.ResponseWriter, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = w.Write([]byte(text)) // a caller that is gone needs no answer
+	_, _ = w.Write([]byte(text)) // it fails only if the client is gone
 }
 
-// status answers what is known about the node and, through it, about its
-// region. Readiness may take a while to fail, so the members are asked meanwhile.
-func (o *opsServer) status(w http.ResponseWriter, r *http.Request) {
-	answer := cli.OpsStatus{Version: cli.Version(), Status: o.before.Load(), Members: []protocol.MemberStatus{}}
+// handleStatus responds with the status of the node and of its region's members. The readiness check can take a while
+// to fail, so the members are queried concurrently with it.
+func (o *opsServer) handleStatus(w http.ResponseWriter, r *http.Request) {
+	response := cli.OpsStatus{Version: cli.Version(), Status: o.startupStatus.Load(), Members: []protocol.MemberStatus{}}
 	var wg sync.WaitGroup
-	if n := o.reported.Load(); n != nil {
+	if n := o.statusNode.Load(); n != nil {
 		status := (*n).Status()
-		answer.Status = &status
-		wg.Go(func() { askMembers(r.Context(), &answer, *n) })
+		response.Status = &status
+		wg.Go(func() { addMembers(r.Context(), &response, *n) })
 	}
-	if ask := o.rootUse.Load(); ask != nil {
-		wg.Go(func() { answer.Root = (*ask)(r.Context()) })
+	if query := o.rootUse.Load(); query != nil {
+		wg.Go(func() { response.Root = (*query)(r.Context()) })
 	}
-	notReady := o.notReady(r.Context())
+	notReady := o.checkReady(r.Context())
 	wg.Wait()
-	answer.Ready = notReady == nil
+	response.Ready = notReady == nil
 	if notReady != nil {
-		answer.NotReady = notReady.Error()
+		response.NotReady = notReady.Error()
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	_ = json.NewEncoder(w).Encode(answer) // a caller that is gone needs no answer
+	_ = json.NewEncoder(w).Encode(response) // it fails only if the client is gone
 }
 
-func askMembers(ctx context.Context, o *cli.OpsStatus, n opsNode) {
+// addMembers adds the status of the region's members to response, and the error if the query fails.
+func addMembers(ctx context.Context, response *cli.OpsStatus, n opsNode) {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	members, err := n.Members(ctx)
 	if err != nil {
-		o.Error = err.Error()
+		response.Error = err.Error()
 	}
-	o.Members = append(o.Members, members...)
+	response.Members = append(response.Members, members...)
 }
 
 // pprofHandler serves Go's profiles.

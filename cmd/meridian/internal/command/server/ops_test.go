@@ -58,10 +58,10 @@ func TestOpsAnswers(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			o := &opsServer{}
 			if tt.node != nil {
-				o.serve(tt.node)
+				o.setOpenNode(tt.node)
 			}
 			if tt.draining {
-				o.draining()
+				o.setStopping()
 			}
 			got := httptest.NewRecorder()
 			o.handler(newRegistry()).ServeHTTP(got, httptest.NewRequest(http.MethodGet, tt.path, nil))
@@ -87,7 +87,7 @@ func TestOpsStatus(t *testing.T) {
 	if a := ask(); a.Ready || a.NotReady == "" || a.Status != nil || a.Members == nil {
 		t.Errorf("before the node is open: %+v", a)
 	}
-	o.serve(&fakeNode{status: protocol.NodeStatus{NodeID: "n1", Role: "leader", Healthy: true}})
+	o.setOpenNode(&fakeNode{status: protocol.NodeStatus{NodeID: "n1", Role: "leader", Healthy: true}})
 	if a := ask(); !a.Ready || a.Status == nil || a.Status.Role != "leader" || a.Error != "nobody answers" {
 		t.Errorf("with a node: %+v", a)
 	}

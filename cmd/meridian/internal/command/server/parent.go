@@ -10,26 +10,26 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// watchParent ends the context when the process that started this one, and
-// gave it a pipe for that, is gone. Only `meridian dev` and the like do so.
+// watchParent returns a context that is canceled when the parent process exits. This works only if the parent passed a
+// pipe for the purpose, as `meridian dev` and the tests do; otherwise ctx is returned unchanged.
 func (s *server) watchParent(ctx context.Context) context.Context {
-	pipe := parentPipe(os.Getenv(devregion.ParentPipe))
+	pipe := openParentPipe(os.Getenv(devregion.ParentPipe))
 	if pipe == nil {
 		return ctx
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	// It ends with the process or the pipe: nothing waits for it.
+	// The goroutine is not waited for: it runs until the pipe closes or the process exits.
 	go func() {
-		_, _ = pipe.Read(make([]byte, 1)) // nothing is ever written: it returns at the end
+		_, _ = pipe.Read(make([]byte, 1)) // the parent never writes, so this returns at EOF
 		s.log.Warn("Whoever started this server is gone; it stops.", "event", "parent_gone")
 		cancel()
 	}()
 	return ctx
 }
 
-// parentPipe opens the pipe that FD:INODE names, nil if that is not it: a
-// server started again by hand has the variable, but not the pipe.
-func parentPipe(text string) *os.File {
+// openParentPipe opens the inherited pipe that text describes as FD:INODE. It returns nil if the descriptor is not that
+// pipe, as when a server that was restarted by hand has the environment variable but not the pipe.
+func openParentPipe(text string) *os.File {
 	fdText, inodeText, ok := strings.Cut(text, ":")
 	fd, fdErr := strconv.Atoi(fdText)
 	inode, inodeErr := strconv.ParseUint(inodeText, 10, 64)

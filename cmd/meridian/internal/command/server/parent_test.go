@@ -19,11 +19,11 @@ func TestParentPipeIsKnownByItsInode(t *testing.T) {
 		t.Fatal(err)
 	}
 	inode := info.Sys().(*syscall.Stat_t).Ino
-	fd, err := syscall.Dup(int(r.Fd())) // parentPipe takes it over
+	fd, err := syscall.Dup(int(r.Fd())) // openParentPipe takes it over
 	if err != nil {
 		t.Fatal(err)
 	}
-	pipe := parentPipe(fmt.Sprintf("%d:%d", fd, inode))
+	pipe := openParentPipe(fmt.Sprintf("%d:%d", fd, inode))
 	if pipe == nil {
 		t.Fatal("the pipe is not taken")
 	}
@@ -40,7 +40,7 @@ func TestParentPipeIsKnownByItsInode(t *testing.T) {
 		fmt.Sprintf("%d:%d", file.Fd(), inode),
 		fmt.Sprintf("9999:%d", inode), // not open
 	} {
-		if p := parentPipe(text); p != nil {
+		if p := openParentPipe(text); p != nil {
 			t.Errorf("%q is taken for the pipe", text)
 		}
 	}

@@ -10,37 +10,41 @@ import (
 	"meridian/store"
 )
 
-// exitRefused is how a server that systemd runs ends when each further start would end the same way: the unit names it in
-// RestartPreventExitStatus=. It is EX_CONFIG of sysexits.h, and `systemctl status` calls it CONFIG. Whoever starts a server by
-// hand gets the codes of every verb: 2 would not do for the unit, as Go ends with it after a panic.
-const exitRefused = 78
+// exitPermanentFailure is the exit code under systemd when a restart would fail in the same way. The unit lists it in
+// RestartPreventExitStatus=. It is EX_CONFIG from sysexits.h, which `systemctl status` shows as CONFIG. A server that
+// is started by hand uses the ordinary exit codes. The usage code 2 would not work for the unit, because Go also exits
+// with 2 after a panic.
+const exitPermanentFailure = 78
 
-// lastingRefusals are the reasons for which a node refuses its data folder until somebody does something about it.
-var lastingRefusals = []error{
-	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy, cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
-	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack, store.ErrFeatureLevel, store.ErrUnknownCommand,
+// permanentErrors are the errors with which a node rejects its data directory until an operator intervenes.
+var permanentErrors = []error{
+	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy,
+	cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
+	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack,
+	store.ErrFeatureLevel, store.ErrUnknownCommand,
 }
 
-// misconfigured is an error that lies in the configuration or in a file that it names.
-type misconfigured struct{ error }
+// configError marks an error in the configuration or in a file that the configuration names.
+type configError struct{ error }
 
-func (m misconfigured) Unwrap() error { return m.error }
+func (m configError) Unwrap() error { return m.error }
 
-// lasts says whether the next start would fail as this one did.
-func lasts(err error) bool {
-	return errors.As(err, new(misconfigured)) || slices.ContainsFunc(lastingRefusals, func(r error) bool { return errors.Is(err, r) })
+// isPermanent reports whether a restart would fail with the same error.
+func isPermanent(err error) bool {
+	return errors.As(err, new(configError)) ||
+		slices.ContainsFunc(permanentErrors, func(target error) bool { return errors.Is(err, target) })
 }
 
-// exitOfServer is the exit code of a server that ends with an error.
-func exitOfServer(err error) int {
-	if lasts(err) && supervised() {
-		return exitRefused
+// exitCode returns the exit code for a server that fails with err.
+func exitCode(err error) int {
+	if isPermanent(err) && isUnderSystemd() {
+		return exitPermanentFailure
 	}
 	return cli.ExitOf(err)
 }
 
-// checkCertificates reads the certificates that the configuration names, before anything waits for another node. What is
-// wrong with one may pass: it is renewed, or the host's clock is set.
+// checkCertificates checks the configured certificates before the server waits for other nodes. Its error is not
+// permanent, because the certificate may be renewed or the host's clock corrected.
 func checkCertificates(l *config.Loaded) error {
 	if problems := certificateProblems(l); len(problems) > 0 {
 		return problems
@@ -48,8 +52,9 @@ func checkCertificates(l *config.Loaded) error {
 	return nil
 }
 
-// refuseConfiguration ends a start for a mistake in the configuration.
-func refuseConfiguration(err error) error {
-	err = misconfigured{err}
-	return cli.Fail(exitOfServer(err), errors.Join(err, notify(failedStatus(err))))
+// failOnConfigError reports a configuration that could not be loaded to systemd, and returns the error with its exit
+// code.
+func failOnConfigError(err error) error {
+	err = configError{err}
+	return cli.Fail(exitCode(err), errors.Join(err, sdNotify(failedStatus(err))))
 }

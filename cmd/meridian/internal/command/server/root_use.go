@@ -10,14 +10,20 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// rootUse asks all members when an access key of the root last signed a request; nil if none tells.
-func rootUse(ctx context.Context, recall func(context.Context, cluster.Topic, []byte) []cluster.Recalled, ids []string) *cli.RootUse {
+// queryRootUse asks all members when any of the given root access keys last signed a request. The result lists the
+// members that did not respond, and is nil if no member has the information.
+func queryRootUse(
+	ctx context.Context,
+	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.Recalled,
+	ids []string,
+) *cli.RootUse {
 	var use cli.RootUse
 	for _, id := range ids {
-		question, _ := json.Marshal(access.Question{AccessKeyID: id}) // texts can't fail
-		for _, r := range recall(ctx, access.Topic, question) {
+		request, _ := json.Marshal(access.Question{AccessKeyID: id}) // marshaling strings cannot fail
+		for _, r := range queryMembers(ctx, access.Topic, request) {
 			var a access.Answer
-			if (r.Err != nil || json.Unmarshal(r.Answer, &a) != nil) && !slices.Contains(use.SilentNodes, r.Node) {
+			failed := r.Err != nil || json.Unmarshal(r.Answer, &a) != nil
+			if failed && !slices.Contains(use.SilentNodes, r.Node) {
 				use.SilentNodes = append(use.SilentNodes, r.Node)
 			}
 			if a.LastUsed.After(use.LastUsed) {

@@ -29,11 +29,11 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		return append(all, cluster.Recalled{Node: "n4", Err: errors.New("down")})
 	}
 	want := &cli.RootUse{LastUsed: at(5), KnownSince: at(2), SilentNodes: []string{"n4"}}
-	if diff := cmp.Diff(want, rootUse(t.Context(), recall, []string{"root"})); diff != "" {
+	if diff := cmp.Diff(want, queryRootUse(t.Context(), recall, []string{"root"})); diff != "" {
 		t.Error(diff)
 	}
 	memories = nil
-	if got := rootUse(t.Context(), recall, []string{"root"}); got != nil {
+	if got := queryRootUse(t.Context(), recall, []string{"root"}); got != nil {
 		t.Errorf("nobody answered, and it says %+v", got)
 	}
 }

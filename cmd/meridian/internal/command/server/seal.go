@@ -12,24 +12,25 @@ import (
 	"meridian/crypto/seal"
 )
 
-// openSeal returns the provider of the root key. A root key file that is missing
-// leaves the node sealed, not stopped: it replicates, and the file is tried again
-// whenever the node tries to unseal. A file that is there but must not be used,
-// such as one that others can read, is an error.
+// openSeal returns the provider of the root key. A missing root key file is not an error: the node starts sealed,
+// replicates, and looks for the file on every attempt to unseal. A file that exists but must not be used, for example
+// because other users can read it, is an error.
 func openSeal(cfg config.Seal, log *slog.Logger) (seal.Provider, error) {
 	p, err := seal.OpenFile(cfg.Path)
 	switch {
 	case err == nil:
 		return rootKeyFile(cfg.Path), p.Close()
 	case errors.Is(err, fs.ErrNotExist):
-		log.Error("The root key is missing: the node is sealed until it is there. Copy the region's root.key here; make one (meridian seal keygen) only on the first machine of a new region.", "event", "seal_missing", "path", cfg.Path)
+		log.Error("The root key is missing: the node is sealed until it is there. Copy the region's root.key here; "+
+			"make one (meridian seal keygen) only on the first machine of a new region.",
+			"event", "seal_missing", "path", cfg.Path)
 		return rootKeyFile(cfg.Path), nil
 	}
 	return nil, fmt.Errorf("seal.path: %w", err)
 }
 
-// rootKeyFile is a root key that is read from its file whenever it is needed,
-// which is seldom: what lies there counts, and it is not in memory meanwhile.
+// rootKeyFile is a seal.Provider that reads the root key from this path on every use, which is rare. The file's current
+// content therefore always applies, and the key is not in memory between uses.
 type rootKeyFile string
 
 // Name implements seal.Provider.

@@ -25,7 +25,7 @@ import (
 	"meridian/store"
 )
 
-// NewCommand is `meridian server`.
+// NewCommand returns the `meridian server` command.
 func NewCommand() *cobra.Command {
 	var flags cli.ConfigFlags
 	var restored bool
@@ -60,136 +60,163 @@ when another start would end the same way.`,
 					return err
 				}
 			}
-			return loadAndRun(c.Context(), &flags, restored, c.ErrOrStderr())
+			return runDaemon(c.Context(), Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()})
 		},
 	}
 	flags.AddTo(c)
-	c.Flags().BoolVar(&restored, "restored", false, "go on with an old disk without the voters that are away; what only they have is lost")
+	c.Flags().BoolVar(&restored, "restored", false,
+		"go on with an old disk without the voters that are away; what only they have is lost")
 	return c
 }
 
-// Run is `meridian server --config FILE` within another verb, until ctx ends.
+// Run does the work of `meridian server --config FILE` on behalf of another command, until ctx is done.
 func Run(ctx context.Context, file string, log io.Writer) error {
 	flags := &cli.ConfigFlags{File: file}
-	if cli.IsTerminal(log) { // what that verb prints must not scroll away
+	if cli.IsTerminal(log) { // keep the calling command's output from scrolling away
 		flags.Set = []string{"log.level=warn"}
 	}
-	return loadAndRun(ctx, flags, false, log)
+	return runDaemon(ctx, Options{LoadConfig: flags.Load, Log: log})
 }
 
-func loadAndRun(ctx context.Context, flags *cli.ConfigFlags, restored bool, log io.Writer) error {
+// Options are the parameters of Run.
+type Options struct {
+	// LoadConfig reads the configuration. It is called at the start and on every SIGHUP.
+	LoadConfig func() (*config.Loaded, error)
+	// Restored lets a node whose disk was rolled back continue with a majority instead of all voters.
+	Restored bool
+	// Log receives the server's log.
+	Log io.Writer
+}
+
+// Run runs one node until ctx is done or the process gets SIGINT or SIGTERM, and then shuts it down gracefully.
+// It changes process-wide state: signal handling, memory protection and the garbage collector's settings. If the
+// node hits a fatal error while it runs, the process exits and Run does not return.
+func runDaemon(ctx context.Context, opts Options) error {
 	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP) // before anything else: it would end the process
+	signal.Notify(hangup, syscall.SIGHUP) // first of all, because an unhandled SIGHUP kills the process
 	defer signal.Stop(hangup)
-	l, err := flags.Load()
+	l, err := opts.LoadConfig()
 	if err != nil {
-		return refuseConfiguration(err)
+		return failOnConfigError(err)
 	}
 	ctx, stop := cli.Interruptible(ctx)
 	defer stop()
-	return runServer(ctx, l, flags, restored, hangup, log)
+	return runServer(ctx, l, opts, hangup)
 }
 
 // server is one running node with its listeners.
 type server struct {
-	cfg       *config.Config
-	reloading sync.Mutex // guards what reload changes in cfg
-	restored  bool       // --restored
-	log       *slog.Logger
-	// flushLog waits a moment until the log is written; no line comes after it.
+	cfg        *config.Config
+	cfgMu      sync.Mutex // guards the fields of cfg that reload changes
+	loadConfig func() (*config.Loaded, error)
+	restored   bool // see Options.Restored
+	log        *slog.Logger
+	// flushLog waits briefly for the log to be written. Later records are discarded.
 	flushLog func()
 	level    *slog.LevelVar
 	metrics  *prometheus.Registry
 	ops      *opsServer
 
-	supervisor supervisor
-	serving    atomic.Bool      // the API is
-	hangup     <-chan os.Signal // SIGHUP
+	systemd systemdNotifier
+	serving atomic.Bool      // the API listeners are being served
+	hangup  <-chan os.Signal // SIGHUP
 
 	node           *cluster.Node
-	audit          *audit.Recorder // nil: off
+	audit          *audit.Recorder // nil if audit.trail is off
 	identities     *access.Identities
 	rootKeysDigest atomic.Pointer[[]byte]
 	api            *api.Server
-	certificate    *certificate // nil without a TLS listener
-	bound          bound
-	listeners      []*listener
+	certificate    *apiCertificate // nil without a TLS listener
+	sockets        boundSockets
+	listeners      []*apiListener
 }
 
-// runServer runs a node until ctx ends, then stops it in order. It writes its
-// log to w, why it failed too: then the error that it returns has no text.
-func runServer(ctx context.Context, l *config.Loaded, flags *cli.ConfigFlags, restored bool, hangup <-chan os.Signal, w io.Writer) error {
-	s := &server{cfg: &l.Config, restored: restored, level: new(slog.LevelVar), metrics: newRegistry(), hangup: hangup}
-	s.level.Set(logLevel(s.cfg.Log.Level))
-	queue := newLogQueue(w)
+// runServer sets up logging and runs the server until ctx is done. Unless the log goes to a terminal, a failure is
+// written to the log and the returned error carries only the exit code.
+func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-chan os.Signal) error {
+	s := &server{
+		cfg:        &l.Config,
+		loadConfig: opts.LoadConfig,
+		restored:   opts.Restored,
+		level:      new(slog.LevelVar),
+		metrics:    newRegistry(),
+		hangup:     hangup,
+	}
+	s.level.Set(parseLogLevel(s.cfg.Log.Level))
+	queue := newLogQueue(opts.Log)
 	defer queue.Close()
 	s.flushLog = queue.Close
-	signal.Ignore(syscall.SIGPIPE) // a reader of the log that goes away ends nothing
+	signal.Ignore(syscall.SIGPIPE) // losing the reader of the log must not kill the server
 	s.log = newLogger(queue, s.cfg.Log.Format, s.level, "region", s.cfg.Region.ID, "node", s.cfg.Node.ID)
-	s.supervisor.log = s.log
-	s.log.Info("The server starts.", "event", "server_starting", "version", cli.Version(), "build", cli.ThisBuild(), "pid", os.Getpid())
+	s.systemd.log = s.log
+	s.log.Info("The server starts.",
+		"event", "server_starting", "version", cli.Version(), "build", cli.ThisBuild(), "pid", os.Getpid())
 
 	err := checkCertificates(l)
 	if err == nil {
-		err = s.run(ctx, flags)
+		err = s.run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.supervisor.failed(err)
-		if cli.IsTerminal(w) {
-			return err // whoever sits there gets the line that every verb ends with
+		s.systemd.notifyFailed(err)
+		if cli.IsTerminal(opts.Log) {
+			return err // printed like the error of any other command
 		}
 		s.log.Error("The server failed.", "event", "server_failed", "error", joinLines(err))
-		return cli.Fail(exitOfServer(err), nil)
+		return cli.Fail(exitCode(err), nil)
 	}
 	s.log.Info("The server has stopped.", "event", "server_stopped")
 	return nil
 }
 
-func (s *server) run(ctx context.Context, flags *cli.ConfigFlags) (err error) {
+// run starts the server's parts in order, serves until ctx is done, and stops the parts in reverse order.
+func (s *server) run(ctx context.Context) (err error) {
 	s.prepareProcess()
 	ctx = s.watchParent(ctx)
 
-	// Everything that the configuration can have wrong comes before the node,
-	// which may wait long for the others.
+	// Every step that can fail because of the configuration comes before the node is opened, since opening may wait a
+	// long time for the other nodes.
 	s.ops, err = startOps(s.cfg.Listen, s.metrics, s.log)
 	if err != nil {
 		return err
 	}
 	defer s.ops.Close()
-	s.ops.describe(s.formingStatus())
-	defer s.announcing(ctx)()
-	defer s.bound.Close()
+	s.ops.setStartupStatus(s.formingStatus())
+	stopReporting := s.startReportingReadiness(ctx)
+	defer stopReporting()
+	defer s.sockets.Close()
 	if err := s.bind(); err != nil {
 		return err
 	}
-	if err := s.readRootKey(); err != nil {
-		return misconfigured{err}
+	if err := s.loadRootAccessKeys(); err != nil {
+		return configError{err}
 	}
 
-	sealed, err := openSeal(s.cfg.Seal, s.log)
+	sealProvider, err := openSeal(s.cfg.Seal, s.log)
 	if err != nil {
-		return misconfigured{err}
+		return configError{err}
 	}
-	defer sealed.Close()
+	defer sealProvider.Close()
 
-	s.audit = s.newRecorder()
-	defer s.closeTrail()
-	s.node, err = cluster.Open(ctx, s.clusterConfig(sealed))
+	s.audit = s.newAuditRecorder()
+	defer s.closeAuditLog()
+	s.node, err = cluster.Open(ctx, s.clusterConfig(sealProvider))
 	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
-	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse { return rootUse(ctx, s.node.Recall, s.identities.IDs()) }))
-	s.ops.serve(s.node)
+	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse {
+		return queryRootUse(ctx, s.node.Recall, s.identities.IDs())
+	}))
+	s.ops.setOpenNode(s.node)
 	defer func() { err = errors.Join(err, s.stop()) }()
 
 	if err := s.openAPI(); err != nil {
 		return err
 	}
-	return s.serve(ctx, flags)
+	return s.serve(ctx)
 }
 
-// serve answers until ctx ends or a listener fails.
-func (s *server) serve(ctx context.Context, flags *cli.ConfigFlags) error {
+// serve serves the API and handles SIGHUP until ctx is done or a listener fails. It then drains the listeners.
+func (s *server) serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	background := new(sync.WaitGroup)
 	defer background.Wait()
@@ -204,7 +231,8 @@ func (s *server) serve(ctx context.Context, flags *cli.ConfigFlags) error {
 	if s.certificate != nil {
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {
-				s.log.Warn("Changes of certificates go unseen; SIGHUP reloads too.", "event", "certificate_watch_failed", "error", err.Error())
+				s.log.Warn("Changes of certificates go unseen; SIGHUP reloads too.",
+					"event", "certificate_watch_failed", "error", err.Error())
 			}
 		})
 	}
@@ -220,15 +248,15 @@ func (s *server) serve(ctx context.Context, flags *cli.ConfigFlags) error {
 				return err
 			}
 		case <-s.hangup:
-			s.reload(flags)
+			s.reload()
 		}
 	}
 }
 
-// drain stops taking requests and lets those that run end.
+// drain stops accepting requests and waits for those in flight, for at most shutdown.grace.
 func (s *server) drain() {
-	s.ops.draining()
-	s.supervisor.stopping()
+	s.ops.setStopping()
+	s.systemd.notifyStopping()
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
 	defer cancel()
 	s.api.Drain()
@@ -236,25 +264,26 @@ func (s *server) drain() {
 	for _, l := range s.listeners {
 		group.Go(func() {
 			if err := l.Shutdown(ctx); err != nil {
-				s.log.Warn("Requests were cut off.", "event", "drain_incomplete", "listener", l.name, "error", err.Error())
+				s.log.Warn("Requests were cut off.",
+					"event", "drain_incomplete", "listener", l.name, "error", err.Error())
 			}
 		})
 	}
 	group.Wait()
 }
 
-// stop hands the node over and closes it, once nothing uses it: a leader that
-// hands over while its own clients still write makes all writes wait longer.
+// stop shuts the node down, which transfers leadership, and closes the API. It must run after drain: if a leader hands
+// over while its own clients are still writing, all writes wait longer.
 func (s *server) stop() error {
-	s.ops.draining()
+	s.ops.setStopping()
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
 	defer cancel()
-	mayGoBack := s.node.Status().FeatureLevel == store.FirstFeatureLevel
+	canDowngrade := s.node.Status().FeatureLevel == store.FirstFeatureLevel
 	s.audit.Publish(ctx)
 	err := s.node.Shutdown(ctx)
 	switch {
 	case s.api == nil:
-	case mayGoBack:
+	case canDowngrade:
 		s.api.CloseForOlder()
 	default:
 		s.api.Close()

@@ -8,21 +8,23 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// swapInUse answers the swap devices to which this process's memory could be
-// written, nil if there are none or its cgroup forbids it.
+// swapInUse returns the swap devices that this process's memory could be written to. It returns nil if there are none
+// or the process's cgroup forbids swapping.
 func swapInUse() []string {
 	if limit, err := cli.ReadCgroup("memory.swap.max"); err == nil && limit == "0" {
 		return nil
 	}
 	f, err := os.Open("/proc/swaps")
 	if err != nil {
-		return nil // no /proc: nothing is known
+		return nil // unknown without /proc
 	}
 	defer f.Close()
 	var devices []string
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
-		if device, _, _ := strings.Cut(lines.Text(), " "); device != "" && device != "Filename" && !strings.HasPrefix(device, "Filename\t") {
+		device, _, _ := strings.Cut(lines.Text(), " ")
+		isHeader := device == "Filename" || strings.HasPrefix(device, "Filename\t")
+		if device != "" && !isHeader {
 			devices = append(devices, device)
 		}
 	}

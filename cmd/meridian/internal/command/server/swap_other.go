@@ -2,5 +2,5 @@
 
 package server
 
-// swapInUse is known on Linux only.
+// swapInUse returns nil: swap is detected only on Linux.
 func swapInUse() []string { return nil }
