@@ -1,27 +1,13 @@
 package server
 
 import (
-	"cmp"
-	"crypto/x509"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"syscall"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
-	"meridian/cluster"
-	"meridian/cluster/access"
-	"meridian/cluster/authority"
-	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
-	"meridian/store/bounded"
-	"meridian/store/textfile"
+	"meridian/cmd/meridian/internal/daemon"
 )
 
 // NewConfigCommand returns the `meridian config` command.
@@ -55,7 +41,7 @@ place. Nothing is changed.`,
 			if err != nil {
 				return err
 			}
-			if err := CheckFiles(l); err != nil {
+			if err := daemon.CheckFiles(l); err != nil {
 				return err
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", flags.File)
@@ -99,117 +85,4 @@ func newConfigShowCommand() *cobra.Command {
 	c.Flags().BoolVar(&defaults, "defaults", false, "every key with its default and what it is for")
 	c.Flags().BoolVar(&origin, "origin", false, "beside each value, where it came from")
 	return c
-}
-
-// CheckFiles checks the certificates, secrets, root key and data directory that the configuration names, without
-// changing them. It returns all mistakes together as config.Problems.
-func CheckFiles(l *config.Loaded) error {
-	problems := certificateProblems(l)
-	report := problemReporter(l, &problems)
-	cfg := &l.Config
-	report("access.root.secret", checkSecret(cfg.Access.Root.Secret))
-	report("access.root.previous.secret", checkSecret(cfg.Access.Root.Previous.Secret))
-	provider, err := seal.OpenFile(cfg.Seal.Path)
-	if err == nil {
-		err = provider.Close()
-	}
-	report("seal.path", err)
-	report("node.data", checkDataDir(cfg.Node.Data))
-	if len(cfg.Bootstrap.Voters) == 0 {
-		report("bootstrap.voters", cluster.NeedLog(cfg.Node.Data))
-	}
-	if len(problems) > 0 {
-		return problems
-	}
-	return nil
-}
-
-// checkSecret checks that the secret can be read and is acceptable. An empty reference passes.
-func checkSecret(ref config.SecretRef) error {
-	if ref == "" {
-		return nil
-	}
-	secret, err := ref.Read(os.LookupEnv)
-	defer secret.Wipe()
-	return cmp.Or(err, access.CheckSecret(secret))
-}
-
-// problemReporter returns a function that appends a non-nil error to problems, along with the place where the setting
-// at path was defined.
-func problemReporter(l *config.Loaded, problems *config.Problems) func(path string, err error) {
-	return func(path string, err error) {
-		if err != nil {
-			*problems = append(*problems, config.Problem{Where: l.Origin(path), Text: path + ": " + err.Error()})
-		}
-	}
-}
-
-// certificateProblems checks the API and cluster certificates that the configuration names.
-func certificateProblems(l *config.Loaded) (problems config.Problems) {
-	report := problemReporter(l, &problems)
-	cfg := &l.Config
-	if cfg.Listen.API.Address != "" {
-		renewsAPI := authority.Renews(cfg.Node.Data, authority.API)
-		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, renewsAPI))
-	}
-	renews := authority.Renews(cfg.Node.Data, authority.Nodes)
-	pairErr := checkPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key, renews)
-	caErr := checkCA(cfg.Listen.Cluster.TLS.CA)
-	report("listen.cluster.tls.cert", pairErr)
-	report("listen.cluster.tls.ca", caErr)
-	if pairErr == nil && caErr == nil && !renews {
-		report("listen.cluster.tls.cert", clustertransport.CheckCertificate(clustertransport.Config{
-			Region:   cfg.Region.ID,
-			NodeID:   cfg.Node.ID,
-			CertFile: cfg.Listen.Cluster.TLS.Cert,
-			KeyFile:  cfg.Listen.Cluster.TLS.Key,
-			CAFile:   cfg.Listen.Cluster.TLS.CA,
-		}))
-	}
-	return problems
-}
-
-// checkPair checks that a certificate and its key can be loaded. An expired certificate is an error unless the node
-// renews it by itself.
-func checkPair(certFile, keyFile string, renews bool) error {
-	pair, err := clustertransport.LoadPair(certFile, keyFile)
-	if err != nil || renews {
-		return err
-	}
-	return checkNotExpired(certFile, &pair)
-}
-
-func checkCA(path string) error {
-	text, err := textfile.ReadFile(path, bounded.Settings)
-	if err != nil {
-		return err
-	}
-	if !x509.NewCertPool().AppendCertsFromPEM(text) {
-		return fmt.Errorf("%s holds no PEM certificate", path)
-	}
-	return nil
-}
-
-// checkDataDir checks that path is a writable directory or, if it does not exist yet, that its nearest existing
-// ancestor is.
-func checkDataDir(path string) error {
-	info, err := os.Stat(path)
-	existing := path
-	for errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing) {
-		existing = filepath.Dir(existing)
-		info, err = os.Stat(existing)
-	}
-	switch {
-	case errors.Is(err, syscall.ENOTDIR):
-		return fmt.Errorf("%s cannot be made: %s is not a folder", path, filepath.Dir(existing))
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder", existing)
-	case unix.Access(existing, unix.W_OK|unix.X_OK) == nil:
-		return nil
-	case existing == path:
-		return fmt.Errorf("%s cannot be written to by this user", path)
-	}
-	return fmt.Errorf("%s cannot be made: %s cannot be written to by this user", path, existing)
 }

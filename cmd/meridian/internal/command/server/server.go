@@ -6,23 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
-	"os"
-	"os/signal"
-	"sync"
-	"sync/atomic"
-	"syscall"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"meridian/cluster"
-	"meridian/cluster/access"
-	"meridian/cluster/api"
-	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/config"
-	"meridian/store"
+	"meridian/cmd/meridian/internal/daemon"
 )
 
 // NewCommand returns the `meridian server` command.
@@ -60,7 +48,7 @@ when another start would end the same way.`,
 					return err
 				}
 			}
-			return runDaemon(c.Context(), Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()})
+			return daemon.Run(c.Context(), daemon.Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()})
 		},
 	}
 	flags.AddTo(c)
@@ -75,218 +63,5 @@ func Run(ctx context.Context, file string, log io.Writer) error {
 	if cli.IsTerminal(log) { // keep the calling command's output from scrolling away
 		flags.Set = []string{"log.level=warn"}
 	}
-	return runDaemon(ctx, Options{LoadConfig: flags.Load, Log: log})
-}
-
-// Options are the parameters of Run.
-type Options struct {
-	// LoadConfig reads the configuration. It is called at the start and on every SIGHUP.
-	LoadConfig func() (*config.Loaded, error)
-	// Restored lets a node whose disk was rolled back continue with a majority instead of all voters.
-	Restored bool
-	// Log receives the server's log.
-	Log io.Writer
-}
-
-// Run runs one node until ctx is done or the process gets SIGINT or SIGTERM, and then shuts it down gracefully.
-// It changes process-wide state: signal handling, memory protection and the garbage collector's settings. If the
-// node hits a fatal error while it runs, the process exits and Run does not return.
-func runDaemon(ctx context.Context, opts Options) error {
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP) // first of all, because an unhandled SIGHUP kills the process
-	defer signal.Stop(hangup)
-	l, err := opts.LoadConfig()
-	if err != nil {
-		return failOnConfigError(err)
-	}
-	ctx, stop := cli.Interruptible(ctx)
-	defer stop()
-	return runServer(ctx, l, opts, hangup)
-}
-
-// server is one running node with its listeners.
-type server struct {
-	cfg        *config.Config
-	cfgMu      sync.Mutex // guards the fields of cfg that reload changes
-	loadConfig func() (*config.Loaded, error)
-	restored   bool // see Options.Restored
-	log        *slog.Logger
-	// flushLog waits briefly for the log to be written. Later records are discarded.
-	flushLog func()
-	level    *slog.LevelVar
-	metrics  *prometheus.Registry
-	ops      *opsServer
-
-	systemd systemdNotifier
-	serving atomic.Bool      // the API listeners are being served
-	hangup  <-chan os.Signal // SIGHUP
-
-	node           *cluster.Node
-	audit          *audit.Recorder // nil if audit.trail is off
-	identities     *access.Identities
-	rootKeysDigest atomic.Pointer[[]byte]
-	api            *api.Server
-	certificate    *apiCertificate // nil without a TLS listener
-	sockets        boundSockets
-	listeners      []*apiListener
-}
-
-// runServer sets up logging and runs the server until ctx is done. Unless the log goes to a terminal, a failure is
-// written to the log and the returned error carries only the exit code.
-func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-chan os.Signal) error {
-	s := &server{
-		cfg:        &l.Config,
-		loadConfig: opts.LoadConfig,
-		restored:   opts.Restored,
-		level:      new(slog.LevelVar),
-		metrics:    newRegistry(),
-		hangup:     hangup,
-	}
-	s.level.Set(parseLogLevel(s.cfg.Log.Level))
-	queue := newLogQueue(opts.Log)
-	defer queue.Close()
-	s.flushLog = queue.Close
-	signal.Ignore(syscall.SIGPIPE) // losing the reader of the log must not kill the server
-	s.log = newLogger(queue, s.cfg.Log.Format, s.level, "region", s.cfg.Region.ID, "node", s.cfg.Node.ID)
-	s.systemd.log = s.log
-	s.log.Info("The server starts.",
-		"event", "server_starting", "version", cli.Version(), "build", cli.ThisBuild(), "pid", os.Getpid())
-
-	err := checkCertificates(l)
-	if err == nil {
-		err = s.run(ctx)
-	}
-	if err != nil && ctx.Err() == nil {
-		s.systemd.notifyFailed(err)
-		if cli.IsTerminal(opts.Log) {
-			return err // printed like the error of any other command
-		}
-		s.log.Error("The server failed.", "event", "server_failed", "error", joinLines(err))
-		return cli.Fail(exitCode(err), nil)
-	}
-	s.log.Info("The server has stopped.", "event", "server_stopped")
-	return nil
-}
-
-// run starts the server's parts in order, serves until ctx is done, and stops the parts in reverse order.
-func (s *server) run(ctx context.Context) (err error) {
-	s.prepareProcess()
-	ctx = s.watchParent(ctx)
-
-	// Every step that can fail because of the configuration comes before the node is opened, since opening may wait a
-	// long time for the other nodes.
-	s.ops, err = startOps(s.cfg.Listen, s.metrics, s.log)
-	if err != nil {
-		return err
-	}
-	defer s.ops.Close()
-	s.ops.setStartupStatus(s.formingStatus())
-	stopReporting := s.startReportingReadiness(ctx)
-	defer stopReporting()
-	defer s.sockets.Close()
-	if err := s.bind(); err != nil {
-		return err
-	}
-	if err := s.loadRootAccessKeys(); err != nil {
-		return configError{err}
-	}
-
-	sealProvider, err := openSeal(s.cfg.Seal, s.log)
-	if err != nil {
-		return configError{err}
-	}
-	defer sealProvider.Close()
-
-	s.audit = s.newAuditRecorder()
-	defer s.closeAuditLog()
-	s.node, err = cluster.Open(ctx, s.clusterConfig(sealProvider))
-	if err != nil {
-		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
-	}
-	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse {
-		return queryRootUse(ctx, s.node.Recall, s.identities.IDs())
-	}))
-	s.ops.setOpenNode(s.node)
-	defer func() { err = errors.Join(err, s.stop()) }()
-
-	if err := s.openAPI(); err != nil {
-		return err
-	}
-	return s.serve(ctx)
-}
-
-// serve serves the API and handles SIGHUP until ctx is done or a listener fails. It then drains the listeners.
-func (s *server) serve(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	background := new(sync.WaitGroup)
-	defer background.Wait()
-	defer cancel()
-
-	failed := make(chan error, len(s.listeners))
-	for _, l := range s.listeners {
-		background.Go(func() { failed <- l.serve() })
-		s.log.Info("The API is served.", "event", "listening", "listener", l.name, "address", l.Addr().String())
-	}
-	s.serving.Store(true)
-	if s.certificate != nil {
-		background.Go(func() {
-			if err := s.certificate.Watch(ctx); err != nil {
-				s.log.Warn("Changes of certificates go unseen; SIGHUP reloads too.",
-					"event", "certificate_watch_failed", "error", err.Error())
-			}
-		})
-	}
-	for {
-		select {
-		case <-ctx.Done():
-			s.log.Info("The server stops.", "event", "server_stopping")
-			s.drain()
-			return nil
-		case err := <-failed:
-			if err != nil {
-				s.drain()
-				return err
-			}
-		case <-s.hangup:
-			s.reload()
-		}
-	}
-}
-
-// drain stops accepting requests and waits for those in flight, for at most shutdown.grace.
-func (s *server) drain() {
-	s.ops.setStopping()
-	s.systemd.notifyStopping()
-	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
-	defer cancel()
-	s.api.Drain()
-	group := new(sync.WaitGroup)
-	for _, l := range s.listeners {
-		group.Go(func() {
-			if err := l.Shutdown(ctx); err != nil {
-				s.log.Warn("Requests were cut off.",
-					"event", "drain_incomplete", "listener", l.name, "error", err.Error())
-			}
-		})
-	}
-	group.Wait()
-}
-
-// stop shuts the node down, which transfers leadership, and closes the API. It must run after drain: if a leader hands
-// over while its own clients are still writing, all writes wait longer.
-func (s *server) stop() error {
-	s.ops.setStopping()
-	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
-	defer cancel()
-	canDowngrade := s.node.Status().FeatureLevel == store.FirstFeatureLevel
-	s.audit.Publish(ctx)
-	err := s.node.Shutdown(ctx)
-	switch {
-	case s.api == nil:
-	case canDowngrade:
-		s.api.CloseForOlder()
-	default:
-		s.api.Close()
-	}
-	return err
+	return daemon.Run(ctx, daemon.Options{LoadConfig: flags.Load, Log: log})
 }

@@ -1,0 +1,124 @@
+package daemon
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
+	"meridian/cmd/meridian/internal/config"
+)
+
+// peerRegions converts the peers and export settings into the API's description of the trusted regions.
+func peerRegions(cfg *config.Config) actions.Peers {
+	peers := actions.Peers{ExportToAny: cfg.Export.Allow == config.ExportAny}
+	for _, p := range cfg.Peers {
+		peers.Regions = append(peers.Regions, p.Region)
+		hashes, _ := p.TransportKeyHashes() // validated when the configuration was loaded
+		peers.Pinned = append(peers.Pinned, hashes...)
+	}
+	return peers
+}
+
+// localHostNames returns the sorted host names that clients may use for this node: the configured names, the machine's
+// host name and the names in the listen addresses.
+func localHostNames(configured []string, addresses ...string) []string {
+	names := slices.Clone(configured)
+	if name, err := os.Hostname(); err == nil {
+		names = append(names, name)
+	}
+	for _, address := range addresses {
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			continue // the address is empty: the listener is off
+		}
+		ip := net.ParseIP(host)
+		switch {
+		case host == "" || ip != nil && (ip.IsLoopback() || ip.IsUnspecified()):
+			names = append(names, "localhost")
+		case ip == nil:
+			names = append(names, strings.ToLower(host))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// openAPI creates the API server and starts listening on its ports. Connections are accepted later, by serve.
+func (s *server) openAPI() (err error) {
+	cfg := s.cfg
+	connections, err := s.maxAPIConnections()
+	if err != nil {
+		return err
+	}
+	s.api, err = api.New(api.Config{
+		Backend:    s.node,
+		RegionID:   cfg.Region.ID,
+		Account:    cfg.Region.Account,
+		NodeID:     cfg.Node.ID,
+		Peers:      peerRegions(cfg),
+		Identities: s.identities,
+		Audit:      s.audit,
+		Limits: api.Limits{
+			Keys:                  cfg.Limits.Keys,
+			Aliases:               cfg.Limits.Aliases,
+			Plaintext:             cfg.Limits.Plaintext,
+			NoncesPerKey:          cfg.Limits.NoncesPerKey,
+			ConnectionsPerAddress: cfg.Limits.Connections,
+			Connections:           connections,
+			RequestMemory:         int(cfg.Limits.RequestMemory),
+			KeyVersions:           cfg.Limits.KeyVersions,
+			// In the configuration zero means no limit, but to the API it means the default.
+			VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1),
+		},
+		Hosts:        localHostNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
+		NonceFile:    filepath.Join(cfg.Node.Data, "seen-nonces"),
+		LastUsedFile: filepath.Join(cfg.Node.Data, "last-used"),
+		UsageFile:    filepath.Join(cfg.Node.Data, "usage.db"),
+		Process:      s.node.Process(),
+		FirstStart:   s.node.FirstStart(),
+		Restored:     s.node.Restored(),
+		Logger:       s.log,
+		Metrics:      s.metrics,
+	})
+	if err != nil {
+		return err
+	}
+	s.waitForAPIReady()
+	if l := s.sockets.api; l != nil {
+		if err := s.listen("api", l, s.certificate.TLSConfig(), cfg.Listen.API.Proxies); err != nil {
+			return err
+		}
+	}
+	if l := s.sockets.http; l != nil {
+		return s.listen("http", l, nil, cfg.Listen.HTTP.Proxies)
+	}
+	return nil
+}
+
+// waitForAPIReady waits up to a second until the API no longer rejects fresh requests as dated before its start. The
+// ports are still closed during the wait, so clients use another node.
+func (s *server) waitForAPIReady() {
+	for deadline := time.Now().Add(time.Second); s.api.Ready() != nil && time.Now().Before(deadline); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// checkAPIReady returns the reason why the API rejects all calls, or all calls of some kind. It returns nil if there is
+// none.
+func (s *server) checkAPIReady() error {
+	if !s.serving.Load() {
+		return errStarting
+	}
+	if s.certificate != nil {
+		if err := checkNotExpired(s.certificate.certFile, s.certificate.current.Load()); err != nil {
+			return err
+		}
+	}
+	return s.api.Ready()
+}

@@ -1,0 +1,79 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+)
+
+// boundSockets holds the sockets that are bound before the node opens, so that a port conflict fails the start
+// immediately. A nil field means that the listener is turned off.
+type boundSockets struct {
+	cluster   net.Listener
+	api, http *reservedPort
+}
+
+// Close closes the sockets that are still open.
+func (b *boundSockets) Close() {
+	b.api.Close()
+	b.http.Close()
+	if b.cluster != nil {
+		_ = b.cluster.Close() // it fails only if the listener is already closed
+	}
+}
+
+// bindTCP listens on address. Its error names the setting that the address came from.
+func bindTCP(setting, address string) (net.Listener, error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, explainBindError(setting, address, err)
+	}
+	return l, nil
+}
+
+// explainBindError adds the name of the setting to a bind error and, for the common mistakes, advice on how to fix it.
+func explainBindError(setting, address string, err error) error {
+	host, port, splitErr := net.SplitHostPort(address)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%s: %s: %w: another process has it, perhaps another server here; "+
+			"stop that one (ss -ltnp shows it) or choose another port",
+			setting, address, syscall.EADDRINUSE)
+	case errors.Is(err, syscall.EADDRNOTAVAIL) && splitErr == nil:
+		advice := ""
+		if strings.HasPrefix(setting, "listen.cluster") {
+			advice = ", and put the one by which others reach it into listen.cluster.advertise"
+		}
+		return fmt.Errorf("%s: %s: %w: this machine has no address %s; take one of its own, or :%s for all%s",
+			setting, address, syscall.EADDRNOTAVAIL, host, port, advice)
+	case errors.Is(err, syscall.EACCES):
+		return fmt.Errorf("%s: %s: %w: this user may not have a port below 1024; choose a higher one",
+			setting, address, syscall.EACCES)
+	}
+	return fmt.Errorf("%s: %w", setting, err)
+}
+
+// bind binds every configured address except listen.ops, which is already being served, and loads the API certificate.
+func (s *server) bind() (err error) {
+	listen := &s.cfg.Listen
+	s.sockets.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address)
+	if err != nil {
+		return err
+	}
+	if listen.API.Address != "" {
+		s.certificate, err = openAPICertificate(listen.API.TLS.Cert, listen.API.TLS.Key, s.log, s.metrics)
+		if err != nil {
+			return fmt.Errorf("listen.api: %w", err)
+		}
+		s.sockets.api, err = reservePort("listen.api.address", listen.API.Address)
+		if err != nil {
+			return err
+		}
+	}
+	if listen.HTTP.Address != "" {
+		s.sockets.http, err = reservePort("listen.http.address", listen.HTTP.Address)
+	}
+	return err
+}

@@ -1,0 +1,141 @@
+package daemon
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/fsnotify/fsnotify"
+	"github.com/prometheus/client_golang/prometheus"
+
+	clustertransport "meridian/cluster/transport"
+)
+
+// reloadDebounce is how long the certificate files must stay unchanged before they are reloaded. The certificate and
+// the key are two files and are replaced one after the other.
+const reloadDebounce = 200 * time.Millisecond
+
+// apiCertificate holds the API's TLS certificate and key, and reloads them when their files change. If the new pair is
+// unusable, the old pair stays in use.
+type apiCertificate struct {
+	certFile, keyFile string
+	log               *slog.Logger
+	current           atomic.Pointer[tls.Certificate]
+}
+
+// openAPICertificate loads the key pair and registers a metric for its expiry time.
+func openAPICertificate(certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer) (*apiCertificate, error) {
+	c := &apiCertificate{certFile: certFile, keyFile: keyFile, log: log}
+	// Expiry is not checked here. checkCertificates has already rejected an expired certificate, unless the node is
+	// going to renew it.
+	pair, err := clustertransport.LoadPair(certFile, keyFile)
+	if err != nil {
+		return nil, err
+	}
+	c.current.Store(&pair)
+	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name:        "meridian_certificate_not_after_seconds",
+		Help:        "When the listener's certificate expires, in seconds since 1970.",
+		ConstLabels: prometheus.Labels{"listener": "api"},
+	}, func() float64 { return float64(c.current.Load().Leaf.NotAfter.Unix()) })
+	return c, metrics.Register(expiry)
+}
+
+func (c *apiCertificate) load() error {
+	pair, err := loadPair(c.certFile, c.keyFile)
+	if err == nil {
+		c.current.Store(pair)
+	}
+	return err
+}
+
+// loadPair reads a certificate and its key, and fails if the certificate has expired.
+func loadPair(certFile, keyFile string) (*tls.Certificate, error) {
+	pair, err := clustertransport.LoadPair(certFile, keyFile)
+	if err == nil {
+		err = checkNotExpired(certFile, &pair)
+	}
+	return &pair, err
+}
+
+// checkNotExpired returns an error that names file if the certificate has expired.
+func checkNotExpired(file string, pair *tls.Certificate) error {
+	if notAfter := pair.Leaf.NotAfter; time.Now().After(notAfter) {
+		return fmt.Errorf("%s expired on %s", file, notAfter.UTC().Format(time.DateOnly))
+	}
+	return nil
+}
+
+// Reload reads the files again and logs the outcome.
+func (c *apiCertificate) Reload() {
+	if err := c.load(); err != nil {
+		c.log.Error("The certificate was not reloaded; the old one stays.",
+			"event", "certificate_reload_failed", "error", err.Error())
+		return
+	}
+	c.log.Info("The certificate is reloaded.",
+		"event", "certificate_reloaded", "not_after", c.current.Load().Leaf.NotAfter)
+}
+
+// TLSConfig returns a server configuration that always presents the most recently loaded certificate.
+func (c *apiCertificate) TLSConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"h2", "http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return c.current.Load(), nil
+		},
+	}
+}
+
+// Watch reloads the certificate whenever its files change, until ctx is done. It watches the parent directories,
+// because a watch on the files would miss a replacement by rename or by switching a symlink, as Kubernetes does.
+func (c *apiCertificate) Watch(ctx context.Context) error {
+	watcher, err := fsnotify.NewWatcher()
+	if err != nil {
+		return err
+	}
+	defer watcher.Close()
+	for _, dir := range []string{filepath.Dir(c.certFile), filepath.Dir(c.keyFile)} {
+		if err := watcher.Add(dir); err != nil {
+			return err
+		}
+	}
+	debounce := time.NewTimer(time.Hour)
+	debounce.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case e, ok := <-watcher.Events:
+			if !ok {
+				return errors.New("the watch ended")
+			}
+			if c.isAffectedBy(e) {
+				debounce.Reset(reloadDebounce)
+			}
+		case <-debounce.C:
+			c.Reload()
+		case err, ok := <-watcher.Errors:
+			if !ok {
+				return errors.New("the watch ended")
+			}
+			c.log.Warn("Changes of certificates may go unseen; SIGHUP reloads too.",
+				"event", "certificate_watch_failed", "error", err.Error())
+		}
+	}
+}
+
+// isAffectedBy reports whether the event may have changed the key pair: it names one of the two files, or the ..data
+// symlink that Kubernetes switches.
+func (c *apiCertificate) isAffectedBy(e fsnotify.Event) bool {
+	if e.Op == fsnotify.Chmod {
+		return false
+	}
+	return e.Name == c.certFile || e.Name == c.keyFile || filepath.Base(e.Name) == "..data"
+}

@@ -1,0 +1,18 @@
+// Package daemon runs one node of a region as a long-lived process. It connects a cluster.Node to the API
+// listeners, the ops endpoints (health, readiness, metrics and status), the log, signals and systemd. Run is the
+// entry point, and CheckFiles checks a configuration without starting anything.
+//
+// The order of the start matters:
+//
+//  1. The ops endpoints are served first and closed last, so that they can always report on the node.
+//  2. The other ports are bound and the configured files are read, so that a port conflict or a mistake in the
+//     configuration fails immediately.
+//  3. The node is opened, which may wait a long time for the other members.
+//  4. Only then do the API ports start listening. Until that point connections are refused, and clients fail over
+//     to another node.
+//
+// On shutdown the API is drained before the node transfers leadership and closes.
+//
+// The package links the whole server, and only the server command imports it. Other code that needs a server starts
+// one as a child process.
+package daemon

@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"meridian/cluster"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/store"
+)
+
+// exit terminates the process because of a fatal error that the node reported. Requests are drained first only if the
+// node was removed from the cluster.
+func (s *server) exit(reason error) {
+	message := "Storage failed; the process ends, and its log decides what happened once it runs again."
+	event := "storage_failed"
+	switch {
+	case errors.Is(reason, cluster.ErrRemoved):
+		message = "The node was removed; the process ends."
+		event = "node_removed"
+		if s.serving.Load() {
+			s.drain()
+			s.closeAuditLog()
+		}
+	case isPermanent(reason):
+		message = "The node can't go on with this data; the process ends."
+	case errors.Is(reason, cluster.ErrLogReplaced):
+		message = "The process ends, and has to be started again."
+	}
+	s.log.Error(message, "event", event, "error", joinLines(reason))
+	s.systemd.notifyFailed(reason)
+	s.flushLog()
+	os.Exit(exitCode(reason))
+}
+
+// exitPermanentFailure is the exit code under systemd when a restart would fail in the same way. The unit lists it in
+// RestartPreventExitStatus=. It is EX_CONFIG from sysexits.h, which `systemctl status` shows as CONFIG. A server that
+// is started by hand uses the ordinary exit codes. The usage code 2 would not work for the unit, because Go also exits
+// with 2 after a panic.
+const exitPermanentFailure = 78
+
+// permanentErrors are the errors with which a node rejects its data directory until an operator intervenes.
+var permanentErrors = []error{
+	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy,
+	cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
+	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack,
+	store.ErrFeatureLevel, store.ErrUnknownCommand,
+}
+
+// configError marks an error in the configuration or in a file that the configuration names.
+type configError struct{ error }
+
+func (m configError) Unwrap() error { return m.error }
+
+// isPermanent reports whether a restart would fail with the same error.
+func isPermanent(err error) bool {
+	return errors.As(err, new(configError)) ||
+		slices.ContainsFunc(permanentErrors, func(target error) bool { return errors.Is(err, target) })
+}
+
+// exitCode returns the exit code for a server that fails with err.
+func exitCode(err error) int {
+	if isPermanent(err) && isUnderSystemd() {
+		return exitPermanentFailure
+	}
+	return cli.ExitOf(err)
+}
+
+// failOnConfigError reports a configuration that could not be loaded to systemd, and returns the error with its exit
+// code.
+func failOnConfigError(err error) error {
+	err = configError{err}
+	return cli.Fail(exitCode(err), errors.Join(err, sdNotify(failedStatus(err))))
+}

@@ -1,0 +1,71 @@
+package daemon
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+
+	"golang.org/x/sys/unix"
+
+	"meridian/cluster/api"
+	"meridian/cluster/api/conns"
+	"meridian/cmd/meridian/internal/config"
+)
+
+const (
+	// reservedFiles is the number of file descriptors withheld from the API, for the other listeners, peer connections
+	// and data files.
+	reservedFiles = 512
+	// Limits of the listen.ops listener.
+	maxOpsConnections = 96
+	maxOpsHeaderBytes = 16 << 10
+	maxOpsMemory      = 4 << 20
+	// maxHeapGrowth is how many bytes the heap may grow between two garbage collections. A large heap may grow by a
+	// quarter instead, if that is more.
+	maxHeapGrowth = 64 << 20
+)
+
+// connectionsForFileLimit returns how many API connections fit into an open-file limit. The API gets all descriptors
+// but reservedFiles, and at least a quarter of them.
+func connectionsForFileLimit(files int) int { return conns.Within(max(files-reservedFiles, files/4)) }
+
+// limitHeapGrowth recomputes the GC percentage now and after every collection, so that the heap grows by about
+// maxHeapGrowth at most. The percentage that suits a small heap would let callers occupy five times the memory that
+// they are charged for. It does nothing if the operator has set GOGC, or memory.gogc above its default.
+func limitHeapGrowth(gogc int) {
+	if os.Getenv("GOGC") != "" || gogc > config.Defaults().Memory.GOGC {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(growthPercent(gogc, live[0].Value.Uint64()+live[1].Value.Uint64()))
+	runtime.AddCleanup(new(*byte), limitHeapGrowth, gogc)
+}
+
+// growthPercent returns the GC percentage that lets a heap of live bytes grow by maxHeapGrowth, raised to at least 25
+// and then capped at gogc.
+func growthPercent(gogc int, live uint64) int {
+	return int(min(uint64(gogc), max(25, 100*maxHeapGrowth/(live+1))))
+}
+
+// maxAPIConnections returns how many connections the API may hold: the configured number, or fewer, with a warning, if
+// the open-file limit is too low for it.
+func (s *server) maxAPIConnections() (int, error) {
+	var files unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
+		return 0, fmt.Errorf("the limit of open files: %w", err)
+	}
+	l := &s.cfg.Limits
+	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.Connections))
+	possible := connectionsForFileLimit(int(min(files.Cur, math.MaxInt32)))
+	if possible < wanted {
+		s.log.Warn("The limit of open files allows fewer connections than limits.connections. "+
+			"Raise it (LimitNOFILE=, ulimit -Hn).",
+			"event", "few_files", "files", files.Cur, "connections", possible)
+	}
+	return min(wanted, possible), nil
+}

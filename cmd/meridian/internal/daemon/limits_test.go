@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"testing"
+
+	"meridian/cluster/access"
+	"meridian/cmd/meridian/internal/config"
+)
+
+func TestConnectionsLeaveFilesOver(t *testing.T) {
+	for files, want := range map[int]int{256: 48, 1024: 408, 65536: 52016} {
+		if got := connectionsForFileLimit(files); got != want {
+			t.Errorf("%d files: %d connections, want %d", files, got, want)
+		}
+	}
+}
+
+func TestLargeHeapsGrowLess(t *testing.T) {
+	for live, want := range map[uint64]int{0: 400, maxHeapGrowth / 5: 400, maxHeapGrowth - 1: 100, 100 * maxHeapGrowth: 25} {
+		if got := growthPercent(400, live); got != want {
+			t.Errorf("%d bytes: %d %%, want %d", live, got, want)
+		}
+	}
+}
+
+func TestEachAccessKeyHasItsLeastSignature(t *testing.T) {
+	t.Setenv("SECRET", "a secret of the test 0001")
+	for previous, want := range map[string]access.Signature{"": access.V3, "v1": access.V1} {
+		keys, err := readRootAccessKeys(&config.RootKey{ID: "new", Secret: "env://SECRET", MinSignature: "v3", Previous: config.PreviousKey{ID: "old", Secret: "env://SECRET", MinSignature: previous}})
+		if err != nil || keys[0].MinSignature != access.V3 || keys[1].MinSignature != want {
+			t.Errorf("previous %q: %+v, %v", previous, keys, err)
+		}
+	}
+}

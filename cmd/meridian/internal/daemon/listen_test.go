@@ -1,0 +1,108 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+// TestShutdownMeetsNoRequest stops a listener while clients keep their
+// connections busy: each call is answered, or refused before it was sent, or has a
+// new connection that was never accepted.
+func TestShutdownMeetsNoRequest(t *testing.T) {
+	bound, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var reached, answered atomic.Int64
+	l := newAPIListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		reached.Add(1)
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, "ok")
+	})}, nil)
+	group := new(sync.WaitGroup)
+	group.Go(func() {
+		if err := l.serve(); err != nil {
+			t.Error(err)
+		}
+	})
+	for range 8 {
+		group.Go(func() {
+			c := &http.Client{Transport: &http.Transport{}}
+			defer c.CloseIdleConnections()
+			for {
+				reused := false
+				ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { reused = info.Reused }})
+				req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+bound.Addr().String(), http.NoBody)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				resp, err := c.Do(req)
+				if err != nil {
+					var op *net.OpError
+					if reused && !(errors.As(err, &op) && op.Op == "dial") {
+						t.Errorf("a call was cut off: %v", err)
+					}
+					return
+				}
+				_, _ = io.Copy(io.Discard, resp.Body)
+				resp.Body.Close()
+				answered.Add(1)
+				time.Sleep(time.Millisecond)
+			}
+		})
+	}
+	if !clitest.Eventually(func() bool { return answered.Load() > 100 }) {
+		t.Error("no calls were answered")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	if err := l.Shutdown(ctx); err != nil {
+		t.Error(err)
+	}
+	group.Wait()
+	if reached.Load() != answered.Load() {
+		t.Errorf("%d requests were taken and %d answered", reached.Load(), answered.Load())
+	}
+}
+
+func TestShutdownEndsWithItsTime(t *testing.T) {
+	bound, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	arrived := make(chan struct{})
+	l := newAPIListener("http", bound, &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		close(arrived)
+		<-r.Context().Done() // until it is cut off
+	})}, nil)
+	group := new(sync.WaitGroup)
+	defer group.Wait()
+	group.Go(func() {
+		if err := l.serve(); err != nil {
+			t.Error(err)
+		}
+	})
+	group.Go(func() {
+		if resp, err := http.Get("http://" + bound.Addr().String()); err == nil {
+			resp.Body.Close()
+			t.Error("the call that hangs was answered")
+		}
+	})
+	<-arrived
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if err := l.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("error is %v, want the end of its time", err)
+	}
+}

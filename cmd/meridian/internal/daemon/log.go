@@ -1,0 +1,110 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+)
+
+// newLogger returns a logger that writes one line per record to w, as JSON unless format is "text". Every record has an
+// "event" attribute, a name for programs that is stable across versions; "msg" is for people. identity holds
+// alternating keys and values that are added to every record.
+func newLogger(w io.Writer, format string, level slog.Leveler, identity ...string) *slog.Logger {
+	options := &slog.HandlerOptions{Level: level}
+	var inner slog.Handler = slog.NewJSONHandler(w, options)
+	if format == "text" {
+		inner = slog.NewTextHandler(w, options)
+	}
+	h := &eventHandler{Handler: inner}
+	for i := 0; i+1 < len(identity); i += 2 {
+		h.reservedKeys = append(h.reservedKeys, identity[i])
+		h.Handler = h.Handler.WithAttrs([]slog.Attr{slog.String(identity[i], identity[i+1])})
+	}
+	return slog.New(h)
+}
+
+// eventHandler is a slog.Handler that makes the records of libraries follow the server's conventions: it derives a
+// missing "event" attribute from the message, and keeps identity keys from appearing twice.
+type eventHandler struct {
+	slog.Handler
+	reservedKeys []string // the identity keys, which every record already has
+	hasEvent     bool     // an "event" attribute was added with With
+}
+
+func (h *eventHandler) Handle(ctx context.Context, r slog.Record) error {
+	record := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	hasEvent := h.hasEvent
+	r.Attrs(func(a slog.Attr) bool {
+		hasEvent = hasEvent || a.Key == "event"
+		record.AddAttrs(h.normalize(a))
+		return true
+	})
+	if !hasEvent {
+		record.AddAttrs(slog.String("event", eventName(r.Message)))
+	}
+	return h.Handler.Handle(ctx, record)
+}
+
+func (h *eventHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	next := &eventHandler{reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
+	normalized := make([]slog.Attr, len(attrs))
+	for i, a := range attrs {
+		next.hasEvent = next.hasEvent || a.Key == "event"
+		normalized[i] = h.normalize(a)
+	}
+	next.Handler = h.Handler.WithAttrs(normalized)
+	return next
+}
+
+func (h *eventHandler) WithGroup(name string) slog.Handler {
+	return &eventHandler{Handler: h.Handler.WithGroup(name), reservedKeys: h.reservedKeys, hasEvent: h.hasEvent}
+}
+
+// normalize prefixes the key with "about_" if it collides with an identity key. It also replaces a fmt.Stringer value
+// by its string, because such values would often be encoded as empty JSON objects.
+func (h *eventHandler) normalize(a slog.Attr) slog.Attr {
+	if slices.Contains(h.reservedKeys, a.Key) {
+		a.Key = "about_" + a.Key
+	}
+	if a.Value.Kind() == slog.KindAny {
+		if s, ok := a.Value.Any().(fmt.Stringer); ok {
+			a.Value = slog.StringValue(s.String())
+		}
+	}
+	return a
+}
+
+// eventName derives an event name from the part of a message before the first colon, in lower case with underscores.
+// All of Raft's messages thus become "raft", since their wording is not under our control.
+func eventName(message string) string {
+	prefix, _, _ := strings.Cut(message, ":")
+	name := strings.Map(func(c rune) rune {
+		switch {
+		case c >= 'a' && c <= 'z', c >= '0' && c <= '9':
+			return c
+		case c >= 'A' && c <= 'Z':
+			return c - 'A' + 'a'
+		}
+		return '_'
+	}, prefix)
+	return strings.Trim(name, "_")
+}
+
+// parseLogLevel converts a validated log.level setting.
+func parseLogLevel(text string) slog.Level {
+	switch text {
+	case "debug":
+		return slog.LevelDebug
+	case "warn":
+		return slog.LevelWarn
+	case "error":
+		return slog.LevelError
+	}
+	return slog.LevelInfo
+}
+
+// joinLines returns the error's message on a single line.
+func joinLines(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

@@ -1,0 +1,106 @@
+package daemon
+
+import (
+	"net"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/join"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/config"
+	"meridian/crypto/seal"
+	"meridian/store/bounded"
+	"meridian/store/textfile"
+)
+
+// formingStatus returns the status that /status reports until the node can report its own.
+func (s *server) formingStatus() protocol.NodeStatus {
+	return protocol.NodeStatus{
+		NodeID:  s.cfg.Node.ID,
+		Region:  s.cfg.Region.ID,
+		Role:    "forming",
+		Healthy: true,
+		Sealed:  true,
+		Started: time.Now(),
+		Address: s.cfg.Advertised(),
+	}
+}
+
+// clusterConfig builds the node's configuration and connects its callbacks to this server.
+func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
+	c := s.cfg.Member()
+	c.Build = cli.Version()
+	c.Restored = s.restored
+	c.Seal = provider
+	c.Logger = s.log
+	c.Metrics = s.metrics
+	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.sockets.cluster, nil }
+	c.API = s.checkAPIReady
+	c.Phase = s.ops.setPhase
+	c.Settings = s.joinerSettings
+	c.Exit = s.exit
+	c.RootKeys = func() []byte {
+		if digest := s.rootKeysDigest.Load(); digest != nil {
+			return *digest
+		}
+		return nil
+	}
+	c.Listening = func(n *cluster.Node) { s.ops.setStatusNode(n) }
+	if s.audit != nil {
+		c.Recorder = s.audit
+	}
+	if s.certificate != nil {
+		c.Certificates.Renewed = s.certificate.Reload
+	}
+	return c
+}
+
+// newAuditRecorder returns the recorder that writes the audit log, or nil if audit.trail is off.
+func (s *server) newAuditRecorder() *audit.Recorder {
+	cfg := s.cfg
+	if cfg.Audit.Trail == config.AuditOff {
+		s.log.Warn("No audit trail is written (audit.trail).", "event", "audit_off")
+		return nil
+	}
+	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
+		Dir:         cfg.TrailDir(),
+		Node:        cfg.Node.ID,
+		Logger:      s.log,
+		KeepChanges: cfg.Audit.Keep.Changes,
+		KeepUses:    int64(cfg.Audit.Keep.Uses),
+		SyncAlways:  cfg.Audit.Sync == config.SyncAlways,
+		MinFree:     uint64(cfg.Disk.MinFree),
+	}})
+}
+
+// closeAuditLog closes the audit log. A failure is logged and does not affect the exit code.
+func (s *server) closeAuditLog() {
+	if err := s.audit.Close(); err != nil {
+		s.log.Warn("The last lines of the audit trail have no checkpoint.",
+			"event", "audit_not_closed", "error", err.Error())
+	}
+}
+
+// joinerSettings returns the shared settings and root secrets that this node hands to a joining node or writes into a
+// backup. The root key is included only if withRootKey is set.
+func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err error) {
+	s.cfgMu.Lock()
+	cfg := *s.cfg
+	s.cfgMu.Unlock()
+	keys, err := readRootAccessKeys(&cfg.Access.Root)
+	if err != nil {
+		return settings, err
+	}
+	settings.RootSecret = keys[0].Secret
+	if len(keys) > 1 {
+		settings.PreviousSecret = keys[1].Secret
+	}
+	settings.Values, err = cfg.Shared()
+	if err == nil && withRootKey {
+		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.Settings)
+	}
+	return settings, err
+}

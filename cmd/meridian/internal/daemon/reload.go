@@ -1,0 +1,84 @@
+package daemon
+
+import (
+	"slices"
+	"strings"
+
+	"meridian/cluster/backup"
+	"meridian/cmd/meridian/internal/config"
+)
+
+// reloadableSettings are the settings that take effect on SIGHUP, without a restart.
+var reloadableSettings = []string{
+	"log.level", "peers", "export.allow", "backups.every", "backups.keep", "backups.to",
+	"access.root.id", "access.root.secret", "access.root.min_signature",
+	"access.root.previous.id", "access.root.previous.secret", "access.root.previous.min_signature",
+}
+
+// reload handles SIGHUP. It reads the configuration, certificates, secrets and root key again. If one of them is
+// invalid, the old value stays in use and the error is logged. Changed settings that need a restart are logged too.
+func (s *server) reload() {
+	if s.certificate != nil {
+		s.certificate.Reload()
+	}
+	if err := s.node.ReloadAuthority(); err != nil {
+		s.log.Error("The certificates between the nodes were not reloaded; the old ones stay.",
+			"event", "cluster_certificate_reload_failed", "error", err.Error())
+	}
+	if err := s.node.TryRootKey(); err != nil {
+		s.log.Error("The root key file does not open this region: "+
+			"a node that is sealed stays so, and one that is not would be after a restart.",
+			"event", "root_key_wrong", "path", s.cfg.Seal.Path, "error", joinLines(err))
+	}
+	l, err := s.loadConfig()
+	if err != nil {
+		s.log.Error("The configuration was not reloaded; the old one stays.",
+			"event", "config_reload_failed", "error", joinLines(err))
+		return
+	}
+	s.cfgMu.Lock()
+	defer s.cfgMu.Unlock()
+	accessReloaded := s.reloadRootAccessKeys(&l.Config)
+	var needRestart []string
+	for _, path := range config.Changed(s.cfg, &l.Config) {
+		if !slices.Contains(reloadableSettings, path) {
+			needRestart = append(needRestart, path)
+		}
+	}
+	s.level.Set(parseLogLevel(l.Config.Log.Level))
+	s.cfg.Log.Level = l.Config.Log.Level
+	s.cfg.Peers = l.Config.Peers
+	s.cfg.Export = l.Config.Export
+	s.cfg.Backups = l.Config.Backups
+	s.node.Backups().Schedule(backup.Schedule(s.cfg.Backups))
+	s.api.SetPeers(peerRegions(s.cfg))
+	if len(needRestart) > 0 {
+		s.log.Warn("Some changes need a restart: "+strings.Join(needRestart, ", "),
+			"event", "config_needs_restart", "keys", needRestart)
+	}
+	if accessReloaded {
+		s.log.Info("The configuration is reloaded.", "event", "config_reloaded")
+	}
+}
+
+// reloadRootAccessKeys replaces the root user's access keys with those of cfg and reports whether that succeeded. The
+// caller holds s.cfgMu.
+func (s *server) reloadRootAccessKeys(cfg *config.Config) bool {
+	keys, err := readRootAccessKeys(&cfg.Access.Root)
+	if err == nil {
+		err = s.identities.SetRoot(s.cfg.Region.Account, keys...)
+	}
+	if err != nil {
+		s.log.Error("The root's access key was not reloaded; the old one stays.",
+			"event", "access_reload_failed", "error", joinLines(err))
+		return false
+	}
+	s.cfg.Access = cfg.Access
+	s.storeRootKeysDigest(keys)
+	ids := make([]string, len(keys))
+	for i, k := range keys {
+		ids[i] = k.ID
+	}
+	s.log.Info("The root's access keys are read.", "event", "access_reloaded", "access_keys", ids)
+	return true
+}

@@ -1,0 +1,90 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"meridian/cluster"
+	"meridian/cluster/access"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/config"
+)
+
+// readRootAccessKeys reads the root user's access keys: the current key, followed by the previous key if one is
+// configured.
+func readRootAccessKeys(cfg *config.RootKey) ([]access.Key, error) {
+	signature, _ := access.ParseSignature(cfg.MinSignature) // validated when the configuration was loaded
+	secret, err := cfg.Secret.Read(os.LookupEnv)
+	if err != nil {
+		return nil, fmt.Errorf("access.root.secret: %w", err)
+	}
+	keys := []access.Key{{ID: cfg.ID, Secret: secret, MinSignature: signature}}
+	if cfg.Previous.ID != "" {
+		secret, err = cfg.Previous.Secret.Read(os.LookupEnv)
+		if err != nil {
+			return nil, fmt.Errorf("access.root.previous.secret: %w", err)
+		}
+		signature, _ = access.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))
+		keys = append(keys, access.Key{ID: cfg.Previous.ID, Secret: secret, MinSignature: signature})
+	}
+	return keys, nil
+}
+
+// loadRootAccessKeys reads the access keys of the account's root user and creates s.identities from them.
+func (s *server) loadRootAccessKeys() error {
+	keys, err := readRootAccessKeys(&s.cfg.Access.Root)
+	if err != nil {
+		return err
+	}
+	s.storeRootKeysDigest(keys)
+	s.identities, err = access.NewRoot(s.cfg.Region.Account, keys...)
+	return err
+}
+
+// storeRootKeysDigest stores a digest of the root user's access keys. The digest does not depend on which key is the
+// current one and which the previous one.
+func (s *server) storeRootKeysDigest(keys []access.Key) {
+	sum := sha256.New()
+	byID := func(a, b access.Key) int { return strings.Compare(a.ID, b.ID) }
+	for _, k := range slices.SortedFunc(slices.Values(keys), byID) {
+		fmt.Fprintf(sum, "%q %d ", k.ID, len(k.Secret))
+		sum.Write(k.Secret)
+	}
+	s.rootKeysDigest.Store(new(sum.Sum(nil)))
+}
+
+// queryRootUse asks all members when any of the given root access keys last signed a request. The result lists the
+// members that did not respond, and is nil if no member has the information.
+func queryRootUse(
+	ctx context.Context,
+	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.Recalled,
+	ids []string,
+) *cli.RootUse {
+	var use cli.RootUse
+	for _, id := range ids {
+		request, _ := json.Marshal(access.Question{AccessKeyID: id}) // marshaling strings cannot fail
+		for _, r := range queryMembers(ctx, access.Topic, request) {
+			var a access.Answer
+			failed := r.Err != nil || json.Unmarshal(r.Answer, &a) != nil
+			if failed && !slices.Contains(use.SilentNodes, r.Node) {
+				use.SilentNodes = append(use.SilentNodes, r.Node)
+			}
+			if a.LastUsed.After(use.LastUsed) {
+				use.LastUsed = a.LastUsed
+			}
+			if a.Since.After(use.KnownSince) {
+				use.KnownSince = a.Since.UTC()
+			}
+		}
+	}
+	if use.KnownSince.IsZero() {
+		return nil
+	}
+	return &use
+}
