@@ -18,42 +18,49 @@ import (
 	"meridian/store"
 )
 
-// askFor is how long a member is asked again that can't answer, as during an election.
-const askFor = 8 * time.Second
+// joinRetryTimeout is how long a join is retried while the member is temporarily unavailable, as during an election.
+const joinRetryTimeout = 8 * time.Second
 
-// application is a request to join, with the files that the host brings itself.
-type application struct {
+// joinRequest is a request to join a region, together with the keys and files that stay on the joining host.
+type joinRequest struct {
 	request        join.Request
-	node, api      pair
+	node, api      keyPair
 	apiCA, rootKey []byte
 }
 
-func (j *joiner) apply(ctx context.Context, draft *config.Config) (*application, error) {
-	a := new(application)
+// buildRequest prepares the join request for a node with the draft configuration.
+func (j *joiner) buildRequest(ctx context.Context, draft *config.Config) (*joinRequest, error) {
+	req := new(joinRequest)
 	var errNode, errAPI, errCA, errRoot error
-	a.node, errNode = j.pair("node", j.ready.nodeCert, j.ready.nodeKey)
-	a.api, errAPI = j.pair("api", j.api.cert, j.api.key)
-	a.apiCA, errCA = j.api.authority()
-	r := &a.request
+	req.node, errNode = j.loadOrCreatePair("node", j.nodeCert.cert, j.nodeCert.key)
+	req.api, errAPI = j.loadOrCreatePair("api", j.api.cert, j.api.key)
+	req.apiCA, errCA = j.api.readCA()
+	r := &req.request
 	if j.rootKey != "" {
-		a.rootKey, r.RootKey, errRoot = j.readRootKey(ctx)
+		req.rootKey, r.RootKey, errRoot = j.readRootKey(ctx)
 	}
 	if err := cmp.Or(errNode, errAPI, errCA, errRoot); err != nil {
 		return nil, err
 	}
-	r.Name, r.AnyName, r.Address, r.NonVoter, r.Replaces = draft.Node.ID, j.name == "", draft.Advertised(), j.nonVoter, j.replace
-	r.Level, r.Hosts = store.FeatureLevel, draft.Hosts()
+	r.Name = draft.Node.ID
+	r.AnyName = j.name == ""
+	r.Address = draft.Advertised()
+	r.NonVoter = j.nonVoter
+	r.Replaces = j.replace
+	r.Level = store.FeatureLevel
+	r.Hosts = draft.Hosts()
 	if j.node != nil {
 		r.Former = j.node.Node.ID
 	}
-	return a, a.goByCertificates()
+	return req, req.applyCertificates()
 }
 
-// goByCertificates takes the name from a ready certificate of the node, and asks for one of the API unless that is ready.
-func (a *application) goByCertificates() (err error) {
-	r := &a.request
-	if a.node.chain != nil {
-		_, id, err := authority.NodeName(a.node.shown.Leaf)
+// applyCertificates adapts the request to the certificates that the operator supplied. A supplied node certificate
+// determines the node's name. Without a supplied API certificate, the request asks the region to issue one.
+func (req *joinRequest) applyCertificates() (err error) {
+	r := &req.request
+	if req.node.chainPEM != nil {
+		_, id, err := authority.NodeName(req.node.tlsCert.Leaf)
 		if err == nil && !r.AnyName && id != r.Name {
 			err = fmt.Errorf("it names %s, and --name %s: leave --name out", id, r.Name)
 		}
@@ -63,38 +70,41 @@ func (a *application) goByCertificates() (err error) {
 		r.Name = id
 		r.AnyName = false
 	}
-	if a.api.chain == nil {
-		r.APIKey, err = x509.MarshalPKIXPublicKey(a.api.shown.PrivateKey.(crypto.Signer).Public())
+	if req.api.chainPEM == nil {
+		r.APIKey, err = x509.MarshalPKIXPublicKey(req.api.tlsCert.PrivateKey.(crypto.Signer).Public())
 	}
 	return err
 }
 
-// pair reads a ready certificate, or makes a key to ask for one.
-func (j *joiner) pair(use, certFile, keyFile string) (p pair, err error) {
+// loadOrCreatePair reads the supplied certificate and key for use, which is "node" or "api". If neither file is given,
+// it returns a staged key with a self-signed certificate, for the region to certify.
+func (j *joiner) loadOrCreatePair(use, certFile, keyFile string) (p keyPair, err error) {
 	if certFile == "" && keyFile == "" {
 		k, err := j.stagedKey(use)
-		p.key = k.text
+		p.keyPEM = k.PEM
 		if err == nil {
-			p.shown, err = join.SelfSigned(k.Signer)
+			p.tlsCert, err = join.SelfSigned(k.Signer)
 		}
 		return p, err
 	}
-	return readPair(use, certFile, keyFile)
+	return readKeyPair(use, certFile, keyFile)
 }
 
-// ask sends the application, while the host listens where its node will.
-func (j *joiner) ask(ctx context.Context, a *application, address string) (*join.Answer, error) {
-	for end := time.Now().Add(askFor); ; {
+// sendRequest sends the join request and retries temporary errors for up to joinRetryTimeout. During each attempt the
+// host listens on address, where its node will listen later.
+func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address string) (*join.Answer, error) {
+	for deadline := time.Now().Add(joinRetryTimeout); ; {
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
 			return nil, err
 		}
-		a.request.Time = time.Now()
-		answer, err := join.Host{Certificate: a.node.shown, Listener: listener, Dial: new(net.Dialer).DialContext}.Ask(ctx, j.token, a.request)
+		req.request.Time = time.Now()
+		joining := join.Host{Certificate: req.node.tlsCert, Listener: listener, Dial: new(net.Dialer).DialContext}
+		response, err := joining.Ask(ctx, j.token, req.request)
 		if !errors.As(err, new(join.PassingError)) {
-			return answer, err
+			return response, err
 		}
-		if time.Now().After(end) || wait.Sleep(ctx, time.Second, nil) != nil {
+		if time.Now().After(deadline) || wait.Sleep(ctx, time.Second, nil) != nil {
 			return nil, cli.Fail(cli.ExitUnavailable, err)
 		}
 	}

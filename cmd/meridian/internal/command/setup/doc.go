@@ -1,8 +1,10 @@
-// Package setup has init, join, restore and recover, which make a host a node.
+// Package setup implements the commands that turn a host into a node: init, join, backup restore and recover. Each
+// has a type (bootstrapper, joiner, restorer, recoverer) that embeds host, which holds the common flags and steps.
+// Package install writes the files and manages the systemd unit.
 //
-// Each may be killed at any point and typed again. Keys are made once, in a folder of their own, before anybody hears of them; the
-// configuration is written last, and from then on only the start is left. Nothing that was there is deleted.
+// Every command can be killed at any point and resumed by running it again with the same flags. Private keys are
+// created once, in a staging directory, before any other node learns of them. The configuration is written last;
+// after that only starting the node remains. Existing data and keys are never deleted.
 //
-// The nouns: a host is the folder with its flags, a founder, joiner, restorer or recoverer; a joiner sends an application. The package may import
-// cli and config, and knows no other verbs.
+// The package must not import other commands.
 package setup

@@ -12,21 +12,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/install"
 )
 
-const (
-	defaultPort = 9410
-	systemData  = "/var/lib/meridian"
-)
+// defaultPort is the API port. The cluster and ops listeners use the next two ports.
+const defaultPort = 9410
 
-// host is this machine, as the flags and its folder describe it.
+// host is the state that all setup commands share: the common flags, and the node that the configuration directory
+// holds, if any.
 type host struct {
 	address, name, dir, rootKey string
 	port                        int
@@ -35,41 +34,46 @@ type host struct {
 	output                      cli.OutputFlags
 
 	*cli.Printer
-	server  Server
-	heading string         // of the configuration that this command writes
-	systemd bool           // runs the node
-	file    string         // the configuration in dir; empty: none
-	node    *config.Config // what that says
-	aside   string         // where a former node's data is
+	server       ServerFunc
+	configHeader string         // the first line of the configuration that this command writes
+	systemd      bool           // the node is run by systemd
+	configFile   string         // the configuration file in dir; empty if there is none
+	node         *config.Config // the content of configFile; nil if there is none
+	oldDataDir   string         // where the old node's data was archived
 }
 
 func (h *host) addFlags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&h.address, "address", "", "`HOST`, name or IP address, by which the other nodes and clients reach this one")
+	f.StringVar(&h.address, "address", "",
+		"`HOST`, name or IP address, by which the other nodes and clients reach this one")
 	f.StringVar(&h.name, "name", "", "`ID` of the node, for good (default: the host's name)")
-	f.StringVar(&h.dir, "dir", "", "`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, else ~/.config/meridian)")
-	f.IntVar(&h.port, "port", 0, "`PORT` of the API (default 9410); the next is for the other nodes, the one after it for health")
+	f.StringVar(&h.dir, "dir", "",
+		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, else ~/.config/meridian)")
+	f.IntVar(&h.port, "port", 0,
+		"`PORT` of the API (default 9410); the next is for the other nodes, the one after it for health")
 	f.StringVar(&h.rootKey, "root-key", "", "`FILE` with the region's root key, which is copied into the folder")
 	f.StringArrayVar(&h.set, "set", nil, "one value for the configuration, as `PATH=VALUE`; may be repeated")
 	f.BoolVar(&h.noStart, "no-start", false, "only write the files")
 	h.output.AddTo(c)
 }
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
 
 func (h *host) checkFlags() error {
 	switch ip := net.ParseIP(h.address); {
-	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostName.MatchString(h.address)):
-		return cli.UsageError("--address %q: want the name or IP address by which others reach this host, and nothing else; a port goes into --port", h.address)
+	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostNamePattern.MatchString(h.address)):
+		return cli.UsageError("--address %q: want the name or IP address by which others reach this host, "+
+			"and nothing else; a port goes into --port", h.address)
 	case h.name != "" && !cluster.ValidNodeID(h.name):
-		return cli.UsageError("--name %q: take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", h.name)
+		return cli.UsageError(
+			"--name %q: take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", h.name)
 	case h.port < 0 || h.port > 65533:
 		return cli.UsageError("--port %d: it is the first of three, from 1 to 65533", h.port)
 	}
 	return nil
 }
 
-// open checks the flags, and reads what the folder has.
+// open validates the flags and loads the configuration in the directory, if there is one.
 func (h *host) open(c *cobra.Command) (err error) {
 	h.Printer = h.output.Printer(c)
 	h.address = strings.Trim(h.address, "[]")
@@ -80,26 +84,39 @@ func (h *host) open(c *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	h.systemd = unitRuns(h.dir)
-	h.file, err = cli.ConfigIn(h.dir)
+	h.systemd = canUseSystemd(h.dir)
+	h.configFile, err = cli.ConfigIn(h.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	l, err := config.Load(config.Options{File: h.file})
+	l, err := config.Load(config.Options{File: h.configFile})
 	if err == nil {
 		h.node = &l.Config
 	}
 	return err
 }
 
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
+// canUseSystemd reports whether the node in dir is to be run by systemd: dir is the system-wide configuration
+// directory, and this process can manage units.
+func canUseSystemd(dir string) bool {
+	return dir == cli.SystemDir && install.CanManageSystemd()
 }
 
-// nodeName is the name to ask for: --name, else the one that the host's former node was given, else the first part of the host's own.
+// unit returns the systemd unit of the host's node.
+func (h *host) unit() install.Unit { return install.UnitFor(h.configFile) }
+
+// systemctlHint returns the systemctl command for action, to be appended to a message. It is empty without systemd.
+func (h *host) systemctlHint(action string) string {
+	if !h.systemd {
+		return ""
+	}
+	return ": systemctl " + action + " " + string(h.unit())
+}
+
+// nodeName returns the node name to request: --name, else the name of the host's old node, else the first label of the
+// host name.
 func (h *host) nodeName() string {
 	name, err := os.Hostname()
 	name, _, _ = strings.Cut(name, ".")
@@ -112,12 +129,14 @@ func (h *host) nodeName() string {
 	return cmp.Or(h.name, name)
 }
 
-// compose makes the configuration of a new node. What a former node of this host had set for the host stays, under the flags.
-func (h *host) compose(id string, ofRegion ...string) (*config.Loaded, error) {
-	var former []string
+// buildConfig returns the configuration of a new node. In rising order of precedence it combines the standard file
+// names, regionSettings, the host-specific settings of the old node, the listen addresses and --set.
+func (h *host) buildConfig(id string, regionSettings ...string) (*config.Loaded, error) {
+	var hostSettings []string
 	if h.node != nil {
 		var err error
-		former, err = h.node.Settings("listen.api.address", "listen.http", "listen.cluster.address", "listen.cluster.advertise", "listen.ops",
+		hostSettings, err = h.node.Settings(
+			"listen.api.address", "listen.http", "listen.cluster.address", "listen.cluster.advertise", "listen.ops",
 			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log")
 		if err != nil {
 			return nil, err
@@ -126,34 +145,42 @@ func (h *host) compose(id string, ofRegion ...string) (*config.Loaded, error) {
 	files := []string{
 		"node.data=" + h.dataDir(id), "seal.path=" + rootKeyFile, "access.root.secret=file://root.secret",
 		"listen.api.tls.cert=" + id + "-api.crt", "listen.api.tls.key=" + id + "-api.key", "listen.api.tls.ca=ca.crt",
-		"listen.cluster.tls.cert=" + id + "-node.crt", "listen.cluster.tls.key=" + id + "-node.key", "listen.cluster.tls.ca=nodes.crt",
+		"listen.cluster.tls.cert=" + id + "-node.crt", "listen.cluster.tls.key=" + id + "-node.key",
+		"listen.cluster.tls.ca=nodes.crt",
 	}
-	l, err := config.Load(config.Options{Dir: h.dir, Set: slices.Concat([]string{"node.id=" + id}, files, ofRegion, former, h.listeners(), h.set)})
+	settings := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings(), h.set)
+	l, err := config.Load(config.Options{Dir: h.dir, Set: settings})
 	if err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
 	return l, nil
 }
 
-// reserved are the settings that --set must leave alone, each with what to do instead.
-var reserved = [][2]string{
-	{"node.id", "give --name"}, {"region.", "only init chooses that, by --region and --account"}, {"bootstrap.", "that is for regions formed by hand"},
-	{"seal.", "give --root-key"}, {"access.root.secret", "change it in the configuration afterwards"},
-	{"listen.api.tls.", "join and restore take --api-cert, or change it in the configuration afterwards"}, {"listen.cluster.tls.", "join takes --node-cert"},
+// reservedSettings are the settings that --set must not change, each with advice on what to do instead.
+var reservedSettings = []struct{ prefix, advice string }{
+	{"node.id", "give --name"},
+	{"region.", "only init chooses that, by --region and --account"},
+	{"bootstrap.", "that is for regions formed by hand"},
+	{"seal.", "give --root-key"},
+	{"access.root.secret", "change it in the configuration afterwards"},
+	{"listen.api.tls.", "join and restore take --api-cert, or change it in the configuration afterwards"},
+	{"listen.cluster.tls.", "join takes --node-cert"},
 }
 
-// check finds what would keep a node of this configuration from starting, before anything is written or a token is used.
-func (h *host) check(cfg *config.Config) error {
-	for _, r := range reserved {
-		if i := slices.IndexFunc(h.set, func(s string) bool { return strings.HasPrefix(s, r[0]) }); i >= 0 {
-			return cli.UsageError("--set %s: %s", h.set[i], r[1])
+// checkStartable looks for reasons why a node with this configuration could not start. It runs before any file is
+// written or a join token is used up.
+func (h *host) checkStartable(cfg *config.Config) error {
+	for _, r := range reservedSettings {
+		if i := slices.IndexFunc(h.set, func(s string) bool { return strings.HasPrefix(s, r.prefix) }); i >= 0 {
+			return cli.UsageError("--set %s: %s", h.set[i], r.advice)
 		}
 	}
 	if cfg.Listen.API.Address == "" || cfg.Listen.Ops.Address == "" {
-		return cli.UsageError("listen.api.address and listen.ops.address tell whether the node serves: leave them on until it does")
+		return cli.UsageError(
+			"listen.api.address and listen.ops.address tell whether the node serves: leave them on until it does")
 	}
 	if h.node != nil && cluster.InUse(h.node.Node.Data) {
-		return fmt.Errorf("%s runs on this host: stop it first%s", h.node.Node.ID, h.bySystemd("stop"))
+		return fmt.Errorf("%s runs on this host: stop it first%s", h.node.Node.ID, h.systemctlHint("stop"))
 	}
 	for _, address := range []string{cfg.Listen.API.Address, cfg.Listen.Cluster.Address, cfg.Listen.Ops.Address} {
 		l, err := net.Listen("tcp", address)
@@ -163,35 +190,34 @@ func (h *host) check(cfg *config.Config) error {
 		_ = l.Close() // nothing was accepted
 	}
 	if h.systemd {
-		return checkForUnit(cfg)
+		return install.CheckUnitCanRun(cfg)
 	}
 	return nil
 }
 
-// dataDir is beside a former node's, or the same where that is not named for its node, and may be a disk of its own.
+// dataDir returns the data directory for a new node. If the host has an old node, this is a sibling of that node's
+// directory. The old directory itself is reused if it is not named after its node or is a mount point.
 func (h *host) dataDir(id string) string {
 	switch {
-	case h.node != nil && filepath.Base(h.node.Node.Data) == h.node.Node.ID && !mountPoint(h.node.Node.Data):
+	case h.node != nil && filepath.Base(h.node.Node.Data) == h.node.Node.ID && !install.IsMountPoint(h.node.Node.Data):
 		return filepath.Join(filepath.Dir(h.node.Node.Data), id)
 	case h.node != nil:
 		return h.node.Node.Data
 	case h.dir == cli.SystemDir:
-		return filepath.Join(systemData, id)
+		return filepath.Join(install.SystemDataDir, id)
 	}
 	return filepath.Join("data", id)
 }
 
-func mountPoint(dir string) bool {
-	var own, above syscall.Stat_t
-	return syscall.Stat(dir, &own) == nil && syscall.Stat(filepath.Dir(dir), &above) == nil && own.Dev != above.Dev
-}
-
-// listeners are on all addresses, so that the host can get another; but several nodes on loopback each keep to their own.
-func (h *host) listeners() []string {
+// listenSettings returns the listen addresses of a new node as PATH=VALUE settings. The API and cluster listeners bind
+// all addresses, so that the host's address can change. A loopback address is bound specifically, so that several nodes
+// can share a machine. An old node's addresses are kept unless the flags change them.
+func (h *host) listenSettings() []string {
 	address := h.address
 	port := cmp.Or(h.port, defaultPort)
 	if h.node != nil {
-		formerHost, formerPort, _ := net.SplitHostPort(h.node.Advertised()) // checked with the configuration
+		// validated when the configuration was loaded
+		formerHost, formerPort, _ := net.SplitHostPort(h.node.Advertised())
 		address = cmp.Or(address, formerHost)
 		if address == formerHost && h.port == 0 {
 			return []string{"listen.cluster.advertise=" + h.node.Advertised()}
@@ -200,13 +226,15 @@ func (h *host) listeners() []string {
 			port = cmp.Or(h.port, next-1)
 		}
 	}
-	at := func(host string, after int) string { return net.JoinHostPort(host, strconv.Itoa(port+after)) }
-	own := ""
+	at := func(host string, offset int) string { return net.JoinHostPort(host, strconv.Itoa(port+offset)) }
+	bindHost := ""
 	if address == "localhost" || net.ParseIP(address).IsLoopback() {
-		own = address
+		bindHost = address
 	}
 	return []string{
-		"listen.api.address=" + at(own, 0), "listen.cluster.address=" + at(own, 1), "listen.cluster.advertise=" + at(address, 1),
-		"listen.ops.address=" + at(cmp.Or(own, "127.0.0.1"), 2),
+		"listen.api.address=" + at(bindHost, 0),
+		"listen.cluster.address=" + at(bindHost, 1),
+		"listen.cluster.advertise=" + at(address, 1),
+		"listen.ops.address=" + at(cmp.Or(bindHost, "127.0.0.1"), 2),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/install"
 	"meridian/crypto"
 	"meridian/crypto/seal"
 )
@@ -24,15 +25,15 @@ const (
 	firstAlias     = "alias/default"
 )
 
-// founder is the host on which a region begins.
-type founder struct {
+// bootstrapper implements `meridian init`: it makes this host the first node of a new region.
+type bootstrapper struct {
 	host
 	region, account string
 }
 
-// NewInitCommand is `meridian init`.
-func NewInitCommand(server Server) *cobra.Command {
-	f := &founder{host: host{server: server}}
+// NewInitCommand returns the `meridian init` command.
+func NewInitCommand(server ServerFunc) *cobra.Command {
+	b := &bootstrapper{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "init --address HOST",
 		Short: "Make a new region, with this host as its first node",
@@ -40,107 +41,114 @@ func NewInitCommand(server Server) *cobra.Command {
 configuration. Then it starts the node, waits until it can decrypt, makes a first key
 (` + firstAlias + `), and prints the line with which two more hosts join.
 
-` + howItStarts,
+` + startHelp,
 		Example: "  meridian init --address 10.0.1.11 --region cn-hangzhou-self",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if f.address == "" {
+			if b.address == "" {
 				return cli.UsageError("how do other hosts reach this one? meridian init --address HOST")
 			}
-			return f.run(c, f.write, f.report)
+			return b.run(c, b.write, b.report)
 		},
 	}
-	f.addFlags(c)
-	c.Flags().StringVar(&f.region, "region", "", "`ID` of the region, for good: every ciphertext names it (default: a new one, such as region-k3x9qa)")
-	c.Flags().StringVar(&f.account, "account", defaultAccount, "`ID` of the account, as in ARNs")
+	b.addFlags(c)
+	c.Flags().StringVar(&b.region, "region", "",
+		"`ID` of the region, for good: every ciphertext names it (default: a new one, such as region-k3x9qa)")
+	c.Flags().StringVar(&b.account, "account", defaultAccount, "`ID` of the account, as in ARNs")
 	return c
 }
 
-func (f *founder) write(ctx context.Context) error {
-	if f.begin("init", f.region, f.account) && exists(f.staging("node.key")) {
+// write creates all files of the new region, unless an interrupted run of the same command has already done so.
+func (b *bootstrapper) write(ctx context.Context) error {
+	if b.isResuming("init", b.region, b.account) && install.Exists(b.stagingPath("node.key")) {
 		return nil
 	}
-	if f.node != nil {
-		return fmt.Errorf("%s has node %s of region %s already: start it with `%s`; for a new region name another folder with --dir", f.dir, f.node.Node.ID, f.node.Region.ID, f.startLine())
+	if b.node != nil {
+		return fmt.Errorf("%s has node %s of region %s already: start it with `%s`; "+
+			"for a new region name another folder with --dir", b.dir, b.node.Node.ID, b.node.Region.ID, b.startCommand())
 	}
-	// Two regions of one name could not move data keys to each other.
-	region := cmp.Or(f.region, "region-"+strings.ToLower(rand.Text()[:6]))
+	// The default name is random, because two regions with the same name could not transfer data keys to each other.
+	region := cmp.Or(b.region, "region-"+strings.ToLower(rand.Text()[:6]))
 	if !crypto.ValidRegion(region) {
-		return cli.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens", region, crypto.MaxRegionBytes)
+		return cli.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens",
+			region, crypto.MaxRegionBytes)
 	}
-	l, err := f.compose(f.nodeName(), "region.id="+region, "region.account="+f.account, "access.root.id=root")
+	l, err := b.buildConfig(b.nodeName(), "region.id="+region, "region.account="+b.account, "access.root.id=root")
 	if err == nil {
-		err = cmp.Or(cluster.Unused(l.Config.Node.Data), f.check(&l.Config))
+		err = cmp.Or(cluster.Unused(l.Config.Node.Data), b.checkStartable(&l.Config))
 	}
 	if err != nil {
 		return err
 	}
-	release, err := f.stage()
+	release, err := b.lockStaging()
 	if err != nil {
 		return err
 	}
 	defer release()
-	if err := f.found(ctx, &l.Config); err != nil {
+	if err := b.bootstrap(ctx, &l.Config); err != nil {
 		return err
 	}
-	return f.commit(l)
+	return b.commitConfig(l)
 }
 
-// found writes all but the configuration. A root key or a secret that lies in the folder is taken.
-func (f *founder) found(ctx context.Context, cfg *config.Config) error {
-	node, errNode := f.stagedKey("node")
-	api, errAPI := f.stagedKey("api")
-	all := files{cfg.Listen.Cluster.TLS.Key: node.text, cfg.Listen.API.TLS.Key: api.text}
-	if path := filepath.Join(f.dir, "root.secret"); !exists(path) {
+// bootstrap writes everything that the first node needs except its configuration. A root key or root secret that is
+// already in the directory is reused.
+func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error {
+	node, errNode := b.stagedKey("node")
+	api, errAPI := b.stagedKey("api")
+	all := install.Files{cfg.Listen.Cluster.TLS.Key: node.PEM, cfg.Listen.API.TLS.Key: api.PEM}
+	if path := filepath.Join(b.dir, "root.secret"); !install.Exists(path) {
 		all[path] = []byte(rand.Text() + rand.Text() + "\n")
 	}
 	var err error
-	if f.rootKey != "" {
-		all[cfg.Seal.Path], _, err = f.readRootKey(ctx)
-	} else if !exists(cfg.Seal.Path) {
+	if b.rootKey != "" {
+		all[cfg.Seal.Path], _, err = b.readRootKey(ctx)
+	} else if !install.Exists(cfg.Seal.Path) {
 		err = seal.GenerateFile(cfg.Seal.Path)
 	}
 	if err = cmp.Or(errNode, errAPI, err); err == nil {
-		err = all.write()
+		err = all.Write()
 	}
-	member := cfg.Member()
+	nodeConfig := cfg.Member()
 	if err == nil {
-		member.Seal, err = seal.OpenFile(cfg.Seal.Path)
+		nodeConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
 	}
 	if err != nil {
 		return err
 	}
-	defer member.Seal.Close()
-	return cluster.Found(ctx, member, node.Public(), api.Public())
+	defer nodeConfig.Seal.Close()
+	return cluster.Found(ctx, nodeConfig, node.Public(), api.Public())
 }
 
-// makeFirstKey makes it unless an init that was broken off has.
-func makeFirstKey(ctx context.Context, s *cli.Session) error {
+// createFirstKey creates a key with the alias firstAlias, unless an interrupted init has already done so.
+func createFirstKey(ctx context.Context, s *cli.Session) error {
 	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
 	if cli.ExitOf(err) != cli.ExitNotFound {
 		return err
 	}
-	var made struct{ KeyMetadata struct{ KeyId string } }
-	_, err = s.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": "the region's first key"}, &made)
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	_, err = s.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": "the region's first key"}, &created)
 	if err == nil {
-		_, err = s.Send(ctx, protocol.ActionCreateAlias, map[string]string{"KeyId": made.KeyMetadata.KeyId, "AliasName": firstAlias}, nil)
+		params := map[string]string{"KeyId": created.KeyMetadata.KeyId, "AliasName": firstAlias}
+		_, err = s.Send(ctx, protocol.ActionCreateAlias, params, nil)
 	}
 	return err
 }
 
-func inviteTwo(ctx context.Context, s *cli.Session) (string, error) {
-	var answer struct{ Token string }
-	_, err := s.CallOwn(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &answer)
-	return answer.Token, err
+// createJoinToken returns a token with which two hosts can join.
+func createJoinToken(ctx context.Context, s *cli.Session) (string, error) {
+	var response struct{ Token string }
+	_, err := s.CallOwn(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &response)
+	return response.Token, err
 }
 
-// report makes the first key and the token, where the node runs.
-func (f *founder) report(ctx context.Context, s *cli.Session) error {
-	view := f.view()
+// report prints the result of init. If the node is running, it first creates a join token and the first key.
+func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
+	view := b.view()
 	if s != nil {
-		token, err := inviteTwo(ctx, s)
+		token, err := createJoinToken(ctx, s)
 		if err == nil {
-			err = makeFirstKey(ctx, s)
+			err = createFirstKey(ctx, s)
 		}
 		if err != nil {
 			return cli.FailAfter(err, "the region is made, and the same command goes on to its first key and token: ")
@@ -148,17 +156,20 @@ func (f *founder) report(ctx context.Context, s *cli.Session) error {
 		view.Token = token
 		view.Key = firstAlias
 	}
-	return f.Value(view, func(w io.Writer) {
-		if f.Quiet {
+	return b.Value(view, func(w io.Writer) {
+		if b.Quiet {
 			fmt.Fprintln(w, cmp.Or(view.Token, view.Config))
 			return
 		}
-		view.write(w, f.dir)
-		fmt.Fprintf(w, "\n! Keep a copy of %s away from these hosts: without it every key of the region is lost.\n\n", view.RootKeyFile)
+		view.write(w, b.dir)
+		fmt.Fprintf(w, "\n! Keep a copy of %s away from these hosts: without it every key of the region is lost.\n\n",
+			view.RootKeyFile)
 		if s == nil {
-			fmt.Fprintf(w, "Start it with: %s\nFor other hosts to join: meridian cluster token --uses 2\nFor a first key: meridian key create --alias %s\n", f.startLine(), firstAlias)
+			fmt.Fprintf(w, "Start it with: %s\nFor other hosts to join: meridian cluster token --uses 2\n"+
+				"For a first key: meridian key create --alias %s\n", b.startCommand(), firstAlias)
 			return
 		}
-		fmt.Fprintf(w, "On two more hosts, within 15 minutes, with --address HOST behind it:\n\nmeridian join %s\n", view.Token)
+		fmt.Fprintf(w, "On two more hosts, within 15 minutes, with --address HOST behind it:\n\nmeridian join %s\n",
+			view.Token)
 	})
 }

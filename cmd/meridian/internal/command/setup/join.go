@@ -13,20 +13,21 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/install"
 )
 
-// joiner is a host that comes to a region.
+// joiner implements `meridian join`: it makes this host a node of an existing region.
 type joiner struct {
 	host
 	token            join.Token
 	via, replace     string
 	rejoin, nonVoter bool
-	ready            struct{ nodeCert, nodeKey string }
-	api              readyAPI
+	nodeCert         struct{ cert, key string } // --node-cert and --node-key
+	api              apiCertFlags
 }
 
-// NewJoinCommand is `meridian join`.
-func NewJoinCommand(server Server) *cobra.Command {
+// NewJoinCommand returns the `meridian join` command.
+func NewJoinCommand(server ServerFunc) *cobra.Command {
 	j := &joiner{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "join TOKEN --address HOST",
@@ -40,7 +41,7 @@ that this host had, or from which it reaches the member.
 Other users of this host can read arguments, and a token lets its holder into the region:
 where there are any, give it on stdin.
 
-` + howItStarts,
+` + startHelp,
 		Example: `  meridian join TOKEN --address 10.0.1.12
   meridian join - --address 10.0.1.13 < token.txt
   meridian join TOKEN --address 10.0.1.14 --replace hz-3
@@ -55,16 +56,20 @@ where there are any, give it on stdin.
 	}
 	j.addFlags(c)
 	f := c.Flags()
-	f.StringVar(&j.replace, "replace", "", "`NODE` that is removed for this one: at once if it is dead, else once this one votes")
+	f.StringVar(&j.replace, "replace", "",
+		"`NODE` that is removed for this one: at once if it is dead, else once this one votes")
 	f.BoolVar(&j.rejoin, "rejoin", false, "set the data of this host's node aside, and take its place under a new id")
 	f.BoolVar(&j.nonVoter, "non-voter", false, "answer calls, but do not become a voter")
-	f.StringVar(&j.via, "via", "", "`HOST:PORT` (listen.cluster) of the member to ask, in place of the one that made the token")
-	f.StringVar(&j.ready.nodeCert, "node-cert", "", "PEM `FILE` with a ready certificate of this node, for a region that issues none")
-	f.StringVar(&j.ready.nodeKey, "node-key", "", "PEM `FILE` with its key")
+	f.StringVar(&j.via, "via", "",
+		"`HOST:PORT` (listen.cluster) of the member to ask, in place of the one that made the token")
+	f.StringVar(&j.nodeCert.cert, "node-cert", "",
+		"PEM `FILE` with a ready certificate of this node, for a region that issues none")
+	f.StringVar(&j.nodeCert.key, "node-key", "", "PEM `FILE` with its key")
 	j.api.addFlags(c)
 	return c
 }
 
+// readToken parses the token argument, or reads the token from in if the argument is "-". It also applies --via.
 func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	if text == "-" {
 		line, err := cli.ReadSecretFrom(in, "stdin")
@@ -85,55 +90,62 @@ func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	return nil
 }
 
-// occupied refuses a host that has a node, unless that is to make way.
-func (j *joiner) occupied() error {
+// checkExistingNode fails if the host already has a node, unless that node belongs to the token's region and --rejoin
+// or --replace asks to replace it.
+func (j *joiner) checkExistingNode() error {
 	switch {
 	case j.node == nil:
 		return nil
 	case j.node.Region.ID != j.token.Region:
-		return fmt.Errorf("the token is of another region, %s: this host has node %s of %s. Take a token of that one, or to give it up, move %s away",
+		return fmt.Errorf("the token is of another region, %s: this host has node %s of %s. "+
+			"Take a token of that one, or to give it up, move %s away",
 			j.token.Region, j.node.Node.ID, j.node.Region.ID, j.dir)
 	case j.rejoin, j.replace == j.node.Node.ID:
 		return nil
 	}
-	return fmt.Errorf("this host has joined already, as %s: start it with `%s`; if it was removed, has lost its data or is to join in another way, take a new token and add --rejoin", j.node.Node.ID, j.startLine())
+	return fmt.Errorf("this host has joined already, as %s: start it with `%s`; if it was removed, has lost its data "+
+		"or is to join in another way, take a new token and add --rejoin", j.node.Node.ID, j.startCommand())
 }
 
+// write asks a member to admit this host and writes the new node's files, unless an interrupted run of the same command
+// has already done so.
 func (j *joiner) write(ctx context.Context) error {
-	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.ready, j.api) {
+	if j.isResuming("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.nodeCert, j.api) {
 		return nil
 	}
-	if err := cmp.Or(j.occupied(), j.findAddress()); err != nil {
+	if err := cmp.Or(j.checkExistingNode(), j.detectAddress()); err != nil {
 		return err
 	}
-	draft, err := j.compose(j.nodeName(), "region.id="+j.token.Region, "region.account="+defaultAccount, "access.root.id=root")
+	draft, err := j.buildConfig(j.nodeName(),
+		"region.id="+j.token.Region, "region.account="+defaultAccount, "access.root.id=root")
 	if err == nil {
-		err = j.check(&draft.Config)
+		err = j.checkStartable(&draft.Config)
 	}
 	if err != nil {
 		return err
 	}
-	release, err := j.stage()
+	release, err := j.lockStaging()
 	if err != nil {
 		return err
 	}
 	defer release()
-	a, err := j.apply(ctx, &draft.Config)
+	req, err := j.buildRequest(ctx, &draft.Config)
 	if err != nil {
 		return err
 	}
-	answer, err := j.ask(ctx, a, draft.Config.Listen.Cluster.Address)
+	response, err := j.sendRequest(ctx, req, draft.Config.Listen.Cluster.Address)
 	if err != nil {
 		return err
 	}
-	if err := j.install(ctx, a, answer); err != nil {
-		return cli.FailAfter(err, "%s is admitted, and the same command goes on once this is mended: ", answer.Node)
+	if err := j.installNode(ctx, req, response); err != nil {
+		return cli.FailAfter(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
 	}
 	return nil
 }
 
-// findAddress takes the one from which the member is reached, where there is no other.
-func (j *joiner) findAddress() error {
+// detectAddress sets j.address to the local address from which the token's member is reached. It does nothing if
+// --address or an old node provides an address.
+func (j *joiner) detectAddress() error {
 	if j.address != "" || j.node != nil {
 		return nil
 	}
@@ -145,38 +157,42 @@ func (j *joiner) findAddress() error {
 	return conn.Close()
 }
 
-// install writes what a member has answered.
-func (j *joiner) install(ctx context.Context, a *application, answer *join.Answer) error {
-	all, values := j.inherit(answer.Settings)
-	if answer.API.Trusted == nil && a.apiCA == nil {
+// installNode retires the host's old node, and writes the new node's files from the member's response.
+func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *join.Answer) error {
+	all, values := install.SharedSettings(j.dir, response.Settings)
+	if response.API.Trusted == nil && req.apiCA == nil {
 		values = append(values, "listen.api.tls.ca=")
 	}
-	l, err := j.compose(answer.Node, values...)
+	l, err := j.buildConfig(response.Node, values...)
 	if err == nil {
-		err = j.makeWay(ctx)
+		err = j.retireOldNode(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	node := l.Config.Listen.Cluster.TLS
 	api := l.Config.Listen.API.TLS
-	all[node.Key], all[node.Cert], all[api.Key], all[api.Cert], all[api.CA] = a.node.key, a.node.chain, a.api.key, a.api.chain, a.apiCA
-	all[l.Config.Seal.Path] = append(a.rootKey, answer.Settings.RootKey...) // there is one of them
-	if err := all.write(); err != nil {
+	all[node.Key] = req.node.keyPEM
+	all[node.Cert] = req.node.chainPEM
+	all[api.Key] = req.api.keyPEM
+	all[api.Cert] = req.api.chainPEM
+	all[api.CA] = req.apiCA
+	all[l.Config.Seal.Path] = append(req.rootKey, response.Settings.RootKey...) // only one of the two is set
+	if err := all.Write(); err != nil {
 		return err
 	}
-	if err := cluster.Joined(l.Config.Member(), answer); err != nil {
+	if err := cluster.Joined(l.Config.Member(), response); err != nil {
 		return err
 	}
-	return j.commit(l)
+	return j.commitConfig(l)
 }
 
 func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 	view := j.view()
-	next := "Start it within the 15 minutes of its token, or it is taken out: " + j.startLine()
+	next := "Start it within the 15 minutes of its token, or it is taken out: " + j.startCommand()
 	if s != nil {
 		var role string
-		role, view.Problems = j.lookAround(ctx, s)
+		role, view.Problems = j.checkConnectivity(ctx, s)
 		next = view.Node + " has caught up" + role + "."
 	}
 	return j.Value(view, func(w io.Writer) {
@@ -192,30 +208,34 @@ func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 	})
 }
 
-// lookAround says what becomes of the node, and between it and whom a port is closed: that would show only when another leads.
-func (j *joiner) lookAround(ctx context.Context, s *cli.Session) (role string, problems []string) {
-	all, err := s.Members(ctx)
+// checkConnectivity returns a clause that describes the new node's role, and a message for each member that it cannot
+// reach or that cannot reach it. A closed port would otherwise go unnoticed until the leader changes.
+func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role string, problems []string) {
+	members, err := s.Members(ctx)
 	if err != nil {
 		return "", []string{"the command line on this host does not reach its API: " + err.Error()}
 	}
-	own := all.Find(j.node.Node.ID)
-	for _, m := range all.Nodes {
+	self := members.Find(j.node.Node.ID)
+	for _, m := range members.Nodes {
 		if !m.Answers {
-			problems = append(problems, fmt.Sprintf("%s does not answer this node at %s: if it runs, open that port for this host", m.ID, m.Address))
-		} else if m.ID != own.ID && misses(ctx, s, m, own.ID) {
-			problems = append(problems, fmt.Sprintf("%s does not reach this node at %s: open that port for it", m.ID, own.Address))
+			problems = append(problems, fmt.Sprintf(
+				"%s does not answer this node at %s: if it runs, open that port for this host", m.ID, m.Address))
+		} else if m.ID != self.ID && cannotReach(ctx, s, m, self.ID) {
+			problems = append(problems, fmt.Sprintf(
+				"%s does not reach this node at %s: open that port for it", m.ID, self.Address))
 		}
 	}
-	return ", and " + cmp.Or(own.Pending, "is a "+own.Role), problems
+	return ", and " + cmp.Or(self.Pending, "is a "+self.Role), problems
 }
 
-// misses reports whether a member says that a node does not answer it. Its API need not be open to this host.
-func misses(ctx context.Context, s *cli.Session, m cli.Member, id string) bool {
-	there, err := s.At(m.Endpoint)
+// cannotReach reports whether member m says that node id is unreachable. It returns false if m cannot be asked, since
+// m's API need not be open to this host.
+func cannotReach(ctx context.Context, s *cli.Session, m cli.Member, id string) bool {
+	remote, err := s.At(m.Endpoint)
 	if err != nil {
 		return false
 	}
-	defer there.Client.Close()
-	all, err := there.Members(ctx)
-	return err == nil && all.Find(id).ID == id && !all.Find(id).Answers
+	defer remote.Client.Close()
+	members, err := remote.Members(ctx)
+	return err == nil && members.Find(id).ID == id && !members.Find(id).Answers
 }

@@ -12,42 +12,43 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// pair is a key as PEM, with its certificates if they came ready.
-type pair struct {
-	shown      tls.Certificate
-	chain, key []byte
+// keyPair is a private key with its certificate. chainPEM is nil unless the operator supplied the certificate.
+type keyPair struct {
+	tlsCert          tls.Certificate
+	chainPEM, keyPEM []byte
 }
 
-func readPair(use, certFile, keyFile string) (p pair, err error) {
+// readKeyPair reads the files of --USE-cert and --USE-key, and rejects an expired certificate.
+func readKeyPair(use, certFile, keyFile string) (p keyPair, err error) {
 	if certFile == "" || keyFile == "" {
 		return p, cli.UsageError("--%s-cert and --%[1]s-key go together", use)
 	}
-	p.shown, err = transport.LoadPair(certFile, keyFile)
-	if err == nil && time.Now().After(p.shown.Leaf.NotAfter) {
+	p.tlsCert, err = transport.LoadPair(certFile, keyFile)
+	if err == nil && time.Now().After(p.tlsCert.Leaf.NotAfter) {
 		err = fmt.Errorf("%s has run out: have a new one made, or set this host's clock", certFile)
 	}
 	if err != nil {
 		return p, cli.UsageError("--%s-cert: %w", use, err)
 	}
-	p.chain, p.key, err = authority.EncodePair(p.shown)
+	p.chainPEM, p.keyPEM, err = authority.EncodePair(p.tlsCert)
 	return p, err
 }
 
-// readyAPI are the files of a certificate for the API that the region does not issue.
-type readyAPI struct{ cert, key, ca string }
+// apiCertFlags names the files of an API certificate that the operator supplies instead of having the region issue one.
+type apiCertFlags struct{ cert, key, ca string }
 
-func (r *readyAPI) addFlags(c *cobra.Command) {
+func (a *apiCertFlags) addFlags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&r.cert, "api-cert", "", "PEM `FILE` with a ready certificate for the API")
-	f.StringVar(&r.key, "api-key", "", "PEM `FILE` with its key")
-	f.StringVar(&r.ca, "api-ca", "", "PEM `FILE` with its authority, for the command line on this host")
+	f.StringVar(&a.cert, "api-cert", "", "PEM `FILE` with a ready certificate for the API")
+	f.StringVar(&a.key, "api-key", "", "PEM `FILE` with its key")
+	f.StringVar(&a.ca, "api-ca", "", "PEM `FILE` with its authority, for the command line on this host")
 }
 
-// authority is that of --api-ca, nil without.
-func (r *readyAPI) authority() ([]byte, error) {
-	if r.ca == "" {
+// readCA returns the PEM certificates in the --api-ca file, or nil if the flag is not set.
+func (a *apiCertFlags) readCA() ([]byte, error) {
+	if a.ca == "" {
 		return nil, nil
 	}
-	roots, err := authority.ReadFile(r.ca)
+	roots, err := authority.ReadFile(a.ca)
 	return authority.Encode(roots...), err
 }

@@ -17,9 +17,11 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/install"
 )
 
-// recoverer is the host of a node that has outlived its region's majority.
+// recoverer implements `meridian recover`: after a permanent loss of quorum, it turns this host's node into a region of
+// one node.
 type recoverer struct {
 	host
 	flags      cli.ConfigFlags
@@ -30,11 +32,11 @@ type recoverer struct {
 	confirm    cli.ConfirmFlags
 	in         io.Reader
 
-	call cluster.RollCall // that was shown
+	preflight cluster.RollCall // the members' log positions, as shown to the operator
 }
 
-// NewRecoverCommand is `meridian recover`.
-func NewRecoverCommand(server Server) *cobra.Command {
+// NewRecoverCommand returns the `meridian recover` command.
+func NewRecoverCommand(server ServerFunc) *cobra.Command {
 	r := &recoverer{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "recover [--config FILE] --lost NODE,...",
@@ -52,7 +54,11 @@ foreground. If the command is broken off, the same one goes on.`,
 		Example: "  meridian recover\n  meridian recover --lost hz-2,hz-3",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return inSteps(c, func(context.Context) error { return r.open(c) }, r.recover, func(ctx context.Context) error { return r.start(ctx, r.report) })
+			return runSteps(c,
+				func(context.Context) error { return r.open(c) },
+				r.recover,
+				func(ctx context.Context) error { return r.start(ctx, r.report) },
+			)
 		},
 	}
 	r.flags.AddTo(c)
@@ -60,21 +66,25 @@ foreground. If the command is broken off, the same one goes on.`,
 	cli.AddDryRun(c, &r.confirm.DryRun)
 	f := c.Flags()
 	f.StringSliceVar(&r.lost, "lost", nil, "`NODES` that are gone for good, with commas between")
-	f.StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, or none (default: the one in backups.to)")
+	f.StringVar(&r.destroyed, "destroyed", "",
+		"`FILE` with the list of destroyed keys, or none (default: the one in backups.to)")
 	f.BoolVar(&r.withoutLog, "without-log", false, "go by the state file alone, where raft.db is damaged or missing")
-	f.BoolVar(&r.resetTime, "reset-time", false, "set the region's time back to this host's clock, after a clock jumped ahead")
+	f.BoolVar(&r.resetTime, "reset-time", false,
+		"set the region's time back to this host's clock, after a clock jumped ahead")
 	f.BoolVarP(&r.confirm.Yes, "yes", "y", false, "do not ask on a terminal")
 	f.BoolVar(&r.noStart, "no-start", false, "only write the files")
 	return c
 }
 
+// open loads the configuration of the surviving node and decides how the node will be started.
 func (r *recoverer) open(c *cobra.Command) (err error) {
 	r.Printer = r.output.Printer(c)
 	r.in = c.InOrStdin()
 	if r.flags.File == "" {
 		r.flags.File, err = cli.HostConfig()
 		if errors.Is(err, fs.ErrNotExist) {
-			return cli.UsageError("which node has survived? On its host: meridian recover --config FILE. If none has: meridian backup restore")
+			return cli.UsageError("which node has survived? On its host: meridian recover --config FILE. " +
+				"If none has: meridian backup restore")
 		}
 	}
 	if err := cmp.Or(err, r.output.Check(c)); err != nil {
@@ -84,27 +94,31 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	r.file, err = filepath.Abs(r.flags.File)
+	r.configFile, err = filepath.Abs(r.flags.File)
 	r.node = &l.Config
-	r.dir = filepath.Dir(r.file)
-	r.systemd = unitRuns(r.dir) && exists(unitFile)
+	r.dir = filepath.Dir(r.configFile)
+	r.systemd = canUseSystemd(r.dir) && install.UnitFileExists()
 	r.noStart = r.noStart || !r.canStart()
 	return err
 }
 
-// canStart reports whether this command can run the node as it is meant to be run, and find out that it serves.
+// canStart reports whether this command can start the node as its usual user and with its usual settings, and can then
+// verify that the node serves.
 func (r *recoverer) canStart() bool {
 	var data syscall.Stat_t
-	own := syscall.Stat(r.node.Node.Data, &data) == nil && int(data.Uid) == os.Geteuid()
+	ownsData := syscall.Stat(r.node.Node.Data, &data) == nil && int(data.Uid) == os.Geteuid()
 	_, err := r.node.Access.Root.Secret.Read(os.LookupEnv)
-	return (own || r.systemd) && err == nil && len(r.flags.Set) == 0 && r.node.Listen.API.Address != "" && r.node.OpsURL() != ""
+	hasListeners := r.node.Listen.API.Address != "" && r.node.OpsURL() != ""
+	return (ownsData || r.systemd) && err == nil && len(r.flags.Set) == 0 && hasListeners
 }
 
+// recover stops the node if necessary, rebuilds its data as a region of one node, and moves the new files into place.
+// After an interruption it skips the steps that are complete.
 func (r *recoverer) recover(ctx context.Context) error {
 	data := r.node.Node.Data
-	done, err := r.done()
+	done, err := r.isResumingRecovery()
 	if err == nil && !done && cluster.InUse(data) {
-		err = r.stop(ctx)
+		err = r.stopNode(ctx)
 	}
 	if err == nil && !done {
 		err = r.rebuild(ctx)
@@ -115,59 +129,64 @@ func (r *recoverer) recover(ctx context.Context) error {
 	return cluster.ChangeOver(data)
 }
 
-// done reports whether a command that was broken off has given up the same nodes.
-func (r *recoverer) done() (bool, error) {
-	untold, err := cluster.Untold(r.node.Node.Data)
-	if untold == nil || len(r.lost) == 0 || r.confirm.DryRun {
+// isResumingRecovery reports whether an interrupted recover has already rebuilt the data without the nodes in --lost.
+func (r *recoverer) isResumingRecovery() (bool, error) {
+	pending, err := cluster.Untold(r.node.Node.Data)
+	if pending == nil || len(r.lost) == 0 || r.confirm.DryRun {
 		return false, err
 	}
-	return !slices.ContainsFunc(r.lost, func(id string) bool { return !slices.Contains(untold.Former, id) }), err
+	return !slices.ContainsFunc(r.lost, func(id string) bool { return !slices.Contains(pending.Former, id) }), err
 }
 
-// stop asks the running node first: it is not stopped for a recover that would be refused.
-func (r *recoverer) stop(ctx context.Context) error {
-	stopIt := fmt.Errorf("%s runs: stop it%s, and give the same command again", r.node.Node.ID, r.bySystemd("stop"))
-	status, err := r.status(ctx)
+// stopNode stops the running node through systemd, or returns an error that asks the operator to stop it. It runs the
+// preflight check first, so that a node is not stopped for a recovery that would be rejected.
+func (r *recoverer) stopNode(ctx context.Context) error {
+	errRunning := fmt.Errorf("%s runs: stop it%s, and give the same command again",
+		r.node.Node.ID, r.systemctlHint("stop"))
+	status, err := r.fetchStatus(ctx)
 	if err != nil || len(status.Members) == 0 || r.resetTime {
-		return stopIt
+		return errRunning
 	}
-	if err := r.judge(cluster.NewRollCall(ctx, new(r.node.Member()), status.Members)); err != nil {
+	if err := r.checkPreflight(cluster.NewRollCall(ctx, new(r.node.Member()), status.Members)); err != nil {
 		return err
 	}
 	if !r.systemd {
-		return stopIt
+		return errRunning
 	}
-	if err := r.ask(); err != nil {
+	if err := r.askConfirmation(); err != nil {
 		return err
 	}
-	return command(ctx, "systemctl", "stop", r.unit())
+	return r.unit().Stop(ctx)
 }
 
+// rebuild opens the stopped node's data and writes the files of the recovered region, which recover then moves into
+// place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	member := r.node.Member()
-	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // only for the list
-	member.Seal = rootKey.Provider
+	nodeConfig := r.node.Member()
+	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
+	nodeConfig.Seal = rootKey.Provider
 	if errKey == nil {
 		defer rootKey.Close()
 	}
-	survivor, err := cluster.OpenSurvivor(member, r.withoutLog)
+	source, err := cluster.OpenSurvivor(nodeConfig, r.withoutLog)
 	if err != nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, survivor.Close()) }()
+	defer func() { err = cmp.Or(err, source.Close()) }()
 	if r.resetTime {
-		survivor.ResetTime()
+		source.ResetTime()
 	}
-	if err := r.agree(ctx, survivor); err != nil {
+	if err := r.checkAndConfirm(ctx, source); err != nil {
 		return err
 	}
-	lists, err := r.lists()
+	lists, err := r.readDestroyedLists()
 	if err == nil && lists != nil && errKey != nil {
-		err = fmt.Errorf("the list of destroyed keys takes the root key: put that back as %s, or give --destroyed none", r.node.Seal.Path)
+		err = fmt.Errorf("the list of destroyed keys takes the root key: put that back as %s, or give --destroyed none",
+			r.node.Seal.Path)
 	}
 	if err == nil {
 		r.Hint("Waiting until no lease can be left, then copying the data.")
-		err = survivor.Recover(ctx, r.lost, lists)
+		err = source.Recover(ctx, r.lost, lists)
 	}
 	if errors.As(err, new(backup.Flaw)) {
 		err = fmt.Errorf("%w, or give --destroyed none", err)
@@ -178,46 +197,50 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	return nil
 }
 
-func (r *recoverer) agree(ctx context.Context, survivor *cluster.Survivor) error {
-	if r.call.Nodes != nil {
+// checkAndConfirm runs the preflight check and asks for confirmation, unless stopNode has already done both.
+func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Survivor) error {
+	if r.preflight.Nodes != nil {
 		return nil
 	}
-	call, err := survivor.RollCall(ctx)
+	preflight, err := source.RollCall(ctx)
 	if err == nil {
-		err = r.judge(call)
+		err = r.checkPreflight(preflight)
 	}
 	if err != nil {
 		return err
 	}
-	return r.ask()
+	return r.askConfirmation()
 }
 
-// judge shows a roll call, and ends the command unless it is to go on.
-func (r *recoverer) judge(call *cluster.RollCall) error {
-	r.call = *call
+// checkPreflight prints the members' log positions and returns an error unless they allow a recovery without the nodes
+// in --lost. In a dry run it prints the plan and returns errDryRun.
+func (r *recoverer) checkPreflight(preflight *cluster.RollCall) error {
+	r.preflight = *preflight
 	if r.Human() && !r.Quiet {
-		r.showRollCall(call)
+		r.printPreflight(preflight)
 	}
 	if r.confirm.DryRun && len(r.lost) == 0 {
-		r.lost = call.Missing()
+		r.lost = preflight.Missing()
 	}
-	if err := call.Allows(r.lost); err != nil || !r.confirm.DryRun {
+	if err := preflight.Allows(r.lost); err != nil || !r.confirm.DryRun {
 		return err
 	}
-	return r.foretell(successorView{Holdings: r.call.Nodes})
+	return r.printDryRun(restoredNodeView{Holdings: r.preflight.Nodes})
 }
 
-func (r *recoverer) ask() error {
+// askConfirmation makes the operator type the node's ID, unless --yes is set or the input is not a terminal.
+func (r *recoverer) askConfirmation() error {
 	if r.confirm.Yes || !cli.IsTerminal(r.in) {
 		return nil
 	}
 	return (&cli.Session{Printer: r.Printer, In: r.in}).WantTyped(r.node.Node.ID, "go on with it alone")
 }
 
+// report prints the result of the recovery, including where the newest set of old files is kept.
 func (r *recoverer) report(ctx context.Context, s *cli.Session) error {
 	former, err := fs.Glob(os.DirFS(r.node.Node.Data), cluster.FormerPrefix+"*")
 	if len(former) > 0 {
-		r.aside = filepath.Join(r.node.Node.Data, slices.Max(former))
+		r.oldDataDir = filepath.Join(r.node.Node.Data, slices.Max(former))
 	}
-	return cmp.Or(err, r.tell(ctx, s, successorView{Holdings: r.call.Nodes}))
+	return cmp.Or(err, r.reportRestored(ctx, s, restoredNodeView{Holdings: r.preflight.Nodes}))
 }

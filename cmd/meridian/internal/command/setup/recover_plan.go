@@ -15,9 +15,10 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func (r *recoverer) showRollCall(call *cluster.RollCall) {
+// printPreflight prints a table of the members' last log entries and, if recovery is possible, its risks.
+func (r *recoverer) printPreflight(preflight *cluster.RollCall) {
 	var rows [][]string
-	for _, h := range call.Nodes {
+	for _, h := range preflight.Nodes {
 		role := "non-voter"
 		log := "–"
 		if h.Voter {
@@ -29,45 +30,52 @@ func (r *recoverer) showRollCall(call *cluster.RollCall) {
 		if h.Newest {
 			log += " (newest)"
 		}
-		state, _, _ := strings.Cut(h.State, ". ") // without what it advises
+		state, _, _ := strings.Cut(h.State, ". ") // drop the advice that follows the first sentence
 		rows = append(rows, []string{h.ID, role, h.Address, log, cli.Printable(state)})
 	}
 	r.Table(r.Out, []string{"NODE", "ROLE", "ADDRESS", "LAST ENTRY", "STATE"}, rows)
 	fmt.Fprintln(r.Out)
-	if call.Allows(call.Missing()) != nil {
+	if preflight.Allows(preflight.Missing()) != nil {
 		return
 	}
-	missing := strings.Join(call.Missing(), ", ")
-	fmt.Fprintf(r.Out, "! May be lost: writes that were acknowledged without %s, after its last entry. The longer it was away or cut off, the more.\n", call.Self)
-	if made := r.newerBackup(call); made != nil {
-		fmt.Fprintf(r.Out, "! %s has more than %s (index %d): restore that instead.\n", cli.Printable(made.File), call.Self, made.Index)
+	missing := strings.Join(preflight.Missing(), ", ")
+	fmt.Fprintf(r.Out, "! May be lost: writes that were acknowledged without %s, after its last entry. "+
+		"The longer it was away or cut off, the more.\n", preflight.Self)
+	if newer := r.findNewerBackup(preflight); newer != nil {
+		fmt.Fprintf(r.Out, "! %s has more than %s (index %d): restore that instead.\n",
+			cli.Printable(newer.File), preflight.Self, newer.Index)
 	}
 	if missing != "" {
-		fmt.Fprintf(r.Out, "! %s may still be serving where this host can't reach them. Make sure that they are off.\n\n", missing)
+		fmt.Fprintf(r.Out,
+			"! %s may still be serving where this host can't reach them. Make sure that they are off.\n\n", missing)
 	}
 }
 
-// newerBackup returns a scheduled one that the others have made while the survivor was away, if its folder shows any.
-func (r *recoverer) newerBackup(call *cluster.RollCall) *protocol.BackupInfo {
-	all, err := inFolder(r.node.Backups.To, func(f backup.Folder) ([]protocol.BackupInfo, error) {
-		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: call.DataEpoch})
+// findNewerBackup returns the latest scheduled backup if it is ahead of this node's log, which happens when the other
+// members made it while this node was down. Otherwise it returns nil.
+func (r *recoverer) findNewerBackup(preflight *cluster.RollCall) *protocol.BackupInfo {
+	all, err := readBackupDir(r.node.Backups.To, func(f backup.Folder) ([]protocol.BackupInfo, error) {
+		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: preflight.DataEpoch})
 	})
-	if err != nil || len(all) == 0 || all[len(all)-1].Index <= call.Own().Log.Index {
+	if err != nil || len(all) == 0 || all[len(all)-1].Index <= preflight.Own().Log.Index {
 		return nil
 	}
 	return &all[len(all)-1]
 }
 
-// lists returns those of --destroyed, nil if there are none.
-func (r *recoverer) lists() (*backup.Lists, error) {
+// readDestroyedLists reads the lists of destroyed keys from --destroyed, or by default from backups.to. It returns nil
+// for "none", and if the default file is missing, unreadable or has no list for this data epoch.
+func (r *recoverer) readDestroyedLists() (*backup.Lists, error) {
 	switch {
 	case r.destroyed == "none":
 		return nil, nil
 	case r.destroyed != "":
 		return backup.ReadLists(r.destroyed)
 	}
-	lists, err := inFolder(r.node.Backups.To, func(f backup.Folder) (*backup.Lists, error) { return backup.ReadLists(f.Lists(r.node.Region.ID)) })
-	if err == nil && lists.Has(r.call.DataEpoch) {
+	lists, err := readBackupDir(r.node.Backups.To, func(f backup.Folder) (*backup.Lists, error) {
+		return backup.ReadLists(f.Lists(r.node.Region.ID))
+	})
+	if err == nil && lists.Has(r.preflight.DataEpoch) {
 		return lists, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -76,20 +84,21 @@ func (r *recoverer) lists() (*backup.Lists, error) {
 	return nil, nil
 }
 
-// inFolder does not wait for backups.to, which may have been on a host that is lost.
-func inFolder[T any](to string, read func(backup.Folder) (T, error)) (none T, err error) {
-	if to == "" {
-		return none, fs.ErrNotExist
+// readBackupDir calls read on the backup directory and gives up after five seconds, because the directory may be
+// mounted from a host that is lost.
+func readBackupDir[T any](dir string, read func(backup.Folder) (T, error)) (zero T, err error) {
+	if dir == "" {
+		return zero, fs.ErrNotExist
 	}
-	limit, cancel := context.WithTimeoutCause(context.Background(), 5*time.Second, errors.New(to+" does not answer"))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), 5*time.Second, errors.New(dir+" does not answer"))
 	defer cancel()
 	var found T
-	err = wait.InTime(limit, func() (err error) {
-		found, err = read(backup.Folder(to))
+	err = wait.InTime(ctx, func() (err error) {
+		found, err = read(backup.Folder(dir))
 		return err
 	})
 	if err != nil {
-		return none, err
+		return zero, err
 	}
 	return found, nil
 }

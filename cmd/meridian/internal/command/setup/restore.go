@@ -14,24 +14,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/authority"
 	"meridian/cluster/backup"
 	"meridian/cluster/roster"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/install"
 )
 
-// restorer is the host on which a region comes back from a backup.
+// restorer implements `meridian backup restore`: it makes this host the first node of a region that is restored from a
+// backup.
 type restorer struct {
 	host
 	path, destroyed, replace string
-	api                      readyAPI
+	api                      apiCertFlags
 	dryRun                   bool
 	in                       io.Reader
 }
 
-// NewRestoreCommand is `meridian backup restore`.
-func NewRestoreCommand(server Server) *cobra.Command {
+// NewRestoreCommand returns the `meridian backup restore` command.
+func NewRestoreCommand(server ServerFunc) *cobra.Command {
 	r := &restorer{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "restore BACKUP --root-key FILE --address HOST",
@@ -45,13 +46,14 @@ the backup are in use again. Policies are those of the backup in any case.
 No key is destroyed in the first seven days. If a node still has its data, "meridian recover"
 loses less.
 
-` + howItStarts,
+` + startHelp,
 		Example: "  meridian backup restore hz.backup --destroyed hz.destroyed --root-key root.key --address 10.0.2.11",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r.path = args[0]
 			if r.address == "" && r.replace == "" {
-				return cli.UsageError("how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
+				return cli.UsageError(
+					"how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
 			}
 			r.in = c.InOrStdin()
 			return r.run(c, r.write, r.report)
@@ -60,18 +62,21 @@ loses less.
 	r.addFlags(c)
 	r.api.addFlags(c)
 	cli.AddDryRun(c, &r.dryRun)
-	c.Flags().StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, REGION.destroyed beside the scheduled backups, or none")
+	c.Flags().StringVar(&r.destroyed, "destroyed", "",
+		"`FILE` with the list of destroyed keys, REGION.destroyed beside the scheduled backups, or none")
 	c.Flags().StringVar(&r.replace, "replace", "", "`NODE` that this host has: its data is set aside")
 	return c
 }
 
+// write verifies the backup and restores it. If an interrupted run of the same command has already written the
+// configuration, it only moves the restored files into place.
 func (r *restorer) write(ctx context.Context) error {
-	if r.begin("backup restore", r.path, r.destroyed, r.replace, r.api) && !r.dryRun {
-		if untold, err := cluster.Untold(r.node.Node.Data); untold != nil || err != nil {
+	if r.isResuming("backup restore", r.path, r.destroyed, r.replace, r.api) && !r.dryRun {
+		if pending, err := cluster.Untold(r.node.Node.Data); pending != nil || err != nil {
 			return cmp.Or(err, cluster.ChangeOver(r.node.Node.Data))
 		}
 	}
-	if err := r.occupied(); err != nil {
+	if err := r.checkExistingNode(); err != nil {
 		return err
 	}
 	if r.node != nil {
@@ -85,7 +90,7 @@ func (r *restorer) write(ctx context.Context) error {
 	if err := file.Rewind(); err != nil {
 		return err
 	}
-	checked, err := file.Check(ctx, r.list())
+	checked, err := file.Check(ctx, r.destroyedListPath())
 	if err != nil {
 		return err
 	}
@@ -96,55 +101,62 @@ func (r *restorer) write(ctx context.Context) error {
 	return r.restore(ctx, file, checked)
 }
 
-// list returns the file of --destroyed, or "".
-func (r *restorer) list() string {
+// destroyedListPath returns the file that --destroyed names, or "" if the flag is unset or "none".
+func (r *restorer) destroyedListPath() string {
 	if r.destroyed == "none" {
 		return ""
 	}
 	return r.destroyed
 }
 
-// confirmWithoutList names a list that lies beside the backup but was not given, and on a terminal asks to go on.
+// confirmWithoutList warns if --destroyed is unset although a list of destroyed keys is stored next to the backup. On a
+// terminal it also asks for confirmation.
 func (r *restorer) confirmWithoutList(region string) error {
 	if r.destroyed != "" {
 		return nil
 	}
-	beside := []string{
+	candidates := []string{
 		backup.Folder(filepath.Dir(r.path)).Lists(region),
 		strings.TrimSuffix(r.path, filepath.Ext(r.path)) + ".destroyed",
 	}
-	at := slices.IndexFunc(beside, exists)
+	at := slices.IndexFunc(candidates, install.Exists)
 	if at < 0 {
 		return nil
 	}
-	r.WarnAlways("%s lies beside the backup, but is not used. Without --destroyed %[1]s, keys, users and access keys that were "+
-		"disabled or destroyed after the backup work again.", beside[at])
+	r.WarnAlways("%s lies beside the backup, but is not used. Without --destroyed %[1]s, keys, users and "+
+		"access keys that were disabled or destroyed after the backup work again.", candidates[at])
 	if r.dryRun || !cli.IsTerminal(r.in) {
 		return nil
 	}
 	return (&cli.Session{Printer: r.Printer, In: r.in}).WantTyped(region, "restore it without the list")
 }
 
-// report comes last of all: until it is over the same command goes on.
+// report prints the result of the restore. It is the last step: until it completes, running the same command again
+// resumes the restore.
 func (r *restorer) report(ctx context.Context, s *cli.Session) error {
-	if err := os.RemoveAll(r.staging()); err != nil {
+	if err := os.RemoveAll(r.stagingPath()); err != nil {
 		return err
 	}
-	return r.tell(ctx, s, successorView{})
+	return r.reportRestored(ctx, s, restoredNodeView{})
 }
 
-func (r *restorer) occupied() error {
+// checkExistingNode fails unless --replace names the host's node, or the host has no node and the flag is unset.
+func (r *restorer) checkExistingNode() error {
 	switch {
 	case r.node == nil && r.replace != "":
 		return cli.UsageError("--replace %s: %s has no node; leave it out", r.replace, r.dir)
 	case r.node != nil && r.replace != r.node.Node.ID:
-		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts; if its data is whole, `meridian recover` loses less. To set that data aside for the backup, add --replace %[1]s", r.node.Node.ID, r.node.Region.ID, r.startLine())
+		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts; if its data is whole, "+
+			"`meridian recover` loses less. To set that data aside for the backup, add --replace %[1]s",
+			r.node.Node.ID, r.node.Region.ID, r.startCommand())
 	}
 	return nil
 }
 
+// restore plans the restore of a verified backup and, unless this is a dry run, writes the node's data, files and
+// configuration.
 func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Checked) error {
-	all, values := r.inherit(b.Settings)
+	all, values := install.SharedSettings(r.dir, b.Settings)
 	l, err := r.configure(b, values)
 	if err != nil {
 		return err
@@ -152,52 +164,62 @@ func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Chec
 	all[l.Config.Seal.Path] = file.RootKey.Text
 	plan, err := r.plan(ctx, &l.Config, b, all)
 	if err == nil {
-		err = r.check(&l.Config)
+		err = r.checkStartable(&l.Config)
 	}
 	if err != nil {
 		return err
 	}
 	if r.dryRun {
 		r.node = &l.Config
-		return r.foretell(successorView{Succession: &plan.Succession})
+		return r.printDryRun(restoredNodeView{Succession: &plan.Succession})
 	}
-	release, err := r.stage()
+	release, err := r.lockStaging()
 	if err != nil {
 		return err
 	}
 	defer release()
 	for _, step := range []func() error{
-		file.Rewind, func() error { return r.makeWay(ctx) }, func() error { return plan.Do(ctx, file.File) },
-		all.write, func() error { return r.commit(l) }, func() error { return cluster.ChangeOver(r.node.Node.Data) },
+		file.Rewind,
+		func() error { return r.retireOldNode(ctx) },
+		func() error { return plan.Do(ctx, file.File) },
+		all.Write,
+		func() error { return r.commitConfig(l) },
+		func() error { return cluster.ChangeOver(r.node.Node.Data) },
 	} {
 		if err := step(); err != nil {
-			return cli.FailAfter(cli.BackupError(file.Name, err), "the region is not restored yet, and the same command goes on once this is mended: ")
+			return cli.FailAfter(cli.BackupError(file.Name, err),
+				"the region is not restored yet, and the same command goes on once this is mended: ")
 		}
 	}
 	return nil
 }
 
+// configure chooses the restored node's name and builds its configuration on top of the backup's settings in values.
 func (r *restorer) configure(b *backup.Checked, values []string) (*config.Loaded, error) {
 	if r.node != nil && r.node.Region.ID != b.Region {
-		return nil, fmt.Errorf("the backup is of another region, %s: this host has node %s of %s. Take another host, or another folder with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
+		return nil, fmt.Errorf("the backup is of another region, %s: this host has node %s of %s. "+
+			"Take another host, or another folder with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
 	}
-	id, err := cluster.RestoredName(b, roster.Application{Name: r.nodeName(), AnyName: r.name == "", Former: r.replace})
+	id, err := cluster.RestoredName(b,
+		roster.Application{Name: r.nodeName(), AnyName: r.name == "", Former: r.replace})
 	if err != nil {
 		return nil, err
 	}
 	if r.api.cert != "" && r.api.ca == "" {
 		values = append(values, "listen.api.tls.ca=")
 	}
-	l, err := r.compose(id, values...)
+	l, err := r.buildConfig(id, values...)
 	if err == nil && r.node == nil {
 		err = cluster.Unused(l.Config.Node.Data)
 	}
 	return l, err
 }
 
-// plan adds the node's keys to its files.
-func (r *restorer) plan(ctx context.Context, cfg *config.Config, b *backup.Checked, all files) (*cluster.Restore, error) {
-	node, errNode := all.newKey(cfg.Listen.Cluster.TLS.Key)
+// plan adds the node's private keys to all, and returns the restore plan with the warnings for the operator.
+func (r *restorer) plan(
+	ctx context.Context, cfg *config.Config, b *backup.Checked, all install.Files,
+) (*cluster.Restore, error) {
+	node, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
 	api, errAPI := r.apiKey(cfg.Listen.API.TLS, all)
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
@@ -207,33 +229,30 @@ func (r *restorer) plan(ctx context.Context, cfg *config.Config, b *backup.Check
 		return nil, err
 	}
 	plan.Warnings = append(plan.Warnings,
-		"The root's access key, the settings and the transport key are those of the backup: if you have changed any since, do so again",
-		"Where the addresses are new, give them to the clients, and to regions that trust this one (meridian region trust)")
+		"The root's access key, the settings and the transport key are those of the backup: "+
+			"if you have changed any since, do so again",
+		"Where the addresses are new, give them to the clients, "+
+			"and to regions that trust this one (meridian region trust)")
 	switch {
 	case r.destroyed == "" && cfg.Backups.To != "":
-		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept one, for --destroyed: "+backup.Folder(cfg.Backups.To).Lists(b.Region))
-	case r.list() != "" && b.Sequel.Index == 0:
+		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. "+
+			"The region kept one, for --destroyed: "+backup.Folder(cfg.Backups.To).Lists(b.Region))
+	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
 		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and was not used")
 	}
 	return plan, nil
 }
 
-// apiKey returns none where the certificate comes ready.
-func (r *restorer) apiKey(paths config.TLS, all files) (crypto.PublicKey, error) {
-	if r.api == (readyAPI{}) {
-		return all.newKey(paths.Key)
+// apiKey adds a new API key to all and returns its public half for the region to certify. If the operator supplied a
+// certificate, it adds those files instead and returns nil.
+func (r *restorer) apiKey(paths config.TLS, all install.Files) (crypto.PublicKey, error) {
+	if r.api == (apiCertFlags{}) {
+		return all.AddNewKey(paths.Key)
 	}
-	ready, errPair := readPair("api", r.api.cert, r.api.key)
-	ca, errCA := r.api.authority()
-	all[paths.Key], all[paths.Cert], all[paths.CA] = ready.key, ready.chain, ca
+	supplied, errPair := readKeyPair("api", r.api.cert, r.api.key)
+	ca, errCA := r.api.readCA()
+	all[paths.Key] = supplied.keyPEM
+	all[paths.Cert] = supplied.chainPEM
+	all[paths.CA] = ca
 	return nil, cmp.Or(errPair, errCA)
-}
-
-func (f files) newKey(path string) (crypto.PublicKey, error) {
-	key, text, err := authority.NewKey()
-	if err != nil {
-		return nil, err
-	}
-	f[path] = text
-	return key.Public(), nil
 }

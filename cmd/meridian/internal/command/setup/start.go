@@ -16,6 +16,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/bounded"
@@ -23,35 +24,39 @@ import (
 	"meridian/store/textfile"
 )
 
-const howItStarts = `For root on a host with systemd, in the default folder, it makes the user meridian and starts
+const startHelp = `For root on a host with systemd, in the default folder, it makes the user meridian and starts
 the unit meridian@NODE. Otherwise the node runs in the foreground, and later by
 "meridian server". If the command is broken off, the same one goes on.`
 
-// patience is how long a node may be kept out, or give no sign, before the command says why. Catching up takes as long as it takes.
-const patience = 15 * time.Second
+// startTimeout is how long a starting node may be unreachable or blocked before the command fails with the reason. Time
+// spent catching up with the leader does not count.
+const startTimeout = 15 * time.Second
 
-// Server runs the node of a configuration until ctx ends.
-type Server func(ctx context.Context, file string, log io.Writer) error
+// ServerFunc runs the node that a configuration file describes until ctx is done.
+type ServerFunc func(ctx context.Context, file string, log io.Writer) error
 
-// report prints the result; the session is nil where the node was not started.
-type report func(context.Context, *cli.Session) error
+// reportFunc prints the result of a setup command. The session is nil if the node was not started.
+type reportFunc func(context.Context, *cli.Session) error
 
-// run is what the verbs that make a node do around writing its files.
-func (h *host) run(c *cobra.Command, write func(context.Context) error, report report) error {
-	return inSteps(c, func(context.Context) error { return h.open(c) }, write, h.settle, func(ctx context.Context) error {
-		return h.start(ctx, func(ctx context.Context, s *cli.Session) error {
-			if err := report(ctx, s); err != nil {
-				return err
-			}
-			return os.RemoveAll(h.staging())
-		})
-	})
+// run is the sequence that init, join and restore share: open the directory, write the node's files, install the unit,
+// start the node, report, and remove the staging directory.
+func (h *host) run(c *cobra.Command, write func(context.Context) error, report reportFunc) error {
+	open := func(context.Context) error { return h.open(c) }
+	reportAndClean := func(ctx context.Context, s *cli.Session) error {
+		if err := report(ctx, s); err != nil {
+			return err
+		}
+		return os.RemoveAll(h.stagingPath())
+	}
+	start := func(ctx context.Context) error { return h.start(ctx, reportAndClean) }
+	return runSteps(c, open, write, h.finishInstall, start)
 }
 
-// errDryRun ends a command that has said what it would do.
+// errDryRun makes runSteps stop successfully after a step has printed what it would do.
 var errDryRun = errors.New("dry run")
 
-func inSteps(c *cobra.Command, steps ...func(context.Context) error) error {
+// runSteps runs the steps in order until one fails. SIGINT and SIGTERM cancel their context.
+func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
 	for _, step := range steps {
@@ -67,62 +72,72 @@ func inSteps(c *cobra.Command, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// settle gives the configuration its name, and the files to whom they belong.
-func (h *host) settle(ctx context.Context) error {
-	if err := errors.Join(os.Rename(h.file, h.ownFile()), durable.SyncDir(h.dir)); err != nil {
+// finishInstall renames the configuration file after its node and, under systemd, installs the unit.
+func (h *host) finishInstall(ctx context.Context) error {
+	if err := errors.Join(os.Rename(h.configFile, h.nodeConfigPath()), durable.SyncDir(h.dir)); err != nil {
 		return err
 	}
-	h.file = h.ownFile()
+	h.configFile = h.nodeConfigPath()
 	if h.systemd {
-		return h.installUnit(ctx)
+		return h.unit().Install(ctx, h.dir, h.node, func(err error) {
+			fmt.Fprintln(h.Err, "! there will be no backups on this host:", err)
+		})
 	}
 	return nil
 }
 
-func (h *host) startLine() string {
+// startCommand returns the shell command with which the operator starts the node.
+func (h *host) startCommand() string {
 	if h.systemd {
-		return "systemctl enable --now " + h.unit()
+		return "systemctl enable --now " + string(h.unit())
 	}
-	return "meridian server --config " + cli.ShellQuote(h.file)
+	return "meridian server --config " + cli.ShellQuote(h.configFile)
 }
 
-func (h *host) start(ctx context.Context, report report) error {
+// start starts the node through systemd or in the foreground, unless it is already running, and calls report once it is
+// ready. With --no-start it only calls report.
+func (h *host) start(ctx context.Context, report reportFunc) error {
 	switch {
 	case h.noStart:
 		return report(ctx, nil)
 	case h.systemd:
-		if err := command(ctx, "systemctl", "enable", "--now", h.unit()); err != nil {
-			return h.unitSays(ctx, err)
+		if err := h.unit().Enable(ctx); err != nil {
+			return h.unit().ExplainFailure(ctx, err)
 		}
 	case !cluster.InUse(h.node.Node.Data):
-		return h.foreground(ctx, report)
+		return h.runInForeground(ctx, report)
 	}
-	return h.whenReady(ctx, report)
+	return h.reportWhenReady(ctx, report)
 }
 
-// foreground runs the node in this process, so that whatever ends the one ends the other.
-func (h *host) foreground(ctx context.Context, report report) error {
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	ended := make(chan error, 1)
+// runInForeground runs the node in this process until it is interrupted, so that the node and the command always exit
+// together.
+func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	serverErr := make(chan error, 1)
 	go func() {
-		defer end()
-		ended <- h.server(ctx, h.file, h.Err)
+		defer cancel()
+		serverErr <- h.server(ctx, h.configFile, h.Err)
 	}()
-	err := h.whenReady(ctx, report)
+	err := h.reportWhenReady(ctx, report)
 	if err != nil {
-		end()
+		cancel()
 	} else {
-		h.Hint("\nThe node runs here until Ctrl-C. Later: %s", h.startLine())
+		h.Hint("\nThe node runs here until Ctrl-C. Later: %s", h.startCommand())
 	}
-	return cmp.Or(<-ended, err)
+	return cmp.Or(<-serverErr, err)
 }
 
-func (h *host) whenReady(ctx context.Context, report report) error {
-	if err := h.awaitReady(ctx); err != nil {
+// reportWhenReady waits until the node is ready and calls report with a session of the root user.
+func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
+	if err := h.waitUntilReady(ctx); err != nil {
 		return cli.Fail(cli.ExitUnavailable, err)
 	}
-	t := &cli.Target{Config: client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID}, KeySource: h.dir}
+	t := &cli.Target{
+		Config:    client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID},
+		KeySource: h.dir,
+	}
 	var errSecret, errCA error
 	t.Secret, errSecret = h.node.Access.Root.Secret.Read(os.LookupEnv)
 	t.CA, errCA = textfile.ReadFile(cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert), bounded.Settings)
@@ -134,27 +149,30 @@ func (h *host) whenReady(ctx context.Context, report report) error {
 	return report(ctx, s)
 }
 
-func (h *host) awaitReady(ctx context.Context) error {
-	for hopeful, told := time.Now(), time.Now(); ; {
-		status, err := h.status(ctx)
+// waitUntilReady polls the node's status until it can decrypt. It fails once the node has been unreachable or blocked
+// for startTimeout, and prints progress while the node catches up.
+func (h *host) waitUntilReady(ctx context.Context) error {
+	for lastProgress, lastHint := time.Now(), time.Now(); ; {
+		status, err := h.fetchStatus(ctx)
 		switch {
 		case err != nil:
 		case status.Ready:
 			return nil
-		case status.Status.LeaderID == "" || status.Status.LeaderError != "" || status.Status.SealError != "" || status.Status.APIError != "":
+		case isBlocked(status.Status):
 			err = errors.New(cmp.Or(status.Status.Obstacle, status.Status.LeaderError, status.NotReady))
 		default:
-			hopeful = time.Now()
-			if time.Since(told) > 5*time.Second {
-				told = time.Now()
+			lastProgress = time.Now()
+			if time.Since(lastHint) > 5*time.Second {
+				lastHint = time.Now()
 				h.Hint("%s catches up: at index %d", h.node.Node.ID, status.Status.Applied)
 			}
 		}
-		if time.Since(hopeful) > patience {
+		if time.Since(lastProgress) > startTimeout {
 			if status == nil && h.systemd {
-				return h.unitSays(ctx, err)
+				return h.unit().ExplainFailure(ctx, err)
 			}
-			return fmt.Errorf("%s does not serve: %s. Then the same command goes on", h.node.Node.ID, strings.TrimSuffix(err.Error(), "."))
+			return fmt.Errorf("%s does not serve: %s. Then the same command goes on",
+				h.node.Node.ID, strings.TrimSuffix(err.Error(), "."))
 		}
 		if err := wait.Sleep(ctx, 100*time.Millisecond, nil); err != nil {
 			return err
@@ -162,19 +180,26 @@ func (h *host) awaitReady(ctx context.Context) error {
 	}
 }
 
-// status asks the node's health listener, never through a proxy.
-func (h *host) status(ctx context.Context) (*cli.OpsStatus, error) {
+// isBlocked reports whether a node that is not ready has a problem, as opposed to merely catching up.
+func isBlocked(s *protocol.NodeStatus) bool {
+	return s.LeaderID == "" || s.LeaderError != "" || s.SealError != "" || s.APIError != ""
+}
+
+// fetchStatus gets /status from the node's ops listener, never through a proxy.
+func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.node.OpsURL()+"/status", nil)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := (&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}).Do(request)
+	httpClient := &http.Client{Timeout: startTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := httpClient.Do(request)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	status := new(cli.OpsStatus)
-	if json.NewDecoder(answer.Body).Decode(status) != nil || status.Status == nil || status.Status.NodeID != h.node.Node.ID {
+	err = json.NewDecoder(response.Body).Decode(status)
+	if err != nil || status.Status == nil || status.Status.NodeID != h.node.Node.ID {
 		return nil, fmt.Errorf("something else answers at %s; stop that", h.node.OpsURL())
 	}
 	return status, nil

@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// nodeView is the node that a host has become.
+// nodeView is the output of init and join, and part of the output of restore and recover.
 type nodeView struct {
 	Region      string   `json:"region"`
 	Node        string   `json:"node"`
@@ -20,30 +20,49 @@ type nodeView struct {
 	AccessKeyID string   `json:"access_key_id"`
 	SecretFile  string   `json:"access_key_secret_file"`
 	RootKeyFile string   `json:"root_key_file"`
-	Key         string   `json:"key,omitempty"`         // of init: the alias of the first one
-	Token       string   `json:"token,omitempty"`       // for two hosts to join; not of join
-	FormerData  string   `json:"former_data,omitempty"` // that was set aside
+	Key         string   `json:"key,omitempty"`         // init only: the alias of the first key
+	Token       string   `json:"token,omitempty"`       // lets two hosts join; not set by join
+	FormerData  string   `json:"former_data,omitempty"` // where the old node's data is kept
 	Problems    []string `json:"problems,omitempty"`
 }
 
-// Results is what each verb prints under --output json, for the schema.
+// Results returns an example of each command's JSON output, keyed by command names, for generating the schema.
 func Results() map[string]any {
-	return map[string]any{"init, join": nodeView{}, "backup restore, recover": successorView{}}
+	return map[string]any{"init, join": nodeView{}, "backup restore, recover": restoredNodeView{}}
 }
 
 func (h *host) view() nodeView {
 	c := h.node
 	return nodeView{
-		Region: c.Region.ID, Node: c.Node.ID, Started: !h.noStart, Endpoint: c.Endpoint(), Config: h.file, CAFile: c.Listen.API.TLS.CA,
-		AccessKeyID: c.Access.Root.ID, SecretFile: strings.TrimPrefix(string(c.Access.Root.Secret), "file://"), RootKeyFile: c.Seal.Path, FormerData: h.aside,
+		Region:      c.Region.ID,
+		Node:        c.Node.ID,
+		Started:     !h.noStart,
+		Endpoint:    c.Endpoint(),
+		Config:      h.configFile,
+		CAFile:      c.Listen.API.TLS.CA,
+		AccessKeyID: c.Access.Root.ID,
+		SecretFile:  strings.TrimPrefix(string(c.Access.Root.Secret), "file://"),
+		RootKeyFile: c.Seal.Path,
+		FormerData:  h.oldDataDir,
 	}
 }
 
+// write prints the view for people. If dir is not a default directory, it adds the export line that other commands need
+// in order to find the node.
 func (v *nodeView) write(w io.Writer, dir string) {
 	shell := ""
 	if !slices.Contains(cli.NodeDirs(), dir) {
 		shell = fmt.Sprintf("export %s=%s", cli.DirVariable, cli.ShellQuote(dir))
 	}
-	cli.Fields(w, "region", v.Region, "node", v.Node, "endpoint", v.Endpoint, "clients trust", v.CAFile,
-		"access key", v.AccessKeyID+", its secret is in "+v.SecretFile, "first key", v.Key, "configuration", v.Config, "old data", v.FormerData, "for other verbs", shell)
+	cli.Fields(w,
+		"region", v.Region,
+		"node", v.Node,
+		"endpoint", v.Endpoint,
+		"clients trust", v.CAFile,
+		"access key", v.AccessKeyID+", its secret is in "+v.SecretFile,
+		"first key", v.Key,
+		"configuration", v.Config,
+		"old data", v.FormerData,
+		"for other verbs", shell,
+	)
 }

@@ -1,0 +1,160 @@
+package install
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"meridian/cmd/meridian/internal/config"
+	"meridian/deploy/systemd"
+	"meridian/store/bounded"
+	"meridian/store/durable"
+)
+
+// SystemDataDir is the parent of the data directories of nodes that systemd runs. The unit may write only there.
+const SystemDataDir = "/var/lib/meridian"
+
+// The paths and the user that the unit template in deploy/systemd relies on.
+const (
+	unitFile   = "/etc/systemd/system/meridian@.service"
+	unitBinary = "/usr/local/bin/meridian"
+	unitUser   = "meridian"
+)
+
+// maxBinarySize bounds reads of the executable. It is many times the actual size.
+const maxBinarySize = 512 << 20
+
+// Unit is the name of a node's systemd unit, meridian@NODE.
+type Unit string
+
+// UnitFor returns the unit that runs the node with the given configuration file.
+func UnitFor(configFile string) Unit {
+	return Unit("meridian@" + strings.TrimSuffix(filepath.Base(configFile), ".yaml"))
+}
+
+// CanManageSystemd reports whether the host runs systemd and this process is root.
+func CanManageSystemd() bool { return os.Geteuid() == 0 && Exists("/run/systemd/system") }
+
+// UnitFileExists reports whether the unit template is installed.
+func UnitFileExists() bool { return Exists(unitFile) }
+
+// CheckUnitCanRun returns an error if the unit could not run a node with this configuration: a directory is outside
+// SystemDataDir and there are no drop-ins that could allow it, or a different build of the program is installed.
+func CheckUnitCanRun(cfg *config.Config) error {
+	for _, dir := range []string{cfg.Node.Data, cfg.TrailDir()} {
+		if !strings.HasPrefix(dir+"/", SystemDataDir+"/") && !Exists(unitFile+".d") {
+			return fmt.Errorf("the unit may write below %s alone: mount the disk there, "+
+				"or first allow ReadWritePaths=%s in %s.d/", SystemDataDir, dir, unitFile)
+		}
+	}
+	_, err := binaryToInstall()
+	return err
+}
+
+// binaryToInstall returns the content of the running executable if unitBinary does not exist, and nil if unitBinary
+// is the same build. A different build is an error.
+func binaryToInstall() ([]byte, error) {
+	running, err := bounded.ReadFile("/proc/self/exe", maxBinarySize)
+	if err != nil {
+		return nil, err
+	}
+	switch installed, err := bounded.ReadFile(unitBinary, maxBinarySize); {
+	case errors.Is(err, fs.ErrNotExist):
+		return running, nil
+	case err != nil || bytes.Equal(running, installed):
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s, which the unit starts, is another build than this one: "+
+		"run that, or put this one in its place", unitBinary)
+}
+
+// Install installs the executable, the system user and the unit template, and gives that user ownership of
+// configDir and of the node's data. It does not start the unit. A backup directory that cannot be created is no
+// reason not to serve, so that error goes to onBackupDirError and the installation continues.
+func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config, onBackupDirError func(error)) error {
+	binary, err := binaryToInstall()
+	if binary != nil {
+		err = durable.WriteFile(unitBinary, binary, 0o755)
+	}
+	if err == nil && runCommand(ctx, "id", unitUser) != nil {
+		err = runCommand(ctx, "useradd", "--system", "--user-group", "--home-dir", SystemDataDir,
+			"--shell", "/usr/sbin/nologin", unitUser)
+	}
+	if err == nil {
+		err = cmp.Or(Files{unitFile: systemd.Unit}.Write(), u.allowBackups(ctx, cfg.Backups.To, onBackupDirError))
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.Chmod(unitBinary, 0o755),
+		os.Chmod(unitFile, 0o644),
+		runCommand(ctx, "chown", "-hR", unitUser+":"+unitUser, configDir+"/", cfg.Node.Data+"/"),
+		runCommand(ctx, "systemctl", "daemon-reload"),
+	)
+}
+
+// allowBackups writes a drop-in that lets the unit write to a backup directory outside SystemDataDir. It creates the
+// directory if necessary; an existing directory keeps its owner.
+func (u Unit) allowBackups(ctx context.Context, dir string, onDirError func(error)) error {
+	if dir == "" || strings.HasPrefix(dir, SystemDataDir+"/") {
+		return nil
+	}
+	if !Exists(dir) {
+		if err := runCommand(ctx, "install", "-d", "-m", "0700", "-o", unitUser, "-g", unitUser, dir); err != nil {
+			onDirError(err)
+		}
+	}
+	dropIns := filepath.Join(filepath.Dir(unitFile), string(u)+".service.d")
+	text := fmt.Appendf(nil, "[Service]\nReadWritePaths=%q\n", "-"+strings.ReplaceAll(dir, "%", "%%"))
+	return cmp.Or(
+		os.MkdirAll(dropIns, 0o755),
+		os.Chmod(dropIns, 0o755),
+		durable.WriteFile(filepath.Join(dropIns, "backups.conf"), text, 0o644),
+	)
+}
+
+// Enable starts the unit now and at every boot.
+func (u Unit) Enable(ctx context.Context) error {
+	return runCommand(ctx, "systemctl", "enable", "--now", string(u))
+}
+
+// Stop stops the unit and leaves it enabled.
+func (u Unit) Stop(ctx context.Context) error { return runCommand(ctx, "systemctl", "stop", string(u)) }
+
+// Retire stops and disables the unit. It also clears the failed state that a removed node exits with, which would
+// make systemd report the host as degraded.
+func (u Unit) Retire(ctx context.Context) error {
+	err := runCommand(ctx, "systemctl", "disable", "--now", string(u))
+	if err == nil && runCommand(ctx, "systemctl", "is-failed", string(u)) == nil {
+		err = runCommand(ctx, "systemctl", "reset-failed", string(u))
+	}
+	return err
+}
+
+// ExplainFailure returns an error that says why the unit is not running: the node's last status text if systemd has
+// one, and otherwise cause.
+func (u Unit) ExplainFailure(ctx context.Context, cause error) error {
+	show := exec.CommandContext(ctx, "systemctl", "show", "--property", "StatusText", "--value", string(u))
+	status, err := show.Output()
+	status = bytes.TrimSpace(status)
+	if err != nil || len(status) == 0 {
+		return fmt.Errorf("%s does not run (%w): see journalctl -u %[1]s", u, cause)
+	}
+	return fmt.Errorf("%s %s", u, status)
+}
+
+// runCommand runs a program. If it fails, the error includes the command line and the output.
+func runCommand(ctx context.Context, args ...string) error {
+	if output, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(output))
+	}
+	return nil
+}
