@@ -12,10 +12,10 @@ import (
 )
 
 func main() {
-	// Before anything can create a file: what this program writes is for its
-	// own user only, whatever a library asks for.
+	// Set the umask before any file is created, so that only the owner can access the files, whatever mode a library
+	// asks for.
 	syscall.Umask(0o077)
-	// Nearly every verb holds a secret, if only that of an access key.
+	// Nearly every command holds a secret in memory, at least that of an access key.
 	if err := cli.Harden(); err != nil {
 		fmt.Fprintln(os.Stderr, "Warning: a core dump or a debugger may show what this process holds:", err)
 	}

@@ -28,7 +28,9 @@ func newManCommand() *cobra.Command {
 			}
 			root := c.Root()
 			root.DisableAutoGenTag = true
-			header := &doc.GenManHeader{Section: "1", Source: "meridian " + cli.Release, Manual: "Meridian", Date: &time.Time{}}
+			header := &doc.GenManHeader{
+				Section: "1", Source: "meridian " + cli.Release, Manual: "Meridian", Date: &time.Time{},
+			}
 			if dir != "" {
 				if len(args) > 0 {
 					return cli.UsageError("--dir writes all pages; leave out %q", strings.Join(args, " "))
@@ -38,26 +40,28 @@ func newManCommand() *cobra.Command {
 				}
 				return doc.GenManTree(root, header, dir)
 			}
-			verb, rest, err := root.Find(args)
+			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
-				return cli.Fail(cli.ExitNotFound, fmt.Errorf("there is no verb %q; see %s --help", strings.Join(args, " "), root.Name()))
+				return cli.Fail(cli.ExitNotFound,
+					fmt.Errorf("there is no verb %q; see %s --help", strings.Join(args, " "), root.Name()))
 			}
-			header.Title = strings.ToUpper(strings.ReplaceAll(verb.CommandPath(), " ", "-"))
+			header.Title = strings.ToUpper(strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
 			var page bytes.Buffer
-			if err := doc.GenMan(verb, header, &page); err != nil {
+			if err := doc.GenMan(cmd, header, &page); err != nil {
 				return err
 			}
-			return showPage(c, page.Bytes())
+			return showManPage(c, page.Bytes())
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "", "write the pages of all verbs into this `DIR`")
 	c.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema of what verbs print under --output json")
-	_ = c.MarkFlagDirname("dir") // the flag is there
+	_ = c.MarkFlagDirname("dir") // it fails only for an unknown flag
 	return c
 }
 
-// showPage hands a page to man on a terminal, and prints its source elsewhere.
-func showPage(c *cobra.Command, page []byte) error {
+// showManPage displays a page with man if the output is a terminal and man is installed. Otherwise it prints the roff
+// source.
+func showManPage(c *cobra.Command, page []byte) error {
 	if man, err := exec.LookPath("man"); err == nil && cli.IsTerminal(c.OutOrStdout()) {
 		show := exec.CommandContext(c.Context(), man, "-l", "-")
 		show.Stdin = bytes.NewReader(page)

@@ -1,3 +1,6 @@
+// Package command assembles the command tree of the meridian binary from its subpackages, and implements the small
+// commands version, seal, completion and man. The subpackages hold flags, prompts and output; logic that another front
+// end would need belongs in a library package.
 package command
 
 import (
@@ -26,7 +29,7 @@ func Run(args []string) int {
 	return cli.ReportError(os.Stderr, root.ExecuteContext(context.Background()))
 }
 
-// NewRoot is the tree of all verbs.
+// NewRoot returns the root command with all its subcommands.
 func NewRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "meridian",
@@ -43,7 +46,7 @@ Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not f
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.CompletionOptions.DisableDefaultCmd = true // newCompletionCommand is ours
+	root.CompletionOptions.DisableDefaultCmd = true // replaced by newCompletionCommand
 	root.AddCommand(
 		dev.NewCommand(),
 		dev.NewDemoCommand(),

@@ -18,7 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/command/user"
 )
 
-// schemaNode is a JSON Schema (draft 2020-12), as far as results need it.
+// schemaNode is the subset of JSON Schema (draft 2020-12) that is needed to describe command output.
 type schemaNode struct {
 	Schema      string                 `json:"$schema,omitempty"`
 	Title       string                 `json:"title,omitempty"`
@@ -31,25 +31,28 @@ type schemaNode struct {
 	Defs        map[string]*schemaNode `json:"$defs,omitempty"`
 }
 
-// results is what each verb prints under --output json and yaml; under jsonl
-// lists are one line an item.
+// results returns an example of each command's JSON and YAML output, keyed by command names. With --output jsonl, lists
+// are printed one item per line instead.
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
-	for _, of := range []map[string]any{key.Results(), region.Results(), migrate.Results(), bench.Results(), setup.Results(), backup.Results(), user.Results(), audit.Results()} {
-		maps.Copy(all, of)
+	for _, part := range []map[string]any{
+		key.Results(), region.Results(), migrate.Results(), bench.Results(),
+		setup.Results(), backup.Results(), user.Results(), audit.Results(),
+	} {
+		maps.Copy(all, part)
 	}
 	return all
 }
 
-// WriteSchema writes the schema of all results, one definition a verb.
+// WriteSchema writes the JSON Schema of the output of all commands, with one definition per output type.
 func WriteSchema(w io.Writer) error {
 	root := schemaNode{
 		Schema: "https://json-schema.org/draft/2020-12/schema", Title: "Results of the meridian command line",
 		Description: "What each verb prints under --output json. Members are only ever added.",
 		Defs:        map[string]*schemaNode{},
 	}
-	for verbs, result := range results() {
-		root.Defs[verbs] = schemaOf(reflect.TypeOf(result))
+	for commands, result := range results() {
+		root.Defs[commands] = schemaOf(reflect.TypeOf(result))
 	}
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
@@ -57,7 +60,7 @@ func WriteSchema(w io.Writer) error {
 	return e.Encode(root)
 }
 
-// schemaOf describes a type as encoding/json writes it.
+// schemaOf returns the schema of a type's encoding/json form.
 func schemaOf(t reflect.Type) *schemaNode {
 	if t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) { // times and ids
 		return &schemaNode{Type: "string"}
@@ -83,6 +86,7 @@ func schemaOf(t reflect.Type) *schemaNode {
 	return &schemaNode{Type: "integer"}
 }
 
+// addFields adds the tagged fields of a struct type, including those of embedded structs, as properties of n.
 func (n *schemaNode) addFields(t reflect.Type) {
 	for i := range t.NumField() {
 		f := t.Field(i)

@@ -32,7 +32,8 @@ not beside backups of the data.`,
 			if err := seal.GenerateFile(args[0]); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.ErrOrStderr(), "A new root key is in %s. Without it the region's data cannot be opened: keep a copy.\n", args[0])
+			fmt.Fprintf(c.ErrOrStderr(),
+				"A new root key is in %s. Without it the region's data cannot be opened: keep a copy.\n", args[0])
 			return nil
 		},
 	}

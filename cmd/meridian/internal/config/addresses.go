@@ -6,18 +6,19 @@ import (
 	"slices"
 )
 
-// Advertised is the host:port at which the other nodes are to reach this one.
+// Advertised returns the host:port at which the other nodes reach this node: listen.cluster.advertise, else the node's
+// entry in bootstrap.voters, else listen.cluster.address.
 func (c *Config) Advertised() string {
-	entry := c.ownEntry()
-	own := &c.Listen.Cluster
-	if leadsElsewhere(entry, own.Address) { // the node has moved since the region was formed
+	entry := c.bootstrapAddress()
+	listener := &c.Listen.Cluster
+	if cannotMatchListener(entry, listener.Address) { // the node has moved since the bootstrap
 		entry = ""
 	}
-	return cmp.Or(own.Advertise, entry, own.Address)
+	return cmp.Or(listener.Advertise, entry, listener.Address)
 }
 
-// ownEntry is this node's address in bootstrap.voters, if it has one.
-func (c *Config) ownEntry() string {
+// bootstrapAddress returns this node's address in bootstrap.voters, or "" if it is not listed.
+func (c *Config) bootstrapAddress() string {
 	for _, v := range c.Bootstrap.Voters {
 		if v.ID == c.Node.ID {
 			return v.Address
@@ -26,41 +27,44 @@ func (c *Config) ownEntry() string {
 	return ""
 }
 
-// leadsElsewhere says that an address is certainly not that of a listener. A name may stand for any.
-func leadsElsewhere(address, listener string) bool {
+// cannotMatchListener reports whether address certainly does not lead to the listener: the ports differ, or both hosts
+// are specific IP addresses and differ. Host names are not resolved, so they match any host.
+func cannotMatchListener(address, listener string) bool {
 	host, port, err := net.SplitHostPort(address)
-	ownHost, ownPort, ownErr := net.SplitHostPort(listener)
+	listenHost, listenPort, listenErr := net.SplitHostPort(listener)
 	ip := net.ParseIP(host)
-	ownIP := net.ParseIP(ownHost)
-	return err == nil && ownErr == nil && (port != ownPort || ip != nil && ownIP != nil && !anyHost(ownHost) && !ip.Equal(ownIP))
+	listenIP := net.ParseIP(listenHost)
+	differentIP := ip != nil && listenIP != nil && !isWildcardHost(listenHost) && !ip.Equal(listenIP)
+	return err == nil && listenErr == nil && (port != listenPort || differentIP)
 }
 
-// Endpoint is the URL of this node's API.
+// Endpoint returns the URL of this node's API, preferring the TLS listener.
 func (c *Config) Endpoint() string {
-	return cmp.Or(c.url("https", c.Listen.API.Address), c.url("http", c.Listen.HTTP.Address))
+	return cmp.Or(c.listenerURL("https", c.Listen.API.Address), c.listenerURL("http", c.Listen.HTTP.Address))
 }
 
-// OpsURL is that of health and status, empty if they are off.
-func (c *Config) OpsURL() string { return c.url("http", c.Listen.Ops.Address) }
+// OpsURL returns the base URL of the health and status endpoints, or "" if listen.ops is off.
+func (c *Config) OpsURL() string { return c.listenerURL("http", c.Listen.Ops.Address) }
 
-// Hosts are the names and addresses that the API's certificate is for.
+// Hosts returns the sorted host names and IP addresses that the API certificate must cover.
 func (c *Config) Hosts() []string {
-	advertised, _, _ := net.SplitHostPort(c.Advertised()) // checked with the configuration
-	host, _ := c.reachedAt(c.Listen.API.Address)
+	advertised, _, _ := net.SplitHostPort(c.Advertised()) // validated by Load
+	host, _ := c.reachableAddress(c.Listen.API.Address)
 	return slices.Compact(slices.Sorted(slices.Values(append([]string{advertised, host}, c.Listen.Names...))))
 }
 
-func (c *Config) url(scheme, listener string) string {
+func (c *Config) listenerURL(scheme, listener string) string {
 	if listener == "" {
 		return ""
 	}
-	return scheme + "://" + net.JoinHostPort(c.reachedAt(listener))
+	return scheme + "://" + net.JoinHostPort(c.reachableAddress(listener))
 }
 
-// reachedAt is where a listener is: one on all addresses is on the host that the node advertises.
-func (c *Config) reachedAt(listener string) (host, port string) {
+// reachableAddress returns the host and port at which clients reach a listener. For a wildcard address the host is the
+// one that the node advertises.
+func (c *Config) reachableAddress(listener string) (host, port string) {
 	host, port, _ = net.SplitHostPort(listener)
-	if anyHost(host) {
+	if isWildcardHost(host) {
 		host, _, _ = net.SplitHostPort(c.Advertised())
 	}
 	return host, port

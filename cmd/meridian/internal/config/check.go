@@ -20,41 +20,41 @@ import (
 	"meridian/crypto"
 )
 
-var accountForm = regexp.MustCompile(`^[0-9]{1,32}$`)
+var accountPattern = regexp.MustCompile(`^[0-9]{1,32}$`)
 
-// maxHold bounds raft.hold: an answer must be written within 45 s of the head of
-// its request, whose body may take 15 s of them.
+// maxHold is the upper limit of raft.hold. A response must be written within 45 s of the request's headers, and reading
+// the body may take 15 s of that.
 const maxHold = 30 * time.Second
 
-// checker collects what is wrong with well-typed values.
+// checker validates a parsed configuration and collects its problems.
 type checker struct {
 	l        *Loaded
-	file     string          // as the caller wrote it
-	unread   map[string]bool // paths that are reported already
+	file     string          // the configuration's path as the caller gave it
+	unparsed map[string]bool // paths whose parse errors were already reported
 	problems Problems
 }
 
-// check judges the values and how they fit together. What could not be read is
-// not judged a second time.
-func (l *Loaded) check(file string, unread map[string]bool) Problems {
-	c := &checker{l: l, file: file, unread: unread}
-	c.identity()
-	c.listeners()
-	c.ports()
-	c.cluster()
-	c.dial()
-	c.access()
-	c.limits()
-	c.peers()
-	c.backups()
-	c.audit()
-	c.timings()
+// check validates the values and their consistency with each other. It reports nothing more for the paths in unparsed.
+func (l *Loaded) check(file string, unparsed map[string]bool) Problems {
+	c := &checker{l: l, file: file, unparsed: unparsed}
+	c.checkIdentityAndLog()
+	c.checkListeners()
+	c.checkPorts()
+	c.checkBootstrap()
+	c.checkDial()
+	c.checkAccessAndSeal()
+	c.checkLimits()
+	c.checkPeers()
+	c.checkBackups()
+	c.checkAudit()
+	c.checkTimings()
 	return c.problems
 }
 
-// fail reports a value at its place, or the file for one that nobody set.
+// fail records a problem with the setting at path, located where the value was set. A default value is attributed to
+// the file as a whole.
 func (c *checker) fail(path, format string, args ...any) {
-	if c.unread[path] {
+	if c.unparsed[path] {
 		return
 	}
 	where, set := c.l.origins[path]
@@ -64,24 +64,30 @@ func (c *checker) fail(path, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Where: where, Text: path + " " + fmt.Sprintf(format, args...)})
 }
 
-func (c *checker) required(path, value, what string) bool {
+// require reports whether value is set, and records a problem if it is not.
+func (c *checker) require(path, value, description string) bool {
 	if value == "" {
-		c.fail(path, "is missing: %s", what)
+		c.fail(path, "is missing: %s", description)
 		return false
 	}
 	return true
 }
 
-func (c *checker) identity() {
+func (c *checker) checkIdentityAndLog() {
 	cfg := &c.l.Config
-	if c.required("node.id", cfg.Node.ID, "a name for this node, unique in its region") && !cluster.ValidNodeID(cfg.Node.ID) {
-		c.fail("node.id", "is %q; take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", cfg.Node.ID)
+	if c.require("node.id", cfg.Node.ID, "a name for this node, unique in its region") &&
+		!cluster.ValidNodeID(cfg.Node.ID) {
+		c.fail("node.id", "is %q; take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first",
+			cfg.Node.ID)
 	}
-	c.required("node.data", cfg.Node.Data, "a folder for the node's state")
-	if c.required("region.id", cfg.Region.ID, "a name for the region, as in ARNs") && !crypto.ValidRegion(cfg.Region.ID) {
-		c.fail("region.id", "is %q; take 1 to %d lower-case letters, digits or hyphens", cfg.Region.ID, crypto.MaxRegionBytes)
+	c.require("node.data", cfg.Node.Data, "a folder for the node's state")
+	if c.require("region.id", cfg.Region.ID, "a name for the region, as in ARNs") &&
+		!crypto.ValidRegion(cfg.Region.ID) {
+		c.fail("region.id", "is %q; take 1 to %d lower-case letters, digits or hyphens",
+			cfg.Region.ID, crypto.MaxRegionBytes)
 	}
-	if c.required("region.account", cfg.Region.Account, "the account's number, as in ARNs") && !accountForm.MatchString(cfg.Region.Account) {
+	if c.require("region.account", cfg.Region.Account, "the account's number, as in ARNs") &&
+		!accountPattern.MatchString(cfg.Region.Account) {
 		c.fail("region.account", "is %q; an account is a number of at most 32 digits", cfg.Region.Account)
 	}
 	if cfg.Log.Level != "debug" && cfg.Log.Level != "info" && cfg.Log.Level != "warn" && cfg.Log.Level != "error" {
@@ -92,20 +98,20 @@ func (c *checker) identity() {
 	}
 }
 
-func (c *checker) listeners() {
+func (c *checker) checkListeners() {
 	l := &c.l.Config.Listen
 	if l.API.Address == "" && l.HTTP.Address == "" {
 		c.fail("listen.api.address", "is empty and so is listen.http.address: nothing would serve the API")
 	}
-	if c.address("listen.api.address", l.API.Address) {
-		c.required("listen.api.tls.cert", l.API.TLS.Cert, "a certificate for listen.api")
-		c.required("listen.api.tls.key", l.API.TLS.Key, "the key of listen.api.tls.cert")
+	if c.checkAddress("listen.api.address", l.API.Address) {
+		c.require("listen.api.tls.cert", l.API.TLS.Cert, "a certificate for listen.api")
+		c.require("listen.api.tls.key", l.API.TLS.Key, "the key of listen.api.tls.cert")
 	}
-	c.address("listen.http.address", l.HTTP.Address)
-	c.address("listen.ops.address", l.Ops.Address)
-	c.socket("listen.pprof.socket", l.Pprof.Socket)
-	if c.required("listen.cluster.address", l.Cluster.Address, "host:port for the other nodes") {
-		c.address("listen.cluster.address", l.Cluster.Address)
+	c.checkAddress("listen.http.address", l.HTTP.Address)
+	c.checkAddress("listen.ops.address", l.Ops.Address)
+	c.checkSocket("listen.pprof.socket", l.Pprof.Socket)
+	if c.require("listen.cluster.address", l.Cluster.Address, "host:port for the other nodes") {
+		c.checkAddress("listen.cluster.address", l.Cluster.Address)
 	}
 	advertised := l.Cluster.Advertise
 	path := "listen.cluster.advertise"
@@ -121,11 +127,11 @@ func (c *checker) listeners() {
 	} else if l.Cluster.Advertise != "" {
 		c.fail(path, "is %q; write host:port", advertised)
 	}
-	c.required("listen.cluster.tls.cert", l.Cluster.TLS.Cert, "this node's certificate by the region's CA")
-	c.required("listen.cluster.tls.key", l.Cluster.TLS.Key, "the key of listen.cluster.tls.cert")
-	c.required("listen.cluster.tls.ca", l.Cluster.TLS.CA, "the certificate of the region's CA")
-	c.networks("listen.api.proxies", l.API.Proxies)
-	c.networks("listen.http.proxies", l.HTTP.Proxies)
+	c.require("listen.cluster.tls.cert", l.Cluster.TLS.Cert, "this node's certificate by the region's CA")
+	c.require("listen.cluster.tls.key", l.Cluster.TLS.Key, "the key of listen.cluster.tls.cert")
+	c.require("listen.cluster.tls.ca", l.Cluster.TLS.CA, "the certificate of the region's CA")
+	c.checkNetworks("listen.api.proxies", l.API.Proxies)
+	c.checkNetworks("listen.http.proxies", l.HTTP.Proxies)
 	for i, name := range l.Names {
 		if name == "" || strings.ContainsAny(name, "/:@ ") && net.ParseIP(name) == nil {
 			c.fail("listen.names", "[%d] is %q; write a host name or address without port", i, name)
@@ -133,9 +139,9 @@ func (c *checker) listeners() {
 	}
 }
 
-// socket checks where a unix socket will be made: an older one there is replaced,
-// anything else is left alone.
-func (c *checker) socket(path, name string) {
+// checkSocket checks that the path of a Unix socket is free or holds an old socket. The server replaces an old socket,
+// but never another kind of file.
+func (c *checker) checkSocket(path, name string) {
 	if name == "" {
 		return
 	}
@@ -144,8 +150,8 @@ func (c *checker) socket(path, name string) {
 	}
 }
 
-// address checks host:port; empty is fine and answers false.
-func (c *checker) address(path, address string) bool {
+// checkAddress validates a host:port and reports whether it is set. An empty address is valid: the listener is off.
+func (c *checker) checkAddress(path, address string) bool {
 	if address == "" {
 		return false
 	}
@@ -160,18 +166,18 @@ func (c *checker) address(path, address string) bool {
 	return true
 }
 
-func (c *checker) cluster() {
+func (c *checker) checkBootstrap() {
 	const path = "bootstrap.voters"
 	for _, err := range cluster.CheckVoters(c.l.Config.Node.ID, c.l.Config.voters()) {
 		c.fail(path, "cannot form a region: %v", err)
 	}
-	if !cluster.HasData(c.l.Config.Node.Data) { // later the node may move
-		c.ownVoter()
+	if !cluster.HasData(c.l.Config.Node.Data) { // after its first start the node may change its address
+		c.checkBootstrapAddress()
 	}
 }
 
-// dial checks the addresses at which other nodes are reached.
-func (c *checker) dial() {
+// checkDial validates the per-node address overrides in cluster.dial.
+func (c *checker) checkDial() {
 	const path = "cluster.dial"
 	dial := c.l.Config.Cluster.Dial
 	for _, id := range slices.Sorted(maps.Keys(dial)) {
@@ -186,17 +192,20 @@ func (c *checker) dial() {
 	}
 }
 
-func (c *checker) access() {
+func (c *checker) checkAccessAndSeal() {
 	a := &c.l.Config.Access.Root
-	if c.required("access.root.id", a.ID, "the access key id of the account's root") && !access.ValidKeyID(a.ID) {
+	if c.require("access.root.id", a.ID, "the access key id of the account's root") && !access.ValidKeyID(a.ID) {
 		c.fail("access.root.id", "is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
 	}
-	c.required("access.root.secret", string(a.Secret), "where its secret is: file://PATH or env://NAME")
-	if before := &a.Previous; before.ID != "" || before.Secret != "" {
-		if c.required("access.root.previous.id", before.ID, "the access key id that access.root.previous.secret belongs to") && !access.ValidKeyID(before.ID) {
-			c.fail("access.root.previous.id", "is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
+	c.require("access.root.secret", string(a.Secret), "where its secret is: file://PATH or env://NAME")
+	if previous := &a.Previous; previous.ID != "" || previous.Secret != "" {
+		if c.require("access.root.previous.id", previous.ID,
+			"the access key id that access.root.previous.secret belongs to") && !access.ValidKeyID(previous.ID) {
+			c.fail("access.root.previous.id",
+				"is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
 		}
-		c.required("access.root.previous.secret", string(before.Secret), "where the secret of access.root.previous.id is: file://PATH or env://NAME")
+		c.require("access.root.previous.secret", string(previous.Secret),
+			"where the secret of access.root.previous.id is: file://PATH or env://NAME")
 	}
 	if _, known := access.ParseSignature(a.MinSignature); !known {
 		c.fail("access.root.min_signature", "is %q; it is v1 or v3", a.MinSignature)
@@ -208,26 +217,27 @@ func (c *checker) access() {
 	if s.Type != SealFile {
 		c.fail("seal.type", "is %q; it is file", s.Type)
 	}
-	if !c.required("seal.path", s.Path, "the root key file; make one with: meridian seal keygen PATH") {
+	if !c.require("seal.path", s.Path, "the root key file; make one with: meridian seal keygen PATH") {
 		return
 	}
-	if data := c.l.Config.Node.Data; data != "" && (within(data, s.Path) || within(followLinks(data), followLinks(s.Path))) {
+	data := c.l.Config.Node.Data
+	if data != "" && (isWithin(data, s.Path) || isWithin(followLinks(data), followLinks(s.Path))) {
 		c.fail("seal.path", "lies inside node.data: whoever copies the data would have its key too")
 	}
 }
 
-// within reports whether path is folder or lies below it, by their names.
-func within(folder, path string) bool {
-	rel, err := filepath.Rel(folder, path)
+// isWithin reports whether path is dir or is below it. The comparison is lexical.
+func isWithin(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
 }
 
-// followLinks follows the symbolic links in a path as far as it exists: node.data
-// is made by the first start, and the root key may be put there later.
+// followLinks resolves the symlinks in the part of path that exists. The rest may not exist yet: node.data is created
+// at the first start, and the root key may be copied later.
 func followLinks(path string) string {
-	whole, err := filepath.EvalSymlinks(path)
+	resolved, err := filepath.EvalSymlinks(path)
 	if err == nil {
-		return whole
+		return resolved
 	}
 	parent := filepath.Dir(path)
 	if parent == path {
@@ -236,49 +246,49 @@ func followLinks(path string) string {
 	return filepath.Join(followLinks(parent), filepath.Base(path))
 }
 
-func (c *checker) networks(path string, networks []string) {
+func (c *checker) checkNetworks(path string, networks []string) {
 	if _, err := Prefixes(networks); err != nil {
 		c.fail(path, "%v", err)
 	}
 }
 
-func (c *checker) limits() {
+func (c *checker) checkLimits() {
 	l := &c.l.Config.Limits
-	c.between("limits.keys", l.Keys, 1, 100_000_000)
-	c.between("limits.aliases", l.Aliases, 1, 100_000_000)
-	c.between("limits.key_versions", l.KeyVersions, 1, 1_000_000_000)
+	c.checkRange("limits.keys", l.Keys, 1, 100_000_000)
+	c.checkRange("limits.aliases", l.Aliases, 1, 100_000_000)
+	c.checkRange("limits.key_versions", l.KeyVersions, 1, 1_000_000_000)
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; from 0s to 8784h", v)
 	}
-	c.between("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintext)
-	c.between("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
-	c.between("limits.connections_per_address", l.Connections, 1, 1_000_000)
+	c.checkRange("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintext)
+	c.checkRange("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
+	c.checkRange("limits.connections_per_address", l.ConnectionsPerAddress, 1, 1_000_000)
 	if l.AllConnections != 0 {
-		c.between("limits.connections", l.AllConnections, 16, 2_000_000)
+		c.checkRange("limits.connections", l.AllConnections, 16, 2_000_000)
 	}
 	if l.RequestMemory < 8*MiB {
 		c.fail("limits.request_memory", "is %s; at least 8MiB, so that the largest request fits", l.RequestMemory)
 	}
 	m := &c.l.Config.Memory
-	c.between("memory.gogc", m.GOGC, 10, 10_000)
+	c.checkRange("memory.gogc", m.GOGC, 10, 10_000)
 	if m.Limit != 0 && m.Limit < 64*MiB {
 		c.fail("memory.limit", "is %s; less than 64MiB leaves no room to work", m.Limit)
 	}
 }
 
-func (c *checker) between(path string, n, low, high int) {
+func (c *checker) checkRange(path string, n, low, high int) {
 	if n < low || n > high {
 		c.fail(path, "is %d; it is %d to %d", n, low, high)
 	}
 }
 
-func (c *checker) either(path, value, one, other string) {
+func (c *checker) checkOneOf(path, value, one, other string) {
 	if value != one && value != other {
 		c.fail(path, "is %q; write %s or %s", value, one, other)
 	}
 }
 
-func (c *checker) peers() {
+func (c *checker) checkPeers() {
 	seen := map[string]bool{}
 	for i, p := range c.l.Config.Peers {
 		switch {
@@ -290,7 +300,8 @@ func (c *checker) peers() {
 			c.fail("peers", "names %q twice", p.Region)
 		}
 		if _, ok := p.TransportKeyHashes(); !ok {
-			c.fail("peers", "[%d].transport_key is %q; write sha256: and the 64 hex digits of the public key's hash", i, p.TransportKey)
+			c.fail("peers", "[%d].transport_key is %q; write sha256: and the 64 hex digits of the public key's hash",
+				i, p.TransportKey)
 		}
 		seen[p.Region] = true
 	}
@@ -299,30 +310,33 @@ func (c *checker) peers() {
 	}
 }
 
-func (c *checker) audit() {
+func (c *checker) checkAudit() {
 	a := c.l.Config.Audit
-	c.either("audit.trail", a.Trail, AuditOn, AuditOff)
-	c.either("audit.sync", a.Sync, SyncAtCheckpoint, SyncAlways)
+	c.checkOneOf("audit.trail", a.Trail, AuditOn, AuditOff)
+	c.checkOneOf("audit.sync", a.Sync, SyncAtCheckpoint, SyncAlways)
 	if a.Keep.Changes < auditlog.MinKeepChanges {
-		c.fail("audit.keep.changes", "is %s; at least %s", durationText(a.Keep.Changes), durationText(auditlog.MinKeepChanges))
+		c.fail("audit.keep.changes", "is %s; at least %s",
+			durationText(a.Keep.Changes), durationText(auditlog.MinKeepChanges))
 	}
 	if a.Keep.Uses < auditlog.MinKeepUses {
 		c.fail("audit.keep.uses", "is %s; at least %s", a.Keep.Uses, Size(auditlog.MinKeepUses))
 	}
 }
 
-func (c *checker) backups() {
+func (c *checker) checkBackups() {
 	b := c.l.Config.Backups
 	if b.Every != 0 && b.Every < time.Second {
 		c.fail("backups.every", "is %s; at least 1s, or 0s for none", b.Every)
 	}
-	c.between("backups.keep", b.Keep, 1, 10_000)
-	if set := c.l.origins; set["backups.to"] == "" && set["backups.every"]+set["backups.keep"] != "" && b.Every != 0 {
-		c.required("backups.to", b.To, "the folder for the backups")
+	c.checkRange("backups.keep", b.Keep, 1, 10_000)
+	origins := c.l.origins
+	scheduleIsSet := origins["backups.every"] != "" || origins["backups.keep"] != ""
+	if scheduleIsSet && origins["backups.to"] == "" && b.Every != 0 {
+		c.require("backups.to", b.To, "the folder for the backups")
 	}
 }
 
-func (c *checker) timings() {
+func (c *checker) checkTimings() {
 	r := &c.l.Config.Raft
 	const floor = 50 * time.Millisecond
 	if r.HeartbeatTimeout < floor {
@@ -335,15 +349,16 @@ func (c *checker) timings() {
 		c.fail("raft.snapshot_interval", "is %s; at least 1s", r.SnapshotInterval)
 	}
 	if r.SnapshotMaxAge < r.SnapshotInterval {
-		c.fail("raft.snapshot_max_age", "is %s; at least raft.snapshot_interval, %s", r.SnapshotMaxAge, r.SnapshotInterval)
+		c.fail("raft.snapshot_max_age", "is %s; at least raft.snapshot_interval, %s",
+			r.SnapshotMaxAge, r.SnapshotInterval)
 	}
 	if r.StateCheck < time.Second || r.StateCheck > time.Hour {
 		c.fail("raft.state_check", "is %s; from 1s to 1h", r.StateCheck)
 	}
-	c.between("raft.snapshot_threshold", r.SnapshotThreshold, 1, 100_000_000)
-	// With fewer the log can be cut behind entries that a follower has not acknowledged yet, and Raft sends it the snapshot
-	// again and again (hashicorp/raft#697).
-	c.between("raft.trailing_logs", r.TrailingLogs, 100, 100_000_000)
+	c.checkRange("raft.snapshot_threshold", r.SnapshotThreshold, 1, 100_000_000)
+	// With fewer trailing entries, the log can be truncated past entries that a follower has not acknowledged yet, and
+	// Raft then sends that follower the snapshot over and over (hashicorp/raft#697).
+	c.checkRange("raft.trailing_logs", r.TrailingLogs, 100, 100_000_000)
 	if r.Hold > maxHold {
 		c.fail("raft.hold", "is %s; at most %s", r.Hold, maxHold)
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ports refuses two listeners on one port.
-func (c *checker) ports() {
+// checkPorts rejects two listeners that would bind the same port.
+func (c *checker) checkPorts() {
 	l := &c.l.Config.Listen
 	type listener struct{ path, host, port string }
 	var known []listener
@@ -17,10 +17,10 @@ func (c *checker) ports() {
 		var err error
 		l.host, l.port, err = net.SplitHostPort(l.host)
 		if err != nil || l.port == "0" {
-			continue // off, reported already, or any port
+			continue // the listener is off, its address is invalid, or the kernel picks the port
 		}
 		for _, other := range known {
-			if other.port == l.port && (l.host == other.host || anyHost(l.host) || anyHost(other.host)) {
+			if other.port == l.port && (l.host == other.host || isWildcardHost(l.host) || isWildcardHost(other.host)) {
 				c.fail(l.path, "has the port of %s, %s; each listener needs its own", other.path, l.port)
 				break
 			}
@@ -29,23 +29,27 @@ func (c *checker) ports() {
 	}
 }
 
-func anyHost(host string) bool {
+// isWildcardHost reports whether a listen host stands for all addresses.
+func isWildcardHost(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// ownVoter refuses an entry for this node that leads to another address than the one where it listens.
-func (c *checker) ownVoter() {
+// checkBootstrapAddress rejects an entry for this node in bootstrap.voters that does not match the node's cluster
+// listener.
+func (c *checker) checkBootstrapAddress() {
 	const path = "bootstrap.voters"
 	cfg := &c.l.Config
-	entry := cfg.ownEntry()
-	own := &cfg.Listen.Cluster
+	entry := cfg.bootstrapAddress()
+	listener := &cfg.Listen.Cluster
 	switch {
-	case own.Advertise != "":
-		if _, _, err := net.SplitHostPort(entry); err == nil && !strings.EqualFold(own.Advertise, entry) {
-			c.fail(path, "has %s for this node, listen.cluster.advertise is %s; they must be the same", entry, own.Advertise)
+	case listener.Advertise != "":
+		if _, _, err := net.SplitHostPort(entry); err == nil && !strings.EqualFold(listener.Advertise, entry) {
+			c.fail(path, "has %s for this node, listen.cluster.advertise is %s; they must be the same",
+				entry, listener.Advertise)
 		}
-	case leadsElsewhere(entry, own.Address):
-		c.fail(path, "has %s for this node, which listens on %s; if they mean the same, say so with listen.cluster.advertise", entry, own.Address)
+	case cannotMatchListener(entry, listener.Address):
+		c.fail(path, "has %s for this node, which listens on %s; "+
+			"if they mean the same, say so with listen.cluster.advertise", entry, listener.Address)
 	}
 }

@@ -1,15 +1,14 @@
-// Package config reads the server's configuration.
+// Package config reads and validates the server's configuration. Load returns a Loaded, which holds the Config and the
+// origin of each value.
 //
-// Values come in layers, each over the one before: defaults, the YAML file,
-// environment variables (MERIDIAN_ and the path, with __ for each dot:
-// MERIDIAN_LOG__LEVEL), and PATH=VALUE settings of the command line. Reading is
-// strict: a key that does not exist is an error that names the nearest one that
-// does, a value of the wrong kind is an error, and all mistakes are reported at
-// once, each with the place it stands in.
+// Values come in layers, each overriding the previous one: the defaults, the YAML file, environment variables
+// (MERIDIAN_ and the path, with __ for each dot, as in MERIDIAN_LOG__LEVEL), and PATH=VALUE settings from the command
+// line. Parsing is strict. An unknown key is an error that suggests the nearest known key, and a value of the wrong
+// type is an error. All mistakes are reported together, each with its location.
 //
-// Durations and sizes carry units (2s, 64MiB). Secrets are never written into
-// the configuration: they are references, file://PATH or env://NAME. Relative
-// paths count from the folder of the configuration file, wherever they are set.
+// Durations and sizes have units (2s, 64MiB). Secrets never appear in the configuration, only references to them:
+// file://PATH or env://NAME. Relative paths are resolved against the directory of the configuration file, whichever
+// layer sets them.
 package config
 
 import (
@@ -28,11 +27,10 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// Config is the whole configuration of one server. The zero value is not
-// usable; Load returns a checked one.
+// Config is the complete configuration of one server. The zero value is not usable; Load returns a validated one.
 //
-// The tag key names it in the file; help is what `meridian config show` prints beside
-// it.
+// The struct tags define the schema: key is the name of the setting, help is the text that `meridian config show
+// --defaults` prints for it, and kind:"path" marks a file or directory.
 type Config struct {
 	Node      Node      `key:"node"`
 	Region    Region    `key:"region"`
@@ -53,19 +51,19 @@ type Config struct {
 	Log       Log       `key:"log"`
 }
 
-// Node is this server within its region.
+// Node identifies this server within its region.
 type Node struct {
 	ID   string `key:"id" help:"name of this node, unique in the region and fixed for the life of its data"`
 	Data string `key:"data" kind:"path" help:"folder of the node's state"`
 }
 
-// Region is the key region that this node serves.
+// Region identifies the region that this node belongs to.
 type Region struct {
 	ID      string `key:"id" help:"name of the region, as in ARNs"`
 	Account string `key:"account" help:"number of the account that owns every key, as in ARNs"`
 }
 
-// Listen holds the addresses that the server answers on.
+// Listen holds the addresses that the server listens on.
 type Listen struct {
 	API     APIListener     `key:"api"`
 	HTTP    HTTPListener    `key:"http"`
@@ -75,127 +73,129 @@ type Listen struct {
 	Names   []string        `key:"names" help:"further host names that clients use for this node, such as a balancer's"`
 }
 
-// APIListener is the RPC API over TLS.
+// APIListener configures the API over TLS.
 type APIListener struct {
 	Address string   `key:"address" help:"host:port of the API over TLS; empty: off"`
 	TLS     TLS      `key:"tls"`
 	Proxies []string `key:"proxies" help:"networks of balancers, as 10.0.0.0/24: connections from these, and only these, begin with the PROXY protocol"`
 }
 
-// TLS names a certificate, its key and its authority, all PEM files.
+// TLS names the PEM files of a certificate, its key and its CA.
 type TLS struct {
 	Cert string `key:"cert" kind:"path" help:"PEM certificate chain, leaf first"`
 	Key  string `key:"key" kind:"path" help:"PEM private key"`
 	CA   string `key:"ca" kind:"path" help:"PEM certificate of the authority that clients trust, for the command line on this host; kept up to date where the region has the authority"`
 }
 
-// HTTPListener is the RPC API without TLS.
+// HTTPListener configures the API over plain HTTP.
 type HTTPListener struct {
 	Address string   `key:"address" help:"host:port of the API without TLS; empty: off. A request on it can be read and, on another node, replayed"`
 	Proxies []string `key:"proxies" help:"as listen.api.proxies"`
 }
 
-// Prefixes reads networks in the notation of CIDR.
+// Prefixes parses a list of networks in CIDR notation.
 func Prefixes(networks []string) (all []netip.Prefix, err error) {
 	for i, text := range networks {
 		p, err := netip.ParsePrefix(text)
 		if err != nil || p.Addr().Is4In6() {
-			return nil, fmt.Errorf("[%d] is %q; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address", i, text)
+			return nil, fmt.Errorf("[%d] is %q; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address",
+				i, text)
 		}
 		all = append(all, p)
 	}
 	return all, nil
 }
 
-// ClusterListener carries the traffic between the nodes of the region.
+// ClusterListener configures the listener for traffic between the nodes of the region.
 type ClusterListener struct {
 	Address   string     `key:"address" help:"host:port for the other nodes"`
 	Advertise string     `key:"advertise" help:"host:port under which the other nodes reach this one; empty: the address"`
 	TLS       ClusterTLS `key:"tls"`
 }
 
-// ClusterTLS is the node's own certificate and the region's CA, all PEM files.
+// ClusterTLS names the PEM files of the node's certificate, its key and the region's CA.
 type ClusterTLS struct {
 	Cert string `key:"cert" kind:"path" help:"PEM certificate of this node, by the region's CA"`
 	Key  string `key:"key" kind:"path" help:"PEM private key"`
 	CA   string `key:"ca" kind:"path" help:"PEM certificate of the region's CA"`
 }
 
-// OpsListener serves health, metrics and status, without TLS or credentials.
+// OpsListener configures the listener for health, metrics and status, which has neither TLS nor authentication.
 type OpsListener struct {
 	Address string `key:"address" help:"host:port of /healthz, /readyz, /metrics and /status; empty: off. Nothing secret, but keep it inside"`
 }
 
-// PprofListener serves Go's profiles; a unix socket only, since profiles and
-// dumps tell more than a network should hear.
+// PprofListener configures the listener for Go's profiles. Only a Unix socket is offered, because profiles reveal too
+// much to be exposed on a network.
 type PprofListener struct {
 	Socket string `key:"socket" kind:"path" help:"unix socket for Go's profiles; empty: off"`
 }
 
-// Bootstrap forms a new region.
+// Bootstrap lists the initial members of a region that is formed by hand.
 type Bootstrap struct {
 	Voters []Voter `key:"voters" help:"the region's first nodes, this one among them: id, address. The same list on each; read at the first start only. None where init or join made the node"`
 }
 
-// Voter is one of the nodes that form a region.
+// Voter is one of the initial members of a region.
 type Voter struct {
 	ID      string `key:"id"`
-	Address string `key:"address"` // its listen.cluster.advertise
+	Address string `key:"address"` // that node's listen.cluster.advertise
 }
 
-// Cluster says how this node reaches the others of its region.
+// Cluster configures how this node reaches the other nodes of its region.
 type Cluster struct {
 	Dial map[string]string `key:"dial" help:"NODE: host:port at which this node reaches another whose own address it cannot reach, as through a tunnel"`
 }
 
-// Access holds the identities that come from the configuration.
+// Access holds the identities that are defined in the configuration.
 type Access struct {
 	Root RootKey `key:"root"`
 }
 
-// RootKey is the access key of the account's root, who may do everything.
+// RootKey is the access key of the account's root user, who has every permission. It is unrelated to the root key that
+// Seal names.
 type RootKey struct {
 	ID     string    `key:"id" help:"access key id of the account's root"`
 	Secret SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
-	// MinSignature is a word of access.Signature.
+	// MinSignature is the weakest accepted signature version, as access.ParseSignature reads it.
 	MinSignature string `key:"min_signature" help:"v1 takes both ways to sign; v3 only the one that signs host and body: older clients are refused"`
-	// Previous is taken besides, while clients change over.
+	// Previous is accepted too, while the key is being rotated.
 	Previous PreviousKey `key:"previous"`
 }
 
-// PreviousKey is the access key that the account's root had before.
+// PreviousKey is the root user's previous access key.
 type PreviousKey struct {
 	ID           string    `key:"id" help:"access key id that is taken as well while clients change over; it may be the same; empty: none"`
 	Secret       SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
 	MinSignature string    `key:"min_signature" help:"v1 or v3; empty: as access.root.min_signature"`
 }
 
-// Seal says what holds the root key that wraps the region's keyring.
+// Seal configures where the root key is kept. The root key wraps the region's keyring.
 type Seal struct {
 	Type string `key:"type" help:"file: the root key is a file (meridian seal keygen)"`
 	Path string `key:"path" kind:"path" help:"the root key file, mode 0600, beside and not inside node.data"`
 }
 
-// Limits bounds what callers can use up.
+// Limits bounds the resources that callers can consume.
 type Limits struct {
-	Keys           int  `key:"keys" help:"keys in the region"`
-	Aliases        int  `key:"aliases" help:"aliases in the region"`
-	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
-	Plaintext      int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
-	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
-	Connections    int  `key:"connections_per_address" help:"API connections from one address"`
-	AllConnections int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
-	RequestMemory  Size `key:"request_memory" help:"memory for requests and answers that are under way"`
+	Keys                  int  `key:"keys" help:"keys in the region"`
+	Aliases               int  `key:"aliases" help:"aliases in the region"`
+	KeyVersions           int  `key:"key_versions" help:"key versions in the region, of all keys together. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
+	Plaintext             int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
+	NoncesPerKey          int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
+	ConnectionsPerAddress int  `key:"connections_per_address" help:"API connections from one address"`
+	AllConnections        int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
+	RequestMemory         Size `key:"request_memory" help:"memory for requests and answers that are under way"`
 
 	VersionInterval time.Duration `key:"version_interval" help:"least time between two versions of a key that CreateKeyVersion makes; 0s: none"`
 }
 
-// Export says where ExportDataKey may send data keys.
+// Export configures where ExportDataKey may send data keys.
 type Export struct {
 	Allow string `key:"allow" help:"pinned-peers: only to trusted regions, and to public keys that peers pins; any: to whatever public key a caller with the right sends"`
 }
 
-// Words of Export.Allow.
+// Values of Export.Allow.
 const (
 	ExportPinned = "pinned-peers"
 	ExportAny    = "any"
@@ -203,12 +203,14 @@ const (
 
 // Peer is another region, as DescribeRegions lists it.
 type Peer struct {
-	Region       string `key:"region"`
-	TransportKey string `key:"transport_key"` // sha256: and 64 hex digits, or several such with blanks between; empty: nothing is exported to it
+	Region string `key:"region"`
+	// TransportKey is a space-separated list of fingerprints, each "sha256:" and 64 hex digits. If it is empty, the
+	// peer has no pinned key to export to.
+	TransportKey string `key:"transport_key"`
 }
 
-// TransportKeyHashes reads the hashes of a peer's public keys: of the public half of its transport key, or of a
-// SubjectPublicKeyInfo in DER. It reports false if one of them cannot be read.
+// TransportKeyHashes parses the peer's fingerprints. Each is the SHA-256 hash of the public half of a transport key, or
+// of a DER-encoded SubjectPublicKeyInfo. ok is false if a fingerprint is malformed.
 func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
 	for _, text := range strings.Fields(p.TransportKey) {
 		var hash [sha256.Size]byte
@@ -224,14 +226,14 @@ func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
 	return hashes, true
 }
 
-// Backups are those that the nodes make by themselves, in turns.
+// Backups configures the scheduled backups, which the nodes take turns making.
 type Backups struct {
 	Every time.Duration `key:"every" help:"time between two backups of the region, which its nodes make in turns; 0s: only the list of destroyed keys is written"`
 	Keep  int           `key:"keep" help:"backups that stay in the folder"`
 	To    string        `key:"to" kind:"path" help:"folder for them and for that list, best on another machine; empty: nothing is written"`
 }
 
-// Audit is the node's trail of who did what.
+// Audit configures the node's audit log.
 type Audit struct {
 	Trail string    `key:"trail" help:"on, or off: nothing is written, and nothing removed"`
 	Dir   string    `key:"dir" kind:"path" help:"folder of this node's trail; empty: audit in node.data"`
@@ -239,13 +241,13 @@ type Audit struct {
 	Keep  AuditKeep `key:"keep"`
 }
 
-// AuditKeep says when lines are removed.
+// AuditKeep configures the retention of audit records.
 type AuditKeep struct {
 	Changes time.Duration `key:"changes" help:"for how long writes and changes of members stay, at least 24h"`
 	Uses    Size          `key:"uses" help:"room for reads, uses of keys and refusals, at least 4MiB"`
 }
 
-// Words of Audit.Trail and Audit.Sync.
+// Values of Audit.Trail and Audit.Sync.
 const (
 	AuditOn          = "on"
 	AuditOff         = "off"
@@ -253,15 +255,15 @@ const (
 	SyncAlways       = "always"
 )
 
-// AuditFolder is that of a trail in its node's data folder.
-const AuditFolder = "audit"
+// AuditDirName is the name of the default audit directory within the data directory.
+const AuditDirName = "audit"
 
-// TrailDir is where the node's audit trail is.
-func (c *Config) TrailDir() string {
-	return cmp.Or(c.Audit.Dir, filepath.Join(c.Node.Data, AuditFolder))
+// AuditDir returns the directory of the node's audit log.
+func (c *Config) AuditDir() string {
+	return cmp.Or(c.Audit.Dir, filepath.Join(c.Node.Data, AuditDirName))
 }
 
-// Raft holds the consensus timings; the same on every node of a region.
+// Raft holds the consensus timings, which should be the same on every node of a region.
 type Raft struct {
 	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"silence after which a follower suspects its leader; 500ms in one place, 1s up to 50ms apart"`
 	CommitTimeout     time.Duration `key:"commit_timeout" help:"delay after which followers hear of a commit if what told them was lost"`
@@ -273,7 +275,7 @@ type Raft struct {
 	StateCheck        time.Duration `key:"state_check" help:"how often a node compares its state with the others', give or take a quarter"`
 }
 
-// Disk bounds what the server bears of its volume.
+// Disk holds the limits on disk latency and space.
 type Disk struct {
 	StallLimit time.Duration `key:"stall_limit" help:"a write that takes longer ends the process: a hung disk must not lead"`
 	MinFree    Size          `key:"min_free" help:"free space below which writes are refused"`
@@ -281,14 +283,13 @@ type Disk struct {
 	MaxState   Size          `key:"max_state" help:"size that the state file may reach; 0: no bound"`
 }
 
-// Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment
-// win over both.
+// Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment take precedence.
 type Memory struct {
 	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 64MiB or a quarter"`
 	Limit Size `key:"limit" help:"heap size from which the collector works harder; 0: three quarters of what the machine or its cgroup has"`
 }
 
-// Shutdown bounds a clean stop.
+// Shutdown configures the graceful shutdown.
 type Shutdown struct {
 	Grace time.Duration `key:"grace" help:"time for running requests to end, and again for the node to hand over and stop"`
 }
@@ -299,7 +300,7 @@ type Log struct {
 	Format string `key:"format" help:"json or text"`
 }
 
-// Defaults are the values of everything that nobody set.
+// Defaults returns the configuration with every setting at its default.
 func Defaults() Config {
 	timing := cluster.DefaultTiming()
 	disk := cluster.DefaultDisk()
@@ -312,17 +313,31 @@ func Defaults() Config {
 		Access: Access{Root: RootKey{MinSignature: "v1"}},
 		Seal:   Seal{Type: SealFile},
 		Limits: Limits{
-			Keys: protocol.DefaultKeys, Aliases: protocol.DefaultAliases, Plaintext: protocol.DefaultPlaintext,
-			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress, RequestMemory: api.DefaultRequestMemory,
-			KeyVersions: protocol.DefaultKeyVersions, VersionInterval: protocol.DefaultVersionInterval,
+			Keys:                  protocol.DefaultKeys,
+			Aliases:               protocol.DefaultAliases,
+			Plaintext:             protocol.DefaultPlaintext,
+			NoncesPerKey:          api.DefaultNoncesPerKey,
+			ConnectionsPerAddress: api.DefaultConnectionsPerAddress,
+			RequestMemory:         api.DefaultRequestMemory,
+			KeyVersions:           protocol.DefaultKeyVersions,
+			VersionInterval:       protocol.DefaultVersionInterval,
 		},
 		Export:  Export{Allow: ExportPinned},
 		Backups: Backups{Every: time.Hour, Keep: 48},
-		Audit:   Audit{Trail: AuditOn, Sync: SyncAtCheckpoint, Keep: AuditKeep{Changes: auditlog.DefaultKeepChanges, Uses: auditlog.DefaultKeepUses}},
+		Audit: Audit{
+			Trail: AuditOn,
+			Sync:  SyncAtCheckpoint,
+			Keep:  AuditKeep{Changes: auditlog.DefaultKeepChanges, Uses: auditlog.DefaultKeepUses},
+		},
 		Raft: Raft{
-			HeartbeatTimeout: timing.Heartbeat, CommitTimeout: timing.Commit,
-			SnapshotInterval: timing.SnapshotInterval, SnapshotThreshold: int(timing.SnapshotThreshold), SnapshotMaxAge: timing.SnapshotMaxAge,
-			TrailingLogs: int(timing.TrailingLogs), Hold: timing.Hold, StateCheck: timing.StateCheck,
+			HeartbeatTimeout:  timing.Heartbeat,
+			CommitTimeout:     timing.Commit,
+			SnapshotInterval:  timing.SnapshotInterval,
+			SnapshotThreshold: int(timing.SnapshotThreshold),
+			SnapshotMaxAge:    timing.SnapshotMaxAge,
+			TrailingLogs:      int(timing.TrailingLogs),
+			Hold:              timing.Hold,
+			StateCheck:        timing.StateCheck,
 		},
 		Disk:     Disk{StallLimit: disk.StallLimit, MinFree: Size(disk.MinFree), Reserve: Size(disk.Reserve)},
 		Memory:   Memory{GOGC: 400},

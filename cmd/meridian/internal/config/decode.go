@@ -10,48 +10,56 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// reader turns one layer's text into typed values and remembers where each
-// stood and what was wrong.
-type reader struct {
-	dir      string // relative paths count from here
-	where    func(line int) string
-	values   map[*field]any    // typed as in Config
-	origins  map[string]string // where each of values stood, by dotted path
-	unread   map[string]bool   // paths that were meant to be set but could not be read
+// layer parses one source of settings (the file, one environment variable or one --set) into typed values. It records
+// the location of each value and all parse errors.
+type layer struct {
+	dir      string                // the base of relative paths
+	where    func(line int) string // formats a location for messages
+	values   map[*field]any        // of the same types as the fields of Config
+	origins  map[string]string     // the location of each value, by dotted path
+	unparsed map[string]bool       // paths that the source tried to set, but that failed to parse
 	problems Problems
 }
 
-func newReader(dir string, where func(line int) string) *reader {
-	return &reader{dir: dir, where: where, values: map[*field]any{}, origins: map[string]string{}, unread: map[string]bool{}}
+func newLayer(dir string, where func(line int) string) *layer {
+	return &layer{
+		dir:      dir,
+		where:    where,
+		values:   map[*field]any{},
+		origins:  map[string]string{},
+		unparsed: map[string]bool{},
+	}
 }
 
-func (r *reader) fail(line int, format string, args ...any) {
+func (r *layer) fail(line int, format string, args ...any) {
 	r.problems = append(r.problems, Problem{Where: r.where(line), Text: fmt.Sprintf(format, args...)})
 }
 
-// document reads a whole YAML text.
-func (r *reader) document(text []byte) {
+// readDocument parses a whole YAML file.
+func (r *layer) readDocument(text []byte) {
 	var doc yaml.Node
 	if err := ParseYAML(text, &doc); err != nil {
-		r.syntax(err)
+		r.failSyntax(err)
 		return
 	}
 	if len(doc.Content) == 0 {
 		return // an empty file sets nothing
 	}
-	r.section(doc.Content[0], schema(), "", r.value)
+	r.readSection(doc.Content[0], schema(), "", r.readValue)
 }
 
-// section reads a mapping whose keys are fields. path is where it stands, with
-// list positions in it.
-func (r *reader) section(n *yaml.Node, fields []*field, path string, value func(f *field, line int, n *yaml.Node)) {
-	n = resolve(n)
+// readSection parses a YAML mapping whose keys must be among fields. It descends into subsections and calls readValue
+// for every other key. path locates the mapping in messages and may contain list indexes.
+func (r *layer) readSection(
+	n *yaml.Node, fields []*field, path string, readValue func(f *field, line int, n *yaml.Node),
+) {
+	n = resolveAlias(n)
 	if isNull(n) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		leaves(fields, func(f *field) { r.unread[f.path] = true })
-		r.fail(n.Line, "%s takes keys of its own, such as %q", describe(path), fields[0].name)
+		walkLeaves(fields, func(f *field) { r.unparsed[f.path] = true })
+		r.fail(n.Line, "%s takes keys of its own, such as %q", describePath(path), fields[0].name)
 		return
 	}
 	seen := map[string]int{}
@@ -67,19 +75,19 @@ func (r *reader) section(n *yaml.Node, fields []*field, path string, value func(
 		f := fieldNamed(fields, key.Value)
 		switch {
 		case f == nil:
-			near := nearest(keyPath)
-			r.unread[near] = true
+			near := nearestKey(keyPath)
+			r.unparsed[near] = true
 			r.fail(key.Line, "unknown key %q%s", keyPath, suggestion(near, fields))
 		case f.kind == kindSection:
-			r.section(content, f.fields, keyPath, value)
+			r.readSection(content, f.fields, keyPath, readValue)
 		default:
-			value(f, key.Line, content)
+			readValue(f, key.Line, content)
 		}
 	}
 }
 
-// suggestion is ", did you mean ...?", or without a near key the names that may
-// stand in its place.
+// suggestion returns the end of the message about an unknown key: the nearest key if there is one, and otherwise the
+// keys that are valid at this level.
 func suggestion(near string, siblings []*field) string {
 	if near != "" {
 		return fmt.Sprintf(", did you mean %q?", near)
@@ -91,45 +99,44 @@ func suggestion(near string, siblings []*field) string {
 	return "; here stand " + strings.Join(names, ", ")
 }
 
-// value reads what a key that is no section holds, and keeps it. line is the
-// key's.
-func (r *reader) value(f *field, line int, n *yaml.Node) {
-	n = resolve(n)
+// readValue parses and stores the value of a field that is not a section. line is the line of its key.
+func (r *layer) readValue(f *field, line int, n *yaml.Node) {
+	n = resolveAlias(n)
 	if isNull(n) {
 		return // "key:" alone leaves the value as it is
 	}
 	var v any
 	var ok bool
-	if f.kind == kindSections {
-		v, ok = r.sections(f, n)
+	if f.kind == kindSectionList {
+		v, ok = r.readSectionList(f, n)
 	} else {
-		v, ok = r.leaf(f, f.path, n)
+		v, ok = r.readLeaf(f, f.path, n)
 	}
 	if !ok {
-		r.unread[f.path] = true
+		r.unparsed[f.path] = true
 		return
 	}
 	r.values[f] = v
 	r.origins[f.path] = r.where(line)
 }
 
-// sections reads a list of mappings into a slice of the field's item type.
-func (r *reader) sections(f *field, n *yaml.Node) (any, bool) {
+// readSectionList parses a list of mappings into a slice of the field's item type.
+func (r *layer) readSectionList(f *field, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.SequenceNode {
 		r.fail(n.Line, "%q is a list", f.path)
 		return nil, false
 	}
 	before := len(r.problems)
-	list := reflect.MakeSlice(reflect.SliceOf(f.item), 0, len(n.Content))
+	list := reflect.MakeSlice(reflect.SliceOf(f.itemType), 0, len(n.Content))
 	for i, content := range n.Content {
-		item := reflect.New(f.item).Elem()
+		item := reflect.New(f.itemType).Elem()
 		path := f.path + "[" + strconv.Itoa(i) + "]"
-		r.section(content, f.fields, path, func(inner *field, _ int, n *yaml.Node) {
-			n = resolve(n)
+		r.readSection(content, f.fields, path, func(inner *field, _ int, n *yaml.Node) {
+			n = resolveAlias(n)
 			if isNull(n) {
 				return
 			}
-			if v, ok := r.leaf(inner, joinPath(path, inner.name), n); ok {
+			if v, ok := r.readLeaf(inner, joinPath(path, inner.name), n); ok {
 				item.FieldByIndex(inner.index).Set(reflect.ValueOf(v))
 			}
 		})
@@ -138,19 +145,19 @@ func (r *reader) sections(f *field, n *yaml.Node) (any, bool) {
 	return list.Interface(), len(r.problems) == before
 }
 
-// leaf reads one scalar, list of texts or mapping of names to texts.
-func (r *reader) leaf(f *field, path string, n *yaml.Node) (any, bool) {
+// readLeaf parses a scalar, a list of strings or a map of strings, according to the field's kind.
+func (r *layer) readLeaf(f *field, path string, n *yaml.Node) (any, bool) {
 	switch f.kind {
-	case kindTexts:
-		return r.texts(path, n)
-	case kindNamed:
-		return r.named(path, n)
+	case kindStringList:
+		return r.readStringList(path, n)
+	case kindStringMap:
+		return r.readStringMap(path, n)
 	}
 	if n.Kind != yaml.ScalarNode {
 		r.fail(n.Line, "%q takes one value", path)
 		return nil, false
 	}
-	v, err := r.scalar(f, n.Value)
+	v, err := r.parseScalar(f, n.Value)
 	if err != nil {
 		r.fail(n.Line, "%s: %v", path, err)
 		return nil, false
@@ -158,14 +165,14 @@ func (r *reader) leaf(f *field, path string, n *yaml.Node) (any, bool) {
 	return v, true
 }
 
-func (r *reader) texts(path string, n *yaml.Node) (any, bool) {
+func (r *layer) readStringList(path string, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.SequenceNode {
 		r.fail(n.Line, "%q is a list", path)
 		return nil, false
 	}
 	list := []string{}
 	for _, content := range n.Content {
-		content = resolve(content)
+		content = resolveAlias(content)
 		if content.Kind != yaml.ScalarNode {
 			r.fail(content.Line, "%q is a list of texts", path)
 			return nil, false
@@ -175,8 +182,8 @@ func (r *reader) texts(path string, n *yaml.Node) (any, bool) {
 	return list, true
 }
 
-// named reads a mapping of names to texts.
-func (r *reader) named(path string, n *yaml.Node) (any, bool) {
+// readStringMap parses a mapping of strings to strings.
+func (r *layer) readStringMap(path string, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.MappingNode {
 		r.fail(n.Line, "%q is a list of names with a text each", path)
 		return nil, false
@@ -184,7 +191,7 @@ func (r *reader) named(path string, n *yaml.Node) (any, bool) {
 	texts := map[string]string{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		content := resolve(n.Content[i+1])
+		content := resolveAlias(n.Content[i+1])
 		if _, twice := texts[key.Value]; twice {
 			r.fail(key.Line, "%q names %q twice", path, key.Value)
 			return nil, false
@@ -198,8 +205,8 @@ func (r *reader) named(path string, n *yaml.Node) (any, bool) {
 	return texts, true
 }
 
-// scalar turns text into a value of the field's kind.
-func (r *reader) scalar(f *field, text string) (any, error) {
+// parseScalar converts text to the field's type. Relative paths are resolved against r.dir.
+func (r *layer) parseScalar(f *field, text string) (any, error) {
 	switch f.kind {
 	case kindInt:
 		n, err := strconv.Atoi(text)
@@ -213,7 +220,7 @@ func (r *reader) scalar(f *field, text string) (any, error) {
 		return ParseSize(text)
 	case kindSecret:
 		ref, err := parseSecretRef(text)
-		return ref.within(r.dir), err
+		return ref.resolve(r.dir), err
 	}
 	if f.isPath && text != "" && !filepath.IsAbs(text) {
 		return filepath.Join(r.dir, text), CheckPath(text)
@@ -221,8 +228,8 @@ func (r *reader) scalar(f *field, text string) (any, error) {
 	return text, nil
 }
 
-// resolve follows an alias (*name) to what it stands for.
-func resolve(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that a YAML alias (*name) refers to, or n if it is not an alias.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
@@ -231,7 +238,7 @@ func resolve(n *yaml.Node) *yaml.Node {
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
-func describe(path string) string {
+func describePath(path string) string {
 	if path == "" {
 		return "the configuration"
 	}

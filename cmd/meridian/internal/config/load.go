@@ -16,27 +16,27 @@ import (
 	"meridian/store/textfile"
 )
 
-// EnvPrefix starts the name of every environment variable that sets a value.
+// EnvPrefix is the prefix of all environment variables that set a configuration value.
 const EnvPrefix = "MERIDIAN_"
 
-// Options says what to read.
+// Options names the sources that Load reads.
 type Options struct {
-	File    string   // the YAML file; empty: none
-	Dir     string   // that relative paths count from without one; empty: the working folder
-	Environ []string // as os.Environ answers it
-	Set     []string // PATH=VALUE, over everything else
-	Ignore  []string // variables with EnvPrefix that are not the server's
+	File    string   // the YAML file; optional
+	Dir     string   // the base of relative paths if File is empty; defaults to the working directory
+	Environ []string // in the format of os.Environ
+	Set     []string // PATH=VALUE settings, which override all other layers
+	Ignore  []string // variables that start with EnvPrefix but are not settings
 }
 
-// Loaded is a configuration and where its values came from.
+// Loaded is a validated configuration together with the origin of each value.
 type Loaded struct {
 	Config  Config
 	origins map[string]string
-	dir     string // that relative paths count from
+	dir     string // the base of relative paths
 }
 
-// Origin says where the value at a dotted path came from: "default",
-// "meridian.yaml:14", the name of a variable, or "--set".
+// Origin returns where the value at a dotted path was set: "default", "meridian.yaml:14", the name of an environment
+// variable, or "--set PATH".
 func (l *Loaded) Origin(path string) string {
 	if o, ok := l.origins[path]; ok {
 		return o
@@ -44,38 +44,38 @@ func (l *Loaded) Origin(path string) string {
 	return "default"
 }
 
-// Load reads all layers and checks the result. The error is Problems with every
-// mistake found, or one of reading the file.
+// Load reads all layers and validates the result. Mistakes in the settings are returned together as Problems. Other
+// errors mean that the file is unreadable, or is a copy that names the original's data.
 func Load(o Options) (*Loaded, error) {
 	l := &Loaded{Config: Defaults(), origins: map[string]string{}}
 	path, err := filepath.Abs(cmp.Or(o.File, o.Dir))
 	if err != nil {
 		return nil, err
 	}
-	dir := path // that relative paths count from
-	var layers []*reader
+	dir := path // the base of relative paths
+	var layers []*layer
 	if o.File != "" {
 		text, err := textfile.ReadFileIndented(path, bounded.Settings)
 		if err != nil {
 			return nil, err
 		}
 		dir = filepath.Dir(path)
-		r := newReader(dir, func(line int) string { return fmt.Sprintf("%s:%d", o.File, line) })
-		r.document(text)
+		r := newLayer(dir, func(line int) string { return fmt.Sprintf("%s:%d", o.File, line) })
+		r.readDocument(text)
 		layers = append(layers, r)
 	}
 	l.dir = dir
 	var problems Problems
-	unread := map[string]bool{}
+	unparsed := map[string]bool{}
 	for _, r := range slices.Concat(layers, readEnviron(o, dir), readSettings(o.Set, dir)) {
 		problems = append(problems, r.problems...)
-		maps.Copy(unread, r.unread)
+		maps.Copy(unparsed, r.unparsed)
 		maps.Copy(l.origins, r.origins)
 		for f, value := range r.values {
-			f.in(&l.Config).Set(reflect.ValueOf(value))
+			f.valueIn(&l.Config).Set(reflect.ValueOf(value))
 		}
 	}
-	problems = append(problems, l.check(o.File, unread)...)
+	problems = append(problems, l.check(o.File, unparsed)...)
 	if len(problems) > 0 {
 		return nil, problems
 	}
@@ -85,73 +85,74 @@ func Load(o Options) (*Loaded, error) {
 	return l, nil
 }
 
-// syntax reports text that is no YAML, with its line in the usual place.
-func (r *reader) syntax(err error) {
-	leaves(schema(), func(f *field) { r.unread[f.path] = true })
-	e, _ := errors.AsType[*YAMLError](err) // ParseYAML has no others
+// failSyntax records a YAML syntax error. It marks every setting as unparsed, so that none is also reported as missing.
+func (r *layer) failSyntax(err error) {
+	walkLeaves(schema(), func(f *field) { r.unparsed[f.path] = true })
+	e, _ := errors.AsType[*YAMLError](err) // ParseYAML returns no other error type
 	r.fail(e.Line, "%s", e.Text)
 }
 
-// readEnviron reads the environment, each variable as a layer of its own so
-// that mistakes name it.
-func readEnviron(o Options, dir string) []*reader {
+// readEnviron parses the environment. Each variable becomes its own layer, so that errors name the variable.
+func readEnviron(o Options, dir string) []*layer {
 	found := map[string]string{}
 	for _, variable := range o.Environ {
-		if name, value, ok := strings.Cut(variable, "="); ok && strings.HasPrefix(name, EnvPrefix) && !slices.Contains(o.Ignore, name) {
-			found[name] = strings.TrimRight(value, "\r\n") // of a file with line ends of Windows
+		name, value, ok := strings.Cut(variable, "=")
+		if ok && strings.HasPrefix(name, EnvPrefix) && !slices.Contains(o.Ignore, name) {
+			found[name] = strings.TrimRight(value, "\r\n") // the value may come from a file with Windows line endings
 		}
 	}
-	var readers []*reader
+	var layers []*layer
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		r := newReader(dir, func(int) string { return name })
+		r := newLayer(dir, func(int) string { return name })
 		path := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, EnvPrefix), "__", "."))
-		r.setting(path, found[name], envName)
-		readers = append(readers, r)
+		r.readSetting(path, found[name], envName)
+		layers = append(layers, r)
 	}
-	return readers
+	return layers
 }
 
-// readSettings reads PATH=VALUE settings.
-func readSettings(settings []string, dir string) []*reader {
-	var readers []*reader
+// readSettings parses PATH=VALUE settings, each into its own layer.
+func readSettings(settings []string, dir string) []*layer {
+	var layers []*layer
 	for _, s := range settings {
 		path, value, ok := strings.Cut(s, "=")
-		r := newReader(dir, func(int) string { return "--set " + path })
+		r := newLayer(dir, func(int) string { return "--set " + path })
 		if !ok || path == "" {
 			r.fail(0, "write PATH=VALUE, such as log.level=debug")
 		} else {
-			r.setting(path, value, func(path string) string { return path })
+			r.readSetting(path, value, func(path string) string { return path })
 		}
-		readers = append(readers, r)
+		layers = append(layers, r)
 	}
-	return readers
+	return layers
 }
 
 func envName(path string) string {
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(path, ".", "__"))
 }
 
-// setting reads one value given as text under its dotted path. Lists are
-// written as in YAML ([a, b]), lists of texts also as a,b.
-func (r *reader) setting(path, text string, spell func(path string) string) {
+// readSetting parses text as the value of the setting at a dotted path. Lists use YAML syntax ([a, b]), and a list of
+// strings may also be written a,b. displayName converts a path to the form in which the user would write it, for
+// messages.
+func (r *layer) readSetting(path, text string, displayName func(path string) string) {
 	f := fieldAt(schema(), path)
 	switch {
 	case f == nil:
 		hint := ""
-		if near := nearest(path); near != "" {
-			r.unread[near] = true
-			hint = fmt.Sprintf(", did you mean %q?", spell(near))
+		if near := nearestKey(path); near != "" {
+			r.unparsed[near] = true
+			hint = fmt.Sprintf(", did you mean %q?", displayName(near))
 		}
 		r.fail(0, "unknown key%s", hint)
 		return
 	case f.kind == kindSection:
-		r.fail(0, "%q takes keys of its own, such as %q", path, spell(f.fields[0].path))
+		r.fail(0, "%q takes keys of its own, such as %q", path, displayName(f.fields[0].path))
 		return
 	}
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
 	isList := strings.HasPrefix(strings.TrimSpace(text), "[")
 	switch {
-	case f.kind == kindTexts && !isList:
+	case f.kind == kindStringList && !isList:
 		n = &yaml.Node{Kind: yaml.SequenceNode}
 		for _, part := range strings.Split(text, ",") {
 			part = strings.TrimSpace(part)
@@ -159,17 +160,17 @@ func (r *reader) setting(path, text string, spell func(path string) string) {
 				n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part})
 			}
 		}
-	case f.kind == kindTexts, f.kind == kindSections, f.kind == kindNamed:
-		form := "[...]"
-		if f.kind == kindNamed {
-			form = "{NAME: TEXT}"
+	case f.kind == kindStringList, f.kind == kindSectionList, f.kind == kindStringMap:
+		syntax := "[...]"
+		if f.kind == kindStringMap {
+			syntax = "{NAME: TEXT}"
 		}
 		var doc yaml.Node
 		if err := yaml.Unmarshal([]byte(text), &doc); err != nil || len(doc.Content) == 0 {
-			r.fail(0, "%q is a list, written as in YAML: %s", path, form)
+			r.fail(0, "%q is a list, written as in YAML: %s", path, syntax)
 			return
 		}
 		n = doc.Content[0]
 	}
-	r.value(f, 0, n)
+	r.readValue(f, 0, n)
 }

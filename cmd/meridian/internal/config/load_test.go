@@ -302,14 +302,14 @@ func TestDefaultsReadBack(t *testing.T) {
 	if err := WriteDefaults(&text); err != nil {
 		t.Fatal(err)
 	}
-	r := newReader("", func(int) string { return "defaults" })
-	r.document(text.Bytes())
+	r := newLayer("", func(int) string { return "defaults" })
+	r.readDocument(text.Bytes())
 	for _, p := range r.problems {
 		if !strings.Contains(p.Text, "a secret is never written here") { // it has no default
 			t.Errorf("%s\n%s", p, text.String())
 		}
 	}
-	leaves(schema(), func(f *field) {
+	walkLeaves(schema(), func(f *field) {
 		if !strings.Contains(text.String(), f.name+": ") {
 			t.Errorf("%s is not among the defaults", f.path)
 		}
@@ -353,7 +353,7 @@ func TestQuotedTextIsCut(t *testing.T) {
 		"expected ':' after 'hunter2' and 'x' as well": "expected ':' after … as well",
 		"": "",
 	} {
-		if got := withoutQuotes(text); got != want {
+		if got := redactQuoted(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}
@@ -376,7 +376,7 @@ func TestSocketSparesFiles(t *testing.T) {
 	defer l.Close()
 	for path, good := range map[string]bool{file: false, link: false, dir: false, socket: true, filepath.Join(dir, "none"): true, "": true} {
 		c := &checker{l: &Loaded{}, file: "meridian.yaml"}
-		c.socket("listen.pprof.socket", path)
+		c.checkSocket("listen.pprof.socket", path)
 		if (len(c.problems) == 0) != good {
 			t.Errorf("%q: %v", path, c.problems)
 		}

@@ -8,18 +8,28 @@ import (
 	"meridian/cluster/backup"
 )
 
-// certificateClock is the seam by which tests have certificates run out.
+// certificateClock is the clock for issuing certificates. The pastclock build tag replaces it to test expiry.
 var certificateClock = time.Now
 
-// Member is who and where the node is, which files say so, and its times and limits.
+// NodeConfig returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
+// files, timings and limits. The caller adds the seal, the logger and the callbacks.
 func (c *Config) Member() cluster.Config {
-	m := cluster.Config{NodeID: c.Node.ID, Region: c.Region.ID, Account: c.Region.Account, Endpoint: c.Endpoint(), DataDir: c.Node.Data, Voters: c.voters()}
+	m := cluster.Config{
+		NodeID:   c.Node.ID,
+		Region:   c.Region.ID,
+		Account:  c.Region.Account,
+		Endpoint: c.Endpoint(),
+		DataDir:  c.Node.Data,
+		Voters:   c.voters(),
+	}
 	t := &m.Transport
-	own := &c.Listen.Cluster
-	t.Address, t.Advertise, t.Via = own.Address, c.Advertised(), c.Cluster.Dial
-	t.CertFile = own.TLS.Cert
-	t.KeyFile = own.TLS.Key
-	t.CAFile = own.TLS.CA
+	listener := &c.Listen.Cluster
+	t.Address = listener.Address
+	t.Advertise = c.Advertised()
+	t.Via = c.Cluster.Dial
+	t.CertFile = listener.TLS.Cert
+	t.KeyFile = listener.TLS.Key
+	t.CAFile = listener.TLS.CA
 	if api := &c.Listen.API; api.Address != "" {
 		m.Certificates = cluster.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
 	}
@@ -40,9 +50,10 @@ func (c *Config) setLimits(m *cluster.Config) {
 		StateCheck:        c.Raft.StateCheck,
 	}
 	m.Disk = cluster.Disk{
-		StallLimit:   c.Disk.StallLimit,
-		MinFree:      cmp.Or(uint64(c.Disk.MinFree), 1), // zero is the node's default,
-		Reserve:      cmp.Or(int64(c.Disk.Reserve), -1), // and none in the configuration
+		StallLimit: c.Disk.StallLimit,
+		// In the configuration zero means none, but to the node it means the default.
+		MinFree:      cmp.Or(uint64(c.Disk.MinFree), 1),
+		Reserve:      cmp.Or(int64(c.Disk.Reserve), -1),
 		MaxStateSize: int(c.Disk.MaxState),
 	}
 	m.Keys = c.Limits.Keys

@@ -11,7 +11,7 @@ import (
 var urlScheme = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]+:/+`)
 
 // CheckPath rejects a URL, and a path that begins with a ~ that no shell has expanded. Both are valid relative paths,
-// so a directory called "s3:" or "~" would be created without a word.
+// so a directory called "s3:" or "~" would be created silently.
 func CheckPath(path string) error {
 	switch scheme := urlScheme.FindString(path); {
 	case scheme != "": // the rest may hold a password
@@ -40,13 +40,14 @@ func (l *Loaded) checkCopy(file string) error {
 	if filepath.IsAbs(data) || !strings.HasPrefix(l.Origin("node.data"), file+":") {
 		return nil
 	}
-	own, err := os.Stat(filepath.Join(l.dir, data, "raft.db"))
-	if err != nil { // only the configuration lies here
+	copied, err := os.Stat(filepath.Join(l.dir, data, "raft.db"))
+	if err != nil { // only the configuration was copied
 		return nil
 	}
-	if named, err := os.Stat(filepath.Join(l.Config.Node.Data, "raft.db")); err == nil && os.SameFile(own, named) {
+	if named, err := os.Stat(filepath.Join(l.Config.Node.Data, "raft.db")); err == nil && os.SameFile(copied, named) {
 		return nil
 	}
-	return fmt.Errorf("%s lies in a copy of %s, but names the data of the original. To use the copy's own files: sed -i 's,%[2]s/,,' %[1]s. "+
+	return fmt.Errorf("%s lies in a copy of %s, but names the data of the original. "+
+		"To use the copy's own files: sed -i 's,%[2]s/,,' %[1]s. "+
 		"To keep using the original's, remove %[3]s", file, original, filepath.Join(l.dir, data))
 }

@@ -33,7 +33,7 @@ func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	var written bytes.Buffer
-	if err := l.WriteSet(&written); err != nil || strings.Contains(written.String(), original) {
+	if err := l.WriteExplicit(&written); err != nil || strings.Contains(written.String(), original) {
 		t.Fatalf("%v; the configuration names its directory:\n%s", err, &written)
 	}
 	load := func(dir, text string) (*Loaded, error) {

@@ -4,7 +4,7 @@ import "strings"
 
 // Problem is one mistake in a configuration.
 type Problem struct {
-	Where string // meridian.yaml:14, MERIDIAN_LOG__LEVEL, --set log.level; empty: nowhere in particular
+	Where string // meridian.yaml:14, MERIDIAN_LOG__LEVEL or --set log.level; may be empty
 	Text  string
 }
 
@@ -15,8 +15,7 @@ func (p Problem) String() string {
 	return p.Where + ": " + p.Text
 }
 
-// Problems is every mistake of a configuration, as one error with a line for
-// each.
+// Problems is an error that lists all mistakes in a configuration, one per line.
 type Problems []Problem
 
 func (p Problems) Error() string {

@@ -9,34 +9,34 @@ import (
 	"meridian/store/typo"
 )
 
-// field is one key of the configuration: a section with fields of its own, a
-// list of sections, or a value.
+// field describes one key of the configuration: a section with its own fields, a list of sections, or a value.
 type field struct {
-	name   string
-	path   string // dotted, from the top
-	help   string
-	isPath bool // a file or folder: relative to the configuration's folder
-	kind   kind
-	index  []int        // of the struct's field, from Config or the item of a list
-	fields []*field     // of a section, or of an item of a list of sections
-	item   reflect.Type // of a list of sections
+	name     string
+	path     string // the full dotted path
+	help     string
+	isPath   bool // the value is a file or directory, relative to the configuration's directory
+	kind     fieldKind
+	index    []int        // for FieldByIndex, starting at Config or at a list item
+	fields   []*field     // the children of a section or of a list item
+	itemType reflect.Type // set for a list of sections
 }
 
-type kind int
+type fieldKind int
 
 const (
-	kindSection kind = iota
-	kindSections
-	kindText
-	kindTexts
-	kindNamed // texts by names of the user's
+	kindSection fieldKind = iota
+	kindSectionList
+	kindString
+	kindStringList
+	kindStringMap // the user chooses the keys
 	kindInt
 	kindDuration
 	kindSize
 	kindSecret
 )
 
-// schemaOf reads the keys off a struct type, which stands at index.
+// schemaOf derives the fields from the tags of a struct type. prefix is the struct's dotted path and index is its field
+// index.
 func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 	var fields []*field
 	for i := range t.NumField() {
@@ -57,28 +57,33 @@ func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 		case sf.Type == reflect.TypeFor[SecretRef]():
 			f.kind = kindSecret
 		case sf.Type.Kind() == reflect.Struct:
-			f.kind, f.fields = kindSection, schemaOf(sf.Type, f.path, f.index...)
+			f.kind = kindSection
+			f.fields = schemaOf(sf.Type, f.path, f.index...)
 		case sf.Type.Kind() == reflect.Slice && sf.Type.Elem().Kind() == reflect.Struct:
-			f.kind, f.item, f.fields = kindSections, sf.Type.Elem(), schemaOf(sf.Type.Elem(), f.path)
+			f.kind = kindSectionList
+			f.itemType = sf.Type.Elem()
+			f.fields = schemaOf(sf.Type.Elem(), f.path)
 		case sf.Type.Kind() == reflect.Slice:
-			f.kind = kindTexts
+			f.kind = kindStringList
 		case sf.Type.Kind() == reflect.Map:
-			f.kind = kindNamed
+			f.kind = kindStringMap
 		case sf.Type.Kind() == reflect.Int:
 			f.kind = kindInt
 		default:
-			f.kind = kindText
+			f.kind = kindString
 		}
 		fields = append(fields, f)
 	}
 	return fields
 }
 
-// schema is the keys of Config.
+// schema returns the top-level fields of Config. Each call builds a new tree, which the caller may modify.
 func schema() []*field { return schemaOf(reflect.TypeFor[Config](), "") }
 
-// in is the field's place in a configuration.
-func (f *field) in(c *Config) reflect.Value { return reflect.ValueOf(c).Elem().FieldByIndex(f.index) }
+// valueIn returns the settable value of this field in c.
+func (f *field) valueIn(c *Config) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(f.index)
+}
 
 func joinPath(prefix, name string) string {
 	if prefix == "" {
@@ -95,7 +100,7 @@ func fieldNamed(fields []*field, name string) *field {
 	return fields[i]
 }
 
-// fieldAt finds the field of a dotted path.
+// fieldAt returns the field at a dotted path, or nil if there is none.
 func fieldAt(fields []*field, path string) *field {
 	name, rest, deeper := strings.Cut(path, ".")
 	f := fieldNamed(fields, name)
@@ -108,21 +113,20 @@ func fieldAt(fields []*field, path string) *field {
 	return fieldAt(f.fields, rest)
 }
 
-// leaves walks the values below fields, in order of declaration. A list of
-// sections is one value.
-func leaves(fields []*field, visit func(*field)) {
+// walkLeaves calls visit for every field that is not a section, recursively and in declaration order. A list of
+// sections counts as one leaf.
+func walkLeaves(fields []*field, visit func(*field)) {
 	for _, f := range fields {
 		if f.kind == kindSection {
-			leaves(f.fields, visit)
+			walkLeaves(f.fields, visit)
 			continue
 		}
 		visit(f)
 	}
 }
 
-// nearest is the path of an existing key that a wrong one was most likely meant
-// to be, or "".
-func nearest(wrong string) string {
+// nearestKey returns the path of the known key that the unknown key wrong most likely means, or "" if none is close.
+func nearestKey(wrong string) string {
 	var all []string
 	var collect func(fields []*field)
 	collect = func(fields []*field) {
@@ -144,7 +148,7 @@ func nearest(wrong string) string {
 	if bestDistance <= 3 {
 		return best
 	}
-	// Written under another section: the same last word, if only one has it.
+	// The key may be in the wrong section. Suggest the key with the same last element, if there is only one.
 	last := wrong[strings.LastIndexByte(wrong, '.')+1:]
 	var same []string
 	for _, candidate := range all {
@@ -160,8 +164,8 @@ func nearest(wrong string) string {
 
 // Changed lists the paths whose values differ between two configurations.
 func Changed(a, b *Config) (paths []string) {
-	leaves(schema(), func(f *field) {
-		if !reflect.DeepEqual(f.in(a).Interface(), f.in(b).Interface()) {
+	walkLeaves(schema(), func(f *field) {
+		if !reflect.DeepEqual(f.valueIn(a).Interface(), f.valueIn(b).Interface()) {
 			paths = append(paths, f.path)
 		}
 	})

@@ -12,11 +12,11 @@ import (
 	"meridian/store/textfile"
 )
 
-// SecretRef says where a secret is: file://PATH or env://NAME. It is never the
-// secret itself, so it may be shown.
+// SecretRef is a reference to a secret: file://PATH or env://NAME. It never contains the secret, so it is safe to
+// print.
 type SecretRef string
 
-// maxSecretBytes bounds a secret's file.
+// maxSecretBytes is the size limit of a secret file.
 const maxSecretBytes = 64 << 10
 
 func parseSecretRef(text string) (SecretRef, error) {
@@ -29,20 +29,20 @@ func parseSecretRef(text string) (SecretRef, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok && name != "" {
 		return SecretRef(text), nil
 	}
-	// The text may be a secret: it is not repeated.
+	// The error must not quote the text, which may be the secret itself.
 	return "", errors.New("a secret is never written here; point to it with file://PATH or env://NAME")
 }
 
-// within makes a relative file reference count from dir.
-func (r SecretRef) within(dir string) SecretRef {
+// resolve makes a relative file reference absolute, based on dir.
+func (r SecretRef) resolve(dir string) SecretRef {
 	if path, ok := strings.CutPrefix(string(r), "file://"); ok && !filepath.IsAbs(path) {
 		return SecretRef("file://" + filepath.Join(dir, path))
 	}
 	return r
 }
 
-// Read returns the secret without the blanks around it. A file must be
-// closed to other users. lookup is os.LookupEnv.
+// Read returns the secret, trimmed of the whitespace around a file's content or of a variable's trailing line break. A
+// file must not be accessible to other users. lookup is normally os.LookupEnv.
 func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, error) {
 	if name, ok := strings.CutPrefix(string(r), "env://"); ok {
 		value, _ := lookup(name)
@@ -56,7 +56,8 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	if !ok {
 		return nil, errors.New("no secret is given")
 	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe without a writer is empty, and holds nobody up
+	// With O_NONBLOCK a named pipe without a writer reads as empty instead of blocking.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}

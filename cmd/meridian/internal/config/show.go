@@ -13,14 +13,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// WriteDefaults writes every key with its default and what it is for, as YAML.
+// WriteDefaults writes every setting with its default value and help text, as YAML.
 func WriteDefaults(w io.Writer) error {
 	d := Defaults()
 	return writeYAML(w, &d, schema(), "", func(f *field) string { return f.help })
 }
 
-// Write writes the configuration as YAML; with origins, where each value came
-// from stands beside it. Secrets are references and shown as such.
+// Write writes the whole configuration as YAML. If origins is set, a comment on each line says where the value came
+// from. Secrets appear only as references.
 func (l *Loaded) Write(w io.Writer, origins bool) error {
 	return writeYAML(w, &l.Config, schema(), "", func(f *field) string {
 		if !origins {
@@ -30,6 +30,7 @@ func (l *Loaded) Write(w io.Writer, origins bool) error {
 	})
 }
 
+// writeYAML writes the given fields of c, one value per line, each followed by its comment if that is not empty.
 func writeYAML(w io.Writer, c *Config, fields []*field, indent string, comment func(*field) string) error {
 	for _, f := range fields {
 		if f.kind == kindSection {
@@ -41,7 +42,7 @@ func writeYAML(w io.Writer, c *Config, fields []*field, indent string, comment f
 			}
 			continue
 		}
-		text, err := yamlText(f.in(c), f.kind)
+		text, err := yamlText(f.valueIn(c), f.kind)
 		if err != nil {
 			return err
 		}
@@ -56,13 +57,14 @@ func writeYAML(w io.Writer, c *Config, fields []*field, indent string, comment f
 	return nil
 }
 
-// yamlText is a value on one line, as the file would hold it.
-func yamlText(v reflect.Value, k kind) (string, error) {
-	text, err := yaml.Marshal(inline(v, k))
+// yamlText formats a value as a single line of YAML.
+func yamlText(v reflect.Value, k fieldKind) (string, error) {
+	text, err := yaml.Marshal(flowNode(v, k))
 	return strings.TrimSpace(string(text)), err
 }
 
-func inline(v reflect.Value, k kind) *yaml.Node {
+// flowNode converts a value to a YAML node in flow style, which fits on one line.
+func flowNode(v reflect.Value, k fieldKind) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 	switch k {
 	case kindInt:
@@ -71,41 +73,42 @@ func inline(v reflect.Value, k kind) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: durationText(time.Duration(v.Int()))}
 	case kindSize:
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: Size(v.Int()).String()}
-	case kindTexts:
+	case kindStringList:
 		for _, text := range v.Interface().([]string) {
-			list.Content = append(list.Content, quoted(text))
+			list.Content = append(list.Content, stringNode(text))
 		}
-	case kindSections:
+	case kindSectionList:
 		for i := range v.Len() {
 			item := &yaml.Node{Kind: yaml.MappingNode}
 			for _, f := range schemaOf(v.Type().Elem(), "") {
-				item.Content = append(item.Content, quoted(f.name), inline(v.Index(i).FieldByIndex(f.index), f.kind))
+				item.Content = append(item.Content, stringNode(f.name), flowNode(v.Index(i).FieldByIndex(f.index), f.kind))
 			}
 			list.Content = append(list.Content, item)
 		}
-	case kindNamed:
+	case kindStringMap:
 		list.Kind = yaml.MappingNode
 		texts := v.Interface().(map[string]string)
 		for _, name := range slices.Sorted(maps.Keys(texts)) {
-			list.Content = append(list.Content, quoted(name), quoted(texts[name]))
+			list.Content = append(list.Content, stringNode(name), stringNode(texts[name]))
 		}
 	default:
-		return quoted(v.String())
+		return stringNode(v.String())
 	}
 	return list
 }
 
-// quoted is a text, in quotes where YAML needs them: it would read as something
-// else, or break a flow list.
-func quoted(text string) *yaml.Node {
+// stringNode returns a YAML node for text. The text is quoted if it would otherwise parse as another type or break a
+// flow list.
+func stringNode(text string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Value: text, Style: yaml.DoubleQuotedStyle}
 	if text != "" && !strings.ContainsAny(text, ",[]{}#:") {
-		_ = n.Encode(text) // never fails on a text
+		_ = n.Encode(text) // encoding a string cannot fail
 	}
 	return n
 }
 
-// durationText drops the zero units of time.Duration's own form: 2m, not 2m0s.
+// durationText formats a duration without trailing zero units (2m, not 2m0s), and in days if it is a whole number of
+// more than 30 days.
 func durationText(d time.Duration) string {
 	if day := 24 * time.Hour; d > 30*day && d%day == 0 {
 		return fmt.Sprintf("%dd", d/day)

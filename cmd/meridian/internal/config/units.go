@@ -29,7 +29,7 @@ var sizeUnits = []struct {
 	{"B", 1},
 }
 
-// String writes the size in the largest binary unit that divides it.
+// String formats the size in the largest binary unit that divides it evenly.
 func (s Size) String() string {
 	if s == 0 {
 		return "0"
@@ -42,8 +42,8 @@ func (s Size) String() string {
 	return strconv.FormatInt(int64(s), 10) + "B"
 }
 
-// ParseSize reads a whole number with a unit: B, KiB, MiB, GiB, TiB or the
-// decimal KB, MB, GB, TB. Zero needs none.
+// ParseSize parses a whole number with a unit: B, KiB, MiB, GiB, TiB, or the decimal KB, MB, GB, TB. Zero needs no
+// unit.
 func ParseSize(text string) (Size, error) {
 	if text == "0" {
 		return 0, nil
@@ -68,8 +68,8 @@ func ParseSize(text string) (Size, error) {
 	return 0, fmt.Errorf("%q is not a size such as 64MiB", text)
 }
 
-// parseDuration reads a duration with its unit, such as 500ms or 2m30s, and of
-// days as 30d. Zero needs none. Negative ones have no use here.
+// parseDuration parses a duration such as 500ms or 2m30s, or a number of days such as 30d. Zero needs no unit. Negative
+// durations are rejected.
 func parseDuration(text string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok && isNumber(days) {
 		n, err := strconv.ParseInt(days, 10, 32)

@@ -11,7 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// YAMLError says what is wrong with a text, and in which line. It quotes nothing of it, which may be a secret.
+// YAMLError describes a mistake in a YAML text and gives its line. It never quotes the text, which may contain a
+// secret.
 type YAMLError struct {
 	Line int
 	Text string
@@ -19,12 +20,12 @@ type YAMLError struct {
 
 func (e *YAMLError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Text) }
 
-// ParseYAML reads a text that is one document, YAML or JSON. What stands in a second one would be passed over: it is refused.
-// Errors are [*YAMLError].
+// ParseYAML decodes a single YAML or JSON document into to. A second document is an error, because it would otherwise
+// be ignored silently. All errors are of type [*YAMLError].
 func ParseYAML(text []byte, to any) error {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	if err := d.Decode(to); err == io.EOF {
-		return nil // an empty file says nothing
+		return nil // an empty file sets nothing
 	} else if err != nil {
 		return yamlError(err)
 	}
@@ -38,27 +39,27 @@ func ParseYAML(text []byte, to any) error {
 	return &YAMLError{next.Line, "a second document begins, behind a line of ---: put all into one"}
 }
 
-var yamlLine = regexp.MustCompile(`^(?:yaml: )?line (\d+): `)
+var yamlLinePattern = regexp.MustCompile(`^(?:yaml: )?line (\d+): `)
 
-// yamlError puts the line of an error of the parser into its place.
+// yamlError converts an error of the parser to a YAMLError: it extracts the line number and removes quoted input.
 func yamlError(err error) *YAMLError {
 	text := err.Error()
 	line := 1
-	var kinds *yaml.TypeError
-	if errors.As(err, &kinds) {
-		text = kinds.Errors[0]
+	var typeErr *yaml.TypeError
+	if errors.As(err, &typeErr) {
+		text = typeErr.Errors[0]
 	}
-	if m := yamlLine.FindStringSubmatch(text); m != nil {
-		_, _ = fmt.Sscan(m[1], &line) // digits, by the expression
+	if m := yamlLinePattern.FindStringSubmatch(text); m != nil {
+		_, _ = fmt.Sscan(m[1], &line) // the pattern guarantees digits
 		text = text[len(m[0]):]
 	}
-	if kinds != nil {
+	if typeErr != nil {
 		return &YAMLError{line, "want " + wantedKind(text)}
 	}
-	return &YAMLError{line, "not YAML: " + withoutQuotes(strings.TrimPrefix(text, "yaml: "))}
+	return &YAMLError{line, "not YAML: " + redactQuoted(strings.TrimPrefix(text, "yaml: "))}
 }
 
-// wantedKind is what belongs where the parser found something else, by the Go type that it names last.
+// wantedKind describes the expected kind of value, given the parser's message "cannot unmarshal ... into TYPE".
 func wantedKind(text string) string {
 	switch _, kind, _ := strings.Cut(text, " into "); {
 	case strings.HasPrefix(kind, "[]"):
@@ -71,9 +72,9 @@ func wantedKind(text string) string {
 	return "names with values here"
 }
 
-// withoutQuotes cuts what a parser quotes of the file, which may be a secret that
-// was written into it. Single characters, such as a missing ',', stay.
-func withoutQuotes(text string) string {
+// redactQuoted replaces the input that a parser message quotes with an ellipsis, since it may be a secret. Quoted
+// single characters, such as a missing ',', are kept.
+func redactQuoted(text string) string {
 	for i := 0; i < len(text); i++ {
 		quote := text[i]
 		if quote != '\'' && quote != '"' && quote != '`' {
@@ -83,7 +84,7 @@ func withoutQuotes(text string) string {
 			i += 2
 			continue
 		}
-		// The last one that fits: what is quoted may have quotes itself.
+		// Cut up to the last matching quote, because the quoted input may itself contain quotes.
 		end := strings.LastIndexByte(text, quote)
 		if end == i {
 			return text[:i] + "…"

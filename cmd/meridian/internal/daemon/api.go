@@ -69,7 +69,7 @@ func (s *server) openAPI() (err error) {
 			Aliases:               cfg.Limits.Aliases,
 			Plaintext:             cfg.Limits.Plaintext,
 			NoncesPerKey:          cfg.Limits.NoncesPerKey,
-			ConnectionsPerAddress: cfg.Limits.Connections,
+			ConnectionsPerAddress: cfg.Limits.ConnectionsPerAddress,
 			Connections:           connections,
 			RequestMemory:         int(cfg.Limits.RequestMemory),
 			KeyVersions:           cfg.Limits.KeyVersions,

@@ -60,7 +60,7 @@ func (s *server) maxAPIConnections() (int, error) {
 		return 0, fmt.Errorf("the limit of open files: %w", err)
 	}
 	l := &s.cfg.Limits
-	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.Connections))
+	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.ConnectionsPerAddress))
 	possible := connectionsForFileLimit(int(min(files.Cur, math.MaxInt32)))
 	if possible < wanted {
 		s.log.Warn("The limit of open files allows fewer connections than limits.connections. "+

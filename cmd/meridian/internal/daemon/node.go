@@ -66,7 +66,7 @@ func (s *server) newAuditRecorder() *audit.Recorder {
 		return nil
 	}
 	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
-		Dir:         cfg.TrailDir(),
+		Dir:         cfg.AuditDir(),
 		Node:        cfg.Node.ID,
 		Logger:      s.log,
 		KeepChanges: cfg.Audit.Keep.Changes,
@@ -98,7 +98,7 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 	if len(keys) > 1 {
 		settings.PreviousSecret = keys[1].Secret
 	}
-	settings.Values, err = cfg.Shared()
+	settings.Values, err = cfg.SharedSettings()
 	if err == nil && withRootKey {
 		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.Settings)
 	}

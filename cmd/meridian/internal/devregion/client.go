@@ -13,10 +13,10 @@ import (
 	"meridian/store/bounded"
 )
 
-// DemoAlias names the key that every development region has once it serves.
+// DemoAlias is the alias of the key that `meridian dev` creates in every region.
 const DemoAlias = "alias/demo"
 
-// Client calls nodes of the region, in the order given.
+// Client returns an API client that tries the given nodes in order.
 func (r *Region) Client(nodes ...*Node) (*client.Client, error) {
 	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
 	if err != nil {
@@ -29,14 +29,13 @@ func (r *Region) Client(nodes ...*Node) (*client.Client, error) {
 	return client.New(cfg)
 }
 
-// Leader asks the nodes of the region who leads it. Those that do not answer are
-// passed over.
+// Leader returns the node that reports itself as the region's leader. Unreachable nodes are skipped.
 func (r *Region) Leader(ctx context.Context) (*Node, error) {
-	c := &http.Client{Timeout: 5 * time.Second}
-	defer c.CloseIdleConnections()
+	httpClient := &http.Client{Timeout: 5 * time.Second}
+	defer httpClient.CloseIdleConnections()
 	var failures []error
 	for _, n := range r.Nodes {
-		role, err := n.role(ctx, c)
+		role, err := n.fetchRole(ctx, httpClient)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("status of %s: %w", n.ID, err))
 			continue
@@ -48,8 +47,8 @@ func (r *Region) Leader(ctx context.Context) (*Node, error) {
 	return nil, errors.Join(append(failures, fmt.Errorf("no node of %s leads it", r.ID))...)
 }
 
-// role is what the node's /status says that it is; "" until it is open.
-func (n *Node) role(ctx context.Context, c *http.Client) (string, error) {
+// fetchRole returns the role in the node's /status.
+func (n *Node) fetchRole(ctx context.Context, c *http.Client) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.OpsURL()+"/status", nil)
 	if err != nil {
 		return "", err
@@ -59,11 +58,11 @@ func (n *Node) role(ctx context.Context, c *http.Client) (string, error) {
 		return "", err
 	}
 	defer resp.Body.Close()
-	var answer struct {
+	var response struct {
 		Status struct {
 			Role string `json:"role"`
 		} `json:"status"`
 	}
-	err = json.NewDecoder(resp.Body).Decode(&answer)
-	return answer.Status.Role, err
+	err = json.NewDecoder(resp.Body).Decode(&response)
+	return response.Status.Role, err
 }

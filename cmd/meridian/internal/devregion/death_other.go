@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// dieWithParent keeps a terminal's Ctrl-C from the process: we stop it
-// ourselves, cleanly. Our death is told by the pipe alone here.
+// dieWithParent puts the child in its own process group, so that Ctrl-C reaches only this process, which then stops the
+// child gracefully. On these systems the child learns of this process's death only through ParentPipe.
 func dieWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 }

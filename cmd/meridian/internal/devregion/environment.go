@@ -5,16 +5,14 @@ import (
 	"strings"
 )
 
-// ServerEnvironment returns an environment in which a Go server that is neither
-// idle nor busy costs less. The runtime's monitor thread sleeps while nothing runs,
-// and each time it is woken polls every 20 µs for some milliseconds; a server that
-// answers a few thousand calls a second is woken all the time, and has its
-// goroutines moved about, too. The monitor of a program that is to print a line
-// about its scheduler now and then does not sleep, but polls every 10 ms. So the
-// line is asked for, once in the longest interval there is, 24 days, and at the start
-// on a host that has been up for longer. An
-// environment that says something about it already stays as it is. See
-// docs/performance.md.
+// ServerEnvironment returns env with a GODEBUG setting that lowers the CPU cost of a moderately loaded Go server. An
+// env that already sets schedtrace is returned unchanged.
+//
+// The runtime's monitor thread (sysmon) sleeps while the program is idle, and after every wake-up it polls every 20 µs
+// for some milliseconds. At a few thousand calls per second it is woken constantly, and it also moves goroutines
+// between threads. With schedtrace enabled the monitor never sleeps and polls only every 10 ms. The trace interval is
+// the longest possible, 24 days, so the trace line is printed only that often, and at the start on a host that has been
+// up for longer. See docs/performance.md.
 func ServerEnvironment(env []string) []string {
 	const name = "GODEBUG="
 	settings := ""
@@ -27,12 +25,12 @@ func ServerEnvironment(env []string) []string {
 		return env
 	}
 	if settings == "" || settings == name {
-		settings = name + calmMonitor
+		settings = name + schedTraceSetting
 	} else {
-		settings += "," + calmMonitor
+		settings += "," + schedTraceSetting
 	}
 	return append(slices.Clip(env), settings)
 }
 
-// calmMonitor is what deploy/systemd sets, too.
-const calmMonitor = "schedtrace=2147483647"
+// schedTraceSetting must match the value in deploy/systemd.
+const schedTraceSetting = "schedtrace=2147483647"

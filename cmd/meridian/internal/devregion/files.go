@@ -8,19 +8,18 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"go.yaml.in/yaml/v3"
 
 	"meridian/cluster/transport"
 	"meridian/crypto/seal"
+	"meridian/store/durable"
 )
 
-// renewBefore is how long a kept certificate must still be good.
+// renewBefore is the remaining validity below which existing certificates are reissued.
 const renewBefore = 30 * 24 * time.Hour
 
-// write puts the region's files in place. Root key, secret and certificates
-// that are there already stay.
-func (r *Region) write(l *Layout) error {
+// writeFiles writes the region's files. It keeps an existing root key and certificates that are still valid.
+func (r *Region) writeFiles(l *Layout) error {
 	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
 		return err
 	}
@@ -35,8 +34,8 @@ func (r *Region) write(l *Layout) error {
 	if err := writeFile(filepath.Join(r.Dir, "root.secret"), []byte(AccessKeySecret+"\n")); err != nil {
 		return err
 	}
-	if !r.certificatesGood() {
-		if err := r.issue(); err != nil {
+	if !r.certificatesValid() {
+		if err := r.issueCertificates(); err != nil {
 			return err
 		}
 	}
@@ -45,13 +44,13 @@ func (r *Region) write(l *Layout) error {
 			return err
 		}
 	}
-	return r.configure(l)
+	return r.writeConfigs(l)
 }
 
-// configure writes the configurations of the region's nodes.
-func (r *Region) configure(l *Layout) error {
+// writeConfigs writes the configuration file of each node.
+func (r *Region) writeConfigs(l *Layout) error {
 	for _, n := range r.Nodes {
-		text, err := n.config(r, l)
+		text, err := n.renderConfig(r, l)
 		if err != nil {
 			return err
 		}
@@ -62,19 +61,19 @@ func (r *Region) configure(l *Layout) error {
 	return nil
 }
 
-// Pin writes the configurations anew, in which each region pins the transport keys of the others as the layout has them
-// now. Nodes that run read them on SIGHUP.
+// PinTransportKeys rewrites the configurations so that each region pins the current TransportKey of every other region,
+// and saves the layout. Running nodes pick up the change on SIGHUP.
 func (l *Layout) Pin() error {
 	for _, r := range l.Regions {
-		if err := r.configure(l); err != nil {
+		if err := r.writeConfigs(l); err != nil {
 			return err
 		}
 	}
 	return l.save()
 }
 
-// certificatesGood says whether every node has certificates that last a while.
-func (r *Region) certificatesGood() bool {
+// certificatesValid reports whether every node has certificates that are valid for at least renewBefore.
+func (r *Region) certificatesValid() bool {
 	for _, n := range r.Nodes {
 		for _, kind := range []string{".api", ".cluster"} {
 			base := filepath.Join(r.Dir, n.ID+kind)
@@ -87,9 +86,9 @@ func (r *Region) certificatesGood() bool {
 	return true
 }
 
-// issue makes two CAs, one for what clients see and one for the nodes among
-// themselves, and certificates by them. The CAs' keys are not kept.
-func (r *Region) issue() error {
+// issueCertificates creates two CAs, one for the API and one for traffic between nodes, and issues each node a
+// certificate from both. The CAs' private keys are discarded.
+func (r *Region) issueCertificates() error {
 	for _, kind := range []struct{ name, ca string }{{"api", "ca.pem"}, {"cluster", "cluster-ca.pem"}} {
 		ca, err := transport.NewCA(r.ID)
 		if err != nil {
@@ -120,15 +119,16 @@ func (r *Region) issue() error {
 	return nil
 }
 
+// writeFile atomically writes a file that only its owner can read.
 func writeFile(path string, text []byte) error {
-	return renameio.WriteFile(path, text, 0o600)
+	return durable.WriteFile(path, text, 0o600)
 }
 
-// object is a mapping of the configuration file.
+// object is a YAML mapping in the configuration file.
 type object = map[string]any
 
-// config is the node's configuration file.
-func (n *Node) config(r *Region, l *Layout) ([]byte, error) {
+// renderConfig returns the content of the node's configuration file.
+func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
 	var voters []object
 	for _, v := range r.Nodes {
 		voters = append(voters, object{"id": v.ID, "address": v.Cluster})
@@ -145,7 +145,7 @@ func (n *Node) config(r *Region, l *Layout) ([]byte, error) {
 	}
 	raft := object{}
 	if len(r.Nodes) == 1 {
-		// Nobody else can lead: there is nothing to wait for.
+		// A single node has no competitor, so it can elect itself quickly.
 		raft["heartbeat_timeout"] = "100ms"
 	}
 	text, err := yaml.Marshal(object{
@@ -163,7 +163,7 @@ func (n *Node) config(r *Region, l *Layout) ([]byte, error) {
 		"access":    object{"root": object{"id": AccessKeyID, "secret": "file://root.secret"}},
 		"seal":      object{"type": "file", "path": "root.key"},
 		"peers":     peers,
-		// What a developer tries out must not wait for a week, nor for the pins of another region.
+		// A developer should not have to wait a week between key versions, or pin another region's key first.
 		"limits":   object{"version_interval": "0s"},
 		"export":   object{"allow": "any"},
 		"raft":     raft,

@@ -1,18 +1,16 @@
-// Package devregion lays out and runs regions of real server processes on
-// loopback, for development, the demo and tests.
+// Package devregion runs regions of real server processes on loopback, for development, the demo and tests. Prepare
+// writes the files and returns a Layout of Regions and Nodes. A Launcher starts a Process for a Node.
 //
-// A folder holds one sub-folder for each region. In it lie the configuration,
-// certificates, root key and log of each node, and beside them, below data/,
-// the nodes' state:
+// The directory has a subdirectory per region, which holds the region's root key and each node's configuration,
+// certificates, log and data:
 //
 //	DIR/layout.json
 //	DIR/cn-local-1/ca.pem root.key root.secret
 //	DIR/cn-local-1/cn-local-1-n1.yaml .log .api.crt .api.key .cluster.crt ...
 //	DIR/cn-local-1/data/cn-local-1-n1/
 //
-// Everything is for the user alone (0600, folders 0700). Nodes are processes of
-// their own: they can be killed, stopped and started again, by this package or
-// by hand with their own command line.
+// Only the owner can access the files (0600, directories 0700). Each node is a separate process that can be killed,
+// stopped and restarted, through this package or by hand.
 package devregion
 
 import (
@@ -25,13 +23,11 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/google/renameio/v2"
-
 	"meridian/store/bounded"
 )
 
-// The access key of every development region. It is fixed, so that examples
-// and fixtures can hold it, and worth nothing elsewhere.
+// The root access key of every development region. It is fixed so that examples and fixtures can contain it, and it is
+// valid nowhere else.
 const (
 	AccessKeyID     = "LTAImeridiandev"
 	AccessKeySecret = "meridian-development-only"
@@ -40,33 +36,34 @@ const (
 // Account owns every key of a development region.
 const Account = "100000000000001"
 
-// Options says what to lay out.
+// Options describes the regions that Prepare sets up.
 type Options struct {
-	Dir     string // existing or not; a folder that was laid out before is taken as it is
+	Dir     string // created if missing; a layout that it already holds is reused
 	Regions int
-	Nodes   int // in each region
-	Port    int // first of a row of ports, four for each node; 0: free ones
+	Nodes   int // per region
+	Port    int // the first of consecutive ports, four per node; 0 picks free ports
 }
 
-// Layout is what lies in a folder.
+// Layout describes the regions in a directory. It is stored there as layout.json.
 type Layout struct {
 	Dir     string    `json:"-"`
-	Port    int       `json:"port"` // as asked for; 0: free ones were taken
+	Port    int       `json:"port"` // Options.Port of the first run
 	Regions []*Region `json:"regions"`
 
 	reserved reservations
-	lock     *os.File // of the folder
+	lock     *os.File // the locked directory
 }
 
 // Region is one region of a Layout.
 type Region struct {
 	ID    string  `json:"id"`
 	Nodes []*Node `json:"nodes"`
-	// TransportKey is the fingerprint of the region's transport key, which the others pin; empty before it is known.
+	// TransportKey is the fingerprint of the region's transport key, which the other regions pin. It is empty until
+	// known.
 	TransportKey string `json:"transport_key,omitempty"`
 
 	Dir    string `json:"-"`
-	CAFile string `json:"-"` // PEM, what clients trust
+	CAFile string `json:"-"` // the CA that clients trust, as PEM
 }
 
 // Node is one server of a Region. Addresses are host:port.
@@ -77,48 +74,48 @@ type Node struct {
 	Ops     string `json:"ops"`
 	HTTP    string `json:"http"`
 
-	Region     string `json:"-"` // its region's id
+	Region     string `json:"-"` // the ID of the node's region
 	ConfigFile string `json:"-"`
 	DataDir    string `json:"-"`
 	LogFile    string `json:"-"`
 }
 
-// Endpoint is the node's API over TLS.
+// Endpoint returns the URL of the node's API over TLS.
 func (n *Node) Endpoint() string { return "https://" + n.API }
 
-// HTTPEndpoint is the node's API without TLS.
+// HTTPEndpoint returns the URL of the node's API over plain HTTP.
 func (n *Node) HTTPEndpoint() string { return "http://" + n.HTTP }
 
-// OpsURL is the root of the node's health and metrics.
+// OpsURL returns the base URL of the node's health and metrics endpoints.
 func (n *Node) OpsURL() string { return "http://" + n.Ops }
 
-// Close gives up the folder, and the ports that Prepare has chosen, which nobody else chooses until then. Servers may go on.
+// Close unlocks the directory and releases the ports that Prepare reserved. It does not stop any server.
 func (l *Layout) Close() {
 	l.reserved.Close()
 	_ = l.lock.Close() // it was only locked
 }
 
-// ErrInUse says that another process has the folder.
+// ErrInUse means that another process has locked the directory.
 var ErrInUse = errors.New("in use by another meridian dev: stop that one, or take another folder")
 
-// lock keeps a folder for whoever has the file that it returns.
-func lock(dir string) (*os.File, error) {
-	folder, err := os.Open(dir)
+// lockDir locks dir until the returned file is closed.
+func lockDir(dir string) (*os.File, error) {
+	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	err = syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if err == nil {
-		return folder, nil
+		return f, nil
 	}
-	_ = folder.Close() // nothing was done with it
+	_ = f.Close() // nothing was done with it
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = ErrInUse
 	}
 	return nil, fmt.Errorf("%s: %w", dir, err)
 }
 
-// Nodes are all nodes of all regions.
+// Nodes returns the nodes of all regions.
 func (l *Layout) Nodes() []*Node {
 	var all []*Node
 	for _, r := range l.Regions {
@@ -129,9 +126,9 @@ func (l *Layout) Nodes() []*Node {
 
 const layoutFile = "layout.json"
 
-// Prepare makes a folder ready to run, or takes up one that an earlier run
-// left. A folder that holds another number of regions or nodes, or other
-// ports than those asked for, is an error, and so is one in use ([ErrInUse]).
+// Prepare locks a directory and writes the files of its regions, reusing the layout of an earlier run if there is one.
+// It fails if that layout has a different number of regions or nodes or different ports, and with [ErrInUse] if the
+// directory is locked.
 func Prepare(o Options) (l *Layout, err error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -140,23 +137,23 @@ func Prepare(o Options) (l *Layout, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	folder, err := lock(dir)
+	lockFile, err := lockDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			_ = folder.Close() // it was only locked
+			_ = lockFile.Close() // it was only locked
 		}
 	}()
-	l, err = reopen(dir)
+	l, err = loadLayout(dir)
 	switch {
 	case err == nil:
-		if err := l.fits(o); err != nil {
+		if err := l.checkMatches(o); err != nil {
 			return nil, err
 		}
 	case errors.Is(err, fs.ErrNotExist):
-		l, err = plan(o)
+		l, err = newLayout(o)
 		if err != nil {
 			return nil, err
 		}
@@ -164,18 +161,18 @@ func Prepare(o Options) (l *Layout, err error) {
 		return nil, err
 	}
 	l.Dir = dir
-	l.lock = folder
-	l.place()
+	l.lock = lockFile
+	l.setPaths()
 	for _, r := range l.Regions {
-		if err := r.write(l); err != nil {
+		if err := r.writeFiles(l); err != nil {
 			return nil, fmt.Errorf("region %s: %w", r.ID, err)
 		}
 	}
-	// Last, so that a folder with a layout has all its files.
+	// The layout is saved last, so that a directory with a layout.json is complete.
 	return l, l.save()
 }
 
-func reopen(dir string) (*Layout, error) {
+func loadLayout(dir string) (*Layout, error) {
 	text, err := bounded.ReadFile(filepath.Join(dir, layoutFile), bounded.Settings)
 	if err != nil {
 		return nil, err
@@ -192,11 +189,11 @@ func (l *Layout) save() error {
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(filepath.Join(l.Dir, layoutFile), append(text, '\n'), 0o600)
+	return writeFile(filepath.Join(l.Dir, layoutFile), append(text, '\n'))
 }
 
-// fits says whether a folder of an earlier run is what is asked for now.
-func (l *Layout) fits(o Options) error {
+// checkMatches returns an error if the layout of an earlier run differs from the one that o requests.
+func (l *Layout) checkMatches(o Options) error {
 	nodes := 0
 	if len(l.Regions) > 0 {
 		nodes = len(l.Regions[0].Nodes)
@@ -206,18 +203,19 @@ func (l *Layout) fits(o Options) error {
 			o.Dir, len(l.Regions), nodes, o.Regions, o.Nodes)
 	}
 	if o.Port != 0 && o.Port != l.Port {
-		return fmt.Errorf("%s holds nodes with ports of their own, which they know each other by; leave the port out or take another folder", o.Dir)
+		return fmt.Errorf("%s holds nodes with ports of their own, which they know each other by; "+
+			"leave the port out or take another folder", o.Dir)
 	}
 	return nil
 }
 
-// plan chooses names and ports.
-func plan(o Options) (*Layout, error) {
+// newLayout chooses the names and ports of new regions.
+func newLayout(o Options) (*Layout, error) {
 	ports, reserved, err := choosePorts(o.Port, 4*o.Regions*o.Nodes)
 	if err != nil {
 		return nil, err
 	}
-	take := func() string {
+	nextAddress := func() string {
 		address := "127.0.0.1:" + strconv.Itoa(ports[0])
 		ports = ports[1:]
 		return address
@@ -227,7 +225,11 @@ func plan(o Options) (*Layout, error) {
 		r := &Region{ID: fmt.Sprintf("cn-local-%d", i+1)}
 		for j := range o.Nodes {
 			r.Nodes = append(r.Nodes, &Node{
-				ID: fmt.Sprintf("%s-n%d", r.ID, j+1), API: take(), Cluster: take(), Ops: take(), HTTP: take(),
+				ID:      fmt.Sprintf("%s-n%d", r.ID, j+1),
+				API:     nextAddress(),
+				Cluster: nextAddress(),
+				Ops:     nextAddress(),
+				HTTP:    nextAddress(),
 			})
 		}
 		l.Regions = append(l.Regions, r)
@@ -235,8 +237,8 @@ func plan(o Options) (*Layout, error) {
 	return l, nil
 }
 
-// place fills in the paths, which follow from the folder.
-func (l *Layout) place() {
+// setPaths fills in the file paths, which are derived from l.Dir and not stored.
+func (l *Layout) setPaths() {
 	for _, r := range l.Regions {
 		r.Dir = filepath.Join(l.Dir, r.ID)
 		r.CAFile = filepath.Join(r.Dir, "ca.pem")

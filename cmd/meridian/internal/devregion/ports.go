@@ -8,16 +8,15 @@ import (
 	"strconv"
 )
 
-// Free ports are looked for below the range from which systems take the ports
-// of outgoing connections: one of those could be gone again before its server
-// starts.
+// Free ports are chosen below the ephemeral range. An ephemeral port could be taken by an outgoing connection before
+// its server starts.
 const (
 	lowestFreePort  = 15_000
 	highestFreePort = 32_000
 )
 
-// reservations keep ports of TCP that nobody listens on now from being chosen again, by this process or another one: each is
-// held by the port of UDP with its number. A node does not listen while it is down, nor before it can answer.
+// reservations keeps choosePorts, in any process, from choosing the same TCP ports again, by holding the UDP ports with
+// the same numbers. A TCP port alone would look free while its node is down or not ready.
 type reservations []net.PacketConn
 
 func (r reservations) Close() {
@@ -26,11 +25,11 @@ func (r reservations) Close() {
 	}
 }
 
-// choosePorts answers n ports of loopback that nobody listens on: the row from
-// first, or any, and reserved ones, if first is 0.
+// choosePorts returns n free loopback ports: consecutive ones starting at first or, if first is 0, random ones together
+// with their reservations.
 func choosePorts(first, n int) ([]int, reservations, error) {
 	if first != 0 {
-		ports, err := portRow(first, n)
+		ports, err := consecutivePorts(first, n)
 		return ports, nil, err
 	}
 	var ports []int
@@ -41,7 +40,7 @@ func choosePorts(first, n int) ([]int, reservations, error) {
 		if err != nil {
 			continue
 		}
-		if portFree(port) != nil {
+		if checkPortFree(port) != nil {
 			held.Close()
 			continue
 		}
@@ -57,21 +56,22 @@ func choosePorts(first, n int) ([]int, reservations, error) {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-func portRow(first, n int) ([]int, error) {
+func consecutivePorts(first, n int) ([]int, error) {
 	if first < 1 || first+n-1 > 65535 {
 		return nil, fmt.Errorf("ports %d to %d: not all of them exist", first, first+n-1)
 	}
 	ports := make([]int, n)
 	for i := range ports {
 		ports[i] = first + i
-		if err := portFree(ports[i]); err != nil {
-			return nil, fmt.Errorf("port %d is taken (ports %d to %d are needed); choose others with --port", ports[i], first, first+n-1)
+		if err := checkPortFree(ports[i]); err != nil {
+			return nil, fmt.Errorf("port %d is taken (ports %d to %d are needed); choose others with --port",
+				ports[i], first, first+n-1)
 		}
 	}
 	return ports, nil
 }
 
-func portFree(port int) error {
+func checkPortFree(port int) error {
 	l, err := net.Listen("tcp", loopback(port))
 	if err != nil {
 		return err

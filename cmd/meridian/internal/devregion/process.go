@@ -17,38 +17,35 @@ import (
 	"meridian/store/bounded"
 )
 
-// ParentPipe is the environment variable by which a server knows the pipe that
-// tells it that whoever started it is gone: the descriptor and the pipe's inode,
-// FD:INODE. A server that is started again by hand finds no such pipe and
-// ignores it.
+// ParentPipe is the environment variable that names, as FD:INODE, the inherited pipe whose EOF tells a server that its
+// parent has exited. A server that is restarted by hand does not have that pipe and ignores the variable.
 const ParentPipe = "MERIDIAN_PARENT_PIPE"
 
-// Launcher starts server processes that do not outlive it: the kernel kills
-// them when this process dies, however it dies, and where it cannot, the end of
-// a pipe tells them.
+// Launcher starts server processes that do not outlive this process. On Linux the kernel kills them when this process
+// dies, and elsewhere they stop when ParentPipe closes.
 type Launcher struct {
 	Binary string   // the meridian executable
-	Env    []string // of the servers; nil: this process's own
-	Args   []string // further arguments of each server, such as --set ...
+	Env    []string // the servers' environment; nil means that of this process
+	Args   []string // extra arguments for each server, such as --set
 
-	once    sync.Once
-	err     error
-	pipe    *os.File // our end, closed only by Close or our death
-	theirs  *os.File
-	inode   uint64
-	starts  chan func()
-	stopped chan struct{}
+	once       sync.Once
+	err        error
+	pipeWriter *os.File // closed only by Close or when this process dies
+	pipeReader *os.File // inherited by the servers
+	inode      uint64
+	starts     chan func()
+	stopped    chan struct{}
 }
 
-// open starts the thread that starts processes. The kernel's "kill it when its
-// parent dies" goes by thread, so it must be one that lives as long as we do.
-func (l *Launcher) open() error {
+// setUp creates the parent pipe and the OS thread that starts all processes, once. The kernel sends the parent-death
+// signal when the starting thread exits, so that thread must live as long as the Launcher.
+func (l *Launcher) setUp() error {
 	l.once.Do(func() {
-		l.theirs, l.pipe, l.err = os.Pipe()
+		l.pipeReader, l.pipeWriter, l.err = os.Pipe()
 		if l.err != nil {
 			return
 		}
-		info, err := l.theirs.Stat()
+		info, err := l.pipeReader.Stat()
 		if err != nil {
 			l.err = err
 			return
@@ -67,29 +64,28 @@ func (l *Launcher) open() error {
 	return l.err
 }
 
-// Close lets go of the processes' lifeline; stop them before.
+// Close closes the parent pipe and ends the starting thread, which terminates any remaining servers. Stop them first.
 func (l *Launcher) Close() {
-	if l.open() != nil {
+	if l.setUp() != nil {
 		return
 	}
 	close(l.starts)
 	<-l.stopped
-	_ = l.pipe.Close()   // a pipe: nothing to lose
-	_ = l.theirs.Close() // likewise
+	_ = l.pipeWriter.Close() // a pipe: nothing to lose
+	_ = l.pipeReader.Close() // likewise
 }
 
-// Process is one running or ended server.
+// Process is a server process, running or exited.
 type Process struct {
 	Node *Node
 	cmd  *exec.Cmd
 	done chan struct{}
-	err  error // of Wait, once done
+	err  error // the result of Wait, valid once done is closed
 }
 
-// Start starts a node's server. Its log goes to the node's log file, behind
-// what is there.
+// Start starts the server of a node. Its output is appended to the node's log file.
 func (l *Launcher) Start(n *Node) (*Process, error) {
-	if err := l.open(); err != nil {
+	if err := l.setUp(); err != nil {
 		return nil, err
 	}
 	logFile, err := os.OpenFile(n.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -101,7 +97,7 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	cmd := exec.Command(l.Binary, append([]string{"server", "--config", n.ConfigFile}, l.Args...)...)
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
-	cmd.ExtraFiles = []*os.File{l.theirs}
+	cmd.ExtraFiles = []*os.File{l.pipeReader}
 	cmd.Env = l.Env
 	if cmd.Env == nil {
 		cmd.Env = os.Environ()
@@ -122,13 +118,13 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	return p, nil
 }
 
-// PID is the process id.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Done is closed once the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Running says whether the process has not ended yet.
+// Running reports whether the process has not exited yet.
 func (p *Process) Running() bool {
 	select {
 	case <-p.done:
@@ -138,8 +134,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Ending says how the process ended, such as "exit status 1"; call it after
-// Done.
+// ExitStatus waits for the process to exit and describes how it did, for example "exit status 1".
 func (p *Process) Ending() string {
 	<-p.done
 	if p.err == nil {
@@ -148,19 +143,19 @@ func (p *Process) Ending() string {
 	return p.err.Error()
 }
 
-// Kill ends the process with SIGKILL and waits for it.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() {
-	_ = p.cmd.Process.Kill() // an error means that it has ended already
+	_ = p.cmd.Process.Kill() // it fails only if the process has already exited
 	<-p.done
 }
 
-// Signal sends a signal; one that ended already is no error.
+// Signal sends a signal to the process. It does nothing if the process has exited.
 func (p *Process) Signal(s os.Signal) {
-	_ = p.cmd.Process.Signal(s) // an error means that it has ended already
+	_ = p.cmd.Process.Signal(s) // it fails only if the process has already exited
 }
 
-// StopAll asks every process to stop cleanly and kills those that have not
-// after grace. It answers the nodes that had to be killed.
+// StopAll sends SIGTERM to all processes and kills those that are still running after grace. It returns the nodes that
+// had to be killed.
 func StopAll(processes []*Process, grace time.Duration) (killed []*Node) {
 	for _, p := range processes {
 		p.Signal(syscall.SIGTERM)
@@ -182,9 +177,8 @@ func StopAll(processes []*Process, grace time.Duration) (killed []*Node) {
 	return nil
 }
 
-// WaitReady waits until every process can decrypt. It fails as soon as one has
-// ended, naming the node and the end of its log, and when ctx is done, naming
-// those that are not ready.
+// WaitReady waits until every process can decrypt. If a process exits, it fails immediately with the tail of that
+// node's log. If ctx is done, the error names the nodes that are not ready.
 func WaitReady(ctx context.Context, processes []*Process) error {
 	client := &http.Client{Timeout: 2 * time.Second}
 	defer client.CloseIdleConnections()
@@ -192,18 +186,18 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 	defer ticker.Stop()
 	waiting := processes
 	for {
-		var late []*Process
+		var pending []*Process
 		var reasons []string
 		for _, p := range waiting {
 			if !p.Running() {
 				return fmt.Errorf("node %s ended before it was ready (%s)%s", p.Node.ID, p.Ending(), p.Node.LogTail())
 			}
-			if reason := p.Node.notReady(ctx, client); reason != "" {
-				late = append(late, p)
+			if reason := p.Node.notReadyReason(ctx, client); reason != "" {
+				pending = append(pending, p)
 				reasons = append(reasons, p.Node.ID+": "+reason)
 			}
 		}
-		waiting = late
+		waiting = pending
 		if len(waiting) == 0 {
 			return nil
 		}
@@ -215,8 +209,8 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 	}
 }
 
-// notReady asks the node whether it can decrypt; "" is yes.
-func (n *Node) notReady(ctx context.Context, client *http.Client) string {
+// notReadyReason queries the node's /readyz. It returns "" if the node is ready.
+func (n *Node) notReadyReason(ctx context.Context, client *http.Client) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.OpsURL()+"/readyz", nil)
 	if err != nil {
 		return err.Error()
@@ -236,10 +230,10 @@ func (n *Node) notReady(ctx context.Context, client *http.Client) string {
 	return strings.TrimSpace(string(text))
 }
 
-// LogTail is the end of the node's log, to be put behind a message; "" if there
-// is none.
+// LogTail returns the last five lines of the node's log, formatted to be appended to a message, or "" if there is no
+// log.
 func (n *Node) LogTail() string {
-	text, err := endOf(n.LogFile, 64<<10)
+	text, err := readTail(n.LogFile, 64<<10)
 	if err != nil || len(text) == 0 {
 		return ""
 	}
@@ -247,8 +241,8 @@ func (n *Node) LogTail() string {
 	return "; the end of " + n.LogFile + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
 }
 
-// endOf reads the last bytes of a file.
-func endOf(path string, most int64) ([]byte, error) {
+// readTail reads up to maxBytes from the end of a file.
+func readTail(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -258,5 +252,5 @@ func endOf(path string, most int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bounded.Read(io.NewSectionReader(f, max(0, size-most), most), path, int(most))
+	return bounded.Read(io.NewSectionReader(f, max(0, size-maxBytes), maxBytes), path, int(maxBytes))
 }

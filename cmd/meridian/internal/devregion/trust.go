@@ -7,8 +7,7 @@ import (
 	"meridian/store/bounded"
 )
 
-// systemBundles is where systems keep the authorities that they trust, in one
-// file.
+// systemBundles are the paths where operating systems keep their bundle of trusted CAs.
 var systemBundles = []string{
 	"/etc/ssl/certs/ca-certificates.crt", // Debian, Ubuntu, Alpine
 	"/etc/pki/tls/certs/ca-bundle.crt",   // Fedora, RHEL
@@ -16,13 +15,12 @@ var systemBundles = []string{
 	"/etc/ssl/cert.pem",                  // macOS, BSD
 }
 
-// TrustFile is the region's CA file and the system's authorities in one file, for
-// programs that can be told but one. It lies beside the CA file.
+// TrustFile returns the path of the bundle that holds both the region's CA and the system's CAs, for programs that
+// accept only one CA file. It is in the same directory as caFile.
 func TrustFile(caFile string) string { return filepath.Join(filepath.Dir(caFile), "trust.pem") }
 
-// trustBundle is the system's authorities and ca. Variables such as
-// SSL_CERT_FILE replace what a client trusts: with the CA alone it could reach
-// nothing but the region.
+// trustBundle returns the system's CAs followed by ca. Variables such as SSL_CERT_FILE replace a client's trust store,
+// so with ca alone the client could reach nothing but the region.
 func trustBundle(ca []byte) []byte {
 	for _, path := range systemBundles {
 		if system, err := bounded.ReadFile(path, bounded.Settings); err == nil {

@@ -40,7 +40,7 @@ func ArchiveData(node *config.Config) (string, error) {
 	for _, e := range entries {
 		name := e.Name()
 		path := filepath.Join(dir, name)
-		if name == "lost+found" || path == node.TrailDir() || strings.HasPrefix(name, prefix) {
+		if name == "lost+found" || path == node.AuditDir() || strings.HasPrefix(name, prefix) {
 			continue
 		}
 		if err := os.Rename(path, filepath.Join(partial, name)); err != nil {
@@ -53,8 +53,8 @@ func ArchiveData(node *config.Config) (string, error) {
 // MoveAuditLog renames the audit directory of the old node to that of the next node, if the two differ. If a rename
 // is not possible, for example across file systems, the log stays where it is and stranded is true.
 func MoveAuditLog(old, next *config.Config) (stranded bool, err error) {
-	from := old.TrailDir()
-	to := next.TrailDir()
+	from := old.AuditDir()
+	to := next.AuditDir()
 	if from == to || !Exists(from) {
 		return false, nil
 	}

@@ -48,7 +48,7 @@ func UnitFileExists() bool { return Exists(unitFile) }
 // CheckUnitCanRun returns an error if the unit could not run a node with this configuration: a directory is outside
 // SystemDataDir and there are no drop-ins that could allow it, or a different build of the program is installed.
 func CheckUnitCanRun(cfg *config.Config) error {
-	for _, dir := range []string{cfg.Node.Data, cfg.TrailDir()} {
+	for _, dir := range []string{cfg.Node.Data, cfg.AuditDir()} {
 		if !strings.HasPrefix(dir+"/", SystemDataDir+"/") && !Exists(unitFile+".d") {
 			return fmt.Errorf("the unit may write below %s alone: mount the disk there, "+
 				"or first allow ReadWritePaths=%s in %s.d/", SystemDataDir, dir, unitFile)

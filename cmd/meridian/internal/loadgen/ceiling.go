@@ -16,65 +16,66 @@ import (
 	"meridian/crypto"
 )
 
-// CeilingVerb is the verb below `meridian bench` that runs a ceiling server in a process
-// of its own. It reads a CeilingKey from stdin, writes its address to stdout, and ends
-// when stdin does.
-const CeilingVerb = "ceiling-server"
+// BaselineCommand is the hidden subcommand of `meridian bench` that runs the baseline server. It reads a BaselineKey
+// from stdin, writes its address to stdout, and exits when stdin closes.
+const BaselineCommand = "ceiling-server"
 
-// CeilingKey is the first line of a ceiling server's stdin.
-type CeilingKey struct{ ID, Secret string }
+// BaselineKey is the access key that the baseline server accepts. It is sent as one line of JSON on stdin.
+type BaselineKey struct{ ID, Secret string }
 
-// Ceiling is a running ceiling server.
+// Baseline is a running baseline server: a child process that does the minimum work of an Encrypt call, for benchmarks
+// to compare with.
 type Ceiling struct {
 	Host string // host:port, plain HTTP
 
-	cmd *exec.Cmd
-	in  io.WriteCloser
-	key Key
+	cmd   *exec.Cmd
+	stdin io.WriteCloser
+	key   Key
 }
 
-// StartCeiling starts one of a program, which is this one but in tests.
-func StartCeiling(program string) (c *Ceiling, err error) {
-	c = &Ceiling{key: Key{ID: "ceiling", Secret: crypto.Secret(RandomText(24)), Signature: client.V1}}
-	c.cmd = exec.Command(program, "bench", CeilingVerb)
-	c.cmd.Stderr = os.Stderr
-	c.cmd.Env = devregion.ServerEnvironment(os.Environ()) // as the servers it is compared with
-	c.in, err = c.cmd.StdinPipe()
+// StartBaseline starts a baseline server. program is the path of the meridian executable.
+func StartCeiling(program string) (b *Ceiling, err error) {
+	b = &Ceiling{key: Key{ID: "ceiling", Secret: crypto.Secret(RandomText(24)), Signature: client.V1}}
+	b.cmd = exec.Command(program, "bench", BaselineCommand)
+	b.cmd.Stderr = os.Stderr
+	b.cmd.Env = devregion.ServerEnvironment(os.Environ()) // the same as the servers that it is compared with
+	b.stdin, err = b.cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	out, err := c.cmd.StdoutPipe()
+	out, err := b.cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	if err := c.cmd.Start(); err != nil {
+	if err := b.cmd.Start(); err != nil {
 		return nil, err
 	}
-	line, err := json.Marshal(CeilingKey{c.key.ID, string(c.key.Secret)})
+	line, err := json.Marshal(BaselineKey{b.key.ID, string(b.key.Secret)})
 	if err == nil {
-		_, err = c.in.Write(append(line, '\n'))
+		_, err = b.stdin.Write(append(line, '\n'))
 	}
 	if err == nil {
 		var address string
 		address, err = bufio.NewReader(out).ReadString('\n')
-		c.Host = strings.TrimSpace(address)
+		b.Host = strings.TrimSpace(address)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the ceiling server does not start: %w", err), c.Close())
+		return nil, errors.Join(fmt.Errorf("the ceiling server does not start: %w", err), b.Close())
 	}
-	return c, nil
+	return b, nil
 }
 
-// Close ends the server and waits for it.
-func (c *Ceiling) Close() error {
-	_ = c.in.Close() // what ends it; Wait tells the rest
-	return c.cmd.Wait()
+// Close stops the server and waits for it to exit.
+func (b *Ceiling) Close() error {
+	_ = b.stdin.Close() // this makes the server exit; Wait reports any failure
+	return b.cmd.Wait()
 }
 
-// PID is that of its process.
-func (c *Ceiling) PID() int { return c.cmd.Process.Pid }
+// PID returns the server's process ID.
+func (b *Ceiling) PID() int { return b.cmd.Process.Pid }
 
-// Signer signs what is sealed at a size.
-func (c *Ceiling) Signer(size int) *Signer {
-	return NewSigner(c.Host, c.key, Call{Action: protocol.ActionEncrypt, Params: map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomText(size)}})
+// Signer returns a signer of Encrypt requests to this server with a plaintext of size bytes.
+func (b *Ceiling) Signer(size int) *Signer {
+	params := map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomText(size)}
+	return NewSigner(b.Host, b.key, Call{Action: protocol.ActionEncrypt, Params: params})
 }

@@ -13,27 +13,27 @@ import (
 	"time"
 )
 
-// Endpoint is where a connection goes.
+// Endpoint is a server to connect to.
 type Endpoint struct {
 	Address string      // HOST:PORT
-	TLS     *tls.Config // nil: plain HTTP
+	TLS     *tls.Config // nil for plain HTTP
 }
 
 const (
-	dialTimeout = 3 * time.Second
-	readBuffer  = 16 << 10
-	maxBody     = 1 << 20
+	dialTimeout    = 3 * time.Second
+	readBufferSize = 16 << 10
+	maxBody        = 1 << 20
 )
 
-// Conn is one kept-alive HTTP/1.1 connection. It is not safe for concurrent use.
+// Conn is a minimal HTTP/1.1 client on one keep-alive connection. It is not safe for concurrent use.
 type Conn struct {
-	c    net.Conn
-	r    *bufio.Reader
-	body []byte
-	stop func() bool // the closing at the end of the context
+	c               net.Conn
+	r               *bufio.Reader
+	body            []byte
+	stopCloseOnDone func() bool // cancels the close that Dial scheduled for when its context is done
 }
 
-// Dial opens a connection, which is closed when ctx ends.
+// Dial opens a connection that is closed when ctx is done.
 func Dial(ctx context.Context, e Endpoint) (*Conn, error) {
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -49,22 +49,21 @@ func Dial(ctx context.Context, e Endpoint) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = c.Close() }) // whoever uses it sees the error
-	return &Conn{c: c, r: bufio.NewReaderSize(c, readBuffer), stop: stop}, nil
+	stop := context.AfterFunc(ctx, func() { _ = c.Close() }) // a call in progress then fails
+	return &Conn{c: c, r: bufio.NewReaderSize(c, readBufferSize), stopCloseOnDone: stop}, nil
 }
 
 // Close closes the connection.
 func (c *Conn) Close() error {
-	c.stop()
+	c.stopCloseOnDone()
 	return c.c.Close()
 }
 
-// errClosing says that the server will close the connection after its answer.
+// errClosing means that the response was complete and had "Connection: close".
 var errClosing = errors.New("the server closes the connection")
 
-// Do sends a request as it is and reads the answer: its status and its body,
-// which is good until the next call. With errClosing the answer is good, and the
-// connection is not; with any other error the connection is not either.
+// Do sends the raw bytes of a request and returns the response's status and body. The body is valid until the next
+// call. After any error the connection must not be reused; with errClosing the response is still valid.
 func (c *Conn) Do(request []byte, timeout time.Duration) (status int, body []byte, err error) {
 	if err := c.c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return 0, nil, err
@@ -72,11 +71,11 @@ func (c *Conn) Do(request []byte, timeout time.Duration) (status int, body []byt
 	if _, err := c.c.Write(request); err != nil {
 		return 0, nil, err
 	}
-	return c.read()
+	return c.readResponse()
 }
 
-func (c *Conn) read() (status int, body []byte, err error) {
-	line, err := c.line()
+func (c *Conn) readResponse() (status int, body []byte, err error) {
+	line, err := c.readLine()
 	if err != nil {
 		return 0, nil, err
 	}
@@ -91,7 +90,7 @@ func (c *Conn) read() (status int, body []byte, err error) {
 	chunked := false
 	closing := false
 	for {
-		line, err = c.line()
+		line, err = c.readLine()
 		if err != nil {
 			return 0, nil, err
 		}
@@ -132,8 +131,8 @@ func (c *Conn) read() (status int, body []byte, err error) {
 
 var errTooLong = fmt.Errorf("the answer is longer than %d bytes", maxBody)
 
-// line reads up to the next line break, without it.
-func (c *Conn) line() ([]byte, error) {
+// readLine returns the next line without its line break. The result is valid until the next read.
+func (c *Conn) readLine() ([]byte, error) {
 	line, err := c.r.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		return nil, errTooLong
@@ -157,7 +156,7 @@ func (c *Conn) readBody(n int) error {
 func (c *Conn) readChunks() error {
 	c.body = c.body[:0]
 	for {
-		line, err := c.line()
+		line, err := c.readLine()
 		if err != nil {
 			return err
 		}
@@ -168,7 +167,7 @@ func (c *Conn) readChunks() error {
 		}
 		if n == 0 {
 			for { // trailers
-				line, err = c.line()
+				line, err = c.readLine()
 				if err != nil || len(line) == 0 {
 					return err
 				}
@@ -182,7 +181,7 @@ func (c *Conn) readChunks() error {
 		if _, err := io.ReadFull(c.r, c.body[at:]); err != nil {
 			return err
 		}
-		line, err = c.line()
+		line, err = c.readLine()
 		if err != nil {
 			return err
 		}

@@ -26,10 +26,10 @@ func TestReadAnswers(t *testing.T) {
 		{"chunks too long", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nfffffff0\r\n", 200, "", "longer than"},
 		{"cut", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab", 200, "", "unexpected EOF"},
 		{"cut head", "HTTP/1.1 200 OK\r\nContent-", 0, "", "EOF"},
-		{"long header", "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", readBuffer) + "\r\n\r\n", 0, "", "longer than"},
+		{"long header", "HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", readBufferSize) + "\r\n\r\n", 0, "", "longer than"},
 	} {
-		c := &Conn{r: bufio.NewReaderSize(strings.NewReader(tc.wire), readBuffer)}
-		status, body, err := c.read()
+		c := &Conn{r: bufio.NewReaderSize(strings.NewReader(tc.wire), readBufferSize)}
+		status, body, err := c.readResponse()
 		if tc.err == "" && err != nil || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
 			t.Errorf("%s: error %v, want %q", tc.name, err, tc.err)
 		}
@@ -44,8 +44,8 @@ func FuzzRead(f *testing.F) {
 	f.Add("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
 	f.Add("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
 	f.Fuzz(func(t *testing.T, wire string) {
-		c := &Conn{r: bufio.NewReaderSize(strings.NewReader(wire), readBuffer)}
-		if _, body, err := c.read(); err == nil && len(body) > len(wire) {
+		c := &Conn{r: bufio.NewReaderSize(strings.NewReader(wire), readBufferSize)}
+		if _, body, err := c.readResponse(); err == nil && len(body) > len(wire) {
 			t.Errorf("%d bytes of body in %d", len(body), len(wire))
 		}
 	})

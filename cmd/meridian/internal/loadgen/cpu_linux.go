@@ -11,17 +11,15 @@ import (
 	"meridian/store/bounded"
 )
 
-// clockTicks is USER_HZ, in which /proc counts; 100 on every Linux that Go runs on.
+// clockTicks is USER_HZ, the number of /proc ticks per second. It is 100 on every Linux that Go runs on.
 const clockTicks = 100
 
-// maxPID is the kernel's own limit (PID_MAX_LIMIT); a clock's number has room for
-// no more.
+// maxPID is the kernel's PID_MAX_LIMIT. The check against it keeps a PID from overflowing the clock ID.
 const maxPID = 1 << 22
 
-// CPU returns the time that all threads of a process have run so far, in user
-// and kernel mode: from its CPU clock (clock_getcpuclockid(3)), in nanoseconds,
-// and where the kernel does not show that, from /proc/PID/stat, in hundredths of
-// a second.
+// ProcessCPUTime returns the user and system CPU time that all threads of a process have used. It reads the process's
+// CPU clock (clock_getcpuclockid(3)), which counts nanoseconds, and falls back to /proc/PID/stat, which counts
+// hundredths of a second.
 func CPU(pid int) (time.Duration, error) {
 	if pid <= 0 || pid > maxPID {
 		return 0, fmt.Errorf("there is no process %d", pid)
@@ -31,16 +29,16 @@ func CPU(pid int) (time.Duration, error) {
 	if err := unix.ClockGettime(int32(^pid<<3|scheduled), &ts); err == nil {
 		return time.Duration(ts.Nano()), nil
 	}
-	return statCPU(pid)
+	return procStatCPUTime(pid)
 }
 
-func statCPU(pid int) (time.Duration, error) {
+func procStatCPUTime(pid int) (time.Duration, error) {
 	text, err := bounded.ReadFile(fmt.Sprintf("/proc/%d/stat", pid), bounded.Settings)
 	if err != nil {
 		return 0, err
 	}
-	// The name, in brackets, may hold anything; utime and stime are the fields 14
-	// and 15, the state behind the name being field 3 (proc(5)).
+	// The command name in parentheses may contain any character, so parsing starts after it, at field 3. utime and
+	// stime are fields 14 and 15 (proc(5)).
 	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
 	if len(fields) < 13 {
 		return 0, fmt.Errorf("/proc/%d/stat: too short", pid)

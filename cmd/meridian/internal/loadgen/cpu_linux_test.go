@@ -13,7 +13,7 @@ func TestCPUOfThisProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	statBefore, err := statCPU(pid)
+	statBefore, err := procStatCPUTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestCPUOfThisProcess(t *testing.T) {
 			break
 		}
 	}
-	statAfter, err := statCPU(pid)
+	statAfter, err := procStatCPUTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}

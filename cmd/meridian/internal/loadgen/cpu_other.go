@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// CPU is the time that a process has run; it is known on Linux only.
+// ProcessCPUTime always fails: the CPU time of another process is measured only on Linux.
 func CPU(int) (time.Duration, error) {
 	return 0, errors.New("the CPU time of other processes is measured on Linux only")
 }

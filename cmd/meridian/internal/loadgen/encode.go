@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// encode joins parameters, sorted by name, as both signatures sign them.
-func encode(params map[string]string) string {
+// encodeParams returns the canonical query string that both signature versions sign: the escaped parameters, sorted by
+// name.
+func encodeParams(params map[string]string) string {
 	var b strings.Builder
 	for i, name := range slices.Sorted(maps.Keys(params)) {
 		if i > 0 {
@@ -18,7 +19,7 @@ func encode(params map[string]string) string {
 	return b.String()
 }
 
-// escape percent-encodes what is not unreserved.
+// escape percent-encodes all bytes except the unreserved characters of RFC 3986.
 func escape(s string) string {
 	return string(appendEscaped(make([]byte, 0, len(s)+len(s)/4), []byte(s)))
 }
@@ -26,7 +27,7 @@ func escape(s string) string {
 func appendEscaped(dst, text []byte) []byte {
 	const digits = "0123456789ABCDEF"
 	for _, c := range text {
-		if unreserved(c) {
+		if isUnreserved(c) {
 			dst = append(dst, c)
 		} else {
 			dst = append(dst, '%', digits[c>>4], digits[c&15])
@@ -38,13 +39,14 @@ func appendEscaped(dst, text []byte) []byte {
 func escapedLen(text []byte) int {
 	n := len(text)
 	for _, c := range text {
-		if !unreserved(c) {
+		if !isUnreserved(c) {
 			n += 2
 		}
 	}
 	return n
 }
 
-func unreserved(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.' || c == '~'
+func isUnreserved(c byte) bool {
+	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' ||
+		c == '-' || c == '_' || c == '.' || c == '~'
 }

@@ -11,35 +11,38 @@ import (
 	"syscall"
 )
 
-// errorCode is the API's code in an answer that is an error.
+// errorCode returns the API error code in a response body, or the HTTP status if the body has none.
 func errorCode(status int, body []byte) string {
-	var answer struct{ Code string }
-	if err := json.Unmarshal(body, &answer); err != nil || answer.Code == "" {
+	var response struct{ Code string }
+	if err := json.Unmarshal(body, &response); err != nil || response.Code == "" {
 		return "HTTP " + strconv.Itoa(status)
 	}
-	return answer.Code
+	return response.Code
 }
 
-// failed counts a call that failed.
-func (w *worker) failed(i int, err error) {
+// recordFailure counts a failed call of case i.
+func (w *worker) recordFailure(i int, err error) {
 	if w.results[i].Errors == nil {
 		w.results[i].Errors = map[string]int64{}
 	}
-	w.results[i].Errors[kind(err)]++
+	w.results[i].Errors[failureKind(err)]++
 }
 
-// kind is a short name for what went wrong, of which there are few.
-func kind(err error) string {
-	var answer *refused
+// failureKind classifies an error for the report: by its API error code, or as one of a few kinds of connection
+// failure.
+func failureKind(err error) string {
+	var apiErr *apiError
 	var timeout net.Error
 	switch {
-	case errors.As(err, &answer):
-		return answer.code
+	case errors.As(err, &apiErr):
+		return apiErr.code
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
-	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded),
+		errors.As(err, &timeout) && timeout.Timeout():
 		return "timeout"
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
+		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "connection closed"
 	}
 	return "connection: " + err.Error()

@@ -11,38 +11,37 @@ import (
 	"time"
 )
 
-// Case is a call of the mix. It has one signer for each endpoint of the run.
+// Case is one kind of call in the workload. It has one signer per endpoint, in the order of Config.Endpoints.
 type Case struct {
 	Signers []*Signer
-	Weight  int // its share of the calls
+	Weight  int // the case's relative share of the calls
 }
 
-// Config says how to load.
+// Config describes a load run.
 type Config struct {
 	Endpoints   []Endpoint // connections are spread over them
 	Cases       []Case
 	Connections int
-	// Roaming makes one caller of a connection to each endpoint, who uses them in turn. Else each connection is a caller.
+	// Roaming groups the connections into callers that each have one connection per endpoint and use them round-robin.
+	// Otherwise every connection is a caller.
 	Roaming bool
-	// The run ends after Duration or after Count calls, whichever comes first; one
-	// of them is zero if it does not count.
+	// The run ends after Duration or after Count calls, whichever comes first. Zero disables a limit.
 	Duration time.Duration
 	Count    int64
-	// Rate is the calls a second to start, whether or not earlier ones were
-	// answered; zero is a closed loop, in which each connection starts a call when
-	// its last one was answered.
+	// Rate is the number of calls to start per second, whether or not earlier calls have completed (an open loop). Zero
+	// selects a closed loop, in which each caller starts a call when its previous call has completed.
 	Rate    float64
-	Timeout time.Duration // of one call
-	Done    *atomic.Int64 // counts calls as they end; may be nil
+	Timeout time.Duration // per call
+	Done    *atomic.Int64 // optional; incremented whenever a call completes
 }
 
-// CaseResult is what came of one case.
+// CaseResult holds the measurements of one case.
 type CaseResult struct {
-	Latency Histogram        // of calls that succeeded, since they were to start
-	Errors  map[string]int64 // by the API's code, or what happened to the connection
+	Latency Histogram        // of successful calls, measured from their scheduled start
+	Errors  map[string]int64 // counts by API error code or kind of connection failure
 }
 
-// Failed is the number of calls that failed.
+// Failed returns the number of failed calls.
 func (r *CaseResult) Failed() (n int64) {
 	for _, count := range r.Errors {
 		n += count
@@ -50,14 +49,14 @@ func (r *CaseResult) Failed() (n int64) {
 	return n
 }
 
-// Result is what came of a run.
+// Result holds the measurements of a run.
 type Result struct {
 	Cases   []CaseResult
-	Elapsed time.Duration // from the first start to the last answer
-	Unsent  int64         // calls of a fixed rate that were due and never started
+	Elapsed time.Duration // from the start of the run to the last response
+	Unsent  int64         // at a fixed rate: calls that were scheduled but never started
 }
 
-// Calls is the number of calls that ended, well or not.
+// Calls returns the number of completed calls, including failed ones.
 func (r *Result) Calls() (n int64) {
 	for i := range r.Cases {
 		n += int64(r.Cases[i].Latency.Count()) + r.Cases[i].Failed()
@@ -65,7 +64,7 @@ func (r *Result) Calls() (n int64) {
 	return n
 }
 
-// PerCall is used, a CPU time, for each call, in microseconds.
+// CPUPerCall divides a CPU time by the number of calls and returns the result in microseconds.
 func (r *Result) PerCall(used time.Duration) float64 {
 	if n := r.Calls(); n > 0 {
 		return used.Seconds() * 1e6 / float64(n)
@@ -73,43 +72,42 @@ func (r *Result) PerCall(used time.Duration) float64 {
 	return 0
 }
 
-// drain is how long calls of a fixed rate that are due may still be started
-// after the end of a run.
-const drain = 10 * time.Second
+// lateStartGrace is how long after the end of a fixed-rate run overdue calls may still be started.
+const lateStartGrace = 10 * time.Second
 
-// Run loads until the end that cfg names, or until ctx ends: then it returns what
-// it has, and no error. It fails if not one connection can be opened.
+// Run generates load until cfg's duration or count is reached. If ctx is done first, it returns the partial result
+// without an error. It fails only if no connection at all can be opened.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
-	workers, err := open(ctx, cfg)
+	workers, err := dialWorkers(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	p := &pace{cfg: cfg, start: time.Now()}
+	sched := &scheduler{cfg: cfg, start: time.Now()}
 	var running sync.WaitGroup
-	each := 1
+	connsPerCaller := 1
 	if cfg.Roaming {
-		each = len(cfg.Endpoints)
+		connsPerCaller = len(cfg.Endpoints)
 	}
-	for caller := range slices.Chunk(workers, each) {
-		running.Go(func() { callInTurn(ctx, p, caller) })
+	for caller := range slices.Chunk(workers, connsPerCaller) {
+		running.Go(func() { runCaller(ctx, sched, caller) })
 	}
 	running.Wait()
 	result := &Result{Cases: make([]CaseResult, len(cfg.Cases))}
-	last := p.start
+	last := sched.start
 	for _, w := range workers {
 		if w.conn != nil {
 			_ = w.conn.Close() // nothing is in flight
 		}
-		if w.last.After(last) {
-			last = w.last
+		if w.lastResponse.After(last) {
+			last = w.lastResponse
 		}
 		for i := range w.results {
 			result.Cases[i].merge(&w.results[i])
 		}
 	}
-	result.Elapsed = last.Sub(p.start)
+	result.Elapsed = last.Sub(sched.start)
 	if cfg.Rate > 0 && ctx.Err() == nil {
-		result.Unsent = max(0, cfg.due()-result.Calls())
+		result.Unsent = max(0, cfg.scheduledCalls()-result.Calls())
 	}
 	return result, nil
 }
@@ -124,9 +122,9 @@ func (r *CaseResult) merge(other *CaseResult) {
 	}
 }
 
-// open dials all connections. Those that fail are tried again by their workers,
-// if any succeeded.
-func open(ctx context.Context, cfg Config) ([]*worker, error) {
+// dialWorkers creates one worker per connection and dials them concurrently. It fails if all dials fail. Otherwise a
+// worker without a connection dials again on its next call.
+func dialWorkers(ctx context.Context, cfg Config) ([]*worker, error) {
 	workers := make([]*worker, cfg.Connections)
 	failures := make([]error, cfg.Connections)
 	var dialing sync.WaitGroup
@@ -136,11 +134,14 @@ func open(ctx context.Context, cfg Config) ([]*worker, error) {
 	}
 	for i := range workers {
 		w := &worker{
-			cfg: &cfg, at: i % len(cfg.Endpoints), weights: total,
-			random: rand.New(rand.NewPCG(uint64(i), 1)), results: make([]CaseResult, len(cfg.Cases)),
+			cfg:         &cfg,
+			endpoint:    i % len(cfg.Endpoints),
+			totalWeight: total,
+			random:      rand.New(rand.NewPCG(uint64(i), 1)),
+			results:     make([]CaseResult, len(cfg.Cases)),
 		}
 		workers[i] = w
-		dialing.Go(func() { w.conn, failures[i] = Dial(ctx, cfg.Endpoints[w.at]) })
+		dialing.Go(func() { w.conn, failures[i] = Dial(ctx, cfg.Endpoints[w.endpoint]) })
 	}
 	dialing.Wait()
 	for _, err := range failures {
@@ -151,30 +152,30 @@ func open(ctx context.Context, cfg Config) ([]*worker, error) {
 	return nil, failures[0]
 }
 
-// pace tells workers when to start the next call.
-type pace struct {
+// scheduler decides when each call starts. All callers share it.
+type scheduler struct {
 	cfg   Config
 	start time.Time
 	next  atomic.Int64
 }
 
-// wait waits until a call is to start and returns when that was meant to be: now
-// in a closed loop; its place in the row at a fixed rate, however late it is. It
-// returns false at the end of the run.
-func (p *pace) wait(ctx context.Context) (intended time.Time, ok bool) {
+// wait blocks until the next call is due and returns its intended start time. In a closed loop that is now. At a fixed
+// rate it is the call's slot in the schedule, even if that has passed, so that latency includes the time spent queued.
+// ok is false when the run is over.
+func (s *scheduler) wait(ctx context.Context) (intended time.Time, ok bool) {
 	now := time.Now()
-	i := p.next.Add(1) - 1
-	if ctx.Err() != nil || p.cfg.Count > 0 && i >= p.cfg.Count {
+	i := s.next.Add(1) - 1
+	if ctx.Err() != nil || s.cfg.Count > 0 && i >= s.cfg.Count {
 		return now, false
 	}
-	if p.cfg.Rate <= 0 {
-		return now, p.cfg.Duration <= 0 || now.Sub(p.start) < p.cfg.Duration
+	if s.cfg.Rate <= 0 {
+		return now, s.cfg.Duration <= 0 || now.Sub(s.start) < s.cfg.Duration
 	}
-	offset := time.Duration(float64(i) / p.cfg.Rate * float64(time.Second))
-	if p.cfg.Duration > 0 && offset >= p.cfg.Duration {
+	offset := time.Duration(float64(i) / s.cfg.Rate * float64(time.Second))
+	if s.cfg.Duration > 0 && offset >= s.cfg.Duration {
 		return now, false
 	}
-	intended = p.start.Add(offset)
+	intended = s.start.Add(offset)
 	early := intended.Sub(now)
 	switch {
 	case early > 0:
@@ -185,14 +186,14 @@ func (p *pace) wait(ctx context.Context) (intended time.Time, ok bool) {
 		case <-ctx.Done():
 			return intended, false
 		}
-	case p.cfg.Duration > 0 && now.Sub(p.start) > p.cfg.Duration+drain:
+	case s.cfg.Duration > 0 && now.Sub(s.start) > s.cfg.Duration+lateStartGrace:
 		return intended, false
 	}
 	return intended, true
 }
 
-// due is the number of calls that a whole run at a fixed rate starts.
-func (c *Config) due() int64 {
+// scheduledCalls returns the number of calls that a complete fixed-rate run starts.
+func (c *Config) scheduledCalls() int64 {
 	if c.Rate <= 0 || c.Duration <= 0 {
 		return c.Count
 	}
@@ -203,40 +204,40 @@ func (c *Config) due() int64 {
 	return n
 }
 
-// worker is one connection and what came of its calls.
+// worker holds one connection and the results of the calls made on it.
 type worker struct {
-	cfg     *Config
-	at      int // endpoint
-	conn    *Conn
-	random  *rand.Rand
-	weights int
-	request []byte
-	results []CaseResult
-	last    time.Time // of the last answer
+	cfg          *Config
+	endpoint     int // index into cfg.Endpoints
+	conn         *Conn
+	random       *rand.Rand
+	totalWeight  int
+	request      []byte
+	results      []CaseResult
+	lastResponse time.Time
 }
 
-// redial is the time between attempts at an endpoint that refuses connections.
-const redial = 50 * time.Millisecond
+// redialDelay is the pause after a failed dial.
+const redialDelay = 50 * time.Millisecond
 
-// callInTurn is one caller.
-func callInTurn(ctx context.Context, p *pace, workers []*worker) {
-	for turn := rand.IntN(len(workers)); ; turn++ {
-		w := workers[turn%len(workers)]
-		intended, ok := p.wait(ctx)
+// runCaller makes one call at a time, using the workers round-robin, until the run is over.
+func runCaller(ctx context.Context, sched *scheduler, workers []*worker) {
+	for n := rand.IntN(len(workers)); ; n++ {
+		w := workers[n%len(workers)]
+		intended, ok := sched.wait(ctx)
 		if !ok {
 			return
 		}
-		i := w.pick()
+		i := w.pickCase()
 		err := w.call(ctx, i)
 		now := time.Now()
 		if err != nil && ctx.Err() != nil {
-			return // cut off by the end of the run, not by the server
+			return // the run was canceled, which is not the server's failure
 		}
-		w.last = now
+		w.lastResponse = now
 		if err == nil {
 			w.results[i].Latency.Record(now.Sub(intended))
 		} else {
-			w.failed(i, err)
+			w.recordFailure(i, err)
 		}
 		if w.cfg.Done != nil {
 			w.cfg.Done.Add(1)
@@ -244,12 +245,12 @@ func callInTurn(ctx context.Context, p *pace, workers []*worker) {
 	}
 }
 
-// pick chooses a case by weight.
-func (w *worker) pick() int {
+// pickCase returns the index of a random case, chosen by weight.
+func (w *worker) pickCase() int {
 	if len(w.cfg.Cases) == 1 {
 		return 0
 	}
-	n := w.random.IntN(w.weights)
+	n := w.random.IntN(w.totalWeight)
 	for i, c := range w.cfg.Cases {
 		n -= c.Weight
 		if n < 0 {
@@ -259,25 +260,25 @@ func (w *worker) pick() int {
 	return 0
 }
 
-// refused is an answer that is an error.
-type refused struct{ code string }
+// apiError is a response with a status other than 200.
+type apiError struct{ code string }
 
-func (e *refused) Error() string { return e.code }
+func (e *apiError) Error() string { return e.code }
 
-// call makes one call.
+// call makes one call of case i, and first reconnects if necessary.
 func (w *worker) call(ctx context.Context, i int) error {
 	if w.conn == nil {
-		conn, err := Dial(ctx, w.cfg.Endpoints[w.at])
+		conn, err := Dial(ctx, w.cfg.Endpoints[w.endpoint])
 		if err != nil {
 			select {
-			case <-time.After(redial):
+			case <-time.After(redialDelay):
 			case <-ctx.Done():
 			}
 			return err
 		}
 		w.conn = conn
 	}
-	w.request = w.cfg.Cases[i].Signers[w.at].Append(w.request[:0], time.Now())
+	w.request = w.cfg.Cases[i].Signers[w.endpoint].Append(w.request[:0], time.Now())
 	status, body, err := w.conn.Do(w.request, w.cfg.Timeout)
 	if err != nil {
 		_ = w.conn.Close() // the error of the call says more
@@ -287,7 +288,7 @@ func (w *worker) call(ctx context.Context, i int) error {
 		}
 	}
 	if status != 200 {
-		return &refused{errorCode(status, body)}
+		return &apiError{errorCode(status, body)}
 	}
 	return nil
 }

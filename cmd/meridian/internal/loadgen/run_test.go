@@ -82,14 +82,14 @@ func TestFixedRateCountsTheWaiting(t *testing.T) {
 
 // The row of intended starts does not move when the load is late.
 func TestIntendedStarts(t *testing.T) {
-	p := &pace{cfg: Config{Rate: 1000, Duration: time.Second, Count: 0}, start: time.Now().Add(-500 * time.Millisecond)}
+	p := &scheduler{cfg: Config{Rate: 1000, Duration: time.Second, Count: 0}, start: time.Now().Add(-500 * time.Millisecond)}
 	for i := range 3 {
 		intended, ok := p.wait(t.Context())
 		if want := p.start.Add(time.Duration(i) * time.Millisecond); !ok || !intended.Equal(want) {
 			t.Errorf("call %d is to start at %v, want %v", i, intended.Sub(p.start), want.Sub(p.start))
 		}
 	}
-	if due := p.cfg.due(); due != 1000 {
+	if due := p.cfg.scheduledCalls(); due != 1000 {
 		t.Errorf("%d calls are due, want 1000", due)
 	}
 }

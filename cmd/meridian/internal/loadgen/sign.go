@@ -21,14 +21,14 @@ import (
 
 const (
 	timeLayout = "2006-01-02T15:04:05Z"
-	// renewAfter is when a Signer's time of signing is renewed: far below the 15
-	// minutes that the API allows.
+	// renewAfter is the age at which a Signer refreshes the timestamp in its requests. It is well below the 15 minutes
+	// that the API accepts.
 	renewAfter = 4 * time.Minute
-	// nonceChars is a random beginning and a counter.
+	// A nonce has nonceChars characters: a random prefix of nonceRandom characters, then a hexadecimal counter.
 	nonceChars, nonceRandom = 32, 20
 )
 
-// Call is a request that is sent over and over, each time signed anew.
+// Call is a request that is sent repeatedly, each time with a new nonce and signature.
 type Call struct {
 	Action string
 	Params map[string]string
@@ -41,94 +41,96 @@ type Key struct {
 	Signature client.Signature
 }
 
-// Signer makes the bytes of signed requests for one Call at one host. It is safe
-// for concurrent use.
+// Signer produces the wire bytes of signed requests for one Call to one host. It is safe for concurrent use.
+//
+// It deliberately duplicates the signing of package client. It can sign requests ahead of time and stores only about
+// 100 bytes for each, so that the load generator does not limit the measurement. The tests compare its signatures with
+// the client's.
 type Signer struct {
-	call  Call
-	key   Key
-	host  string
-	nonce string // its random beginning
-	used  atomic.Uint64
-	form  atomic.Pointer[form]
+	call         Call
+	key          Key
+	host         string
+	noncePrefix  string
+	nonceCounter atomic.Uint64
+	template     atomic.Pointer[requestTemplate]
 }
 
-// form is a request without nonce and signature, and those of the requests that
-// were signed ahead. What is signed before the nonce is hashed once.
-type form struct {
-	made   time.Time
-	head   string // up to the value of Content-Length, or of the nonce header
-	tail   string // behind it
-	v3     bool
-	body   string
-	mac    hash.Hash // V1: fed with the text before the nonce. V3: with nothing
-	before string    // V3: canonical request up to the nonce
-	after  string    // text or canonical request behind the nonce
-	ahead  []signed
-	next   atomic.Int64
+// requestTemplate holds the parts of a request that do not depend on the nonce, and the presigned nonces. For signature
+// V1 the text before the nonce is hashed only once.
+type requestTemplate struct {
+	createdAt   time.Time
+	head        string // the request up to the value of Content-Length (V1) or of the nonce header (V3)
+	tail        string // the text that follows that value
+	v3          bool
+	body        string
+	mac         hash.Hash // V1: already fed the string to sign up to the nonce; V3: fed nothing
+	beforeNonce string    // V3 only: the canonical request up to the nonce
+	afterNonce  string    // the string to sign (V1) or canonical request (V3) after the nonce
+	presigned   []signedNonce
+	next        atomic.Int64 // the index of the next unused element of presigned
 }
 
-// signed is one request that was signed ahead.
-type signed struct {
+// signedNonce is a nonce with the signature of its request, which is all that differs between requests.
+type signedNonce struct {
 	nonce     [nonceChars]byte
 	signature [64]byte // Base64 or hex
 	length    uint8
 }
 
-// RandomText is size random bytes as Base64, for a plaintext.
+// RandomBase64 returns size random bytes in Base64, for use as a plaintext.
 func RandomText(size int) string {
 	b := make([]byte, size)
 	_, _ = rand.Read(b) // never fails
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// NewSigner makes a signer for requests to host, which is HOST:PORT as clients
-// send it.
+// NewSigner returns a signer for requests to host, which is the value of the Host header.
 func NewSigner(host string, key Key, call Call) *Signer {
-	s := &Signer{call: call, key: key, host: host, nonce: rand.Text()[:nonceRandom]}
-	s.form.Store(s.newForm(time.Now(), 0))
+	s := &Signer{call: call, key: key, host: host, noncePrefix: rand.Text()[:nonceRandom]}
+	s.template.Store(s.newTemplate(time.Now(), 0))
 	return s
 }
 
-// Prepare signs n requests ahead. It must not run while requests are taken.
-func (s *Signer) Prepare(n int) { s.form.Store(s.newForm(time.Now(), n)) }
+// Presign signs n requests ahead of time. It must not be called concurrently with Append.
+func (s *Signer) Prepare(n int) { s.template.Store(s.newTemplate(time.Now(), n)) }
 
-// Append appends the next request, as it goes on the wire. It signs one if none
-// is left that was signed ahead, or if those are too old at the time now.
+// Append appends the wire bytes of the next request to dst. It uses a presigned request if one is left and is not too
+// old at the time now, and otherwise signs a new one.
 func (s *Signer) Append(dst []byte, now time.Time) []byte {
-	f := s.form.Load()
-	if now.Sub(f.made) > renewAfter {
-		fresh := s.newForm(now, 0)
-		s.form.CompareAndSwap(f, fresh)
-		f = fresh
+	t := s.template.Load()
+	if now.Sub(t.createdAt) > renewAfter {
+		fresh := s.newTemplate(now, 0)
+		s.template.CompareAndSwap(t, fresh)
+		t = fresh
 	}
-	if i := f.next.Add(1) - 1; i < int64(len(f.ahead)) {
-		return f.append(dst, &f.ahead[i])
+	if i := t.next.Add(1) - 1; i < int64(len(t.presigned)) {
+		return t.appendRequest(dst, &t.presigned[i])
 	}
-	one := s.sign(f)
-	return f.append(dst, &one)
+	sn := s.sign(t)
+	return t.appendRequest(dst, &sn)
 }
 
-// newForm signs what is the same in every request, and n requests ahead.
-func (s *Signer) newForm(now time.Time, n int) *form {
-	var f *form
+// newTemplate builds a template with the timestamp now and presigns n requests.
+func (s *Signer) newTemplate(now time.Time, n int) *requestTemplate {
+	var t *requestTemplate
 	if s.key.Signature == client.V3 {
-		f = s.formV3(now)
+		t = s.templateV3(now)
 	} else {
-		f = s.formV1(now)
+		t = s.templateV1(now)
 	}
-	f.made = now
-	f.ahead = make([]signed, n)
-	for i := range f.ahead {
-		f.ahead[i] = s.sign(f)
+	t.createdAt = now
+	t.presigned = make([]signedNonce, n)
+	for i := range t.presigned {
+		t.presigned[i] = s.sign(t)
 	}
-	return f
+	return t
 }
 
-// placeholder stands for a nonce while a text is put together: it encodes to
-// itself and occurs nowhere else.
-const placeholder = "~nonce~meridian~nonce~nonce~~~~~"
+// noncePlaceholder marks the nonce's position while the string to sign is built. Escaping leaves it unchanged, and it
+// occurs nowhere else.
+const noncePlaceholder = "~nonce~meridian~nonce~nonce~~~~~"
 
-func (s *Signer) formV1(now time.Time) *form {
+func (s *Signer) templateV1(now time.Time) *requestTemplate {
 	method := "HMAC-SHA1"
 	newHash := sha1.New
 	if s.key.Signature == client.V1SHA256 {
@@ -136,23 +138,30 @@ func (s *Signer) formV1(now time.Time) *form {
 		newHash = sha256.New
 	}
 	all := map[string]string{
-		"Action": s.call.Action, "Version": client.DefaultVersion, "AccessKeyId": s.key.ID, "Timestamp": now.UTC().Format(timeLayout),
-		"Format": "JSON", "SignatureMethod": method, "SignatureVersion": "1.0", "SignatureNonce": placeholder,
+		"Action":           s.call.Action,
+		"Version":          client.DefaultVersion,
+		"AccessKeyId":      s.key.ID,
+		"Timestamp":        now.UTC().Format(timeLayout),
+		"Format":           "JSON",
+		"SignatureMethod":  method,
+		"SignatureVersion": "1.0",
+		"SignatureNonce":   noncePlaceholder,
 	}
 	maps.Copy(all, s.call.Params)
-	text := "POST&%2F&" + escape(encode(all))
-	before, after, _ := strings.Cut(text, placeholder)
-	f := &form{after: after, mac: hmac.New(newHash, append(slices.Clone([]byte(s.key.Secret)), '&'))}
-	f.mac.Write([]byte(before))
+	text := "POST&%2F&" + escape(encodeParams(all))
+	before, after, _ := strings.Cut(text, noncePlaceholder)
+	t := &requestTemplate{afterNonce: after, mac: hmac.New(newHash, append(slices.Clone([]byte(s.key.Secret)), '&'))}
+	t.mac.Write([]byte(before))
 	delete(all, "SignatureNonce")
-	f.body = encode(all) + "&SignatureNonce="
-	f.head = "POST / HTTP/1.1\r\nHost: " + s.host + "\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: "
-	f.tail = "\r\n\r\n"
-	return f
+	t.body = encodeParams(all) + "&SignatureNonce="
+	t.head = "POST / HTTP/1.1\r\nHost: " + s.host +
+		"\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: "
+	t.tail = "\r\n\r\n"
+	return t
 }
 
-func (s *Signer) formV3(now time.Time) *form {
-	body := encode(s.call.Params)
+func (s *Signer) templateV3(now time.Time) *requestTemplate {
+	body := encodeParams(s.call.Params)
 	sum := sha256.Sum256([]byte(body))
 	bodyHash := hex.EncodeToString(sum[:])
 	at := now.UTC().Format(timeLayout)
@@ -163,72 +172,74 @@ func (s *Signer) formV3(now time.Time) *form {
 		contentName = "content-type;"
 	}
 	names := contentName + "host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version"
-	f := &form{v3: true, body: body, mac: hmac.New(sha256.New, s.key.Secret)}
-	f.before = "POST\n/\n\n" + contentType + "host:" + s.host + "\nx-acs-action:" + s.call.Action +
+	t := &requestTemplate{v3: true, body: body, mac: hmac.New(sha256.New, s.key.Secret)}
+	t.beforeNonce = "POST\n/\n\n" + contentType + "host:" + s.host + "\nx-acs-action:" + s.call.Action +
 		"\nx-acs-content-sha256:" + bodyHash + "\nx-acs-date:" + at + "\nx-acs-signature-nonce:"
-	f.after = "\nx-acs-version:" + client.DefaultVersion + "\n\n" + names + "\n" + bodyHash
-	f.head = "POST / HTTP/1.1\r\nHost: " + s.host + "\r\n" + strings.ReplaceAll(strings.Replace(contentType, ":", ": ", 1), "\n", "\r\n") +
+	t.afterNonce = "\nx-acs-version:" + client.DefaultVersion + "\n\n" + names + "\n" + bodyHash
+	contentTypeHeader := strings.ReplaceAll(strings.Replace(contentType, ":", ": ", 1), "\n", "\r\n")
+	t.head = "POST / HTTP/1.1\r\nHost: " + s.host + "\r\n" + contentTypeHeader +
 		"x-acs-action: " + s.call.Action + "\r\nx-acs-content-sha256: " + bodyHash + "\r\nx-acs-date: " + at +
-		"\r\nx-acs-version: " + client.DefaultVersion + "\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\nx-acs-signature-nonce: "
-	f.tail = "\r\nauthorization: ACS3-HMAC-SHA256 Credential=" + s.key.ID + ",SignedHeaders=" + names + ",Signature="
-	return f
+		"\r\nx-acs-version: " + client.DefaultVersion + "\r\nContent-Length: " + strconv.Itoa(len(body)) +
+		"\r\nx-acs-signature-nonce: "
+	t.tail = "\r\nauthorization: ACS3-HMAC-SHA256 Credential=" + s.key.ID + ",SignedHeaders=" + names + ",Signature="
+	return t
 }
 
-// sign signs one request with a nonce of its own.
-func (s *Signer) sign(f *form) signed {
-	var one signed
-	copy(one.nonce[:], s.nonce)
-	n := s.used.Add(1)
+// sign takes the next nonce and signs the template's request with it.
+func (s *Signer) sign(t *requestTemplate) signedNonce {
+	var sn signedNonce
+	copy(sn.nonce[:], s.noncePrefix)
+	n := s.nonceCounter.Add(1)
 	for i := nonceChars - 1; i >= nonceRandom; i-- {
-		one.nonce[i] = "0123456789abcdef"[n&15]
+		sn.nonce[i] = "0123456789abcdef"[n&15]
 		n >>= 4
 	}
-	mac := cloneHash(f.mac)
+	mac := cloneHash(t.mac)
 	var sum [sha256.Size]byte
-	if f.v3 {
+	if t.v3 {
 		h := sha256.New()
-		h.Write([]byte(f.before))
-		h.Write(one.nonce[:])
-		h.Write([]byte(f.after))
+		h.Write([]byte(t.beforeNonce))
+		h.Write(sn.nonce[:])
+		h.Write([]byte(t.afterNonce))
 		mac.Write([]byte("ACS3-HMAC-SHA256\n"))
 		mac.Write(hex.AppendEncode(nil, h.Sum(sum[:0])))
-		one.length = uint8(hex.Encode(one.signature[:], mac.Sum(sum[:0])))
-		return one
+		sn.length = uint8(hex.Encode(sn.signature[:], mac.Sum(sum[:0])))
+		return sn
 	}
-	mac.Write(one.nonce[:])
-	mac.Write([]byte(f.after))
+	mac.Write(sn.nonce[:])
+	mac.Write([]byte(t.afterNonce))
 	digest := mac.Sum(sum[:0])
-	base64.StdEncoding.Encode(one.signature[:], digest)
-	one.length = uint8(base64.StdEncoding.EncodedLen(len(digest)))
-	return one
+	base64.StdEncoding.Encode(sn.signature[:], digest)
+	sn.length = uint8(base64.StdEncoding.EncodedLen(len(digest)))
+	return sn
 }
 
-// cloneHash copies a hash with what it was fed.
+// cloneHash copies a hash, including its current state.
 func cloneHash(h hash.Hash) hash.Hash {
 	c, err := h.(hash.Cloner).Clone()
-	if err != nil { // those of the standard library can be cloned
+	if err != nil { // the standard library's hashes can always be cloned
 		panic("bench: " + err.Error())
 	}
 	return c
 }
 
-// append writes a request with its nonce and signature.
-func (f *form) append(dst []byte, one *signed) []byte {
-	signature := one.signature[:one.length]
-	dst = append(dst, f.head...)
-	if f.v3 {
-		dst = append(dst, one.nonce[:]...)
-		dst = append(dst, f.tail...)
+// appendRequest appends the complete request, with the given nonce and signature, to dst.
+func (t *requestTemplate) appendRequest(dst []byte, sn *signedNonce) []byte {
+	signature := sn.signature[:sn.length]
+	dst = append(dst, t.head...)
+	if t.v3 {
+		dst = append(dst, sn.nonce[:]...)
+		dst = append(dst, t.tail...)
 		dst = append(dst, signature...)
 		dst = append(dst, "\r\n\r\n"...)
-		return append(dst, f.body...)
+		return append(dst, t.body...)
 	}
 	const name = "&Signature="
-	length := len(f.body) + nonceChars + len(name) + escapedLen(signature)
+	length := len(t.body) + nonceChars + len(name) + escapedLen(signature)
 	dst = strconv.AppendInt(dst, int64(length), 10)
-	dst = append(dst, f.tail...)
-	dst = append(dst, f.body...)
-	dst = append(dst, one.nonce[:]...)
+	dst = append(dst, t.tail...)
+	dst = append(dst, t.body...)
+	dst = append(dst, sn.nonce[:]...)
 	dst = append(dst, name...)
 	return appendEscaped(dst, signature)
 }

@@ -70,7 +70,7 @@ func TestV1RequestsVerify(t *testing.T) {
 			given := params["Signature"]
 			delete(params, "Signature")
 			mac := hmac.New(tc.hash, []byte("a secret&"))
-			mac.Write([]byte("POST&%2F&" + escape(encode(params))))
+			mac.Write([]byte("POST&%2F&" + escape(encodeParams(params))))
 			if want := base64.StdEncoding.EncodeToString(mac.Sum(nil)); given != want {
 				t.Errorf("signature %s, want %s", given, want)
 			}
@@ -114,7 +114,7 @@ func TestV3RequestsVerify(t *testing.T) {
 			if want := hex.EncodeToString(mac.Sum(nil)); auth["Signature"] != want {
 				t.Errorf("signature %s, want %s", auth["Signature"], want)
 			}
-			if auth["Credential"] != key.ID || r.Header.Get("x-acs-action") != call.Action || string(body) != encode(call.Params) {
+			if auth["Credential"] != key.ID || r.Header.Get("x-acs-action") != call.Action || string(body) != encodeParams(call.Params) {
 				t.Errorf("request %v %s", r.Header, body)
 			}
 		}

@@ -2,5 +2,5 @@
 
 package harness
 
-// buildFlags are empty without the race detector; see race_test.go.
+// buildFlags are empty without the race detector; see race_on.go.
 var buildFlags []string

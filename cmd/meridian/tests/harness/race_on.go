@@ -2,5 +2,5 @@
 
 package harness
 
-// buildFlags give the binary under test the race detector, as the tests have it.
+// buildFlags enable the race detector in the binary under test, because the tests run with it.
 var buildFlags = []string{"-race"}

@@ -17,8 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// ProcessesWith lists the processes that have a text in their command line,
-// ours aside.
+// ProcessesWith returns the PID and command line of every other process whose command line contains text.
 func ProcessesWith(text string) []string {
 	entries, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	var found []string
@@ -32,7 +31,7 @@ func ProcessesWith(text string) []string {
 	return found
 }
 
-// regions are regions of real server processes that end with their test.
+// Regions is a set of regions of real server processes, which are killed when the test ends.
 type Regions struct {
 	T        testing.TB
 	Layout   *devregion.Layout
@@ -40,9 +39,8 @@ type Regions struct {
 	Running  map[*devregion.Node]*devregion.Process
 }
 
-// StartRegions starts regions of nodes servers each, with further configuration
-// values as PATH=VALUE, and waits until every server can decrypt. A test that
-// fails shows the end of each server's log.
+// StartRegions starts count regions with nodes servers each, and waits until every server can decrypt. set holds extra
+// settings as PATH=VALUE. If the test fails, the tail of each server's log is printed.
 func StartRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	t.Helper()
 	r := LayOutRegions(t, count, nodes, set...)
@@ -51,14 +49,19 @@ func StartRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	return r
 }
 
-// LayOutRegions is startRegions without the start.
+// PrepareRegions is like StartRegions, but does not start the servers.
 func LayOutRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	t.Helper()
 	layout, err := devregion.Prepare(devregion.Options{Dir: t.TempDir(), Regions: count, Nodes: nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Regions{T: t, Layout: layout, Launcher: &devregion.Launcher{Binary: Binary}, Running: map[*devregion.Node]*devregion.Process{}}
+	r := &Regions{
+		T:        t,
+		Layout:   layout,
+		Launcher: &devregion.Launcher{Binary: Binary},
+		Running:  map[*devregion.Node]*devregion.Process{},
+	}
 	for _, s := range set {
 		r.Launcher.Args = append(r.Launcher.Args, "--set", s)
 	}
@@ -67,6 +70,7 @@ func LayOutRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	return r
 }
 
+// Close kills all servers and, if the test has failed, logs the tail of each server's log.
 func (r *Regions) End() {
 	for _, p := range r.Running {
 		p.Kill()
@@ -79,7 +83,7 @@ func (r *Regions) End() {
 	}
 }
 
-// Start starts servers, or starts them again, and does not wait for them.
+// Start starts or restarts the nodes' servers without waiting for them.
 func (r *Regions) Start(nodes ...*devregion.Node) {
 	r.T.Helper()
 	for _, n := range nodes {
@@ -91,7 +95,7 @@ func (r *Regions) Start(nodes ...*devregion.Node) {
 	}
 }
 
-// WaitReady waits until servers can decrypt.
+// WaitReady waits until the nodes can decrypt.
 func (r *Regions) WaitReady(nodes ...*devregion.Node) {
 	r.T.Helper()
 	var processes []*devregion.Process
@@ -105,7 +109,7 @@ func (r *Regions) WaitReady(nodes ...*devregion.Node) {
 	}
 }
 
-// Kill ends servers with SIGKILL, all at once.
+// Kill sends SIGKILL to all the nodes, and then waits for them to exit.
 func (r *Regions) Kill(nodes ...*devregion.Node) {
 	for _, n := range nodes {
 		r.Running[n].Signal(os.Kill)
@@ -115,8 +119,7 @@ func (r *Regions) Kill(nodes ...*devregion.Node) {
 	}
 }
 
-// Stop stops servers cleanly; one that has to be killed or that reports a
-// failure fails the test.
+// Stop stops the nodes gracefully. The test fails if a server has to be killed or exits with an error.
 func (r *Regions) Stop(nodes ...*devregion.Node) {
 	r.T.Helper()
 	var processes []*devregion.Process
@@ -133,7 +136,7 @@ func (r *Regions) Stop(nodes ...*devregion.Node) {
 	}
 }
 
-// Leader waits until a region has a leader and answers it.
+// Leader waits until the region has a leader and returns it.
 func (r *Regions) Leader(region *devregion.Region) *devregion.Node {
 	r.T.Helper()
 	var leader *devregion.Node
@@ -147,18 +150,18 @@ func (r *Regions) Leader(region *devregion.Region) *devregion.Node {
 	return leader
 }
 
-// Others are the nodes of a region but one.
-func Others(region *devregion.Region, but *devregion.Node) []*devregion.Node {
+// Others returns all nodes of the region except one.
+func Others(region *devregion.Region, except *devregion.Node) []*devregion.Node {
 	var list []*devregion.Node
 	for _, n := range region.Nodes {
-		if n != but {
+		if n != except {
 			list = append(list, n)
 		}
 	}
 	return list
 }
 
-// Client calls nodes of a region in the order given; all of them if none is.
+// Client returns a client that tries the given nodes in order, or all nodes of the region if none is given.
 func (r *Regions) Client(region *devregion.Region, nodes ...*devregion.Node) *client.Client {
 	r.T.Helper()
 	if len(nodes) == 0 {
@@ -172,13 +175,17 @@ func (r *Regions) Client(region *devregion.Region, nodes ...*devregion.Node) *cl
 	return c
 }
 
-// RegionsFile describes the regions for --regions.
+// RegionsFile writes a file for the --regions flag and returns its path.
 func (r *Regions) RegionsFile() string {
 	r.T.Helper()
 	var ready cli.ReadyFile
 	for _, region := range r.Layout.Regions {
 		entry := cli.ReadyRegion{
-			ID: region.ID, Account: devregion.Account, CAFile: region.CAFile, AccessKeyID: devregion.AccessKeyID, AccessKeySecret: devregion.AccessKeySecret,
+			ID:              region.ID,
+			Account:         devregion.Account,
+			CAFile:          region.CAFile,
+			AccessKeyID:     devregion.AccessKeyID,
+			AccessKeySecret: devregion.AccessKeySecret,
 		}
 		for _, n := range region.Nodes {
 			entry.Endpoints = append(entry.Endpoints, n.Endpoint())
@@ -192,7 +199,7 @@ func (r *Regions) RegionsFile() string {
 	return path
 }
 
-// Must calls an action that has to succeed, and decodes its answer.
+// Must calls an action and returns the decoded response. An error fails the test.
 func Must[T any](t testing.TB, c *client.Client, action string, params map[string]string) T {
 	t.Helper()
 	var out T
@@ -202,7 +209,7 @@ func Must[T any](t testing.TB, c *client.Client, action string, params map[strin
 	return out
 }
 
-// Answers, as far as tests look at them.
+// The fields of API responses that the tests read.
 type (
 	KeyAnswer struct {
 		KeyMetadata struct{ KeyId, KeyState string }
@@ -210,13 +217,13 @@ type (
 	CryptAnswer struct{ KeyId, CiphertextBlob, Plaintext string }
 )
 
-// MakeKey makes a key and returns its id.
+// CreateKey creates a key and returns its ID.
 func MakeKey(t testing.TB, c *client.Client) string {
 	t.Helper()
 	return Must[KeyAnswer](t, c, "CreateKey", nil).KeyMetadata.KeyId
 }
 
-// Get reads a page of a server's ops listener.
+// Get requests a path from a node's ops listener. A connection error fails the test.
 func (r *Regions) Get(n *devregion.Node, path string) (status int, body string) {
 	r.T.Helper()
 	status, body = TryGet(n.OpsURL() + path)
@@ -226,7 +233,7 @@ func (r *Regions) Get(n *devregion.Node, path string) (status int, body string) 
 	return status, body
 }
 
-// TryGet reads a page that may not be there.
+// TryGet requests a URL. If the request fails, status is 0 and body is the error message.
 func TryGet(url string) (status int, body string) {
 	resp, err := http.Get(url)
 	if err != nil {
@@ -240,7 +247,7 @@ func TryGet(url string) (status int, body string) {
 	return resp.StatusCode, string(text)
 }
 
-// LogEvents are the names of the events in a server's log, in order.
+// LogEvents returns the event names in a node's log, in order.
 func LogEvents(t testing.TB, n *devregion.Node) []string {
 	t.Helper()
 	text, err := os.ReadFile(n.LogFile)

@@ -1,4 +1,5 @@
-// Package backup has the verbs that make and examine backups. Those that make a node of one are in package setup.
+// Package backup implements the `meridian backup` subcommands that save and examine backups: save, check, diff and
+// drill. The restore subcommand creates a node, so it is in package setup.
 package backup
 
 import (
@@ -12,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewCommand is `meridian backup`.
+// NewCommand returns the `meridian backup` command, with restore added to its subcommands.
 func NewCommand(restore *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
@@ -26,44 +27,60 @@ With backups.to in their configuration the nodes make them on schedule.`,
 	return c
 }
 
-// Results is what each verb prints under --output json, for the schema.
+// Results returns an example of each command's JSON output, keyed by command names, for generating the schema.
 func Results() map[string]any {
 	return map[string]any{"backup save, check": backupView{}, "backup diff": diffView{}, "backup drill": drillView{}}
 }
 
-// backupView is a backup's manifest.
+// backupView is the printed form of a backup's manifest.
 type backupView struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
 	backup.Origin
-	StaleSince time.Time       `json:"stale_since,omitzero"` // of a node without a leader: later writes may be missing
+	// set if the node had no leader; later writes may be missing
+	StaleSince time.Time       `json:"stale_since,omitzero"`
 	Node       string          `json:"node"`
 	Build      string          `json:"build"`
-	RootKey    string          `json:"root_key"` // its id
+	RootKey    string          `json:"root_key"` // the root key's ID
 	Members    []protocol.Peer `json:"members"`
 	Keys       uint64          `json:"keys"`
 	Versions   uint64          `json:"versions"`
 	Aliases    uint64          `json:"aliases"`
-	Users      uint64          `json:"users,omitempty"`       // not of save
-	AccessKeys uint64          `json:"access_keys,omitempty"` // theirs
+	Users      uint64          `json:"users,omitempty"`       // not set by save
+	AccessKeys uint64          `json:"access_keys,omitempty"` // the users' access keys; not set by save
 }
 
-func viewOf(file string, m *backup.Manifest, bytes int64) backupView {
-	return backupView{file, bytes, m.Origin, m.StaleSince, m.Node, m.Build, m.RootKeys(), m.Members, m.Keys, m.Versions, m.Aliases, 0, 0}
+func newBackupView(file string, m *backup.Manifest, bytes int64) backupView {
+	return backupView{
+		File:       file,
+		Bytes:      bytes,
+		Origin:     m.Origin,
+		StaleSince: m.StaleSince,
+		Node:       m.Node,
+		Build:      m.Build,
+		RootKey:    m.RootKeys(),
+		Members:    m.Members,
+		Keys:       m.Keys,
+		Versions:   m.Versions,
+		Aliases:    m.Aliases,
+	}
 }
 
-// line says what it has.
-func (v backupView) line(is string) string {
-	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, is, v.Region, cli.Moment(v.Time), v.Index,
-		cli.Counted(v.Keys, "key", "keys"), cli.Counted(v.Versions, "version", "versions"), cli.Counted(v.Aliases, "alias", "aliases"))
+// summary describes the backup in one line. outcome follows the file name, for example "is saved".
+func (v backupView) summary(outcome string) string {
+	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cli.Moment(v.Time), v.Index,
+		cli.Counted(v.Keys, "key", "keys"),
+		cli.Counted(v.Versions, "version", "versions"),
+		cli.Counted(v.Aliases, "alias", "aliases"))
 	if v.Users > 0 {
-		text += ", " + cli.Counted(v.Users, "user", "users") + ", " + cli.Counted(v.AccessKeys, "access key", "access keys")
+		text += ", " + cli.Counted(v.Users, "user", "users") +
+			", " + cli.Counted(v.AccessKeys, "access key", "access keys")
 	}
 	return cli.Printable(text)
 }
 
-// stale says how old it may be, if it is not known to have been new.
-func (v backupView) stale() string {
+// staleWarning returns a warning if the backup was taken on a node without a leader, and "" otherwise.
+func (v backupView) staleWarning() string {
 	if v.StaleSince.IsZero() {
 		return ""
 	}

@@ -13,29 +13,30 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// offline is a verb that needs a backup and its root key, and no server.
-type offline struct {
+// offlineBackup is an opened and verified backup, for the commands that work without a server.
+type offlineBackup struct {
 	*cli.Printer
 	file    *cli.Backup
 	checked *backup.Checked
-	began   time.Time
+	start   time.Time
 }
 
-// offlineCommand has a verb check its backup first.
-func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error) *cobra.Command {
+// offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run.
+func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) error) *cobra.Command {
 	var (
 		output             cli.OutputFlags
 		rootKey, destroyed string
 	)
 	output.AddTo(c)
-	c.Flags().StringVar(&rootKey, "root-key", "", "`FILE` with the region's root key (default: that of this host's node)")
+	c.Flags().StringVar(&rootKey, "root-key", "",
+		"`FILE` with the region's root key (default: that of this host's node)")
 	c.Flags().StringVar(&destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, as for a restore")
 	c.Args = cobra.ExactArgs(1)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if err := output.Check(c); err != nil {
 			return err
 		}
-		o := &offline{Printer: output.Printer(c), began: time.Now()}
+		o := &offlineBackup{Printer: output.Printer(c), start: time.Now()}
 		o.file, err = cli.OpenBackup(c.Context(), args[0], rootKey)
 		if err != nil {
 			return err
@@ -52,13 +53,13 @@ func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is whole, but older than the backup: a restore would not use it\n", destroyed)
 		}
-		return then(c.Context(), o)
+		return run(c.Context(), o)
 	}
 	return c
 }
 
-func (o *offline) view() backupView {
-	view := viewOf(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
+func (o *offlineBackup) view() backupView {
+	view := newBackupView(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
 	view.Users = o.checked.Users
 	view.AccessKeys = o.checked.AccessKeys
 	return view
@@ -71,11 +72,11 @@ func newCheckCommand() *cobra.Command {
 		Long: `Reads every record and opens every key version and access key, without a server and without
 writing anything; - is stdin. Exit code 6: it is damaged, was changed, or needs another root key.`,
 		Example: "  meridian backup check hz.backup --root-key root.key",
-	}, func(_ context.Context, o *offline) error {
+	}, func(_ context.Context, o *offlineBackup) error {
 		view := o.view()
 		return o.Value(view, func(w io.Writer) {
 			if !o.Quiet {
-				fmt.Fprintln(w, strings.TrimSuffix(view.line("is whole and opens")+"; "+view.stale(), "; "))
+				fmt.Fprintln(w, strings.TrimSuffix(view.summary("is whole and opens")+"; "+view.staleWarning(), "; "))
 			}
 		})
 	})

@@ -41,8 +41,9 @@ transport keys and CAs. It needs no root key. Differences are no failure: the ex
 	return c
 }
 
+// diff compares the backup at path with a fresh backup that it streams from the region.
 func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err error) {
-	stream, err := fromRegion(ctx, s)
+	stream, err := openBackupStream(ctx, s)
 	if err != nil {
 		return view, err
 	}
@@ -52,48 +53,55 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 		return view, err
 	}
 	defer file.Close()
-	then := side{explain: func(err error) error { return cli.BackupError(name, err) }}
-	now := side{explain: streamError}
-	if err := cmp.Or(then.open(ctx, file), now.open(ctx, stream)); err != nil {
+	saved := diffSource{wrapError: func(err error) error { return cli.BackupError(name, err) }}
+	current := diffSource{wrapError: streamError}
+	if err := cmp.Or(saved.open(ctx, file), current.open(ctx, stream)); err != nil {
 		return view, err
 	}
-	if err := backup.SameCluster(then.Origin, now.Origin); err != nil {
-		return view, then.explain(err)
+	if err := backup.SameCluster(saved.Origin, current.Origin); err != nil {
+		return view, saved.wrapError(err)
 	}
-	if stale := viewOf("", &now.Manifest, 0).stale(); stale != "" {
+	if stale := newBackupView("", &current.Manifest, 0).staleWarning(); stale != "" {
 		fmt.Fprintln(s.Err, "!", stale)
 	}
-	view.Backup = then.Origin
-	view.Region = now.Origin
-	view.Differences, err = backup.Diff(&then, &now)
+	view.Backup = saved.Origin
+	view.Region = current.Origin
+	view.Differences, err = backup.Diff(&saved, &current)
 	return view, err
 }
 
-// side is a backup whose errors say which one it is.
-type side struct {
+// diffSource reads one of the two backups being compared, and wraps errors so that they say which.
+type diffSource struct {
 	*backup.Reader
-	explain func(error) error
+	wrapError func(error) error
 }
 
-func (s *side) open(ctx context.Context, from io.Reader) (err error) {
+func (s *diffSource) open(ctx context.Context, from io.Reader) (err error) {
 	s.Reader, err = backup.NewReader(ctx, from)
-	return s.explain(err)
+	return s.wrapError(err)
 }
 
-func (s *side) Next() (store.Record, error) {
+func (s *diffSource) Next() (store.Record, error) {
 	r, err := s.Reader.Next()
 	if err != nil {
-		err = s.explain(err)
+		err = s.wrapError(err)
 	}
 	return r, err
 }
 
 func (v diffView) show(p *cli.Printer) error {
 	if len(v.Differences) == 0 && p.Human() && !p.Quiet {
-		_, err := fmt.Fprintf(p.Out, "the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n", cli.Moment(v.Backup.Time), v.Region.Region)
+		_, err := fmt.Fprintf(p.Out, "the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
+			cli.Moment(v.Backup.Time), v.Region.Region)
 		return err
 	}
-	return cli.Rows(p, v, v.Differences, []string{"NAME", "KIND", "BACKUP", "REGION"}, func(d backup.Difference) []string {
-		return []string{cli.Printable(d.Name), d.Kind, cli.Printable(cmp.Or(d.Backup, "missing")), cli.Printable(cmp.Or(d.Region, "missing"))}
+	header := []string{"NAME", "KIND", "BACKUP", "REGION"}
+	return cli.Rows(p, v, v.Differences, header, func(d backup.Difference) []string {
+		return []string{
+			cli.Printable(d.Name),
+			d.Kind,
+			cli.Printable(cmp.Or(d.Backup, "missing")),
+			cli.Printable(cmp.Or(d.Region, "missing")),
+		}
 	})
 }

@@ -18,7 +18,7 @@ type drillView struct {
 	Backup  backupView `json:"backup"`
 	Restore float64    `json:"restore_seconds"` // until the node served
 	Use     float64    `json:"use_seconds"`
-	usage
+	keyUseCounts
 }
 
 func newDrillCommand() *cobra.Command {
@@ -30,7 +30,7 @@ func newDrillCommand() *cobra.Command {
 its API encrypts and decrypts with each key, or signs and verifies; keys that are out of use
 are enabled for that. The node calls nobody, so this may run beside the region.`,
 		Example: "  meridian backup drill hz.backup --root-key root.key",
-	}, func(ctx context.Context, o *offline) error {
+	}, func(ctx context.Context, o *offlineBackup) error {
 		ctx, stop := cli.Interruptible(ctx)
 		defer stop()
 		view, err := drill(ctx, o, cmp.Or(scratch, os.TempDir()))
@@ -38,7 +38,8 @@ are enabled for that. The node calls nobody, so this may run beside the region.`
 			return cli.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
 		}
 		if o.checked.Roster.Api == nil {
-			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, keep it or a certificate of it (--api-cert), or: meridian cluster authority import")
+			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, "+
+				"keep it or a certificate of it (--api-cert), or: meridian cluster authority import")
 		}
 		return o.Value(view, view.write)
 	})
@@ -46,18 +47,19 @@ are enabled for that. The node calls nobody, so this may run beside the region.`
 	return c
 }
 
-func drill(ctx context.Context, o *offline, within string) (view drillView, err error) {
+// drill restores the backup on a scratch node under parentDir, exercises every key, and removes the node.
+func drill(ctx context.Context, o *offlineBackup, parentDir string) (view drillView, err error) {
 	s := new(scratchNode)
 	defer func() { err = errors.Join(err, s.remove()) }()
-	if err := s.start(ctx, o, within); err != nil {
+	if err := s.start(ctx, o, parentDir); err != nil {
 		return view, err
 	}
-	serves := time.Now()
+	readyAt := time.Now()
 	o.Hint("The node serves; now each key is used.")
-	view.usage, err = useKeys(ctx, s)
+	view.keyUseCounts, err = exerciseKeys(ctx, s)
 	view.Backup = o.view()
-	view.Restore = serves.Sub(o.began).Seconds()
-	view.Use = time.Since(serves).Seconds()
+	view.Restore = readyAt.Sub(o.start).Seconds()
+	view.Use = time.Since(readyAt).Seconds()
 	return view, err
 }
 
@@ -66,6 +68,10 @@ func (v drillView) write(w io.Writer) {
 	if v.WithoutMaterial > 0 {
 		used += ", " + cli.Grouped(v.WithoutMaterial) + " without material"
 	}
-	fmt.Fprintln(w, v.Backup.line("passed the drill"))
-	cli.Fields(w, "restored", fmt.Sprintf("in %.1f s, until the node served", v.Restore), "keys used", used, "stale", v.Backup.stale())
+	fmt.Fprintln(w, v.Backup.summary("passed the drill"))
+	cli.Fields(w,
+		"restored", fmt.Sprintf("in %.1f s, until the node served", v.Restore),
+		"keys used", used,
+		"stale", v.Backup.staleWarning(),
+	)
 }

@@ -18,110 +18,124 @@ import (
 	"meridian/store"
 )
 
-// usage counts keys by what a drill has done with them.
-type usage struct {
+// keyUseCounts counts the keys by how the drill exercised them.
+type keyUseCounts struct {
 	Decrypted       uint64 `json:"decrypted"`
 	Signed          uint64 `json:"signed"`
 	WithoutMaterial uint64 `json:"without_material"`
 }
 
 const (
-	keysAtOnce = 16
-	keysInPage = 5000
+	maxConcurrentKeys = 16
+	keyPageSize       = 5000
 )
 
-func useKeys(ctx context.Context, s *scratchNode) (u usage, err error) {
-	for offset := 0; ; offset += keysInPage {
+// exerciseKeys uses every key of the scratch node once through the API. It stops at the first failure.
+func exerciseKeys(ctx context.Context, s *scratchNode) (u keyUseCounts, err error) {
+	for offset := 0; ; offset += keyPageSize {
 		var page []*store.Key
 		err := s.node.Read(ctx, func(v *store.View) (err error) {
-			page, _, err = v.Keys(offset, keysInPage, nil)
+			page, _, err = v.Keys(offset, keyPageSize, nil)
 			return err
 		})
 		if err == nil {
-			err = u.usePage(ctx, s.session, page)
+			err = u.exercisePage(ctx, s.session, page)
 		}
-		if err != nil || len(page) < keysInPage {
+		if err != nil || len(page) < keyPageSize {
 			return u, err
 		}
 	}
 }
 
-func (u *usage) usePage(ctx context.Context, s *cli.Session, page []*store.Key) error {
+// exercisePage exercises the keys concurrently and counts them. It skips keys whose material is missing or expires
+// within a minute.
+func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, page []*store.Key) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(keysAtOnce)
+	group.SetLimit(maxConcurrentKeys)
 	for _, k := range page {
-		use := (*trial).decrypt
+		check := (*keyTrial).checkEncryption
 		switch {
 		case k.Versions == 0, !k.MaterialExpires.IsZero() && time.Until(k.MaterialExpires) < time.Minute:
 			u.WithoutMaterial++
 			continue
 		case k.Usage == "SIGN/VERIFY":
-			u.Signed = u.Signed + 1
-			use = (*trial).sign
+			u.Signed++
+			check = (*keyTrial).checkSigning
 		default:
 			u.Decrypted++
 		}
-		group.Go(func() error { return try(ctx, s, k, use) })
+		group.Go(func() error { return exerciseKey(ctx, s, k, check) })
 	}
 	return group.Wait()
 }
 
-// trial is the calls with one key. After the first that fails no more are made.
-type trial struct {
+// keyTrial makes the API calls that exercise one key. After a call fails, the remaining calls are skipped and err holds
+// the failure.
+type keyTrial struct {
 	ctx     context.Context
 	session *cli.Session
 	key     *store.Key
-	text    string // Base64, as long as a digest
+	payload string // random bytes in Base64, used as both plaintext and digest
 	err     error
 }
 
-func try(ctx context.Context, s *cli.Session, k *store.Key, use func(*trial) bool) error {
-	text := make([]byte, crypto.DigestBytes)
-	rand.Read(text)
-	t := &trial{ctx: ctx, session: s, key: k, text: base64.StdEncoding.EncodeToString(text)}
+// exerciseKey makes a disabled or pending-deletion key usable on the scratch node, and runs check on it.
+func exerciseKey(ctx context.Context, s *cli.Session, k *store.Key, check func(*keyTrial) bool) error {
+	payload := make([]byte, crypto.DigestBytes)
+	rand.Read(payload)
+	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
 	switch k.State {
 	case store.Disabled:
 		t.call(protocol.ActionEnableKey)
 	case store.PendingDeletion:
 		t.call(protocol.ActionCancelKeyDeletion)
 	}
-	if !use(t) {
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cmp.Or(t.err, errors.New("its answer is wrong"))))
+	if !check(t) {
+		cause := cmp.Or(t.err, errors.New("its answer is wrong"))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cause))
 	}
 	return nil
 }
 
-type answer struct {
+// trialResponse has the response fields that the drill reads. Value is the signature from AsymmetricSign, or the
+// boolean from AsymmetricVerify.
+type trialResponse struct {
 	CiphertextBlob, Plaintext string
 	Value                     any
 }
 
-func (t *trial) call(action string, pairs ...string) (a answer) {
+// call calls action on the key. pairs holds further parameters as alternating names and values.
+func (t *keyTrial) call(action string, pairs ...string) (response trialResponse) {
 	params := map[string]string{"KeyId": t.key.ID.String()}
 	for pair := range slices.Chunk(pairs, 2) {
 		params[pair[0]] = pair[1]
 	}
 	if t.err == nil {
-		_, t.err = t.session.Send(t.ctx, action, params, &a)
+		_, t.err = t.session.Send(t.ctx, action, params, &response)
 	}
-	return a
+	return response
 }
 
-func (t *trial) withPair(action, scheme string, pairs ...string) answer {
+// callAsymmetric is like call, and adds the key's primary version and the algorithm.
+func (t *keyTrial) callAsymmetric(action, scheme string, pairs ...string) trialResponse {
 	return t.call(action, append(pairs, "KeyVersionId", t.key.PrimaryVersion.String(), "Algorithm", scheme)...)
 }
 
-func (t *trial) decrypt() bool {
+// checkEncryption reports whether the payload survives an encrypt and decrypt round trip.
+func (t *keyTrial) checkEncryption() bool {
 	if t.key.Algorithm().Symmetric() {
-		return t.call(protocol.ActionDecrypt, "CiphertextBlob", t.call(protocol.ActionEncrypt, "Plaintext", t.text).CiphertextBlob).Plaintext == t.text
+		blob := t.call(protocol.ActionEncrypt, "Plaintext", t.payload).CiphertextBlob
+		return t.call(protocol.ActionDecrypt, "CiphertextBlob", blob).Plaintext == t.payload
 	}
 	scheme := string(t.key.Algorithm().EncryptionSchemes()[0])
-	blob := t.withPair(protocol.ActionAsymmetricEncrypt, scheme, "Plaintext", t.text).CiphertextBlob
-	return t.withPair(protocol.ActionAsymmetricDecrypt, scheme, "CiphertextBlob", blob).Plaintext == t.text
+	blob := t.callAsymmetric(protocol.ActionAsymmetricEncrypt, scheme, "Plaintext", t.payload).CiphertextBlob
+	return t.callAsymmetric(protocol.ActionAsymmetricDecrypt, scheme, "CiphertextBlob", blob).Plaintext == t.payload
 }
 
-func (t *trial) sign() bool {
+// checkSigning reports whether the key verifies its own signature of the payload.
+func (t *keyTrial) checkSigning() bool {
 	scheme := string(t.key.Algorithm().SignatureSchemes()[0])
-	signature, _ := t.withPair(protocol.ActionAsymmetricSign, scheme, "Digest", t.text).Value.(string)
-	return t.withPair(protocol.ActionAsymmetricVerify, scheme, "Digest", t.text, "Value", signature).Value == true
+	signature, _ := t.callAsymmetric(protocol.ActionAsymmetricSign, scheme, "Digest", t.payload).Value.(string)
+	verified := t.callAsymmetric(protocol.ActionAsymmetricVerify, scheme, "Digest", t.payload, "Value", signature)
+	return verified.Value == true
 }

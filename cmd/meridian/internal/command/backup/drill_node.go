@@ -30,30 +30,34 @@ const (
 	loopback      = "127.0.0.1:0"
 )
 
-// scratchNode runs within this process. Root key and access key stay in memory, so a drill that is killed leaves no secret.
+// scratchNode is the temporary node of a drill, running in this process. The root key and the access key stay in
+// memory, so a killed drill does not leave them on disk.
 type scratchNode struct {
-	node    *cluster.Node
-	session *cli.Session
-	undo    []func() error
+	node     *cluster.Node
+	session  *cli.Session
+	cleanups []func() error
 }
 
+// remove stops the node and deletes its files, by running the cleanups in reverse order.
 func (s *scratchNode) remove() (err error) {
-	for _, undo := range slices.Backward(s.undo) {
-		if failed := undo(); !errors.Is(failed, net.ErrClosed) {
-			err = errors.Join(err, failed)
+	for _, cleanup := range slices.Backward(s.cleanups) {
+		if cleanupErr := cleanup(); !errors.Is(cleanupErr, net.ErrClosed) {
+			err = errors.Join(err, cleanupErr)
 		}
 	}
 	return err
 }
 
-func (s *scratchNode) start(ctx context.Context, o *offline, within string) error {
-	dir, err := s.makeFolder(within)
+// start restores the backup in a new directory under parentDir, opens the node and waits until it serves. The caller
+// must call remove, even after an error.
+func (s *scratchNode) start(ctx context.Context, o *offlineBackup, parentDir string) error {
+	dir, err := s.makeTempDir(parentDir)
 	if err != nil {
 		return err
 	}
 	cfg, err := s.configure(o, dir)
 	if err == nil {
-		err = restore(ctx, o, cfg)
+		err = restoreScratchData(ctx, o, cfg)
 	}
 	if err == nil {
 		s.node, err = cluster.Open(ctx, cfg)
@@ -61,18 +65,20 @@ func (s *scratchNode) start(ctx context.Context, o *offline, within string) erro
 	if err != nil {
 		return err
 	}
-	s.undo = append(s.undo, s.node.Abort)
-	if err := s.serve(o); err != nil {
+	s.cleanups = append(s.cleanups, s.node.Abort)
+	if err := s.serveAPI(o); err != nil {
 		return err
 	}
-	return s.awaitReady(ctx)
+	return s.waitUntilReady(ctx)
 }
 
-// makeFolder also removes those of drills that were killed.
-func (s *scratchNode) makeFolder(within string) (string, error) {
-	others, _ := fs.Glob(os.DirFS(within), scratchPrefix+"*/node.key") // the pattern is right
+// makeTempDir creates and locks the drill's directory. It first removes the directories of killed drills, which it
+// recognizes by their being unlocked.
+func (s *scratchNode) makeTempDir(parentDir string) (string, error) {
+	others, _ := fs.Glob(os.DirFS(parentDir), scratchPrefix+"*/node.key") // the pattern is right
 	for _, name := range others {
-		if f, err := os.Open(filepath.Join(within, filepath.Dir(name))); err == nil { // else it is another user's
+		// A directory that cannot be opened belongs to another user.
+		if f, err := os.Open(filepath.Join(parentDir, filepath.Dir(name))); err == nil {
 			if disk.TryLock(f) {
 				err = os.RemoveAll(f.Name())
 			}
@@ -81,12 +87,12 @@ func (s *scratchNode) makeFolder(within string) (string, error) {
 			}
 		}
 	}
-	dir, err := os.MkdirTemp(within, scratchPrefix)
+	dir, err := os.MkdirTemp(parentDir, scratchPrefix)
 	if err != nil {
 		return "", err
 	}
 	f, err := os.Open(dir)
-	s.undo = append(s.undo, f.Close, func() error { return os.RemoveAll(dir) })
+	s.cleanups = append(s.cleanups, f.Close, func() error { return os.RemoveAll(dir) })
 	if err == nil && !disk.TryLock(f) {
 		err = fmt.Errorf("another process has %s", dir)
 	}
@@ -96,16 +102,21 @@ func (s *scratchNode) makeFolder(within string) (string, error) {
 func (s *scratchNode) listen() (net.Listener, error) {
 	l, err := net.Listen("tcp", loopback)
 	if err == nil {
-		s.undo = append(s.undo, l.Close)
+		s.cleanups = append(s.cleanups, l.Close)
 	}
 	return l, err
 }
 
-func (s *scratchNode) configure(o *offline, dir string) (cluster.Config, error) {
+func (s *scratchNode) configure(o *offlineBackup, dir string) (cluster.Config, error) {
 	cfg := cluster.Config{
-		NodeID: scratchID, Region: o.checked.Region, Account: o.checked.Account, DataDir: filepath.Join(dir, "data"),
-		Seal: o.file.RootKey.Provider, Logger: slog.New(slog.DiscardHandler), Disk: cluster.Disk{MinFree: 1, Reserve: -1},
-		Exit: func(error) {}, // the node refuses from then on, and says why
+		NodeID:  scratchID,
+		Region:  o.checked.Region,
+		Account: o.checked.Account,
+		DataDir: filepath.Join(dir, "data"),
+		Seal:    o.file.RootKey.Provider,
+		Logger:  slog.New(slog.DiscardHandler),
+		Disk:    cluster.Disk{MinFree: 1, Reserve: -1},
+		Exit:    func(error) {}, // after a fatal error the node rejects calls with the reason
 	}
 	l, err := s.listen()
 	if err != nil {
@@ -120,7 +131,8 @@ func (s *scratchNode) configure(o *offline, dir string) (cluster.Config, error) 
 	return cfg, nil
 }
 
-func restore(ctx context.Context, o *offline, cfg cluster.Config) error {
+// restoreScratchData writes the scratch node's private key and restores the backup into its data directory.
+func restoreScratchData(ctx context.Context, o *offlineBackup, cfg cluster.Config) error {
 	key, text, err := authority.NewKey()
 	if err != nil {
 		return err
@@ -132,33 +144,44 @@ func restore(ctx context.Context, o *offline, cfg cluster.Config) error {
 	return plan.Do(ctx, o.file.File)
 }
 
-func (s *scratchNode) serve(o *offline) error {
+// serveAPI serves the node's API on loopback with a random root access key, and opens s.session to it.
+func (s *scratchNode) serveAPI(o *offlineBackup) error {
 	key := access.Key{ID: scratchID, Secret: []byte(rand.Text() + rand.Text())}
 	identities, errKey := access.NewRoot(o.checked.Account, key)
 	l, err := s.listen()
 	if err := cmp.Or(errKey, err); err != nil {
 		return err
 	}
-	face, err := api.New(api.Config{Backend: s.node, RegionID: o.checked.Region, Account: o.checked.Account, NodeID: scratchID, Identities: identities})
+	apiServer, err := api.New(api.Config{
+		Backend:    s.node,
+		RegionID:   o.checked.Region,
+		Account:    o.checked.Account,
+		NodeID:     scratchID,
+		Identities: identities,
+	})
 	if err != nil {
 		return err
 	}
-	server := face.HTTPServer()
+	server := apiServer.HTTPServer()
 	go server.Serve(l) // if it ends early, calls fail
-	s.undo = append(s.undo, func() error { defer face.Close(); return server.Close() })
+	s.cleanups = append(s.cleanups, func() error {
+		defer apiServer.Close()
+		return server.Close()
+	})
 	s.session, err = (&cli.Session{Printer: o.Printer}).With(&cli.Target{Config: client.Config{
 		Endpoints: []string{"http://" + l.Addr().String()}, AccessKeyID: key.ID, Secret: key.Secret,
 	}})
 	return err
 }
 
-func (s *scratchNode) awaitReady(ctx context.Context) error {
-	for end := time.Now().Add(time.Minute); ; {
+func (s *scratchNode) waitUntilReady(ctx context.Context) error {
+	for deadline := time.Now().Add(time.Minute); ; {
 		err := s.node.Ready(ctx)
 		if err == nil {
 			return nil
 		}
-		if errors.Is(err, cluster.ErrStopped) || time.Now().After(end) || wait.Sleep(ctx, 20*time.Millisecond, nil) != nil {
+		giveUp := errors.Is(err, cluster.ErrStopped) || time.Now().After(deadline)
+		if giveUp || wait.Sleep(ctx, 20*time.Millisecond, nil) != nil {
 			return fmt.Errorf("the scratch node does not serve: %w", err)
 		}
 	}

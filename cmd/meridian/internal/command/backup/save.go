@@ -46,16 +46,18 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	if stale := view.stale(); stale != "" {
+	if stale := view.staleWarning(); stale != "" {
 		fmt.Fprintln(s.Err, "!", stale)
 	}
 	return s.Value(view, func(w io.Writer) {
 		if !s.Quiet {
-			fmt.Fprintln(w, view.line("is saved"))
+			fmt.Fprintln(w, view.summary("is saved"))
 		}
 	})
 }
 
+// saveFile downloads a backup to path. The file appears only when it is complete, and may replace only an earlier
+// backup of the same region.
 func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView, err error) {
 	p, err := backup.Begin(path)
 	if err != nil {
@@ -72,16 +74,19 @@ func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView
 	return view, err
 }
 
-// download checks what it writes, as far as that goes without the root key.
-func download(ctx context.Context, s *cli.Session, name string, to io.Writer, wanted func(backup.Origin) error) (backupView, error) {
-	stream, err := fromRegion(ctx, s)
+// download streams a backup from the region to w, and verifies it as far as is possible without the root key.
+// checkOrigin can abort the download once the manifest has been read.
+func download(
+	ctx context.Context, s *cli.Session, name string, w io.Writer, checkOrigin func(backup.Origin) error,
+) (backupView, error) {
+	stream, err := openBackupStream(ctx, s)
 	if err != nil {
 		return backupView{}, err
 	}
 	defer stream.Close()
-	r, err := backup.NewReader(ctx, io.TeeReader(stream, to))
+	r, err := backup.NewReader(ctx, io.TeeReader(stream, w))
 	if err == nil {
-		err = wanted(r.Origin)
+		err = checkOrigin(r.Origin)
 	}
 	if err == nil {
 		err = r.Each(func(store.Record) error { return nil })
@@ -89,21 +94,24 @@ func download(ctx context.Context, s *cli.Session, name string, to io.Writer, wa
 	if err != nil {
 		return backupView{}, streamError(err)
 	}
-	return viewOf(name, &r.Manifest, r.Bytes()), nil
+	return newBackupView(name, &r.Manifest, r.Bytes()), nil
 }
 
-// fromRegion takes a backup that may be stale only when no endpoint has a better one.
-func fromRegion(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
+// openBackupStream requests a backup from the region. It accepts a possibly stale backup only if no endpoint can
+// provide a current one.
+func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
 	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
 		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
-	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == protocol.CodeInvalidActionNotFound {
-		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that", s.Client.Endpoint())
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
+		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that",
+			s.Client.Endpoint())
 	}
 	return stream, err
 }
 
+// streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
 	if errors.Is(err, client.ErrBrokenOff) {
 		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w: its log may say why; try again, or at another node", err))

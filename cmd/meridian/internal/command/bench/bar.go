@@ -13,17 +13,17 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// benchBar shows how far a run is, on a terminal. A nil one shows nothing.
-type benchBar struct {
+// progressBar shows the progress of a run on a terminal. Its methods do nothing on a nil receiver.
+type progressBar struct {
 	progress *mpb.Progress
 	bar      *mpb.Bar
 	end      chan struct{}
 	ticking  sync.WaitGroup
 }
 
-// startBar starts a bar over a time or a count. Calls that end are counted in
-// done; where that is nil, step moves the bar.
-func (b *benchRun) startBar(name string, duration time.Duration, count int64, done *atomic.Int64) *benchBar {
+// startBar starts a progress bar that runs up to count or, if that is zero, for duration. It returns nil if no bar is
+// to be shown. done is the counter of completed calls; if it is nil, the caller advances the bar with step.
+func (b *benchRun) startBar(name string, duration time.Duration, count int64, done *atomic.Int64) *progressBar {
 	if b.Quiet || b.NoProgress || !cli.IsTerminal(b.Err) {
 		return nil
 	}
@@ -31,7 +31,10 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 	if total == 0 {
 		total = duration.Milliseconds()
 	}
-	bar := &benchBar{progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), end: make(chan struct{})}
+	bar := &progressBar{
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)),
+		end:      make(chan struct{}),
+	}
 	start := time.Now()
 	rate := func(decor.Statistics) string {
 		if done == nil {
@@ -66,15 +69,15 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 	return bar
 }
 
-// step moves the bar by one.
-func (b *benchBar) step() {
+// step advances the bar by one.
+func (b *progressBar) step() {
 	if b != nil {
 		b.bar.Increment()
 	}
 }
 
-// stop takes the bar away.
-func (b *benchBar) stop() {
+// stop removes the bar from the terminal.
+func (b *progressBar) stop() {
 	if b == nil {
 		return
 	}

@@ -28,13 +28,13 @@ type benchFlags struct {
 	count       int64
 	rate        float64
 	key         string
-	ceiling     bool
+	baseline    bool // --ceiling
 	rounds      int
 	pids        []int
 	tls         bool
 }
 
-// NewCommand is `meridian bench`.
+// NewCommand returns the `meridian bench` command.
 func NewCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var f benchFlags
@@ -67,25 +67,28 @@ at the end; on the dev instance it is alias/demo.`,
 		c.PersistentFlags().Lookup("signature").DefValue = "v1"
 	}
 	fl := c.Flags()
-	fl.StringSliceVar(&f.actions, "actions", []string{"Encrypt", "Decrypt", "GenerateDataKey"}, "what to call, each as `ACTION` or ACTION=WEIGHT")
+	fl.StringSliceVar(&f.actions, "actions", []string{"Encrypt", "Decrypt", "GenerateDataKey"},
+		"what to call, each as `ACTION` or ACTION=WEIGHT")
 	fl.IntSliceVar(&f.sizes, "size", []int{32}, "`BYTES` of plaintext; several make several cases of each action")
 	fl.IntVarP(&f.connections, "connections", "c", 16, "connections, each with one call at a time")
 	fl.DurationVarP(&f.duration, "duration", "d", 0, "how long to load; of each round with --ceiling (default 10s, 2s)")
 	fl.Int64VarP(&f.count, "count", "n", 0, "how many calls to make, instead of a duration")
 	fl.Float64Var(&f.rate, "rate", 0, "calls a second to start, all connections together (default: closed loop)")
 	fl.StringVar(&f.key, "key", "", "`KEY` to use: alias, id or ARN")
-	fl.BoolVar(&f.ceiling, "ceiling", false, "alternate with a server that does the least possible, and compare CPU time")
+	fl.BoolVar(&f.baseline, "ceiling", false,
+		"alternate with a server that does the least possible, and compare CPU time")
 	fl.IntVar(&f.rounds, "rounds", defaultBenchRounds, "rounds of each with --ceiling")
-	fl.IntSliceVar(&f.pids, "pid", nil, "process of the server, all of them where there are several (default: the dev instance's)")
+	fl.IntSliceVar(&f.pids, "pid", nil,
+		"process of the server, all of them where there are several (default: the dev instance's)")
 	fl.BoolVar(&f.tls, "tls", false, "load the dev instance over TLS")
 	cli.CompleteFlag(c, "actions", benchActionNames())
-	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // the flag is there
-	c.AddCommand(newBenchCeilingCommand(), newBenchCeilingRSACommand())
+	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // it fails only for an unknown flag
+	c.AddCommand(newBaselineServerCommand(), newBaselineRSACommand())
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return f.run(ctx, v, s) })
 	return c
 }
 
-// check refuses what cannot work, and fills in the times.
+// check validates the flags and sets the default duration.
 func (f *benchFlags) check() error {
 	switch {
 	case f.connections < 1 || f.connections > maxConnections:
@@ -94,38 +97,39 @@ func (f *benchFlags) check() error {
 		return cli.UsageError("--count, --duration and --rate cannot be negative")
 	case f.count > 0 && f.duration > 0:
 		return cli.UsageError("--count and --duration exclude each other")
-	case f.ceiling && fips140.Enforced():
-		return cli.UsageError("--ceiling compares with a server that checks one HMAC-SHA1, which GODEBUG=fips140=only forbids; run meridian bench without it, the server may keep it")
-	case f.ceiling && f.rate > 0:
+	case f.baseline && fips140.Enforced():
+		return cli.UsageError("--ceiling compares with a server that checks one HMAC-SHA1, " +
+			"which GODEBUG=fips140=only forbids; run meridian bench without it, the server may keep it")
+	case f.baseline && f.rate > 0:
 		return cli.UsageError("--ceiling loads as hard as it can; leave --rate out")
-	case f.ceiling && f.rounds < 1:
+	case f.baseline && f.rounds < 1:
 		return cli.UsageError("--rounds must be 1 at least")
 	case len(f.sizes) == 0:
 		return cli.UsageError("--size is empty")
 	}
 	if f.count == 0 && f.duration == 0 {
 		f.duration = defaultBenchTime
-		if f.ceiling {
+		if f.baseline {
 			f.duration = defaultRoundTime
 		}
 	}
 	return nil
 }
 
-// run sets up, loads, reports and cleans up.
+// run prepares the key, generates the load, prints the report and cleans up.
 func (f *benchFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session) (err error) {
 	if err := f.check(); err != nil {
 		return err
 	}
-	cases, err := benchCases(f.actions, f.sizes, func(text string) { s.Hint("%s", text) })
+	cases, err := parseCases(f.actions, f.sizes, func(text string) { s.Hint("%s", text) })
 	if err != nil {
 		return err
 	}
 	b := &benchRun{benchFlags: f, Session: s, cases: cases}
-	if err := b.aim(v); err != nil {
+	if err := b.resolveEndpoints(v); err != nil {
 		return err
 	}
-	if f.ceiling {
+	if f.baseline {
 		if err := b.findProcesses(); err != nil {
 			return err
 		}
@@ -141,7 +145,7 @@ func (f *benchFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session) (err 
 		return b.explainCases()
 	}
 	report := b.newReport()
-	if f.ceiling {
+	if f.baseline {
 		err = b.runRounds(ctx, report)
 	} else {
 		err = b.runOnce(ctx, report)
@@ -149,7 +153,7 @@ func (f *benchFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session) (err 
 	if err != nil {
 		return err
 	}
-	if err := s.Value(report, report.write(s)); err != nil {
+	if err := s.Value(report, report.tableWriter(s)); err != nil {
 		return err
 	}
 	switch {
@@ -158,7 +162,8 @@ func (f *benchFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session) (err 
 	case report.Failed > 0:
 		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
 	case report.Unsent > 0:
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d calls were due and could not be started: the rate is more than the connections carry", report.Unsent))
+		return cli.Fail(cli.ExitFailedRows, fmt.Errorf(
+			"%d calls were due and could not be started: the rate is more than the connections carry", report.Unsent))
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 func TestBenchCases(t *testing.T) {
 	var notes []string
-	cases, err := benchCases([]string{"Encrypt=3", "GenerateDataKey", "ListKeys=2"}, []int{4096, 32, 32}, func(s string) { notes = append(notes, s) })
+	cases, err := parseCases([]string{"Encrypt=3", "GenerateDataKey", "ListKeys=2"}, []int{4096, 32, 32}, func(s string) { notes = append(notes, s) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestBenchCases(t *testing.T) {
 		t.Errorf("notes %q", notes)
 	}
 	for _, actions := range [][]string{{"encrypt"}, {"Encrypt=x"}, {"Encrypt", "Encrypt=2"}, {""}} {
-		if _, err := benchCases(actions, []int{32}, nil); cli.ExitOf(err) != cli.ExitUsage {
+		if _, err := parseCases(actions, []int{32}, nil); cli.ExitOf(err) != cli.ExitUsage {
 			t.Errorf("%v: %v", actions, err)
 		}
 	}
@@ -70,8 +70,8 @@ func TestBenchReportArithmetic(t *testing.T) {
 			t.Errorf("%s is %v µs, want %v", name, pair[0], pair[1])
 		}
 	}
-	want := ceilingReport{Server: 35, Ceiling: 20, Ratio: 1.75, RatioMin: 1.1, RatioMax: 2.5, Rounds: c.Ceiling.Rounds}
-	if diff := cmp.Diff(want, *c.Ceiling); diff != "" {
+	want := baselineReport{Server: 35, Baseline: 20, Ratio: 1.75, RatioMin: 1.1, RatioMax: 2.5, Rounds: c.Baseline.Rounds}
+	if diff := cmp.Diff(want, *c.Baseline); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

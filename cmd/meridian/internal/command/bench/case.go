@@ -11,28 +11,28 @@ import (
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
-// maxDataKey is the most bytes of a data key (API page GenerateDataKey).
+// maxDataKey is the largest NumberOfBytes that GenerateDataKey accepts.
 const maxDataKey = 1024
 
 // benchCase is one action at one size.
 type benchCase struct {
 	action benchAction
-	size   int // bytes of plaintext, zero where there is none
+	size   int // bytes of plaintext; zero if the action has none
 	weight int
 	params map[string]string
 }
 
-// benchAction says how to call an action.
+// benchAction describes how to call an API action.
 type benchAction struct {
-	name  string
-	sized bool // whether the size of the plaintext means anything
-	limit int  // of the size; zero: the API's own
-	write bool // changes the key: only ever done to one made for it
-	// params makes the parameters. blob is a ciphertext of a plaintext of that size.
+	name    string
+	sized   bool // the action depends on --size
+	maxSize int  // zero means the API's plaintext limit
+	write   bool // the action modifies the key, so it runs only on a key created for the benchmark
+	// params returns the request parameters. blob is a ciphertext of size bytes of plaintext.
 	params func(key string, size int, blob string) map[string]string
 }
 
-// benchActions is what bench can call.
+// benchActions are the actions that --actions accepts.
 var benchActions = []benchAction{
 	{name: protocol.ActionEncrypt, sized: true, params: func(key string, size int, _ string) map[string]string {
 		return map[string]string{"KeyId": key, "Plaintext": loadgen.RandomText(size)}
@@ -40,21 +40,27 @@ var benchActions = []benchAction{
 	{name: protocol.ActionDecrypt, sized: true, params: func(_ string, _ int, blob string) map[string]string {
 		return map[string]string{"CiphertextBlob": blob}
 	}},
-	{name: protocol.ActionGenerateDataKey, sized: true, limit: maxDataKey, params: dataKeyParams},
-	{name: protocol.ActionGenerateDataKeyWithoutPlaintext, sized: true, limit: maxDataKey, params: dataKeyParams},
+	{name: protocol.ActionGenerateDataKey, sized: true, maxSize: maxDataKey, params: dataKeyParams},
+	{name: protocol.ActionGenerateDataKeyWithoutPlaintext, sized: true, maxSize: maxDataKey, params: dataKeyParams},
 	{name: protocol.ActionReEncrypt, sized: true, params: func(key string, _ int, blob string) map[string]string {
 		return map[string]string{"CiphertextBlob": blob, "DestinationKeyId": key}
 	}},
-	{name: protocol.ActionDescribeKey, params: func(key string, _ int, _ string) map[string]string { return map[string]string{"KeyId": key} }},
+	{name: protocol.ActionDescribeKey, params: func(key string, _ int, _ string) map[string]string {
+		return map[string]string{"KeyId": key}
+	}},
 	{name: protocol.ActionListKeys, params: noParams},
 	{name: protocol.ActionListAliases, params: noParams},
 	{name: protocol.ActionDescribeRegions, params: noParams},
-	{name: protocol.ActionUpdateKeyDescription, write: true, params: func(key string, _ int, _ string) map[string]string {
-		return map[string]string{"KeyId": key, "Description": benchDescription}
-	}},
+	{
+		name:  protocol.ActionUpdateKeyDescription,
+		write: true,
+		params: func(key string, _ int, _ string) map[string]string {
+			return map[string]string{"KeyId": key, "Description": benchDescription}
+		},
+	},
 }
 
-// benchDescription marks keys that bench made.
+// benchDescription is the description of the keys that the benchmark creates.
 const benchDescription = "made by meridian bench"
 
 func dataKeyParams(key string, size int, _ string) map[string]string {
@@ -71,17 +77,16 @@ func benchActionNames() []string {
 	return names
 }
 
-// benchCases reads ACTION and ACTION=WEIGHT and combines them with the sizes. A
-// size that an action cannot have is left out, and note told, unless nothing
-// would be left.
-func benchCases(asked []string, sizes []int, note func(string)) ([]benchCase, error) {
+// parseCases parses a list of ACTION or ACTION=WEIGHT and returns a case for each action and size. A size that is too
+// large for an action is skipped and reported to note. It is an error if no case remains.
+func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
 		if size < 1 || size > protocol.MaxPlaintext {
 			return nil, cli.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintext)
 		}
 	}
 	var cases []benchCase
-	for _, text := range asked {
+	for _, text := range actions {
 		name, weightText, weighted := strings.Cut(strings.TrimSpace(text), "=")
 		weight := 1
 		if weighted {
@@ -104,15 +109,15 @@ func benchCases(asked []string, sizes []int, note func(string)) ([]benchCase, er
 			continue
 		}
 		for _, size := range slices.Compact(slices.Sorted(slices.Values(sizes))) {
-			if a.limit > 0 && size > a.limit {
-				note(fmt.Sprintf("%s makes %d bytes at most: not called for %d", name, a.limit, size))
+			if a.maxSize > 0 && size > a.maxSize {
+				note(fmt.Sprintf("%s makes %d bytes at most: not called for %d", name, a.maxSize, size))
 				continue
 			}
 			cases = append(cases, benchCase{action: a, size: size, weight: weight})
 		}
 	}
 	if len(cases) == 0 {
-		return nil, cli.UsageError("no action of %s can have the size %v", strings.Join(asked, ", "), sizes)
+		return nil, cli.UsageError("no action of %s can have the size %v", strings.Join(actions, ", "), sizes)
 	}
 	return cases, nil
 }

@@ -25,19 +25,21 @@ import (
 	"meridian/crypto"
 )
 
-// newBenchCeilingCommand runs the ceiling server for a bench.Ceiling.
-func newBenchCeilingCommand() *cobra.Command {
+// newBaselineServerCommand returns the hidden subcommand that loadgen.StartBaseline runs.
+func newBaselineServerCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    loadgen.CeilingVerb,
+		Use:    loadgen.BaselineCommand,
 		Hidden: true,
 		Args:   cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return serveCeiling(c.InOrStdin(), c.OutOrStdout())
+			return serveBaseline(c.InOrStdin(), c.OutOrStdout())
 		},
 	}
 }
 
-func serveCeiling(in io.Reader, out io.Writer) error {
+// serveBaseline reads an access key from in, serves the baseline handler on a loopback port, writes the address to out,
+// and returns when in reaches EOF.
+func serveBaseline(in io.Reader, out io.Writer) error {
 	if fips140.Enforced() {
 		return cli.UsageError("the ceiling server checks one HMAC-SHA1, which GODEBUG=fips140=only forbids")
 	}
@@ -46,12 +48,12 @@ func serveCeiling(in io.Reader, out io.Writer) error {
 	if err != nil {
 		return cli.UsageError("this verb is for meridian bench --ceiling alone")
 	}
-	var key loadgen.CeilingKey
+	var key loadgen.BaselineKey
 	if err := json.Unmarshal(line, &key); err != nil {
 		return cli.UsageError("this verb is for meridian bench --ceiling alone")
 	}
-	signal.Ignore(os.Interrupt)              // a terminal's Ctrl-C is for whoever started it, and stdin ends then
-	cli.TuneMemory(config.Defaults().Memory) // as the server's, so that the ratio is of the work alone
+	signal.Ignore(os.Interrupt)              // the parent handles Ctrl-C and then closes stdin
+	cli.TuneMemory(config.Defaults().Memory) // like the real server, so that only the work differs
 	h, err := baseline.New(key.ID, crypto.Secret(key.Secret))
 	if err != nil {
 		return err
@@ -60,24 +62,30 @@ func serveCeiling(in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	server := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, IdleTimeout: 60 * time.Second}
-	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(l) }()
+	server := &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       15 * time.Second,
+		IdleTimeout:       60 * time.Second,
+	}
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- server.Serve(l) }()
 	fmt.Fprintln(out, l.Addr())
-	_, _ = io.Copy(io.Discard, lines) // until whoever started it is gone
-	_ = server.Close()                // its error would be the listener's, and that is going anyway
-	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+	_, _ = io.Copy(io.Discard, lines) // blocks until the parent closes stdin or exits
+	_ = server.Close()                // an error from closing the listener no longer matters
+	if err := <-serveErr; !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// sumCPU is the CPU time that all these processes have used.
+// sumCPU returns the total CPU time that the processes have used.
 func sumCPU(pids []int) (total time.Duration, err error) {
 	for _, pid := range pids {
 		d, err := loadgen.CPU(pid)
 		if errors.Is(err, fs.ErrNotExist) {
-			return 0, cli.Fail(cli.ExitUnavailable, fmt.Errorf("process %d, whose CPU time is to be measured, is gone", pid))
+			return 0, cli.Fail(cli.ExitUnavailable,
+				fmt.Errorf("process %d, whose CPU time is to be measured, is gone", pid))
 		}
 		if err != nil {
 			return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
@@ -87,21 +95,20 @@ func sumCPU(pids []int) (total time.Duration, err error) {
 	return total, nil
 }
 
-// plainSize is what the ceiling seals for a case without a plaintext.
-const plainSize = 32
+// defaultBaselineSize is the plaintext size sent to the baseline for a case that has no plaintext.
+const defaultBaselineSize = 32
 
-// runRounds alternates rounds of each case with rounds of the ceiling, in turning
-// order.
+// runRounds implements --ceiling. In every round it measures each case against both the server and the baseline.
 func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	least, err := loadgen.StartCeiling(self)
+	base, err := loadgen.StartCeiling(self)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, least.Close()) }()
+	defer func() { err = errors.Join(err, base.Close()) }()
 	bar := b.startBar("rounds", 0, int64(b.rounds*len(b.cases)*2), nil)
 	defer bar.stop()
 	for round := range b.rounds {
@@ -109,7 +116,7 @@ func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err erro
 			if ctx.Err() != nil {
 				break
 			}
-			pair, err := b.roundPair(ctx, i, round, least, report, bar)
+			pair, err := b.runRoundPair(ctx, i, round, base, report, bar)
 			if err != nil {
 				return err
 			}
@@ -122,19 +129,21 @@ func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err erro
 	return nil
 }
 
-// roundPair measures one case and the ceiling at its size, one behind the other.
-// It is nil if it was interrupted.
-func (b *benchRun) roundPair(ctx context.Context, i, round int, least *loadgen.Ceiling, report *benchReport, bar *benchBar) (*roundReport, error) {
+// runRoundPair measures case i on the server, and Encrypt of the same size on the baseline. The order alternates from
+// round to round. It returns nil if it was interrupted.
+func (b *benchRun) runRoundPair(
+	ctx context.Context, i, round int, base *loadgen.Ceiling, report *benchReport, bar *progressBar,
+) (*roundReport, error) {
 	c := &b.cases[i]
 	size := c.size
 	if size == 0 {
-		size = plainSize
+		size = defaultBaselineSize
 	}
 	var pair roundReport
 	steps := []func() error{
 		func() error {
 			cfg := loadgen.Config{Endpoints: b.endpoints, Cases: []loadgen.Case{{Signers: b.signers(c), Weight: 1}}}
-			result, used, err := b.round(ctx, cfg, b.servers)
+			result, used, err := b.runRound(ctx, cfg, b.serverPIDs)
 			if err != nil {
 				return err
 			}
@@ -143,15 +152,19 @@ func (b *benchRun) roundPair(ctx context.Context, i, round int, least *loadgen.C
 			return nil
 		},
 		func() error {
-			cfg := loadgen.Config{Endpoints: []loadgen.Endpoint{{Address: least.Host}}, Cases: []loadgen.Case{{Signers: []*loadgen.Signer{least.Signer(size)}, Weight: 1}}}
-			result, used, err := b.round(ctx, cfg, []int{least.PID()})
+			cfg := loadgen.Config{
+				Endpoints: []loadgen.Endpoint{{Address: base.Host}},
+				Cases:     []loadgen.Case{{Signers: []*loadgen.Signer{base.Signer(size)}, Weight: 1}},
+			}
+			result, used, err := b.runRound(ctx, cfg, []int{base.PID()})
 			if err == nil && result.Cases[0].Failed() > 0 {
-				err = fmt.Errorf("the ceiling server refused %d calls: %v", result.Cases[0].Failed(), result.Cases[0].Errors)
+				err = fmt.Errorf("the ceiling server refused %d calls: %v",
+					result.Cases[0].Failed(), result.Cases[0].Errors)
 			}
 			if err != nil {
 				return err
 			}
-			pair.Ceiling = result.PerCall(used)
+			pair.Baseline = result.PerCall(used)
 			return nil
 		},
 	}
@@ -168,20 +181,20 @@ func (b *benchRun) roundPair(ctx context.Context, i, round int, least *loadgen.C
 		}
 		bar.step()
 	}
-	if pair.Ceiling > 0 {
-		pair.Ratio = pair.Server / pair.Ceiling
+	if pair.Baseline > 0 {
+		pair.Ratio = pair.Server / pair.Baseline
 	}
 	return &pair, nil
 }
 
-// round loads for one round, after warming up, and returns the CPU time that the
-// processes used meanwhile.
-func (b *benchRun) round(ctx context.Context, cfg loadgen.Config, pids []int) (*loadgen.Result, time.Duration, error) {
+// runRound warms up and then generates load for one round. It also returns the CPU time that the processes in pids used
+// during the round.
+func (b *benchRun) runRound(ctx context.Context, cfg loadgen.Config, pids []int) (*loadgen.Result, time.Duration, error) {
 	cfg.Connections = b.connections
 	cfg.Duration = b.duration
 	cfg.Count = b.count
 	cfg.Timeout = b.Target.Timeout
-	if err := signAhead(ctx, cfg); err != nil {
+	if err := warmUpAndPresign(ctx, cfg); err != nil {
 		return nil, 0, err
 	}
 	before, err := sumCPU(pids)

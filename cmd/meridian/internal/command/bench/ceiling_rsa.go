@@ -16,14 +16,14 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// ceilingRSAVerb measures what the standard way of moving data keys is held against: bare RSA-2048 decryptions with OAEP and
-// SHA-256 for a second of CPU. It does so in this program and not in a test, because how the linker lays a program out makes
-// its arithmetic up to a tenth faster or slower.
-const ceilingRSAVerb = "ceiling-rsa"
+// baselineRSACommand is the hidden subcommand that measures the baseline for the standard method of transferring data
+// keys: plain RSA-2048 OAEP SHA-256 decryptions per CPU second. It is part of this program and not of a test, because
+// the linker's layout of a binary changes the speed of the arithmetic by up to a tenth.
+const baselineRSACommand = "ceiling-rsa"
 
-func newBenchCeilingRSACommand() *cobra.Command {
+func newBaselineRSACommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    ceilingRSAVerb + " NUMBER",
+		Use:    baselineRSACommand + " NUMBER",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -36,9 +36,9 @@ func newBenchCeilingRSACommand() *cobra.Command {
 	}
 }
 
-// measureRSA writes how many decryptions a second of CPU is good for.
+// measureRSA runs number decryptions and prints the rate per CPU second.
 func measureRSA(number int, out io.Writer) error {
-	cli.TuneMemory(config.Defaults().Memory) // as the server's
+	cli.TuneMemory(config.Defaults().Memory) // like the real server
 	pair, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func measureRSA(number int, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	began, err := processCPU()
+	startCPU, err := processCPU()
 	if err != nil {
 		return err
 	}
@@ -56,15 +56,15 @@ func measureRSA(number int, out io.Writer) error {
 			return err
 		}
 	}
-	ended, err := processCPU()
+	endCPU, err := processCPU()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%.1f\n", float64(number)/(ended-began).Seconds())
+	_, err = fmt.Fprintf(out, "%.1f\n", float64(number)/(endCPU-startCPU).Seconds())
 	return err
 }
 
-// processCPU is the CPU time of this process so far.
+// processCPU returns the CPU time that this process has used.
 func processCPU() (time.Duration, error) {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

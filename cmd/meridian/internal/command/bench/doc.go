@@ -1,8 +1,8 @@
-// Package bench is `meridian bench`: it puts load on a region and tells what came of it.
+// Package bench implements `meridian bench`, which puts load on a region and reports throughput and latency.
 //
-// A case is one action with its parameters; a run sends a mix of them, or alternates each
-// with the ceiling, the least that such a server can do; a report has the figures.
+// A benchCase is one action with its parameters. A benchRun either sends a weighted mix of cases or, with --ceiling,
+// compares each case's CPU time with that of the baseline, a server that does the minimum possible work. A benchReport
+// holds the results.
 //
-// It decides what is called, package bench how fast: that sends, signs and counts, and
-// knows nothing of verbs. Only main imports this one.
+// This package decides what to call. Package loadgen signs, sends and times the requests.
 package bench

@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
-// benchReport is the result of `meridian bench`. Times in microseconds.
+// benchReport is the output of `meridian bench`. Latencies and CPU times are in microseconds.
 type benchReport struct {
 	Endpoints   []string     `json:"endpoints"`
 	Connections int          `json:"connections"`
@@ -28,47 +28,52 @@ type benchReport struct {
 	Cases       []caseReport `json:"cases"`
 }
 
-// caseReport is what came of one action at one size.
+// caseReport holds the results of one action at one size.
 type caseReport struct {
-	Action  string           `json:"action"`
-	Size    int              `json:"size"` // bytes of plaintext
-	Calls   int64            `json:"calls"`
-	Failed  int64            `json:"failed"`
-	Errors  map[string]int64 `json:"errors"` // by code
-	Rate    float64          `json:"rate"`
-	P50     float64          `json:"p50_us"`
-	P99     float64          `json:"p99_us"`
-	P999    float64          `json:"p999_us"`
-	Max     float64          `json:"max_us"`
-	Ceiling *ceilingReport   `json:"ceiling,omitempty"`
+	Action   string           `json:"action"`
+	Size     int              `json:"size"` // bytes of plaintext
+	Calls    int64            `json:"calls"`
+	Failed   int64            `json:"failed"`
+	Errors   map[string]int64 `json:"errors"` // by code
+	Rate     float64          `json:"rate"`
+	P50      float64          `json:"p50_us"`
+	P99      float64          `json:"p99_us"`
+	P999     float64          `json:"p999_us"`
+	Max      float64          `json:"max_us"`
+	Baseline *baselineReport  `json:"ceiling,omitempty"`
 
 	seconds float64
 	latency loadgen.Histogram
 }
 
-// ceilingReport compares CPU time for each call with the ceiling's; medians of
-// the rounds.
-type ceilingReport struct {
+// baselineReport compares the server's CPU time per call with the baseline's. Server, Baseline and Ratio are medians
+// over the rounds.
+type baselineReport struct {
 	Server   float64       `json:"server_cpu_us"`
-	Ceiling  float64       `json:"ceiling_cpu_us"`
+	Baseline float64       `json:"ceiling_cpu_us"`
 	Ratio    float64       `json:"ratio"`
 	RatioMin float64       `json:"ratio_min"`
 	RatioMax float64       `json:"ratio_max"`
 	Rounds   []roundReport `json:"rounds"`
 }
 
-// roundReport is one pair of rounds.
+// roundReport holds the CPU time per call of the server and of the baseline in one round.
 type roundReport struct {
-	Server  float64 `json:"server_cpu_us"`
-	Ceiling float64 `json:"ceiling_cpu_us"`
-	Ratio   float64 `json:"ratio"`
+	Server   float64 `json:"server_cpu_us"`
+	Baseline float64 `json:"ceiling_cpu_us"`
+	Ratio    float64 `json:"ratio"`
 }
 
-// Results is what each verb prints under --output json, for the schema.
+// Results returns an example of the command's JSON output, keyed by command name, for generating the schema.
 func Results() map[string]any { return map[string]any{"bench": benchReport{}} }
 
 func (b *benchRun) newReport() *benchReport {
-	r := &benchReport{Endpoints: b.urls, Connections: b.connections, Signature: signatureName(b.Target.Signature), RateWanted: b.rate}
+	r := &benchReport{
+		Endpoints:   b.urls,
+		Connections: b.connections,
+		Signature:   signatureName(b.Target.Signature),
+		RateWanted:  b.rate,
+	}
 	for _, c := range b.cases {
 		r.Cases = append(r.Cases, caseReport{Action: c.action.name, Size: c.size, Errors: map[string]int64{}})
 	}
@@ -85,7 +90,7 @@ func signatureName(s client.Signature) string {
 	return "v3"
 }
 
-// add takes over a run of all cases.
+// add adds the result of a run that mixed all cases.
 func (r *benchReport) add(result *loadgen.Result) {
 	for i := range result.Cases {
 		r.Cases[i].add(&result.Cases[i], result.Elapsed)
@@ -94,7 +99,7 @@ func (r *benchReport) add(result *loadgen.Result) {
 	r.Unsent += result.Unsent
 }
 
-// addCase takes over a run of one case.
+// addCase adds the result of a run of case i alone.
 func (r *benchReport) addCase(i int, result *loadgen.CaseResult, elapsed time.Duration) {
 	r.Cases[i].add(result, elapsed)
 	r.Seconds += elapsed.Seconds()
@@ -109,13 +114,13 @@ func (c *caseReport) add(result *loadgen.CaseResult, elapsed time.Duration) {
 }
 
 func (c *caseReport) addRound(pair roundReport) {
-	if c.Ceiling == nil {
-		c.Ceiling = &ceilingReport{}
+	if c.Baseline == nil {
+		c.Baseline = &baselineReport{}
 	}
-	c.Ceiling.Rounds = append(c.Ceiling.Rounds, pair)
+	c.Baseline.Rounds = append(c.Baseline.Rounds, pair)
 }
 
-// finish computes what is printed.
+// finish computes the totals, rates and percentiles. Call it once, after all results are added.
 func (r *benchReport) finish() {
 	succeeded := int64(0)
 	for i := range r.Cases {
@@ -139,14 +144,16 @@ func (c *caseReport) finish() {
 	if c.seconds > 0 {
 		c.Rate = float64(ok) / c.seconds
 	}
-	c.P50, c.P99 = microseconds(c.latency.Quantile(0.5)), microseconds(c.latency.Quantile(0.99))
-	c.P999, c.Max = microseconds(c.latency.Quantile(0.999)), microseconds(c.latency.Max())
-	if c.Ceiling != nil {
-		c.Ceiling.finish()
+	c.P50 = microseconds(c.latency.Quantile(0.5))
+	c.P99 = microseconds(c.latency.Quantile(0.99))
+	c.P999 = microseconds(c.latency.Quantile(0.999))
+	c.Max = microseconds(c.latency.Max())
+	if c.Baseline != nil {
+		c.Baseline.finish()
 	}
 }
 
-func (c *ceilingReport) finish() {
+func (c *baselineReport) finish() {
 	column := func(f func(roundReport) float64) []float64 {
 		var all []float64
 		for _, r := range c.Rounds {
@@ -160,10 +167,10 @@ func (c *ceilingReport) finish() {
 	c.RatioMin = ratios[0]
 	c.RatioMax = ratios[len(ratios)-1]
 	c.Server = median(column(func(r roundReport) float64 { return r.Server }))
-	c.Ceiling = median(column(func(r roundReport) float64 { return r.Ceiling }))
+	c.Baseline = median(column(func(r roundReport) float64 { return r.Baseline }))
 }
 
-// median of sorted values; the mean of the middle two where their number is even.
+// median returns the median of a sorted, non-empty slice.
 func median(sorted []float64) float64 {
 	n := len(sorted)
 	if n%2 == 1 {
@@ -174,11 +181,11 @@ func median(sorted []float64) float64 {
 
 func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
-// write is the table.
-func (r *benchReport) write(s *cli.Session) func(io.Writer) {
+// tableWriter returns a function that prints the report as a table.
+func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 	return func(w io.Writer) {
 		header := []string{"ACTION", "SIZE", "CALLS", "RATE/s", "P50 ms", "P99 ms", "P99.9 ms", "MAX ms", "FAILED"}
-		compared := slices.ContainsFunc(r.Cases, func(c caseReport) bool { return c.Ceiling != nil })
+		compared := slices.ContainsFunc(r.Cases, func(c caseReport) bool { return c.Baseline != nil })
 		if compared {
 			header = append(header, "CPU µs", "CEILING µs", "RATIO", "RANGE")
 		}
@@ -187,10 +194,11 @@ func (r *benchReport) write(s *cli.Session) func(io.Writer) {
 		for _, c := range r.Cases {
 			row := []string{
 				c.Action, strconv.Itoa(c.Size), cli.Grouped(uint64(c.Calls)), cli.Grouped(uint64(c.Rate + 0.5)),
-				inMilliseconds(c.P50), inMilliseconds(c.P99), inMilliseconds(c.P999), inMilliseconds(c.Max), strconv.FormatInt(c.Failed, 10),
+				inMilliseconds(c.P50), inMilliseconds(c.P99), inMilliseconds(c.P999), inMilliseconds(c.Max),
+				strconv.FormatInt(c.Failed, 10),
 			}
-			if x := c.Ceiling; x != nil {
-				row = append(row, fmt.Sprintf("%.1f", x.Server), fmt.Sprintf("%.1f", x.Ceiling),
+			if x := c.Baseline; x != nil {
+				row = append(row, fmt.Sprintf("%.1f", x.Server), fmt.Sprintf("%.1f", x.Baseline),
 					fmt.Sprintf("%.2f", x.Ratio), fmt.Sprintf("%.2f–%.2f", x.RatioMin, x.RatioMax))
 			}
 			cells = append(cells, row)
@@ -202,7 +210,8 @@ func (r *benchReport) write(s *cli.Session) func(io.Writer) {
 		if s.Quiet {
 			return
 		}
-		fmt.Fprintf(w, "\n%s, %d connections, signature %s, %.1f s measured", strings.Join(r.Endpoints, ", "), r.Connections, r.Signature, r.Seconds)
+		fmt.Fprintf(w, "\n%s, %d connections, signature %s, %.1f s measured",
+			strings.Join(r.Endpoints, ", "), r.Connections, r.Signature, r.Seconds)
 		if r.RateWanted > 0 {
 			fmt.Fprintf(w, ", %g/s wanted, latency from the intended start", r.RateWanted)
 		}

@@ -12,22 +12,27 @@ import (
 )
 
 const (
-	// warmUp is loaded, unmeasured, to fill caches and to learn the rate.
-	warmUp = 400 * time.Millisecond
-	// maxAhead bounds the requests that are signed ahead, at 100 bytes and 2 µs
-	// each. The others are signed when they are sent.
-	maxAhead = 200_000
+	// warmUpTime is the length of the unmeasured load that fills caches and estimates the rate.
+	warmUpTime = 400 * time.Millisecond
+	// maxPresigned limits how many requests are signed ahead, at about 100 bytes and 2 µs each. Further requests are
+	// signed when they are sent.
+	maxPresigned = 200_000
 )
 
-// runOnce loads the mix of all cases.
+// runOnce runs the weighted mix of all cases and fills in the report.
 func (b *benchRun) runOnce(ctx context.Context, report *benchReport) error {
 	cfg := loadgen.Config{
-		Endpoints: b.endpoints, Connections: b.connections, Duration: b.duration, Count: b.count, Rate: b.rate, Timeout: b.Target.Timeout,
+		Endpoints:   b.endpoints,
+		Connections: b.connections,
+		Duration:    b.duration,
+		Count:       b.count,
+		Rate:        b.rate,
+		Timeout:     b.Target.Timeout,
 	}
 	for i := range b.cases {
 		cfg.Cases = append(cfg.Cases, loadgen.Case{Signers: b.signers(&b.cases[i]), Weight: b.cases[i].weight})
 	}
-	if err := signAhead(ctx, cfg); err != nil && ctx.Err() == nil {
+	if err := warmUpAndPresign(ctx, cfg); err != nil && ctx.Err() == nil {
 		return b.loadError(err)
 	}
 	var done atomic.Int64
@@ -50,15 +55,14 @@ func (b *benchRun) loadError(err error) error {
 	return cli.CallError(err, "", b.Target.KeySource, time.Now())
 }
 
-// signAhead warms the server up and signs as many requests ahead as the rate
-// seen promises to need.
-func signAhead(ctx context.Context, cfg loadgen.Config) error {
+// warmUpAndPresign warms the server up and then presigns as many requests as the run is expected to send.
+func warmUpAndPresign(ctx context.Context, cfg loadgen.Config) error {
 	total := 0
 	for _, c := range cfg.Cases {
 		total += c.Weight
 	}
 	warm := cfg
-	warm.Duration = warmUp
+	warm.Duration = warmUpTime
 	warm.Count = 0
 	warm.Rate = 0
 	warm.Done = nil
@@ -66,14 +70,14 @@ func signAhead(ctx context.Context, cfg loadgen.Config) error {
 	if err != nil {
 		return err
 	}
-	expected := float64(result.Calls()) / warmUp.Seconds() * cfg.Duration.Seconds() * 1.2
+	expected := float64(result.Calls()) / warmUpTime.Seconds() * cfg.Duration.Seconds() * 1.2
 	switch {
 	case cfg.Count > 0:
 		expected = float64(cfg.Count)
 	case cfg.Rate > 0:
 		expected = cfg.Rate * cfg.Duration.Seconds()
 	}
-	expected = min(expected, maxAhead)
+	expected = min(expected, maxPresigned)
 	for _, c := range cfg.Cases {
 		share := expected * float64(c.Weight) / float64(total) / float64(len(c.Signers))
 		for _, s := range c.Signers {

@@ -19,16 +19,16 @@ import (
 type benchRun struct {
 	*benchFlags
 	*cli.Session
-	cases     []benchCase
-	endpoints []loadgen.Endpoint
-	hosts     []string // as requests name them
-	urls      []string
-	servers   []int // processes
+	cases      []benchCase
+	endpoints  []loadgen.Endpoint
+	hosts      []string // the Host header for each endpoint
+	urls       []string
+	serverPIDs []int // the processes whose CPU time is measured
 }
 
-// aim finds where the load goes: plain HTTP for the dev instance, unless TLS or
-// an endpoint was asked for.
-func (b *benchRun) aim(v *cli.Verb) error {
+// resolveEndpoints determines the endpoints to load. The dev instance is loaded over plain HTTP, unless --tls or an
+// explicit endpoint is given.
+func (b *benchRun) resolveEndpoints(v *cli.Verb) error {
 	b.urls = b.Target.Endpoints
 	if known := b.Target.Known; known != nil && len(v.Flags.Endpoints) == 0 && !b.tls && len(known.HTTPEndpoints) > 0 {
 		b.urls = known.HTTPEndpoints
@@ -61,29 +61,28 @@ func (b *benchRun) aim(v *cli.Verb) error {
 	return nil
 }
 
-// findProcesses finds the server processes whose CPU time is measured, and tries
-// to measure it.
+// findProcesses determines the server processes, from --pid or the dev instance, and checks that their CPU time can be
+// read.
 func (b *benchRun) findProcesses() error {
-	b.servers = b.pids
-	if len(b.servers) == 0 && b.Target.Known != nil {
+	b.serverPIDs = b.pids
+	if len(b.serverPIDs) == 0 && b.Target.Known != nil {
 		for _, n := range b.Target.Known.Nodes {
 			if n.PID > 0 {
-				b.servers = append(b.servers, n.PID)
+				b.serverPIDs = append(b.serverPIDs, n.PID)
 			}
 		}
 	}
-	if len(b.servers) == 0 {
+	if len(b.serverPIDs) == 0 {
 		return cli.UsageError("--ceiling measures the server's processes, on this machine: name them with --pid")
 	}
-	_, err := sumCPU(b.servers)
+	_, err := sumCPU(b.serverPIDs)
 	return err
 }
 
-// prepare makes the key and the ciphertexts that the cases need and makes each
-// call once, checking what comes back. The function that it returns, if any,
-// puts away what was made; call it on an error too.
+// prepare creates the key and the ciphertexts that the cases need, and makes each call once to check that it works. If
+// cleanUp is not nil, the caller must call it, even after an error, to schedule the deletion of the created key.
 func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) error, err error) {
-	key, cleanUp, err := b.findKey(ctx)
+	key, cleanUp, err := b.findOrCreateKey(ctx)
 	if err != nil {
 		return cleanUp, err
 	}
@@ -93,11 +92,12 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		plaintext := ""
 		if c.action.name == protocol.ActionDecrypt || c.action.name == protocol.ActionReEncrypt {
 			plaintext = loadgen.RandomText(c.size)
-			var sealed struct{ CiphertextBlob string }
-			if _, err := b.Send(ctx, protocol.ActionEncrypt, map[string]string{"KeyId": key, "Plaintext": plaintext}, &sealed); err != nil {
+			var encrypted struct{ CiphertextBlob string }
+			params := map[string]string{"KeyId": key, "Plaintext": plaintext}
+			if _, err := b.Send(ctx, protocol.ActionEncrypt, params, &encrypted); err != nil {
 				return cleanUp, err
 			}
-			blob = sealed.CiphertextBlob
+			blob = encrypted.CiphertextBlob
 			if b.Explain {
 				blob = cli.Told("CiphertextBlob", protocol.ActionEncrypt)
 			}
@@ -106,28 +106,28 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		if b.Explain {
 			continue
 		}
-		var answer struct{ Plaintext string }
-		if _, err := b.Send(ctx, c.action.name, c.params, &answer); err != nil {
+		var response struct{ Plaintext string }
+		if _, err := b.Send(ctx, c.action.name, c.params, &response); err != nil {
 			return cleanUp, cli.FailAfter(err, "%s: ", c.action.name)
 		}
-		if c.action.name == protocol.ActionDecrypt && answer.Plaintext != plaintext {
+		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
 			return cleanUp, cli.Fail(cli.ExitVerification, errors.New("another plaintext came back than was encrypted"))
 		}
 	}
 	return cleanUp, nil
 }
 
-// findKey is the key to use: the one that was named, the dev instance's, or one
-// made for this run.
-func (b *benchRun) findKey(ctx context.Context) (string, func(context.Context) error, error) {
-	needs := false
+// findOrCreateKey returns the key to use: --key, the dev instance's demo key, or a key created for this run. For a
+// created key it also returns a function that schedules the key's deletion.
+func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Context) error, error) {
+	needsKey := false
 	writes := false
 	for _, c := range b.cases {
-		needs = needs || c.action.sized || c.action.write || c.action.name == protocol.ActionDescribeKey
+		needsKey = needsKey || c.action.sized || c.action.write || c.action.name == protocol.ActionDescribeKey
 		writes = writes || c.action.write
 	}
 	switch {
-	case !needs:
+	case !needsKey:
 		return "", nil, nil
 	case b.key != "" && writes:
 		return "", nil, cli.UsageError("--actions with a write are done to a key made for them; leave --key out")
@@ -139,16 +139,18 @@ func (b *benchRun) findKey(ctx context.Context) (string, func(context.Context) e
 			return devregion.DemoAlias, nil, nil
 		}
 	}
-	var made struct{ KeyMetadata struct{ KeyId string } }
-	if _, err := b.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": benchDescription}, &made); err != nil {
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	params := map[string]string{"Description": benchDescription}
+	if _, err := b.Send(ctx, protocol.ActionCreateKey, params, &created); err != nil {
 		return "", nil, err
 	}
-	id := made.KeyMetadata.KeyId
+	id := created.KeyMetadata.KeyId
 	if b.Explain {
 		id = cli.Told("KeyId", protocol.ActionCreateKey)
 	}
 	return id, func(ctx context.Context) error {
-		_, err := b.Send(ctx, protocol.ActionScheduleKeyDeletion, map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
+		params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
+		_, err := b.Send(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
 		if err != nil {
 			return fmt.Errorf("key %s was made for the load and stays: %w", id, err)
 		}
@@ -166,7 +168,7 @@ func (b *benchRun) explainCases() error {
 	return nil
 }
 
-// signers makes a case's signers, one for each endpoint.
+// signers returns one signer per endpoint for a case.
 func (b *benchRun) signers(c *benchCase) []*loadgen.Signer {
 	key := loadgen.Key{ID: b.Target.AccessKeyID, Secret: b.Target.Secret, Signature: b.Target.Signature}
 	var all []*loadgen.Signer

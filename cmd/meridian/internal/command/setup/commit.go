@@ -65,7 +65,7 @@ func (h *host) isResuming(command string, flags ...any) bool {
 // node's file is replaced atomically, and finishInstall renames it afterwards.
 func (h *host) commitConfig(l *config.Loaded) error {
 	text := bytes.NewBufferString(h.configHeader)
-	if err := l.WriteSet(text); err != nil {
+	if err := l.WriteExplicit(text); err != nil {
 		return err
 	}
 	if err := h.moveAuditLog(&l.Config); err != nil {
@@ -106,7 +106,7 @@ func (h *host) moveAuditLog(next *config.Config) error {
 	stranded, err := install.MoveAuditLog(h.node, next)
 	if stranded {
 		fmt.Fprintf(h.Err, "! the audit trail of %s stays in %s, where no node searches it: archive it\n",
-			h.node.Node.ID, h.node.TrailDir())
+			h.node.Node.ID, h.node.AuditDir())
 	}
 	return err
 }
