@@ -18,7 +18,7 @@ import (
 )
 
 // loadText loads a configuration from text, as a file called meridian.yaml in
-// the working folder.
+// the working directory.
 func loadText(t *testing.T, text string, o Options) (*Loaded, error) {
 	t.Helper()
 	t.Chdir(t.TempDir())

@@ -81,7 +81,8 @@ func flowNode(v reflect.Value, k fieldKind) *yaml.Node {
 		for i := range v.Len() {
 			item := &yaml.Node{Kind: yaml.MappingNode}
 			for _, f := range schemaOf(v.Type().Elem(), "") {
-				item.Content = append(item.Content, stringNode(f.name), flowNode(v.Index(i).FieldByIndex(f.index), f.kind))
+				value := flowNode(v.Index(i).FieldByIndex(f.index), f.kind)
+				item.Content = append(item.Content, stringNode(f.name), value)
 			}
 			list.Content = append(list.Content, item)
 		}

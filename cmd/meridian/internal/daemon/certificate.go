@@ -29,7 +29,9 @@ type apiCertificate struct {
 }
 
 // openAPICertificate loads the key pair and registers a metric for its expiry time.
-func openAPICertificate(certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer) (*apiCertificate, error) {
+func openAPICertificate(
+	certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer,
+) (*apiCertificate, error) {
 	c := &apiCertificate{certFile: certFile, keyFile: keyFile, log: log}
 	// Expiry is not checked here. checkCertificates has already rejected an expired certificate, unless the node is
 	// going to renew it.

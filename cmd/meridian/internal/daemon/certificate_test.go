@@ -44,7 +44,7 @@ func writePair(t *testing.T, certFile, keyFile string) (serial string) {
 	return pair.Leaf.SerialNumber.String()
 }
 
-// servedSerial connects and answers the serial of the certificate it is shown.
+// servedSerial connects to address and returns the serial number of the server's certificate.
 func servedSerial(t *testing.T, address string) string {
 	t.Helper()
 	var serial string

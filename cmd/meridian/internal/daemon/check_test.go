@@ -77,7 +77,7 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 	}
 }
 
-// voterList is n1 to nN.
+// voterList returns a bootstrap.voters value with the nodes n1 to nN.
 func voterList(n int) string {
 	var all []string
 	for i := range n {
@@ -86,8 +86,8 @@ func voterList(n int) string {
 	return strings.Join(all, " ")
 }
 
-// checkSettings is what `meridian config check` finds in a configuration that is right
-// but for its files and the given settings.
+// checkSettings returns the problems that `meridian config check` finds in a configuration that is valid
+// except for its files and the given settings.
 func checkSettings(t *testing.T, settings ...string) config.Problems {
 	t.Helper()
 	dir := t.TempDir()

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 )
 
-// blockedWriter is a writer that blocks until it is let go.
+// blockedWriter is a writer that blocks until the test releases it.
 type blockedWriter struct {
 	release chan struct{}
 	text    bytes.Buffer

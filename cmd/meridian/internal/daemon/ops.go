@@ -35,7 +35,7 @@ type opsNode interface {
 // has closed.
 type opsServer struct {
 	node          atomic.Pointer[opsNode]                            // nil until the node is open
-	statusNode    atomic.Pointer[opsNode]                            // the same node, set as soon as it can report its status
+	statusNode    atomic.Pointer[opsNode]                            // set earlier, once the node has a status
 	startupStatus atomic.Pointer[protocol.NodeStatus]                // reported until statusNode is set
 	rootUse       atomic.Pointer[func(context.Context) *cli.RootUse] // nil until the node is open
 	stopping      atomic.Bool
@@ -212,7 +212,11 @@ func writeText(w http.ResponseWriter, text string) {
 // handleStatus responds with the status of the node and of its region's members. The readiness check can take a while
 // to fail, so the members are queried concurrently with it.
 func (o *opsServer) handleStatus(w http.ResponseWriter, r *http.Request) {
-	response := cli.OpsStatus{Version: cli.Version(), Status: o.startupStatus.Load(), Members: []protocol.MemberStatus{}}
+	response := cli.OpsStatus{
+		Version: cli.Version(),
+		Status:  o.startupStatus.Load(),
+		Members: []protocol.MemberStatus{},
+	}
 	var wg sync.WaitGroup
 	if n := o.statusNode.Load(); n != nil {
 		status := (*n).Status()

@@ -21,7 +21,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// fakeNode answers what it is told to.
+// fakeNode is an opsNode that returns fixed values.
 type fakeNode struct {
 	ready  error
 	status protocol.NodeStatus

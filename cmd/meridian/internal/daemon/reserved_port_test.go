@@ -71,7 +71,7 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 	}
 }
 
-// reserveTestPort is a gate and its address.
+// reserveTestPort reserves a port and returns it with its address.
 func reserveTestPort(t *testing.T, address string) (*reservedPort, string) {
 	t.Helper()
 	g, err := reservePort("listen.http.address", address)

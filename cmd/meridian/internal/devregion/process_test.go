@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// playServer answers /readyz on the address in the file that it is given.
+// playServer acts as a server: it serves /readyz on the address in the file that it is given.
 func playServer(obeys bool) {
 	terms := make(chan os.Signal, 1)
 	signal.Notify(terms, syscall.SIGTERM)
@@ -188,8 +188,7 @@ func TestServersDieWithTheirLauncher(t *testing.T) {
 	}
 }
 
-// alive says whether a process runs; one that has ended and that nobody waited
-// for does not.
+// alive reports whether a process is running. A zombie does not count.
 func alive(pid int) bool {
 	if syscall.Kill(pid, 0) != nil {
 		return false

@@ -91,7 +91,8 @@ func (s *diffSource) Next() (store.Record, error) {
 
 func (v diffView) show(p *cli.Printer) error {
 	if len(v.Differences) == 0 && p.Human() && !p.Quiet {
-		_, err := fmt.Fprintf(p.Out, "the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
+		_, err := fmt.Fprintf(p.Out,
+			"the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
 			cli.Moment(v.Backup.Time), v.Region.Region)
 		return err
 	}

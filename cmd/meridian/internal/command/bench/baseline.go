@@ -189,7 +189,9 @@ func (b *benchRun) runRoundPair(
 
 // runRound warms up and then generates load for one round. It also returns the CPU time that the processes in pids used
 // during the round.
-func (b *benchRun) runRound(ctx context.Context, cfg loadgen.Config, pids []int) (*loadgen.Result, time.Duration, error) {
+func (b *benchRun) runRound(
+	ctx context.Context, cfg loadgen.Config, pids []int,
+) (*loadgen.Result, time.Duration, error) {
 	cfg.Connections = b.connections
 	cfg.Duration = b.duration
 	cfg.Count = b.count

@@ -48,7 +48,8 @@ when another start would end the same way.`,
 					return err
 				}
 			}
-			return daemon.Run(c.Context(), daemon.Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()})
+			opts := daemon.Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()}
+			return daemon.Run(c.Context(), opts)
 		},
 	}
 	flags.AddTo(c)
