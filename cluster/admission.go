@@ -14,17 +14,17 @@ import (
 
 // newGate creates the admission check, which decides whether this node may join Raft at start and serves the same
 // handshake to the other members.
-func newGate(n *Node) *members.Gate {
-	return members.NewGate(members.Config{
-		Self:      n.cfg.NodeID,
-		Address:   n.cfg.address(),
-		Via:       n.cfg.Transport.Via,
-		Restored:  n.cfg.Restored,
-		Heartbeat: n.cfg.Timing.Heartbeat,
-		Book:      n.members,
-		Log:       n.raftLog,
-		Logger:    n.log,
-		Connect:   n.transport.Connect,
+func newGate(n *Node) *members.Admitter {
+	return members.NewAdmitter(members.Config{
+		Self:          n.cfg.NodeID,
+		Address:       n.cfg.address(),
+		DialOverrides: n.cfg.Transport.Via,
+		Restored:      n.cfg.Restored,
+		Heartbeat:     n.cfg.Timing.Heartbeat,
+		Peers:         n.members,
+		Log:           n.raftLog,
+		Logger:        n.log,
+		Connect:       n.transport.Connect,
 		Leader: func() protocol.Peer {
 			if !n.life.Running.Load() {
 				return protocol.Peer{}
@@ -47,7 +47,7 @@ func (n *Node) checkOutgrown() error {
 	inLog := leaseEnv{n}.Latest()
 	aloneInLog := slices.Equal(inLog.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)})
 	if hasOtherVoters && index > inLog.Index && aloneInLog {
-		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.StaysAway)
+		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.RecoveryAdvice)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func TestFollowersHearOfACommitAtOnce(t *testing.T) {
 		const writes = 20
 		late := 0
 		for range writes {
-			if err := clustertest.Decide(leader.Propose(t.Context(), clustertest.Describe(key, "x"))); err != nil {
+			if err := clustertest.ResultError(leader.Propose(t.Context(), clustertest.Describe(key, "x"))); err != nil {
 				t.Fatal(err)
 			}
 			for i := range r.Len() {

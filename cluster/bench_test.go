@@ -28,7 +28,7 @@ func BenchmarkLoneWrite(b *testing.B) {
 			var took []time.Duration
 			for b.Loop() {
 				started := time.Now()
-				if err := clustertest.Decide(n.Propose(b.Context(), clustertest.Describe(key, "x"))); err != nil {
+				if err := clustertest.ResultError(n.Propose(b.Context(), clustertest.Describe(key, "x"))); err != nil {
 					b.Fatal(err)
 				}
 				took = append(took, time.Since(started))
@@ -50,7 +50,7 @@ func BenchmarkWriteReadEverywhere(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if err := clustertest.Decide(n.Propose(b.Context(), clustertest.Describe(key, "x"))); err != nil {
+		if err := clustertest.ResultError(n.Propose(b.Context(), clustertest.Describe(key, "x"))); err != nil {
 			b.Fatal(err)
 		}
 		var wg sync.WaitGroup
@@ -70,7 +70,7 @@ func BenchmarkWrites(b *testing.B) {
 				b.Fatal(err)
 			}
 			run(b, callers, func(ctx context.Context, caller int) error {
-				return clustertest.Decide(r.Node(caller%r.Len()).Propose(ctx, clustertest.Describe(key, "x")))
+				return clustertest.ResultError(r.Node(caller%r.Len()).Propose(ctx, clustertest.Describe(key, "x")))
 			})
 		})
 	}

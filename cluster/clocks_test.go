@@ -34,13 +34,13 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 	ctx := within(t, time.Minute)
 	doomed, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
 	must(t, err)
-	must(t, clustertest.Decide(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+	must(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 		ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: doomed[:], Days: 7},
 	}})))
 	rotating, version := crypto.NewKeyID(), crypto.NewVersionID()
-	wrapped, err := r.Node(0).Wrap(crypto.MaterialOf(regionName, rotating, version, crypto.AlgorithmXAES256GCM), crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
+	wrapped, err := r.Node(0).Wrap(crypto.MaterialBinding(regionName, rotating, version, crypto.AlgorithmXAES256GCM), crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
 	must(t, err)
-	must(t, clustertest.Decide(r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+	must(t, clustertest.ResultError(r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 		KeyId: rotating[:], VersionId: version[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: wrapped, Creator: clustertest.Account,
 		RotationIntervalMs: (7 * 24 * time.Hour).Milliseconds(),
 	}}})))

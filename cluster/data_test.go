@@ -251,7 +251,7 @@ func TestSnapshotIsInstalledOnANodeThatWasAway(t *testing.T) {
 			keys = append(keys, key)
 		}
 		// The log no longer reaches back to where the node was.
-		must(t, clustertest.Decide(writer.Propose(ctx, clustertest.Disable(keys[0]))))
+		must(t, clustertest.ResultError(writer.Propose(ctx, clustertest.Disable(keys[0]))))
 		waitFor(t, func() bool { return len(snapshotsIn(t, r.Dir(r.Leader()))) > 0 })
 		must(t, r.Start(away))
 		r.WaitReady()
@@ -330,7 +330,7 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 		if r.Node(1).Status().Role == "leader" {
 			from = 1
 		}
-		must(t, clustertest.Decide(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
+		must(t, clustertest.ResultError(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
 		r.Kill(0)
 		r.Kill(1)
 		log := filepath.Join(r.Dir(0), "raft.db")

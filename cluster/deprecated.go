@@ -17,85 +17,85 @@ import (
 // Deprecated: Use [protocol.CertificateStatus].
 type CertificateStatus = protocol.CertificateStatus
 
-// CertificateEnd is the former name of [protocol.CertificateEnd].
+// CertificateEnd is the former name of [protocol.CertificateExpiry].
 //
-// Deprecated: Use [protocol.CertificateEnd].
-type CertificateEnd = protocol.CertificateEnd
+// Deprecated: Use [protocol.CertificateExpiry].
+type CertificateEnd = protocol.CertificateExpiry
 
 // MemberStatus is the former name of [protocol.MemberStatus].
 //
 // Deprecated: Use [protocol.MemberStatus].
 type MemberStatus = protocol.MemberStatus
 
-// RefusesStarting is the former name of [protocol.RefusesStarting].
+// RefusesStarting is the former name of [protocol.NotReadyStarting].
 //
-// Deprecated: Use [protocol.RefusesStarting].
-const RefusesStarting = protocol.RefusesStarting
+// Deprecated: Use [protocol.NotReadyStarting].
+const RefusesStarting = protocol.NotReadyStarting
 
-// RefusesStopping is the former name of [protocol.RefusesStopping].
+// RefusesStopping is the former name of [protocol.NotReadyStopping].
 //
-// Deprecated: Use [protocol.RefusesStopping].
-const RefusesStopping = protocol.RefusesStopping
+// Deprecated: Use [protocol.NotReadyStopping].
+const RefusesStopping = protocol.NotReadyStopping
 
-// RefusesFault is the former name of [protocol.RefusesFault].
+// RefusesFault is the former name of [protocol.NotReadyFatalError].
 //
-// Deprecated: Use [protocol.RefusesFault].
-const RefusesFault = protocol.RefusesFault
+// Deprecated: Use [protocol.NotReadyFatalError].
+const RefusesFault = protocol.NotReadyFatalError
 
-// RefusesRemoved is the former name of [protocol.RefusesRemoved].
+// RefusesRemoved is the former name of [protocol.NotReadyRemoved].
 //
-// Deprecated: Use [protocol.RefusesRemoved].
-const RefusesRemoved = protocol.RefusesRemoved
+// Deprecated: Use [protocol.NotReadyRemoved].
+const RefusesRemoved = protocol.NotReadyRemoved
 
-// RefusesNoLease is the former name of [protocol.RefusesNoLease].
+// RefusesNoLease is the former name of [protocol.NotReadyNoLease].
 //
-// Deprecated: Use [protocol.RefusesNoLease].
-const RefusesNoLease = protocol.RefusesNoLease
+// Deprecated: Use [protocol.NotReadyNoLease].
+const RefusesNoLease = protocol.NotReadyNoLease
 
-// RefusesBehind is the former name of [protocol.RefusesBehind].
+// RefusesBehind is the former name of [protocol.NotReadyBehind].
 //
-// Deprecated: Use [protocol.RefusesBehind].
-const RefusesBehind = protocol.RefusesBehind
+// Deprecated: Use [protocol.NotReadyBehind].
+const RefusesBehind = protocol.NotReadyBehind
 
-// RefusesNoRegion is the former name of [protocol.RefusesNoRegion].
+// RefusesNoRegion is the former name of [protocol.NotReadyNoRegion].
 //
-// Deprecated: Use [protocol.RefusesNoRegion].
-const RefusesNoRegion = protocol.RefusesNoRegion
+// Deprecated: Use [protocol.NotReadyNoRegion].
+const RefusesNoRegion = protocol.NotReadyNoRegion
 
-// RefusesSealed is the former name of [protocol.RefusesSealed].
+// RefusesSealed is the former name of [protocol.NotReadySealed].
 //
-// Deprecated: Use [protocol.RefusesSealed].
-const RefusesSealed = protocol.RefusesSealed
+// Deprecated: Use [protocol.NotReadySealed].
+const RefusesSealed = protocol.NotReadySealed
 
-// RefusesAPI is the former name of [protocol.RefusesAPI].
+// RefusesAPI is the former name of [protocol.NotReadyAPI].
 //
-// Deprecated: Use [protocol.RefusesAPI].
-const RefusesAPI = protocol.RefusesAPI
+// Deprecated: Use [protocol.NotReadyAPI].
+const RefusesAPI = protocol.NotReadyAPI
 
-// RefusesWaiting is the former name of [protocol.RefusesWaiting].
+// RefusesWaiting is the former name of [protocol.NotReadyWaiting].
 //
-// Deprecated: Use [protocol.RefusesWaiting].
-const RefusesWaiting = protocol.RefusesWaiting
+// Deprecated: Use [protocol.NotReadyWaiting].
+const RefusesWaiting = protocol.NotReadyWaiting
 
-// RefusesOldDisk is the former name of [protocol.RefusesOldDisk].
+// RefusesOldDisk is the former name of [protocol.NotReadyOldDisk].
 //
-// Deprecated: Use [protocol.RefusesOldDisk].
-const RefusesOldDisk = protocol.RefusesOldDisk
+// Deprecated: Use [protocol.NotReadyOldDisk].
+const RefusesOldDisk = protocol.NotReadyOldDisk
 
-// RefusesUnreachable is the former name of [protocol.RefusesUnreachable].
+// RefusesUnreachable is the former name of [protocol.NotReadyUnreachable].
 //
-// Deprecated: Use [protocol.RefusesUnreachable].
-const RefusesUnreachable = protocol.RefusesUnreachable
+// Deprecated: Use [protocol.NotReadyUnreachable].
+const RefusesUnreachable = protocol.NotReadyUnreachable
 
 // Status is the former name of [protocol.NodeStatus].
 //
 // Deprecated: Use [protocol.NodeStatus].
 type Status = protocol.NodeStatus
 
-// LeadingStatus is the former name of [protocol.LeadingStatus].
+// LeadingStatus is the former name of [protocol.LeaderStatus].
 //
-// Deprecated: Use [protocol.LeadingStatus].
-type LeadingStatus = protocol.LeadingStatus
+// Deprecated: Use [protocol.LeaderStatus].
+type LeadingStatus = protocol.LeaderStatus
 
 // DiskStatus is the former name of [protocol.DiskStatus].
 //

@@ -58,13 +58,13 @@ var (
 		"cluster: this data folder is from before the other voters joined, and would make a region of its own",
 	)
 	// ErrCopy means that another process runs with this node's id at the address that the region has for it.
-	ErrCopy = members.ErrCopy
+	ErrCopy = members.ErrDuplicateNode
 	// ErrLogTail means that the state is ahead of the Raft log, which has lost its end or belongs to another node.
 	ErrLogTail = nodeerr.ErrLogTail
 	// ErrLogGap means that entries are missing between the newest snapshot and the Raft log.
 	ErrLogGap = nodeerr.ErrLogGap
 	// ErrLogDamaged means that the Raft log on disk is corrupt.
-	ErrLogDamaged = raftlog.ErrLogDamaged
+	ErrLogDamaged = raftlog.ErrLogCorrupt
 	// ErrForeignData means that the state and the Raft log belong to different clusters, or to another region or node
 	// than the configured one.
 	ErrForeignData = keys.ErrForeign

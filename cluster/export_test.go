@@ -19,7 +19,7 @@ import (
 const ReadTries = maxReadAttempts
 
 // JobBatch is how many keys the leader's jobs process in one batch.
-const JobBatch = jobs.Batch
+const JobBatch = jobs.BatchSize
 
 // NeedLevel returns the error that a command needing the given feature level would get.
 func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
@@ -128,7 +128,7 @@ func (n *Node) IsReady(key crypto.KeyID) bool {
 }
 
 // LookAtDisk measures the free space now.
-func (n *Node) LookAtDisk() { n.disk.Look() }
+func (n *Node) LookAtDisk() { n.disk.CheckSpace() }
 
 // Forward sends commands to the leader in one call and returns the outcomes.
 func (n *Node) Forward(commands ...*storepb.Command) (outcomes []string, err error) {
@@ -198,4 +198,4 @@ func (n *Node) AddAndRemove(id, address string) error {
 }
 
 // KnowsAsRemoved reports whether the node has applied the removal of another.
-func (n *Node) KnowsAsRemoved(id string) bool { return n.members.Removed(id) }
+func (n *Node) KnowsAsRemoved(id string) bool { return n.members.IsRemoved(id) }

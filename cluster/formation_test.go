@@ -47,7 +47,7 @@ func TestFormingNodeSaysWhomItWaitsFor(t *testing.T) {
 func TestFormedRegionTurnsAStrangerAway(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
-		c := r.Stranger("n4")
+		c := r.NonMemberConfig("n4")
 		_, err := cluster.Open(within(t, 30*time.Second), c)
 		if !errors.Is(err, cluster.ErrNotMember) || !strings.Contains(err.Error(), "already formed, n4 is not a member") {
 			t.Fatalf("error %v, want ErrNotMember", err)

@@ -58,7 +58,7 @@ func TestTheLargestAnswerOfACallArrives(t *testing.T) {
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, n, regionName)
 		must(t, err)
-		must(t, clustertest.Decide(n.Propose(ctx, clustertest.Describe(key, strings.Repeat("\U0001f511", 8192)))))
+		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Describe(key, strings.Repeat("\U0001f511", 8192)))))
 		var commands []*storepb.Command
 		for range 64 {
 			c, id := clustertest.Enable(key), crypto.NewKeyID()

@@ -33,7 +33,7 @@ func toggle(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypt
 		// A node that is being stopped refuses or does not know: the same command
 		// goes to another one, so that its id decides.
 		for {
-			err := clustertest.Decide(writer.Propose(ctx, command))
+			err := clustertest.ResultError(writer.Propose(ctx, command))
 			if err == nil {
 				break
 			}

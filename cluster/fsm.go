@@ -41,7 +41,7 @@ type fsm struct {
 	onApplied func()
 	// onMembershipChange is called when the desired membership may have changed.
 	onMembershipChange func()
-	members            *members.Book
+	members            *members.PeerList
 	backups            *nodebackup.Service
 
 	ctx  context.Context // done when the node closes
@@ -127,12 +127,12 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	m.advance(index)
 	first := logs[0].Index
 	// The list of destroyed keys in the backup directory must follow these changes.
-	listIsOutdated := slices.ContainsFunc(results, store.ChangesWithdrawals) ||
+	listIsOutdated := slices.ContainsFunc(results, store.ChangesKeyRevocations) ||
 		slices.ContainsFunc(logs, nodebackup.ChangesInventory) ||
-		m.store.ChangedAccess(first) ||
+		m.store.AccessChangedSince(first) ||
 		m.members.Index() >= first
 	if listIsOutdated {
-		m.backups.Scheduler.Withdrawn()
+		m.backups.Scheduler.NotifyRevocation()
 	}
 	if !regionWasKnown && m.regionKnown {
 		m.invalidateKeys()
@@ -143,7 +143,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 // updateMembers passes the membership changes of a batch to the member store. The desired membership goes first,
 // because it has the address of a new member.
 func (m *fsm) updateMembers(entries []store.Entry, regionWasUnknown bool) error {
-	if index := m.store.RosterChanged(); regionWasUnknown || index >= entries[0].Index {
+	if index := m.store.MembershipChangeIndex(); regionWasUnknown || index >= entries[0].Index {
 		if err := datadir.LoadDesiredMembers(m.members, m.store); err != nil {
 			return err
 		}

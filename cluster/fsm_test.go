@@ -37,7 +37,7 @@ func newTestFSM(t *testing.T, s *store.Store, fail func(error)) *fsm {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	book, err := members.OpenBook(id.Stable, nil, boottime.Now)
+	book, err := members.OpenPeerList(id.Stable, nil, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestSnapshotOfALaterBuildStopsTheMachine(t *testing.T) {
 	if err := sn.Persist(&sink); err != nil {
 		t.Fatal(err)
 	}
-	later, err := storetest.Later(sink.Bytes(), t.TempDir())
+	later, err := storetest.NewerFormatSnapshot(sink.Bytes(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,12 +43,12 @@ func TestTermOpensWithAllThatWasAcknowledged(t *testing.T) {
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
 		must(t, err)
-		must(t, clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Describe(key, "before"))))
+		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, "before"))))
 		heir := r.Follower()
 		n := r.Node(heir)
 		release := n.HangApply()
 		defer release()
-		must(t, clustertest.Decide(r.Node(r.Leader()).Propose(ctx, clustertest.Describe(key, "acknowledged"))))
+		must(t, clustertest.ResultError(r.Node(r.Leader()).Propose(ctx, clustertest.Describe(key, "acknowledged"))))
 		for n.Status().Role != "leader" {
 			if leader := r.Leader(); leader != heir {
 				_ = r.Node(leader).HandTo(n)

@@ -178,7 +178,7 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 	for {
 		select {
 		case <-ticker.C:
-		case <-n.keys.Opened(): // work that needs the keyring, such as the first transport key, was postponed
+		case <-n.keys.Unsealed(): // work that needs the keyring, such as the first transport key, was postponed
 		case <-t.ctx.Done():
 			return
 		}
@@ -186,25 +186,25 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 		if !n.disk.Low() {
 			logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
 		}
-		logError("work that is due was not finished", due.Do(t.clocks.AgreedTime()))
+		logError("work that is due was not finished", due.RunDue(t.clocks.AgreedTime()))
 	}
 }
 
 func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
-		Region:      n.cfg.Region,
-		KeyVersions: n.cfg.KeyVersions,
-		KeyLimit:    n.cfg.Keys,
-		Hold:        n.cfg.Timing.Hold,
-		BootTime:    n.cfg.BootTime,
-		Logger:      n.log,
-		Metrics:     n.metrics.jobs,
-		Store:       n.store,
-		Keys:        n.Material,
-		Propose:     n.Propose,
-		DiskLow:     n.disk.Low,
-		Released:    func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
+		Region:       n.cfg.Region,
+		KeyVersions:  n.cfg.KeyVersions,
+		KeyLimit:     n.cfg.Keys,
+		WriteTimeout: n.cfg.Timing.Hold,
+		BootTime:     n.cfg.BootTime,
+		Logger:       n.log,
+		Metrics:      n.metrics.jobs,
+		Store:        n.store,
+		Keys:         n.Material,
+		Propose:      n.Propose,
+		DiskLow:      n.disk.Low,
+		WaitReleased: func(ctx context.Context, index uint64) error { return l.awaitRelease(ctx, t.number, index) },
 	})
 }
 

@@ -51,7 +51,7 @@ func newLeases(n *Node) (*leases, error) {
 // not check that the grant is still valid: isFresh does that, and one clock reading per read is enough. A retry waits
 // for a valid grant, for at most Timing.LeaseWait, so that a partitioned node fails and its client tries another node.
 func (l *leases) admit(ctx context.Context, again bool) error {
-	if !again && l.layer.Promising(l.node.fsm.applied.Load()) {
+	if !again && l.layer.CoversView(l.node.fsm.applied.Load()) {
 		return nil
 	}
 	return l.await(ctx)
@@ -71,7 +71,7 @@ func (l *leases) await(ctx context.Context) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
-		floor, ok := l.layer.Floor()
+		floor, ok := l.layer.MinView()
 		if ok && n.fsm.applied.Wait(ctx, floor) == nil {
 			if l.layer.Live() {
 				return nil
@@ -84,7 +84,7 @@ func (l *leases) await(ctx context.Context) error {
 				return err
 			}
 			n.metrics.readsWithoutLease.Inc()
-			err := fmt.Errorf("%w: %s", ErrUnavailable, noLeaseReason(l.layer.Until(), n.cfg.BootTime()))
+			err := fmt.Errorf("%w: %s", ErrUnavailable, noLeaseReason(l.layer.Expiry(), n.cfg.BootTime()))
 			if errCaller := caller.Err(); errCaller != nil {
 				err = fmt.Errorf("%w: %w", err, errCaller)
 			}
@@ -167,7 +167,7 @@ func (l *leases) renew(ctx context.Context) {
 		if err != nil || !g.Granted {
 			return
 		}
-		n.gate.Load().Applied(leader.ID, g.MinView)
+		n.gate.Load().RecordApplied(leader.ID, g.MinView)
 		l.layer.OnGrant(lease.Grant{
 			Term: g.Term, Sent: lease.Instant(g.Sent), Name: lease.Name{Start: g.Start, Seq: g.Seq},
 			MinView: g.MinView, Length: time.Duration(g.Length),
@@ -302,5 +302,5 @@ func (s leaseEnv) Latest() lease.Members {
 	// The log knows the index of any configuration that is newer than the state. After a start or a snapshot, the
 	// configuration in the state is the latest.
 	applied, _ := s.n.members.Applied()
-	return members.BySuffrage(s.n.raft.Servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
+	return members.SplitBySuffrage(s.n.raft.Servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
 }

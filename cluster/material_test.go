@@ -69,7 +69,7 @@ func TestDeletedMaterialLeavesMemory(t *testing.T) {
 		for i := range r.Len() {
 			must(t, openOn(ctx, r.Node(i), key, s))
 		}
-		must(t, clustertest.Decide(r.Node(1).Propose(ctx, clustertest.DeleteMaterial(key))))
+		must(t, clustertest.ResultError(r.Node(1).Propose(ctx, clustertest.DeleteMaterial(key))))
 		for i := range r.Len() {
 			if err := openOn(ctx, r.Node(i), key, s); !errors.Is(err, store.ErrVersionNotFound) {
 				t.Errorf("node %d opens under deleted material: %v", i, err)
@@ -147,7 +147,7 @@ func TestMaterialBesidesVersions(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		n := r.Node(0)
 		waitFor(t, func() bool { return !n.Status().Sealed })
-		place := crypto.MaterialOf(regionName, crypto.NewKeyID(), crypto.NewVersionID(), crypto.AlgorithmXSM4GCM)
+		place := crypto.MaterialBinding(regionName, crypto.NewKeyID(), crypto.NewVersionID(), crypto.AlgorithmXSM4GCM)
 		material := crypto.NewMaterial(place.Algorithm)
 		wrapped, err := n.Wrap(place, material)
 		must(t, err)

@@ -136,10 +136,10 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 			if !n.life.Running.Load() {
 				return 0
 			}
-			return max(0, (n.leases.layer.Until() - n.cfg.BootTime()).Seconds())
+			return max(0, (n.leases.layer.Expiry() - n.cfg.BootTime()).Seconds())
 		},
 	)
-	ofGate := func(value func(*members.Gate) int64) func() float64 {
+	ofGate := func(value func(*members.Admitter) int64) func() float64 {
 		return func() float64 {
 			if gate := n.gate.Load(); gate != nil {
 				return float64(value(gate))
@@ -150,17 +150,17 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 	gauge(
 		"meridian_cluster_rolled_back_timestamp_seconds",
 		"When this process was let in with a disk that had gone back to an earlier state; 0: it was not.",
-		ofGate((*members.Gate).RolledBack),
+		ofGate((*members.Admitter).RolledBackAt),
 	)
 	gauge(
 		"meridian_cluster_copies",
 		"Members of which this node has turned a second process away in the last ten minutes.",
-		ofGate((*members.Gate).Copies),
+		ofGate((*members.Admitter).DuplicateCount),
 	)
 	gauge(
 		"meridian_cluster_foreign_nodes",
 		"Nodes that have lately greeted or answered with the data of another region of the same name.",
-		ofGate((*members.Gate).Foreigners),
+		ofGate((*members.Admitter).ForeignNodeCount),
 	)
 	gauge("meridian_cluster_key_versions", "Key versions of the region.", func() float64 {
 		if !n.life.Running.Load() {
@@ -183,7 +183,7 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 		return float64(n.writer.pending.Load())
 	})
 	gauge("meridian_cluster_disk_free_bytes", "Free bytes on the volume of the data folder.", func() float64 {
-		left, _ := n.disk.Room()
+		left, _ := n.disk.FreeSpace()
 		return float64(left)
 	})
 	promauto.With(m.registry).NewGaugeFunc(prometheus.GaugeOpts{
@@ -194,7 +194,7 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 		if !n.life.Running.Load() {
 			return 0
 		}
-		return float64(n.transport.CertificateEnd().Unix())
+		return float64(n.transport.CertificateExpiry().Unix())
 	})
 	gauge(
 		"meridian_cluster_disk_low",
@@ -269,5 +269,5 @@ func (m *nodeMetrics) setClockAlarm(on bool) { m.clockAlarmGauge.Set(metrics.Boo
 // resetLeaderMetrics clears the metrics that only a leader reports, so that alerts follow the next leader.
 func (m *nodeMetrics) resetLeaderMetrics() {
 	m.setClockAlarm(false)
-	m.jobs.NotLeading()
+	m.jobs.ResetLeaderGauges()
 }

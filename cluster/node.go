@@ -46,21 +46,21 @@ type Node struct {
 	metrics    *nodeMetrics
 	status     statusReporter
 	events     events.Log
-	keys       *keys.Keeper
+	keys       *keys.Unsealer
 
 	// The data directory and its contents.
-	disk       *disk.Folder
+	disk       *disk.Dir
 	data       *datadir.Dir
 	raftLog    *raftlog.Log
 	endAtStart protocol.LogPosition // the end of the Raft log when it was opened
 	identity   *datadir.Identity
-	members    *members.Book
+	members    *members.PeerList
 	store      *store.Store
 
 	// Connections to the other nodes.
 	transport *transport.Transport
 	peers     *peers.Clients
-	gate      atomic.Pointer[members.Gate] // atomic because metrics may be scraped before it is set
+	gate      atomic.Pointer[members.Admitter] // atomic because metrics may be scraped before it is set
 
 	// Consensus, writes and reads.
 	raft        *raftnode.Replica
@@ -103,7 +103,7 @@ func (n *Node) fail(reason error) {
 	n.log.Error("the node stops", "error", reason)
 	n.releaseLease()
 	if marker := markerFor(reason); marker != "" {
-		if err := n.disk.MarkInTime(marker); err != nil {
+		if err := n.disk.CreateMarkerWithTimeout(marker); err != nil {
 			n.log.Error("what is wrong with the state could not be noted", "error", err)
 		}
 	}
@@ -116,7 +116,7 @@ func markerFor(reason error) string {
 	switch {
 	case errors.Is(reason, ErrDiffers):
 		return datadir.DiffersMarker
-	case errors.Is(reason, store.ErrDamaged):
+	case errors.Is(reason, store.ErrCorrupt):
 		return datadir.CorruptMarker
 	case errors.Is(reason, errPanic), errors.Is(reason, errApply) && !errors.Is(reason, store.ErrUnknownCommand):
 		return datadir.SuspectMarker
@@ -135,7 +135,7 @@ func (n *Node) releaseLease() {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseLeaseTimeout)
 	defer cancel()
 	// A call that panicked may hold the lease's lock forever, so the wait is bounded from outside.
-	_ = wait.InTime(ctx, func() error {
+	_ = wait.Await(ctx, func() error {
 		n.leases.leave(ctx)
 		return nil
 	})

@@ -22,7 +22,7 @@ func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) er
 }
 
 // Joined prepares this host for the first start of a node that a member has admitted with the given response.
-func Joined(cfg Config, response *join.Answer) error {
+func Joined(cfg Config, response *join.Response) error {
 	cfg.setDefaults()
 	return provision.Join(cfg.hostConfig(), response)
 }

@@ -98,7 +98,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.formation.Form(ctx); err != nil {
 		return err
 	}
-	if err := n.gate.Load().Enter(ctx, func(why string) { n.life.SetPhase("waiting: " + why) }); err != nil {
+	if err := n.gate.Load().WaitForAdmission(ctx, func(why string) { n.life.SetPhase("waiting: " + why) }); err != nil {
 		return err
 	}
 	n.life.SetPhase("")
@@ -111,25 +111,25 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.gate.Load().RolledBack() != 0 {
+	if n.gate.Load().RolledBackAt() != 0 {
 		n.events.Record(events.Event{Action: events.ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
 	}
 	n.events.RecordPending(n.cfg.DataDir)
 	if err := n.startRaft(); err != nil {
 		return err
 	}
-	n.keys.Look()
+	n.keys.CheckRegion()
 	if err := n.data.CheckAfterCrash(n.cfg.Timing.CheckDelay); err != nil {
 		return err
 	}
 	n.goOrFail(n.keys.Run)
-	n.goOrFail(n.gate.Load().Stay)
+	n.goOrFail(n.gate.Load().Maintain)
 	n.life.Go(n.formation.EnsureRegistered)
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)
 	n.life.Go(n.stateCheck.Run)
 	n.life.Go(func() { n.backups.service.Scheduler.Run(n.life.Ctx) })
-	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().Foreigner) })
+	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().ReportForeignNode) })
 	n.life.Go(n.data.MaintainMembersFile)
 	return nil
 }
@@ -182,9 +182,9 @@ func (n *Node) openTransport() error {
 	cfg := n.cfg.dialer().TransportConfig(n.members)
 	cfg.Logger = n.limitedLog
 	cfg.Join = func(ctx context.Context, conn *tls.Conn) error { return n.joins.Serve(ctx, conn) }
-	cfg.PeerID = n.members.At
+	cfg.PeerID = n.members.FindByRaftAddress
 	// Any node that was not removed may connect, because a follower that lags behind may not know its leader yet.
-	cfg.Member = func(id string) bool { return !n.members.Removed(id) }
+	cfg.Member = func(id string) bool { return !n.members.IsRemoved(id) }
 	policy := &peers.Policy{
 		NodeID:     n.cfg.NodeID,
 		Region:     n.cfg.Region,
@@ -200,8 +200,8 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return err
 	}
-	n.members.Gone = n.transport.Disconnect
-	n.members.Barred = n.transport.Expel
+	n.members.OnAddressInvalid = n.transport.Disconnect
+	n.members.OnRemoved = n.transport.Expel
 	n.gate.Store(newGate(n))
 	n.wireParts()
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &rpcServer{node: n})
@@ -240,7 +240,7 @@ func (n *Node) startRaft() error {
 
 	n.raft.Net = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.transport.Raft(),
-		MaxPool: raftnet.KeptStreams,
+		MaxPool: raftnet.MaxIdleStreams,
 		Timeout: 10 * time.Second,
 		// Pipelining is off: a follower that rejects a pipelined request can stall its replication permanently while
 		// heartbeats look healthy.
@@ -259,9 +259,9 @@ func (n *Node) startRaft() error {
 		Applied: func() (protocol.LogPosition, uint64) {
 			return n.raft.LastApplied(n.store, logs), n.raft.CurrentTerm()
 		},
-		Member: n.members.Has,
-		Judge:  n.clockGuard.CheckEntries,
-		Voters: func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
+		IsMember: n.members.Has,
+		Validate: n.clockGuard.CheckEntries,
+		Voters:   func() ([]raft.ServerID, uint64) { return raftnode.Voters(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term

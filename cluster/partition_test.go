@@ -26,7 +26,7 @@ func TestCutOffLeader(t *testing.T) {
 			}
 			r.Cut(leader)
 			started := time.Now()
-			if err := clustertest.Decide(r.Node(follower).Propose(ctx, command)); err != nil {
+			if err := clustertest.ResultError(r.Node(follower).Propose(ctx, command)); err != nil {
 				t.Fatalf("write while the leader hangs: %v", err)
 			}
 			t.Logf("write took %v", time.Since(started).Round(time.Millisecond))
@@ -36,7 +36,7 @@ func TestCutOffLeader(t *testing.T) {
 			if state, err := stateOf(ctx, r, leader, key); !errors.Is(err, cluster.ErrUnavailable) {
 				t.Fatalf("the cut-off leader answers %v, %v; the truth is %v, before it was %v", state, err, after, before)
 			}
-			r.Mend(leader)
+			r.Reconnect(leader)
 			if state, err := stateOf(ctx, r, leader, key); err != nil || state != after {
 				t.Fatalf("back on the network: %v, %v", state, err)
 			}
@@ -53,21 +53,21 @@ func TestUnheardLeader(t *testing.T) {
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
 		must(t, err)
 		leader, follower := r.Leader(), r.Follower()
-		r.Deafen(leader)
+		r.BlockInbound(leader)
 		waitFor(t, func() bool { return r.Node(leader).Status().Role != "leader" })
 		waitFor(t, func() bool { state, err := stateOf(ctx, r, follower, key); return err == nil && state == store.Enabled })
-		must(t, clustertest.Decide(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
+		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		usual := r.Node(follower).Timeouts()
 		if late := r.Node(leader).Timeouts(); late != 10*usual {
 			t.Errorf("it campaigns after %v, the others after %v", late, usual)
 		}
 		// Once it can be reached it may lead again, by the usual times.
-		r.Mend(leader)
+		r.Reconnect(leader)
 		waitFor(t, func() bool {
 			_ = r.Node(r.Leader()).HandTo(r.Node(leader)) // it has to catch up first
 			return r.Node(leader).Status().Role == "leader" && r.Node(leader).Timeouts() == usual
 		})
-		must(t, clustertest.Settle(ctx, r.Node(follower), clustertest.Enable(key)))
+		must(t, clustertest.ProposeWithRetry(ctx, r.Node(follower), clustertest.Enable(key)))
 	})
 }
 
@@ -84,14 +84,14 @@ func TestWriteWhoseAnswerIsLost(t *testing.T) {
 			node := r.Node(follower)
 			done := make(chan error, 1)
 			command := createAlias("alias/lost", key)
-			go func() { done <- clustertest.Decide(node.Propose(ctx, command)) }()
+			go func() { done <- clustertest.ResultError(node.Propose(ctx, command)) }()
 			// The leader dies at each message of the write in turn, from before the call to after the response.
 			time.Sleep(time.Duration(delay) * clustertest.Latency)
 			r.Kill(leader)
 			if err := <-done; err != nil {
 				t.Fatalf("outcome not definite: %v", err)
 			}
-			must(t, clustertest.Decide(node.Propose(ctx, deleteAlias("alias/lost"))))
+			must(t, clustertest.ResultError(node.Propose(ctx, deleteAlias("alias/lost"))))
 			must(t, r.Start(leader))
 			r.WaitReady()
 		}

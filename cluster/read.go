@@ -64,7 +64,7 @@ type freshness interface {
 type leaseNoWait struct{ *leases }
 
 func (l leaseNoWait) admit(context.Context, bool) error {
-	if !l.layer.Promising(l.node.fsm.applied.Load()) {
+	if !l.layer.CoversView(l.node.fsm.applied.Load()) {
 		return ErrUnavailable
 	}
 	return nil
@@ -125,7 +125,7 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 			return r.handleStoreError(err)
 		}
 		index := view.Index()
-		if err = runAndClose(view, f); errors.Is(err, store.ErrDamaged) {
+		if err = runAndClose(view, f); errors.Is(err, store.ErrCorrupt) {
 			return r.handleStoreError(err)
 		}
 		if fresh.isFresh(index) {

@@ -32,7 +32,7 @@ func TestLinearizableReadsNeverFallBehindEachOther(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Describe(key, "0"))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, "0"))); err != nil {
 			t.Fatal(err)
 		}
 		const writes = 100
@@ -69,7 +69,7 @@ func TestLinearizableReadsNeverFallBehindEachOther(t *testing.T) {
 			command := clustertest.Describe(key, strconv.FormatInt(n, 10))
 			err := errors.New("not yet")
 			for err != nil && ctx.Err() == nil {
-				err = clustertest.Decide(r.Node(int(n)%r.Len()).Propose(ctx, command)) // again with its id
+				err = clustertest.ResultError(r.Node(int(n)%r.Len()).Propose(ctx, command)) // again with its id
 			}
 			if err != nil {
 				t.Error(err)
@@ -247,14 +247,14 @@ func TestNodeWithoutALeaseReadsStaleAndFailsAtOnce(t *testing.T) {
 		}
 		readsAtOnce(store.Enabled)
 		r.Cut(away)
-		must(t, clustertest.Settle(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
+		must(t, clustertest.ProposeWithRetry(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
 		if state, err := read(cluster.ReadOptions{AtOnce: true}); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("at once: %v, %v", state, err)
 		}
 		if state, err := read(cluster.ReadOptions{Stale: true}); err != nil || state != store.Enabled {
 			t.Errorf("stale: %v, %v", state, err)
 		}
-		r.Mend(away)
+		r.Reconnect(away)
 		readsAtOnce(store.Disabled)
 	})
 }

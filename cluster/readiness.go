@@ -45,19 +45,19 @@ func (n *Node) Ready(ctx context.Context) error {
 // balancer time to stop using it.
 func (n *Node) isLeaving() bool {
 	id := n.cfg.NodeID
-	if n.members.Votes(id) {
+	if n.members.IsVoter(id) {
 		return false
 	}
 	// if the state is unreadable, reads fail anyway
-	desired, err := store.FromView(n.store, (*store.View).Roster)
-	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: desired}).Role(id) == roster.Leaving
+	desired, err := store.FromView(n.store, (*store.View).DesiredMembership)
+	return n.members.IsRemoved(id) || err == nil && (&roster.Region{Roster: desired}).Role(id) == roster.Leaving
 }
 
 // admissionBlocker returns why the other members do not admit this node, or nil if no reason is known.
-func (r statusReporter) admissionBlocker() *members.Obstacle {
+func (r statusReporter) admissionBlocker() *members.NotReady {
 	n := r.node
 	if gate := n.gate.Load(); gate != nil {
-		return gate.Obstacle()
+		return gate.NotReady()
 	}
 	return nil
 }
@@ -68,15 +68,15 @@ func (r statusReporter) notReadyReasons() []string {
 	blocker := r.admissionBlocker()
 	switch {
 	case n.life.Failed():
-		return []string{protocol.RefusesFault}
+		return []string{protocol.NotReadyFatalError}
 	case n.life.Stopping.Load():
-		return []string{protocol.RefusesStopping}
+		return []string{protocol.NotReadyStopping}
 	case !n.life.Running.Load() && blocker != nil:
-		return []string{blocker.Reason, protocol.RefusesStarting}
+		return []string{blocker.Reason, protocol.NotReadyStarting}
 	case !n.life.Running.Load():
-		return []string{protocol.RefusesStarting}
+		return []string{protocol.NotReadyStarting}
 	case n.isLeaving():
-		return []string{protocol.RefusesRemoved}
+		return []string{protocol.NotReadyRemoved}
 	}
 	why := []string{}
 	note := func(reason string, applies bool) {
@@ -84,16 +84,16 @@ func (r statusReporter) notReadyReasons() []string {
 			why = append(why, reason)
 		}
 	}
-	floor, live := n.leases.layer.Floor()
+	floor, live := n.leases.layer.MinView()
 	if blocker != nil {
 		note(blocker.Reason, !live)
 	}
-	note(protocol.RefusesNoLease, !live)
-	note(protocol.RefusesBehind, live && floor > n.Applied())
+	note(protocol.NotReadyNoLease, !live)
+	note(protocol.NotReadyBehind, live && floor > n.Applied())
 	_, formed, err := n.store.Region()
-	note(protocol.RefusesNoRegion, !formed && err == nil)
-	note(protocol.RefusesSealed, n.Sealed())
-	note(protocol.RefusesAPI, n.cfg.API() != nil)
+	note(protocol.NotReadyNoRegion, !formed && err == nil)
+	note(protocol.NotReadySealed, n.Sealed())
+	note(protocol.NotReadyAPI, n.cfg.API() != nil)
 	return why
 }
 
@@ -114,18 +114,18 @@ func (r statusReporter) Collect(to chan<- prometheus.Metric) {
 	why := r.notReadyReasons()
 	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, metrics.Bool(len(why) == 0))
 	for _, reason := range []string{
-		protocol.RefusesStarting,
-		protocol.RefusesStopping,
-		protocol.RefusesFault,
-		protocol.RefusesRemoved,
-		protocol.RefusesNoLease,
-		protocol.RefusesBehind,
-		protocol.RefusesNoRegion,
-		protocol.RefusesSealed,
-		protocol.RefusesAPI,
-		protocol.RefusesWaiting,
-		protocol.RefusesOldDisk,
-		protocol.RefusesUnreachable,
+		protocol.NotReadyStarting,
+		protocol.NotReadyStopping,
+		protocol.NotReadyFatalError,
+		protocol.NotReadyRemoved,
+		protocol.NotReadyNoLease,
+		protocol.NotReadyBehind,
+		protocol.NotReadyNoRegion,
+		protocol.NotReadySealed,
+		protocol.NotReadyAPI,
+		protocol.NotReadyWaiting,
+		protocol.NotReadyOldDisk,
+		protocol.NotReadyUnreachable,
 	} {
 		to <- prometheus.MustNewConstMetric(
 			notReadyDesc, prometheus.GaugeValue, metrics.Bool(slices.Contains(why, reason)), reason,

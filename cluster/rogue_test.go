@@ -25,7 +25,7 @@ func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 		victim := r.Follower()
 		before := r.Node(victim).Status()
 		const rogue = "retired-9"
-		c := r.Stranger(rogue).Transport
+		c := r.NonMemberConfig(rogue).Transport
 		c.Region, c.NodeID = regionName, rogue
 		tr, err := transport.Open(c)
 		must(t, err)
@@ -83,7 +83,7 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 		listed.Store(true)
 		must(t, r.Start(victim))
 		r.WaitReady()
-		c := r.Stranger(rogue).Transport
+		c := r.NonMemberConfig(rogue).Transport
 		c.Region, c.NodeID = regionName, rogue
 		tr, err := transport.Open(c)
 		must(t, err)

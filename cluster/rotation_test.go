@@ -186,12 +186,12 @@ func addVersion(ctx context.Context, n *cluster.Node, key crypto.KeyID) (crypto.
 	if err != nil {
 		return primary, err
 	}
-	place := crypto.MaterialOf(regionName, key, crypto.NewVersionID(), crypto.AlgorithmXAES256GCM)
+	place := crypto.MaterialBinding(regionName, key, crypto.NewVersionID(), crypto.AlgorithmXAES256GCM)
 	wrapped, err := clustertest.NewVersion(n, place)
 	if err != nil {
 		return primary, err
 	}
-	return place.VersionID, clustertest.Decide(n.Propose(ctx, keys.AddVersion(&store.Key{PrimaryVersion: primary}, keys.NewVersion{Place: place, Wrapped: wrapped})))
+	return place.VersionID, clustertest.ResultError(n.Propose(ctx, keys.AddVersion(&store.Key{PrimaryVersion: primary}, keys.NewVersion{Place: place, Wrapped: wrapped})))
 }
 
 // A node that added a version and never came back leaves it to the leader, who
@@ -212,7 +212,7 @@ func TestLeaderFinishesARotation(t *testing.T) {
 		must(t, err)
 		other, err := addVersion(ctx, r.Node(r.Follower()), disabled)
 		must(t, err)
-		must(t, clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Disable(disabled))))
+		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(disabled))))
 		for i := range r.Len() {
 			waitFor(t, func() bool {
 				now, err := primaryOn(ctx, r.Node(i), key)

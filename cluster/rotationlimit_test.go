@@ -62,7 +62,7 @@ func TestRotationStopsAtTheLimitOfVersions(t *testing.T) {
 			if versions == 1 {
 				continue
 			}
-			must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+			must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 				ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 			}})))
 			break

@@ -60,7 +60,7 @@ func (s *rpcServer) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clus
 	if !s.node.identity.IsFormed() {
 		return nil, nodeerr.ErrNotRunning
 	}
-	return s.node.gate.Load().Answer(ctx, transport.Sender(ctx), r)
+	return s.node.gate.Load().HandleHandshake(ctx, transport.Sender(ctx), r)
 }
 
 // Identify reports which process of this node listens here.
@@ -121,7 +121,7 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 		}
 	}
 	n.writer.disks.Record(sender, r.DiskLow, n.cfg.BootTime())
-	n.gate.Load().Applied(sender, r.Applied)
+	n.gate.Load().RecordApplied(sender, r.Applied)
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
 		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,
 		Echo: lease.Echo{Term: r.EchoTerm, Sent: lease.Instant(r.EchoSent)}, Age: time.Duration(r.Age),

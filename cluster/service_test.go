@@ -136,7 +136,7 @@ func TestDueKeysAreDestroyedWhenClocksAgree(t *testing.T) {
 		ctx := within(t, time.Minute)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
 		must(t, err)
-		must(t, clustertest.Decide(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
+		must(t, clustertest.ResultError(r.Node(1).Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 		}})))
 		const jump = int64(8 * 24 * time.Hour)
@@ -166,9 +166,9 @@ func TestDueRotationMakesANewPrimaryVersion(t *testing.T) {
 		ctx := within(t, time.Minute)
 		n := r.Node(0)
 		id, version := crypto.NewKeyID(), crypto.NewVersionID()
-		wrapped, err := n.Wrap(crypto.MaterialOf(regionName, id, version, crypto.AlgorithmXAES256GCM), crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
+		wrapped, err := n.Wrap(crypto.MaterialBinding(regionName, id, version, crypto.AlgorithmXAES256GCM), crypto.NewMaterial(crypto.AlgorithmXAES256GCM))
 		must(t, err)
-		must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+		must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 			KeyId: id[:], VersionId: version[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: wrapped, Creator: clustertest.Account,
 			RotationIntervalMs: (7 * 24 * time.Hour).Milliseconds(),
 		}}})))
@@ -256,7 +256,7 @@ func TestOrderlyStopHandsLeadershipOver(t *testing.T) {
 			return id != "" && id != r.Config(leader).NodeID
 		})
 		started := time.Now()
-		must(t, clustertest.Decide(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
+		must(t, clustertest.ResultError(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
 		if took := time.Since(started); took > 2*time.Second {
 			t.Errorf("write after the hand-over took %v", took)
 		}
@@ -363,10 +363,10 @@ func TestMaterialLeavesMemoryWithItsKey(t *testing.T) {
 			}
 		}
 		use()
-		must(t, clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Disable(key))))
+		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(key))))
 		gone()
 		use()
-		must(t, clustertest.Decide(r.Node(0).Propose(ctx, schedule(key))))
+		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
 		gone()
 		use()
 		clock.offset.Store(int64(8 * 24 * time.Hour))

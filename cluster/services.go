@@ -16,7 +16,7 @@ type Backups struct{ service *nodebackup.Service }
 func (n *Node) Backups() *Backups { return n.backups }
 
 // Schedule replaces the schedule of automatic backups.
-func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.Set(s) }
+func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.SetSchedule(s) }
 
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
@@ -50,14 +50,14 @@ func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byt
 }
 
 // Process returns the sequence number of this process among all that have run on the data directory.
-func (n *Node) Process() uint64 { return n.gate.Load().Start() }
+func (n *Node) Process() uint64 { return n.gate.Load().StartCount() }
 
 // FirstStart reports whether this is the first process that can have served requests from the data directory.
 func (n *Node) FirstStart() bool { return !n.identity.StartedBefore }
 
 // Restored returns when the region was last restored or recovered, or the zero time if it never was.
-func (n *Node) Restored() time.Time { return n.members.Restored() }
+func (n *Node) Restored() time.Time { return n.members.RestoredAt() }
 
 // TryRootKey checks that the current root key, which may have been replaced, unwraps the region's keyring. A failure
 // does not affect a node that is already unsealed.
-func (n *Node) TryRootKey() error { return n.keys.Try(n.life.Ctx) }
+func (n *Node) TryRootKey() error { return n.keys.TryRootKey(n.life.Ctx) }

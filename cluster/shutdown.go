@@ -24,7 +24,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	clean := !n.life.Failed()
 	err := n.close()
 	if err == nil && clean {
-		err = n.disk.Unmark(datadir.RunningMarker)
+		err = n.disk.RemoveMarker(datadir.RunningMarker)
 	}
 	return err
 }

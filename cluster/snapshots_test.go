@@ -97,7 +97,7 @@ func TestSnapshotsOfNodeAndLeaderMeet(t *testing.T) {
 		r.Cut(i)
 		r.write(80)
 		meeting.Store(int32(i))
-		r.Mend(i)
+		r.Reconnect(i)
 		ctx := within(t, 30*time.Second)
 		select {
 		case err := <-asked:

@@ -27,7 +27,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		Role:         "forming",
 		Started:      n.started,
 		Sealed:       n.Sealed(),
-		SealError:    n.keys.Why(),
+		SealError:    n.keys.SealedReason(),
 		Healthy:      true,
 		Lease:        n.cfg.Timing.Lease,
 		Hold:         n.cfg.Timing.Hold,
@@ -38,7 +38,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		Address:      n.members.AddressOf(n.cfg.NodeID),
 		Certificates: n.certificates.Status(),
 		Disk:         n.status.diskStatus(),
-		Strays:       n.gate.Load().Strays(),
+		Strays:       n.gate.Load().RejectedNodes(),
 		DataEpoch:    datadir.DataEpoch(n.members),
 		LogEnd:       n.status.logEnd(),
 		Backups:      n.backups.service.Scheduler.Status(),
@@ -47,7 +47,7 @@ func (n *Node) Status() protocol.NodeStatus {
 	if o := n.status.admissionBlocker(); o != nil {
 		s.Obstacle = o.Text
 	}
-	if slices.Contains(s.Refuses, protocol.RefusesAPI) {
+	if slices.Contains(s.Refuses, protocol.NotReadyAPI) {
 		if err := n.cfg.API(); err != nil {
 			s.APIError = err.Error()
 		}
@@ -104,19 +104,19 @@ func (r statusReporter) logEnd() protocol.LogPosition {
 
 func (r statusReporter) diskStatus() protocol.DiskStatus {
 	n := r.node
-	left, lowWater := n.disk.Room()
+	left, lowWater := n.disk.FreeSpace()
 	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
 }
 
 // leadingStatus reports whether this leader accepts writes, using the same conditions as a write: an open term and
 // enough disk space.
-func (r statusReporter) leadingStatus() *protocol.LeadingStatus {
+func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
 	t := n.leadership.current()
 	if t == nil {
-		return &protocol.LeadingStatus{}
+		return &protocol.LeaderStatus{}
 	}
-	return &protocol.LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
+	return &protocol.LeaderStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
 }
 
 // raftStatus fills in the fields of s that need a running Raft.
@@ -150,7 +150,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 			s.LastContact = time.Since(contact).Round(time.Millisecond).String()
 		}
 	}
-	s.Peers = n.members.Located(members.Of(n.raft.Servers()))
+	s.Peers = n.members.WithCurrentAddresses(members.PeersOf(n.raft.Servers()))
 }
 
 // Members asks all members of the region for their status concurrently, and waits at most two seconds. A member that
@@ -162,7 +162,7 @@ func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	var known []protocol.Peer
 	switch {
 	case n.life.Running.Load():
-		known = n.members.Located(members.Of(n.raft.Servers()))
+		known = n.members.WithCurrentAddresses(members.PeersOf(n.raft.Servers()))
 	case n.identity.IsFormed():
 		known = n.members.All()
 	}

@@ -19,11 +19,11 @@ func addBadVersion(ctx context.Context, t *testing.T, n *cluster.Node, key crypt
 	t.Helper()
 	primary, err := primaryOn(ctx, n, key)
 	must(t, err)
-	place := crypto.MaterialOf(regionName, key, crypto.NewVersionID(), crypto.AlgorithmXAES256GCM)
+	place := crypto.MaterialBinding(regionName, key, crypto.NewVersionID(), crypto.AlgorithmXAES256GCM)
 	wrapped, err := clustertest.NewVersion(n, place)
 	must(t, err)
 	wrapped[len(wrapped)-1] ^= 1
-	must(t, clustertest.Decide(n.Propose(ctx, keys.AddVersion(&store.Key{PrimaryVersion: primary}, keys.NewVersion{Place: place, Wrapped: wrapped}))))
+	must(t, clustertest.ResultError(n.Propose(ctx, keys.AddVersion(&store.Key{PrimaryVersion: primary}, keys.NewVersion{Place: place, Wrapped: wrapped}))))
 	return place.VersionID
 }
 
@@ -46,7 +46,7 @@ func TestBadMaterialIsReplaced(t *testing.T) {
 		}
 		used, disabled := keys[0], keys[1]
 		bad, badOfDisabled := addBadVersion(ctx, t, n, used), addBadVersion(ctx, t, n, disabled)
-		must(t, clustertest.Decide(n.Propose(ctx, clustertest.Disable(disabled))))
+		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Disable(disabled))))
 		waitFor(t, func() bool { return gather(t, registry)["meridian_cluster_versions_waiting"] == 2 })
 		if now, err := primaryOn(ctx, n, used); err != nil || now != primaries[0] {
 			t.Errorf("primary version %s, %v; want %s", now, err, primaries[0])
@@ -91,7 +91,7 @@ func TestBadMaterialIsReplaced(t *testing.T) {
 		if figures := gather(t, registry); figures["meridian_cluster_bad_versions_total"] != 2 { // however often they are looked at
 			t.Errorf("%v bad versions counted, want 2", figures["meridian_cluster_bad_versions_total"])
 		}
-		must(t, clustertest.Decide(n.Propose(ctx, clustertest.Enable(disabled))))
+		must(t, clustertest.ResultError(n.Propose(ctx, clustertest.Enable(disabled))))
 		waitFor(t, func() bool { return gone(disabled, badOfDisabled) })
 		waitFor(t, func() bool { return gather(t, registry)["meridian_cluster_versions_waiting"] == 0 })
 	})

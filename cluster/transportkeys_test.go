@@ -63,7 +63,7 @@ func TestTransportKeyOutlivesItsRotation(t *testing.T) {
 			return k, newest
 		}
 		first, _ := key(1)
-		journey := crypto.Journey{From: "cn-a", To: regionName, Version: 1, Purpose: crypto.CarriesTagKey}
+		journey := crypto.TransferContext{From: "cn-a", To: regionName, Version: 1, Purpose: crypto.CarriesTagKey}
 		message, err := first.Public().Seal(journey, []byte("x"))
 		must(t, err)
 		for version := uint32(1); version < 4; version++ {
@@ -72,7 +72,7 @@ func TestTransportKeyOutlivesItsRotation(t *testing.T) {
 			}
 			command, err := n.NewTransportKey(version)
 			must(t, err)
-			must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}})))
+			must(t, clustertest.ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}})))
 		}
 		if plaintext, err := first.Open(journey, message); err != nil || string(plaintext) != "x" {
 			t.Errorf("a call under way is disturbed: %v", err)

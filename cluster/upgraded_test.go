@@ -20,7 +20,7 @@ func TestLevelOfAnUpgradedRegion(t *testing.T) {
 		sinceFixture := time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)) // The simulated clock starts in 2000.
 		region := filepath.Join("..", "testdata", "be14486", "regions", "cn-local-1")
 		folder := t.TempDir()
-		clustertest.Unpack(t, region, folder)
+		clustertest.Decompress(t, region, folder)
 		root, err := seal.OpenFile(filepath.Join(folder, "root.key"))
 		if err != nil {
 			t.Fatal(err)

@@ -128,7 +128,7 @@ func (n *Node) wireParts() {
 func newCertRotator(n *Node) *certs.Rotator {
 	readDesired := func(ctx context.Context, minIndex uint64) (desired *storepb.Roster, err error) {
 		err = n.ReadWith(ctx, ReadOptions{MinIndex: minIndex}, func(v *store.View) (err error) {
-			desired, err = v.Roster()
+			desired, err = v.DesiredMembership()
 			return err
 		})
 		return desired, err
@@ -162,7 +162,7 @@ func newBackups(n *Node) *Backups {
 		Events:     n.events,
 		Logger:     n.log,
 		Store:      func() *store.Store { return n.store },
-		Members:    func() *members.Book { return n.members },
+		Members:    func() *members.PeerList { return n.members },
 		Peers:      func() *peers.Clients { return n.peers },
 		StartIndex: func() uint64 { return n.endAtStart.Index },
 		Read:       n.Read,
@@ -183,7 +183,7 @@ func newFSM(n *Node) *fsm {
 		fail:           n.fail,
 		lastDelivered:  n.data.SnapshotApplied(),
 		bindCluster:    n.identity.BindCluster,
-		invalidateKeys: n.keys.Changed,
+		invalidateKeys: n.keys.Invalidate,
 		onApplied:      func() { n.leases.onApplied() },
 		members:        n.members,
 		backups:        n.backups.service,

@@ -165,7 +165,7 @@ func deadline(ctx context.Context) time.Time {
 
 // newRetryBackoff returns the backoff between attempts of a read or write that waits for a leader.
 func newRetryBackoff() wait.Backoff {
-	return wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
+	return wait.Backoff{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 }
 
 // maxCommandSize limits the size of a command in the log, in bytes. The largest command, a key with all its tags and a

@@ -33,7 +33,7 @@ func (w *writer) blockingDisk(t *openTerm) string {
 // forwards them while it has half of that space, because the region may accept them.
 func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
-	free, lowWater := n.disk.Room()
+	free, lowWater := n.disk.FreeSpace()
 	switch id := n.cfg.NodeID; {
 	case !low || diskspace.AllowedWhenLow(c):
 		return low, nil

@@ -39,7 +39,7 @@ func TestWritesNeedAMajorityWithSpace(t *testing.T) {
 			r.Node(i).LookAtDisk()
 		}
 		write := func(i int) error {
-			return clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Describe(key, "x")))
+			return clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Describe(key, "x")))
 		}
 		refuses := func(i int, name string) {
 			t.Helper()
@@ -48,9 +48,9 @@ func TestWritesNeedAMajorityWithSpace(t *testing.T) {
 			if err := write(i); !errors.As(err, &full) || !errors.Is(err, cluster.ErrDiskFull) || name != "" && full.Node != name {
 				t.Errorf("node %d: %v, want a full disk at %q", i, err, name)
 			}
-			must(t, clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Disable(key))))
-			must(t, clustertest.Decide(r.Node(i).Propose(ctx, schedule(key))))
-			must(t, clustertest.Decide(r.Node(i).Propose(ctx, cancelDeletion(key))))
+			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Disable(key))))
+			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, schedule(key))))
+			must(t, clustertest.ResultError(r.Node(i).Propose(ctx, cancelDeletion(key))))
 		}
 		set(first, true)
 		for until := time.Now().Add(500 * time.Millisecond); time.Now().Before(until); { // some renewals
@@ -80,7 +80,7 @@ func TestLeadershipGoesWhereThereIsSpace(t *testing.T) {
 		r.Node(leader).LookAtDisk()
 		waitFor(t, func() bool { return r.Leader() != leader })
 		waitFor(t, func() bool {
-			return clustertest.Decide(r.Node(leader).Propose(ctx, clustertest.Describe(key, "x"))) == nil
+			return clustertest.ResultError(r.Node(leader).Propose(ctx, clustertest.Describe(key, "x"))) == nil
 		})
 	})
 }

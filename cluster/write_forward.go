@@ -74,7 +74,7 @@ func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	request.HoldMs = uint32(max((hold - min(responseMargin, hold/4)).Milliseconds(), 1))
 	ctx, cancel := context.WithDeadline(leader.Ctx, last)
 	defer cancel()
-	ctx, sent := transport.WatchSend(ctx)
+	ctx, sent := transport.TrackSend(ctx)
 	response, err := w.node.peers.Client(leader.ID).Propose(
 		ctx, request, grpc.MaxCallRecvMsgSize(maxForwardCount*maxResultSize),
 	)

@@ -30,7 +30,7 @@ func TestSameCommandIDTakesEffectOnce(t *testing.T) {
 		}
 		command := createAlias("alias/once", key)
 		first, err := r.Node(0).Propose(ctx, command)
-		if err := clustertest.Decide(first, err); err != nil {
+		if err := clustertest.ResultError(first, err); err != nil {
 			t.Fatal(err)
 		}
 		if len(command.Id) != 16 || command.Origin.Node != "n1" {
@@ -80,7 +80,7 @@ func (h *history) write(ctx context.Context, t *testing.T, r *clustertest.Cluste
 		if n == nil {
 			continue
 		}
-		err := clustertest.Decide(n.Propose(ctx, command))
+		err := clustertest.ResultError(n.Propose(ctx, command))
 		switch {
 		case err == nil:
 			h.acknowledged.Store(next)
@@ -236,8 +236,8 @@ func TestLostQuorum(t *testing.T) {
 		// The leader does not know yet that it is alone, so the write enters its log.
 		waitFor(t, func() bool { return n.Pending() == 0 })
 		r.Cut(leader)
-		err = clustertest.Decide(n.Propose(ctx, command))
-		r.Mend(leader)
+		err = clustertest.ResultError(n.Propose(ctx, command))
+		r.Reconnect(leader)
 		if !errors.Is(err, cluster.ErrOutcomeUnknown) {
 			t.Fatalf("write that entered the log: %v, want ErrOutcomeUnknown", err)
 		}
@@ -251,7 +251,7 @@ func TestLostQuorum(t *testing.T) {
 		}
 		started := time.Now()
 		later := clustertest.Describe(key, "never")
-		err = clustertest.Decide(n.Propose(ctx, later))
+		err = clustertest.ResultError(n.Propose(ctx, later))
 		if !errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrOutcomeUnknown) {
 			t.Errorf("write without a leader: %v, want ErrUnavailable", err)
 		}
@@ -276,7 +276,7 @@ func TestLostQuorum(t *testing.T) {
 		}
 		r.WaitReady()
 		// The same id now decides what was unknown.
-		if err := clustertest.Settle(ctx, r.Node(leader), command); err != nil {
+		if err := clustertest.ProposeWithRetry(ctx, r.Node(leader), command); err != nil {
 			t.Errorf("the same command afterwards: %v", err)
 		}
 		if state, err := stateOf(ctx, r, leader, key); err != nil || state != store.Disabled {
@@ -327,7 +327,7 @@ func TestDiskNearlyFullRefusesWritesButNotTheirUndoing(t *testing.T) {
 			return r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
 		}
 		made, err := setUser(&storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1})
-		must(t, clustertest.Decide(made, err))
+		must(t, clustertest.ResultError(made, err))
 		free.Store(40 << 20)
 		if err := r.Stop(0); err != nil { // the next start looks at once
 			t.Fatal(err)
@@ -336,31 +336,31 @@ func TestDiskNearlyFullRefusesWritesButNotTheirUndoing(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.WaitReady()
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Describe(key, "x"))); !errors.Is(err, cluster.ErrDiskFull) {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Describe(key, "x"))); !errors.Is(err, cluster.ErrDiskFull) {
 			t.Errorf("write: %v, want ErrDiskFull", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Disable(key))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Disable(key))); err != nil {
 			t.Errorf("disabling a key: %v", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, schedule(key))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))); err != nil {
 			t.Errorf("scheduling a deletion: %v", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, cancelDeletion(key))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, cancelDeletion(key))); err != nil {
 			t.Errorf("canceling a deletion: %v", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Protect(key, true))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Protect(key, true))); err != nil {
 			t.Errorf("protecting a key: %v", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.Protect(key, false))); !errors.Is(err, cluster.ErrDiskFull) {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.Protect(key, false))); !errors.Is(err, cluster.ErrDiskFull) {
 			t.Errorf("ending a key's protection: %v, want ErrDiskFull", err)
 		}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.DeleteMaterial(imported))); err != nil {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, clustertest.DeleteMaterial(imported))); err != nil {
 			t.Errorf("deleting material: %v", err)
 		}
 		if _, err := setUser(&storepb.SetUser{Name: "bob", User: &storepb.User{Id: "2", Name: "bob"}, Limit: 2}); !errors.Is(err, cluster.ErrDiskFull) {
 			t.Errorf("making a user: %v, want ErrDiskFull", err)
 		}
-		if err := clustertest.Decide(setUser(&storepb.SetUser{Name: "ann", Revision: made.CommandIndex, Withdraws: true})); err != nil {
+		if err := clustertest.ResultError(setUser(&storepb.SetUser{Name: "ann", Revision: made.CommandIndex, Withdraws: true})); err != nil {
 			t.Errorf("deleting a user: %v", err)
 		}
 		if s := r.Node(0).Status(); !s.Disk.Low || s.Disk.Free != 40<<20 {
@@ -384,7 +384,7 @@ func TestDiskNearlyFullDestroysNothing(t *testing.T) {
 		ctx := within(t, 60*time.Second)
 		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
 		must(t, err)
-		must(t, clustertest.Decide(r.Node(0).Propose(ctx, schedule(key))))
+		must(t, clustertest.ResultError(r.Node(0).Propose(ctx, schedule(key))))
 		imported, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Now().Add(7*24*time.Hour))
 		must(t, err)
 		restart := func(left uint64) { // the next start looks at once
@@ -404,7 +404,7 @@ func TestDiskNearlyFullDestroysNothing(t *testing.T) {
 		ahead.Store(int64(8 * 24 * time.Hour))
 		restart(40 << 20)
 		destroy := &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: [][]byte{key[:]}}}}
-		if err := clustertest.Decide(r.Node(0).Propose(ctx, destroy)); !errors.Is(err, cluster.ErrDiskFull) {
+		if err := clustertest.ResultError(r.Node(0).Propose(ctx, destroy)); !errors.Is(err, cluster.ErrDiskFull) {
 			t.Errorf("destroying: %v, want ErrDiskFull", err)
 		}
 		waitFor(t, func() bool { // material can come again: it does expire
@@ -451,7 +451,7 @@ func TestDiskNearlyFullNamesTheLeader(t *testing.T) {
 		}
 		name := r.Node(leader).Status().NodeID
 		for i := range r.Len() {
-			err := clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Describe(crypto.NewKeyID(), "x")))
+			err := clustertest.ResultError(r.Node(i).Propose(ctx, clustertest.Describe(crypto.NewKeyID(), "x")))
 			var full *cluster.DiskFullError
 			if !errors.As(err, &full) || !errors.Is(err, cluster.ErrDiskFull) || full.Leader != name {
 				t.Errorf("node %d: %v, want a full disk at %s", i, err, name)

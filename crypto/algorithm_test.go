@@ -108,7 +108,7 @@ func TestNotApproved(t *testing.T) {
 	}
 	ring := mustKeyring(t)
 	for a, material := range materials {
-		b := MaterialOf("eu-1", testHeader.KeyID, testHeader.VersionID, a)
+		b := MaterialBinding("eu-1", testHeader.KeyID, testHeader.VersionID, a)
 		wrapped := mustWrap(t, ring, b, material) // which knows nothing of algorithms
 		refused("SelfCheck", a, ring.SelfCheck(b, wrapped))
 		if a.Symmetric() {

@@ -11,9 +11,9 @@ const (
 	PurposeAccessKey Purpose = "access-key" // the secret of an access key
 	PurposeImport    Purpose = "import"     // the private key of an import token
 	PurposeTransport Purpose = "transport"  // a private transport key; Name is its version
-	PurposeAuthority Purpose = "authority"  // a CA's private key; Name is the hash of its certificates
+	PurposeCA        Purpose = "authority"  // a CA's private key; Name is the hash of its certificates
 	PurposeCanary    Purpose = "canary"     // a known plaintext that proves that the keyring is the right one
-	PurposePlace     Purpose = "place"      // a pagination token of a list
+	PurposePageToken Purpose = "place"      // a pagination token of a list
 	PurposeBackup    Purpose = "backup"     // a part of a backup; Name is the part's name
 	PurposeJoin      Purpose = "join"       // the secret of a join token
 )
@@ -37,12 +37,12 @@ type Binding struct {
 }
 
 // MaterialBinding returns the binding for the material of a key version.
-func MaterialOf(region string, key KeyID, version VersionID, algorithm Algorithm) Binding {
+func MaterialBinding(region string, key KeyID, version VersionID, algorithm Algorithm) Binding {
 	return Binding{Region: region, KeyID: key, VersionID: version, Algorithm: algorithm, Purpose: PurposeMaterial}
 }
 
 // AccessKeyBinding returns the binding for the secret of a user's access key.
-func AccessKeyOf(region, userID, accessKeyID string) Binding {
+func AccessKeyBinding(region, userID, accessKeyID string) Binding {
 	return Binding{Region: region, Purpose: PurposeAccessKey, Name: userID + "/" + accessKeyID}
 }
 

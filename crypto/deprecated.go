@@ -3,6 +3,7 @@ package crypto
 import (
 	"encoding/binary"
 	"fmt"
+	"io/fs"
 )
 
 // XAES is the first release's type for an XAES-256-GCM cipher.
@@ -50,3 +51,44 @@ func WrappedEpoch(wrapped []byte) (uint32, error) {
 	}
 	return binary.BigEndian.Uint32(wrapped[1:]), nil
 }
+
+// PurposeAuthority is the former name of [PurposeCA].
+//
+// Deprecated: Use [PurposeCA].
+const PurposeAuthority = PurposeCA
+
+// PurposePlace is the former name of [PurposePageToken].
+//
+// Deprecated: Use [PurposePageToken].
+const PurposePlace = PurposePageToken
+
+// MaterialOf is the former name of [MaterialBinding].
+//
+// Deprecated: Use [MaterialBinding].
+func MaterialOf(region string, key KeyID, version VersionID, algorithm Algorithm) Binding {
+	return MaterialBinding(region, key, version, algorithm)
+}
+
+// AccessKeyOf is the former name of [AccessKeyBinding].
+//
+// Deprecated: Use [AccessKeyBinding].
+func AccessKeyOf(region string, userID string, accessKeyID string) Binding {
+	return AccessKeyBinding(region, userID, accessKeyID)
+}
+
+// ClosedToOthers is the former name of [IsPrivateFile].
+//
+// Deprecated: Use [IsPrivateFile].
+func ClosedToOthers(info fs.FileInfo) bool {
+	return IsPrivateFile(info)
+}
+
+// Journey is the former name of [TransferContext].
+//
+// Deprecated: Use [TransferContext].
+type Journey = TransferContext
+
+// JourneyPurpose is the former name of [TransferPurpose].
+//
+// Deprecated: Use [TransferPurpose].
+type JourneyPurpose = TransferPurpose

@@ -52,7 +52,7 @@ func TestFingerprintIsAsSpecified(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	b := MaterialOf("eu-central-1", KeyID(counting(0xa0, 16)), VersionID(counting(0xc0, 16)), AlgorithmXAES256GCM)
+	b := MaterialBinding("eu-central-1", KeyID(counting(0xa0, 16)), VersionID(counting(0xc0, 16)), AlgorithmXAES256GCM)
 	material := counting(0, 32)
 	got := mustFingerprint(t, k, b, material)
 	if want := referenceFingerprint(7, kek, b, material); !bytes.Equal(got, want) || len(got) != FingerprintBytes {

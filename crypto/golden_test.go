@@ -146,7 +146,7 @@ func TestGoldenKeyring(t *testing.T) {
 		keks := [][]byte{counting(0x20, KeyBytes), counting(0x60, KeyBytes)}
 		g := goldenKeyring{Keyring: hex.EncodeToString([]byte("meridian/keyring/1\n\x00\x02" + referenceU32(1) + string(keks[0]) + referenceU32(7) + string(keks[1])))}
 		for i, b := range []Binding{
-			MaterialOf("eu-central-1", KeyID(counting(0xa0, 16)), VersionID(counting(0xc0, 16)), AlgorithmXAES256GCM),
+			MaterialBinding("eu-central-1", KeyID(counting(0xa0, 16)), VersionID(counting(0xc0, 16)), AlgorithmXAES256GCM),
 			{Region: "eu-central-1", Purpose: PurposeAccessKey, Name: "LTAI5tExample"},
 		} {
 			w := goldenWrapped{

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var testBinding = MaterialOf("eu-1", testHeader.KeyID, testHeader.VersionID, AlgorithmXAES256GCM)
+var testBinding = MaterialBinding("eu-1", testHeader.KeyID, testHeader.VersionID, AlgorithmXAES256GCM)
 
 func mustKeyring(t testing.TB) *Keyring {
 	t.Helper()

@@ -9,7 +9,7 @@ import (
 // wrapAs wraps material as that of a key version of an algorithm.
 func wrapAs(t testing.TB, k *Keyring, a Algorithm, material []byte) (Binding, []byte) {
 	t.Helper()
-	b := MaterialOf("eu-1", testHeader.KeyID, testHeader.VersionID, a)
+	b := MaterialBinding("eu-1", testHeader.KeyID, testHeader.VersionID, a)
 	return b, mustWrap(t, k, b, material)
 }
 
@@ -84,7 +84,7 @@ func TestSelfCheckOfBadWrappings(t *testing.T) {
 	if err := mustKeyring(t).SelfCheck(b, wrapped); !errors.Is(err, ErrUnwrap) {
 		t.Errorf("another keyring: %v", err)
 	}
-	if err := ring.SelfCheck(MaterialOf("eu-1", b.KeyID, b.VersionID, 99), wrapped); !errors.Is(err, ErrAlgorithm) {
+	if err := ring.SelfCheck(MaterialBinding("eu-1", b.KeyID, b.VersionID, 99), wrapped); !errors.Is(err, ErrAlgorithm) {
 		t.Errorf("an unknown algorithm: %v", err)
 	}
 	ring.Close()

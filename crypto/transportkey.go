@@ -36,28 +36,28 @@ var (
 
 // TransferContext describes a transfer between two regions. A message is bound to it, and decrypts only with the same
 // values.
-type Journey struct {
+type TransferContext struct {
 	From, To string // region names
 	Version  uint32 // version of the destination's transport key
-	Purpose  JourneyPurpose
+	Purpose  TransferPurpose
 }
 
 // TransferPurpose states the content of a message, so that one kind of message cannot be substituted for another.
-type JourneyPurpose byte
+type TransferPurpose byte
 
 const (
 	// CarriesDataKeys marks a message with the tag key and data keys for the destination to encrypt.
-	CarriesDataKeys JourneyPurpose = 1
+	CarriesDataKeys TransferPurpose = 1
 	// CarriesTagKey marks a message with only the tag key.
-	CarriesTagKey JourneyPurpose = 2
+	CarriesTagKey TransferPurpose = 2
 	// CarriesUser marks a message with a user, the user's policies and the secrets of the user's access keys.
-	CarriesUser JourneyPurpose = 3
+	CarriesUser TransferPurpose = 3
 )
 
 // info returns the HPKE info parameter that binds a message to the transfer:
 //
 //	"meridian/data-keys/1" || purpose || u32(version) || u32(len) || from || u32(len) || to
-func (j Journey) info() []byte {
+func (j TransferContext) info() []byte {
 	b := append([]byte(transportDomain), byte(j.Purpose))
 	b = binary.BigEndian.AppendUint32(b, j.Version)
 	for _, region := range []string{j.From, j.To} {
@@ -115,7 +115,7 @@ func (k *TransportKey) Public() *TransportPublic { return k.public }
 
 // Open decrypts a message that [TransportPublic.Seal] encrypted for the same TransferContext, or returns
 // [ErrTransport]. The caller must wipe the result.
-func (k *TransportKey) Open(j Journey, message []byte) (Secret, error) {
+func (k *TransportKey) Open(j TransferContext, message []byte) (Secret, error) {
 	plaintext, err := hpke.Open(k.private, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), message)
 	if err != nil {
 		return nil, ErrTransport
@@ -149,7 +149,7 @@ func (p *TransportPublic) Bytes() []byte { return p.bytes }
 func (p *TransportPublic) Fingerprint() [sha256.Size]byte { return sha256.Sum256(p.bytes) }
 
 // Seal encrypts plaintext to the transport key and binds it to the TransferContext j.
-func (p *TransportPublic) Seal(j Journey, plaintext []byte) ([]byte, error) {
+func (p *TransportPublic) Seal(j TransferContext, plaintext []byte) ([]byte, error) {
 	message, err := hpke.Seal(p.key, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("crypto: seal under a transport key: %w", err)

@@ -31,7 +31,7 @@ func TestTransportKey(t *testing.T) {
 	if public.Fingerprint() != again.Public().Fingerprint() || len(public.Bytes()) != TransportPublicBytes {
 		t.Error("the public half is another one after it was marshalled")
 	}
-	journey := Journey{From: "cn-a", To: "cn-b", Version: 3, Purpose: CarriesDataKeys}
+	journey := TransferContext{From: "cn-a", To: "cn-b", Version: 3, Purpose: CarriesDataKeys}
 	message, err := public.Seal(journey, []byte("data keys"))
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestTransportKey(t *testing.T) {
 		t.Errorf("opened: %q, %v", []byte(plaintext), err)
 	}
 
-	for name, other := range map[string]Journey{
+	for name, other := range map[string]TransferContext{
 		"from":    {From: "cn-c", To: "cn-b", Version: 3, Purpose: CarriesDataKeys},
 		"to":      {From: "cn-a", To: "cn-c", Version: 3, Purpose: CarriesDataKeys},
 		"ends":    {From: "cn-ac", To: "n-b", Version: 3, Purpose: CarriesDataKeys},
@@ -102,7 +102,7 @@ func FuzzParseTransportPublic(f *testing.F) {
 		if !bytes.Equal(public.Bytes(), b) {
 			t.Error("a public half has two forms")
 		}
-		if _, err := public.Seal(Journey{From: "a", To: "b"}, []byte("x")); err != nil {
+		if _, err := public.Seal(TransferContext{From: "a", To: "b"}, []byte("x")); err != nil {
 			t.Errorf("a public half that was taken does not seal: %v", err)
 		}
 	})

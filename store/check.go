@@ -199,7 +199,7 @@ func (t *recordVerifier) check(state *storepb.StateRecord) error {
 		{"expiries", state.Nonces + state.Results + state.ImportTokens, counts[record.Expiry]},
 	} {
 		if c.want != c.got {
-			return fmt.Errorf("%w: %d %s, counted %d", ErrDamaged, c.want, c.what, c.got)
+			return fmt.Errorf("%w: %d %s, counted %d", ErrCorrupt, c.want, c.what, c.got)
 		}
 	}
 	return nil

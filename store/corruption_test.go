@@ -19,7 +19,7 @@ import (
 )
 
 // TestDamageIsNeverAnAnswer flips bits of a state file and reads everything
-// through views. Each answer is the right one or ErrDamaged.
+// through views. Each answer is the right one or ErrCorrupt.
 func TestDamageIsNeverAnAnswer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
@@ -279,7 +279,7 @@ func readAll(path string, keys int, index uint64) (noticed, opened bool, wrong e
 
 // unlessDamage returns err unless it is the error that damage has to have.
 func unlessDamage(err error) error {
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, ErrCorrupt) {
 		return nil
 	}
 	return err
@@ -305,17 +305,17 @@ func TestDamageStopsApply(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.open(Config{})
-	if err := r.store.Check(t.Context()); !errors.Is(err, ErrDamaged) {
+	if err := r.store.Check(t.Context()); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("check: %v", err)
 	}
 	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(7), Days: 7})
 	r.timestamp += 7 * dayMs
 	e := r.entry(r.command(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(7)}}))
 	var entry *EntryError
-	if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrDamaged) || !errors.As(err, &entry) || entry.Index != e.Index {
+	if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrCorrupt) || !errors.As(err, &entry) || entry.Index != e.Index {
 		t.Errorf("apply: %v", err)
 	}
-	if _, err := r.store.View(); !errors.Is(err, ErrDamaged) {
+	if _, err := r.store.View(); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("view afterwards: %v", err)
 	}
 }
@@ -349,7 +349,7 @@ func TestDamageOfAnyRecordStopsApply(t *testing.T) {
 		}
 		applied, _ := r.store.Applied()
 		e := r.entry(r.command(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}}))
-		if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrDamaged) {
+		if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", b.Name(), err)
 		}
 		r.reopen()
@@ -376,7 +376,7 @@ func TestTruncatedFileIsDamaged(t *testing.T) {
 		if err := os.WriteFile(path, data[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := Open(Config{Path: path}); !errors.Is(err, ErrDamaged) {
+		if s, err := Open(Config{Path: path}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%d of %d bytes: %v", n, len(data), err)
 			if err == nil {
 				s.Close()
@@ -406,7 +406,7 @@ func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 				t.Fatal(err)
 			}
 			err = s.Check(t.Context())
-			if errors.Is(err, ErrDamaged) {
+			if errors.Is(err, ErrCorrupt) {
 				damages++
 			} else if err != nil {
 				t.Errorf("page %d, byte %d: %v", page, more, err)

@@ -124,7 +124,7 @@ func TestStampNeverGoesBack(t *testing.T) {
 	r.timestamp = maxTimestampMs + 1
 	r.mustReject(storepb.Code_INVALID, createKey(3))
 	r.read(func(v *View) {
-		if got := v.LastStamp(); !got.Equal(time.UnixMilli(baseTimestamp + 1000)) {
+		if got := v.LastTimestamp(); !got.Equal(time.UnixMilli(baseTimestamp + 1000)) {
 			t.Errorf("last stamp %s", got)
 		}
 	})

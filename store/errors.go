@@ -17,7 +17,7 @@ var (
 
 	// ErrCorrupt means that the state file fails a checksum or consistency check. The file must be moved away and the
 	// state rebuilt from a snapshot or from the other nodes.
-	ErrDamaged = errors.New("store: state file is damaged")
+	ErrCorrupt = errors.New("store: state file is damaged")
 	// ErrFeatureLevel means that the state has a higher feature level or a newer file format than this build supports.
 	ErrFeatureLevel = errors.New("store: state needs a newer version of Meridian")
 	// ErrUnknownCommand means that a command has a newer version or fields that this build does not know. Skipping a
@@ -47,5 +47,5 @@ func (e *EntryError) Unwrap() error { return e.Err }
 
 // corruptf returns an error that wraps ErrCorrupt and describes the corrupt record or page.
 func corruptf(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }

@@ -57,7 +57,7 @@ func (v *View) Policy(id crypto.KeyID) (*storepb.PolicyRecord, error) {
 
 // KeysWithEnforcedPolicy returns the keys whose policy takes part in authorization, which are the policies stored with
 // their principals. It scans all key policies.
-func (v *View) KeysWithJudgedPolicy() (keys []crypto.KeyID, _ error) {
+func (v *View) KeysWithEnforcedPolicy() (keys []crypto.KeyID, _ error) {
 	var r storepb.PolicyRecord
 	err := v.forEachKeyRecord(record.Policies, &r, func(id crypto.KeyID) {
 		if r.Principals != nil {
@@ -76,7 +76,7 @@ type KeyAttributes struct {
 
 // KeyAttributes returns a key's tags and compiled policy. For a key that does not exist it returns the zero value and
 // no error.
-func (v *View) Terms(id crypto.KeyID) (KeyAttributes, error) {
+func (v *View) KeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 	k, err := v.Key(id)
 	switch {
 	case errors.Is(err, ErrKeyNotFound), err == nil && k.tagCount == 0 && !k.hasPolicy:

@@ -35,12 +35,12 @@ func offers(t *testing.T, v *View, action string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return p.Offers(action)
+	return p.AllowsAction(action)
 }
 
 // termsOf says what a view has for key 1: its tags, whether its policy lets ann in, and whether p is at its first version.
 func termsOf(t *testing.T, v *View) string {
-	terms, err := v.Terms(id(1))
+	terms, err := v.KeyAttributes(id(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestTermsAndPoliciesAreCompiledOnce(t *testing.T) {
 	r.mustApply(granting("id-ann"))
 	v := r.view()
 	if n := testing.AllocsPerRun(10, func() {
-		if terms, err := v.Terms(id(1)); err != nil || terms.Policy == nil || !offers(t, v, "kms:Decrypt") {
+		if terms, err := v.KeyAttributes(id(1)); err != nil || terms.Policy == nil || !offers(t, v, "kms:Decrypt") {
 			t.Fatal(terms, err)
 		}
 	}); n != 0 {

@@ -29,9 +29,9 @@ import (
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
-	SealingLevel = 3
+	CiphertextLevel = 3
 	// MembershipLevel is the first level at which members can be added and removed.
-	RosterLevel = 4
+	MembershipLevel = 4
 	// TrustLevel is the first level at which a region can trust other regions.
 	TrustLevel = 4
 	// GuardLevel is the first level with the defenses against a stolen node certificate.

@@ -58,7 +58,7 @@ func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
 
 // DesiredMembership returns the region's desired membership, which is empty until it is first set. The result is shared
 // between readers and must not be modified.
-func (v *View) Roster() (*storepb.Roster, error) {
+func (v *View) DesiredMembership() (*storepb.Roster, error) {
 	return readCached(v, v.caches.membership, struct{}{}, func() (*storepb.Roster, error) {
 		r := new(storepb.Roster)
 		_, err := v.loadRecord(record.Region, record.Membership, r)
@@ -68,7 +68,7 @@ func (v *View) Roster() (*storepb.Roster, error) {
 
 // MembershipChangeIndex returns the index of the last entry that changed the desired membership since the state file
 // was opened or restored, or 0 if none has.
-func (s *Store) RosterChanged() uint64 {
+func (s *Store) MembershipChangeIndex() uint64 {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	return s.caches.membership.slot(struct{}{}).invalidatedAt.Load()

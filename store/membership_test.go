@@ -14,7 +14,7 @@ func seating(revision uint64, node string) *storepb.SetRoster {
 
 func wantRoster(t *testing.T, want *storepb.Roster) func(*View) {
 	return func(v *View) {
-		if got, err := v.Roster(); err != nil || !proto.Equal(got, want) {
+		if got, err := v.DesiredMembership(); err != nil || !proto.Equal(got, want) {
 			t.Errorf("roster at index %d: %v, %v; want %v", v.Index(), got, err, want)
 		}
 	}
@@ -29,7 +29,7 @@ func TestRosterTakesOnlyTheNextRevision(t *testing.T) {
 		r.mustReject(storepb.Code_OVERTAKEN, other)
 	}
 	r.read(wantRoster(t, first.Roster))
-	if got := r.store.RosterChanged(); got != changed {
+	if got := r.store.MembershipChangeIndex(); got != changed {
 		t.Errorf("changed at index %d; want %d", got, changed)
 	}
 	r.reopen()

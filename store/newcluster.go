@@ -15,21 +15,21 @@ import (
 
 // RestoreDeletionDelay is how long after ForceNewCluster no key is deleted or purged. The lost writes may include the
 // cancellation of a deletion, and the delay gives operators time to repeat it.
-const Reprieve = 7 * 24 * time.Hour
+const RestoreDeletionDelay = 7 * 24 * time.Hour
 
 // NewClusterConfig describes how ForceNewCluster turns a copy of a region's state into the initial state of a new
 // cluster, which has the same keys but different nodes. It is deliberately not a command, because no node of the old
 // cluster may ever apply it.
-type Succession struct {
-	DataEpoch     []byte          // the new cluster's data epoch
-	Index, Term   uint64          // the position at which the new log starts
-	At            time.Time       // the time of the restore
-	Configuration []byte          // the new Raft configuration
-	Roster        *storepb.Roster // the new desired membership
-	Withdrawals   []Withdrawal    // key revocations from a state that is newer than the copy
-	Cancelled     []crypto.KeyID  // keys whose deletion was canceled or undone in that newer state
-	Lockouts      []Lockout       // user and access key revocations from that newer state
-	ResetTime     bool            // set the state's time to At, even if that moves it back
+type NewClusterConfig struct {
+	DataEpoch     []byte           // the new cluster's data epoch
+	Index, Term   uint64           // the position at which the new log starts
+	At            time.Time        // the time of the restore
+	Configuration []byte           // the new Raft configuration
+	Roster        *storepb.Roster  // the new desired membership
+	Withdrawals   []KeyRevocation  // key revocations from a state that is newer than the copy
+	Cancelled     []crypto.KeyID   // keys whose deletion was canceled or undone in that newer state
+	Lockouts      []UserRevocation // user and access key revocations from that newer state
+	ResetTime     bool             // set the state's time to At, even if that moves it back
 }
 
 // ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
@@ -37,8 +37,8 @@ type Succession struct {
 //
 // The rewrite takes several transactions. The caller must have exclusive use of the store, and must discard the store
 // after an error.
-func (s *Store) Succeed(c *Succession) error {
-	until := c.At.Add(Reprieve)
+func (s *Store) ForceNewCluster(c *NewClusterConfig) error {
+	until := c.At.Add(RestoreDeletionDelay)
 	err := cmp.Or(
 		rewriteInBatches(s, c, c.Cancelled, (*applier).cancelDeletionAndDisable),
 		rewriteInBatches(s, c, c.Withdrawals, (*applier).applyKeyRevocation),
@@ -54,7 +54,7 @@ func (s *Store) Succeed(c *Succession) error {
 
 // rewriteInBatches calls change for each item, with up to maxKeysPerBatch items per transaction. Returning only the
 // last error is enough, because a failed transaction makes all later ones fail.
-func rewriteInBatches[T any](s *Store, c *Succession, items []T, change func(*applier, T)) (err error) {
+func rewriteInBatches[T any](s *Store, c *NewClusterConfig, items []T, change func(*applier, T)) (err error) {
 	for batch := range slices.Chunk(items, maxKeysPerBatch) {
 		err = s.rewriteState(c, func(a *applier) {
 			for _, item := range batch {
@@ -67,7 +67,7 @@ func rewriteInBatches[T any](s *Store, c *Succession, items []T, change func(*ap
 
 // rewriteState runs one transaction of ForceNewCluster, outside the log. After a transaction has failed, all later
 // calls return its error.
-func (s *Store) rewriteState(c *Succession, change func(*applier)) (err error) {
+func (s *Store) rewriteState(c *NewClusterConfig, change func(*applier)) (err error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	db, err := s.beginWrite()
@@ -102,7 +102,7 @@ func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
 		_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
 		a.fail(err)
 	}
-	a.applyKeyRevocation(Withdrawal{Key: id, State: Disabled.String()})
+	a.applyKeyRevocation(KeyRevocation{Key: id, State: Disabled.String()})
 }
 
 // postponeDeletion moves a key's scheduled deletion, or the purge of a soft-deleted key, to until.
@@ -122,7 +122,7 @@ func (a *applier) postponeDeletion(id crypto.KeyID, until time.Time) {
 
 // resetCluster writes the new data epoch, membership, Raft configuration and log position. It removes all node
 // registrations and import tokens.
-func (a *applier) resetCluster(c *Succession) {
+func (a *applier) resetCluster(c *NewClusterConfig) {
 	region := new(storepb.RegionRecord)
 	if !a.load(record.Region, record.RegionKey, region) {
 		a.fail(corruptf("no region"))
@@ -130,7 +130,7 @@ func (a *applier) resetCluster(c *Succession) {
 	// Joining needs MembershipLevel, and the new cluster has no node with an older build to wait for.
 	region.DataEpoch = c.DataEpoch
 	region.RestoredMs = c.At.UnixMilli()
-	region.FeatureLevel = max(region.FeatureLevel, RosterLevel)
+	region.FeatureLevel = max(region.FeatureLevel, MembershipLevel)
 	a.put(record.Region, record.RegionKey, region)
 	a.put(record.Region, record.Membership, c.Roster)
 	for _, id := range a.recordKeysWithPrefix(record.Nodes, nil) {

@@ -58,12 +58,12 @@ func TestSuccessorBringsNothingBackToLife(t *testing.T) {
 		last, err := former.store.View()
 		former.must(err)
 		defer last.Close()
-		c := &Succession{DataEpoch: []byte("data epoch 00002"), Index: 1 << 32, Term: 9, At: last.LastStamp().Add(time.Hour), Roster: new(storepb.Roster)}
-		c.Withdrawals, err = last.Withdrawals()
-		next.must(errors.Join(err, next.store.Succeed(c)))
+		c := &NewClusterConfig{DataEpoch: []byte("data epoch 00002"), Index: 1 << 32, Term: 9, At: last.LastTimestamp().Add(time.Hour), Roster: new(storepb.Roster)}
+		c.Withdrawals, err = last.KeyRevocations()
+		next.must(errors.Join(err, next.store.ForceNewCluster(c)))
 		next.check()
 		next.read(func(v *View) {
-			if r, _ := v.Region(); v.Index() != c.Index || !bytes.Equal(r.DataEpoch, c.DataEpoch) || r.FeatureLevel < RosterLevel || v.Totals().ImportTokens > 0 {
+			if r, _ := v.Region(); v.Index() != c.Index || !bytes.Equal(r.DataEpoch, c.DataEpoch) || r.FeatureLevel < MembershipLevel || v.Totals().ImportTokens > 0 {
 				rt.Errorf("index %d, %+v, %+v", v.Index(), r, v.Totals())
 			}
 			for _, then := range had {

@@ -207,7 +207,7 @@ func (s *Store) openDatabase(path string, mode openMode) (db *bbolt.DB, err erro
 		errors.Is(err, bolterrors.ErrVersionMismatch):
 		return nil, corruptf("%v", err)
 	default:
-		if errors.Is(err, ErrDamaged) && file != nil {
+		if errors.Is(err, ErrCorrupt) && file != nil {
 			file.Close() // bbolt panicked with the file open and locked
 		}
 		return nil, fmt.Errorf("store: open %s: %w", path, err)

@@ -123,7 +123,7 @@ func TestOpenRefusesAFileWithoutItsTokens(t *testing.T) {
 	r.mustApply(createToken(1, 1))
 	r.store.Close()
 	dropTokens(t, r.path)
-	if s, err := Open(Config{Path: r.path}); !errors.Is(err, ErrDamaged) {
+	if s, err := Open(Config{Path: r.path}); !errors.Is(err, ErrCorrupt) {
 		t.Error(err)
 		if err == nil {
 			s.Close()
@@ -137,7 +137,7 @@ func TestOpenReportsTheSystemsErrors(t *testing.T) {
 	r := newRegion(t)
 	r.store.Close()
 	_, err := Open(Config{Path: r.path, OpenFile: func(string, int, os.FileMode) (*os.File, error) { return nil, fault }})
-	if !errors.Is(err, fault) || errors.Is(err, ErrDamaged) {
+	if !errors.Is(err, fault) || errors.Is(err, ErrCorrupt) {
 		t.Error(err)
 	}
 }

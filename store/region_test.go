@@ -13,7 +13,7 @@ import (
 func TestInitRegion(t *testing.T) {
 	r := emptyStore(t)
 	r.read(func(v *View) {
-		if _, ok := v.Region(); ok || !v.LastStamp().IsZero() || v.stateHash() != [32]byte{} || v.Index() != 0 {
+		if _, ok := v.Region(); ok || !v.LastTimestamp().IsZero() || v.stateHash() != [32]byte{} || v.Index() != 0 {
 			t.Error("an empty state has a region, a stamp, a hash or an index")
 		}
 	})

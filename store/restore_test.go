@@ -106,7 +106,7 @@ func TestRestoreCompletesAnOlderSnapshot(t *testing.T) {
 		b := emptyStore(t)
 		err = b.restore(assemble(t, database, trailer))
 		if tokens > 0 {
-			if !errors.Is(err, ErrDamaged) {
+			if !errors.Is(err, ErrCorrupt) {
 				t.Errorf("without its tokens: %v", err)
 			}
 			continue
@@ -280,13 +280,13 @@ func TestBadSnapshotsAreRefused(t *testing.T) {
 		{"trailer with another epoch", altered(func(t *storepb.SnapshotTrailer) { t.DataEpoch = nil }), ErrForeignSnapshot},
 		{"trailer with another size", altered(func(t *storepb.SnapshotTrailer) { t.DatabaseBytes-- }), ErrSnapshot},
 		{"trailer of another cluster", altered(func(t *storepb.SnapshotTrailer) { t.ClusterId = []byte("x") }), ErrForeignSnapshot},
-		{"no database", assemble(t, nil, &storepb.SnapshotTrailer{AppliedIndex: 100}), ErrDamaged},
+		{"no database", assemble(t, nil, &storepb.SnapshotTrailer{AppliedIndex: 100}), ErrCorrupt},
 		{"half a database", assemble(t, database[:len(database)/2], func() *storepb.SnapshotTrailer {
 			other := proto.CloneOf(&trailer)
 			other.DatabaseBytes = uint64(len(database) / 2)
 			return other
-		}()), ErrDamaged},
-		{"a damaged record", assemble(t, rotten, &trailer), ErrDamaged},
+		}()), ErrCorrupt},
+		{"a damaged record", assemble(t, rotten, &trailer), ErrCorrupt},
 	}
 	for _, n := range []int{1, 8, 15, 16, 17, 4096, size, 16 + size, 16 + size + 2, 16 + size + 10, len(good) - 32, len(good) - 1} {
 		cases = append(cases, bad{"truncated", good[:n], ErrSnapshot})

@@ -14,7 +14,7 @@ import (
 
 // KeyRevocation records that a key was taken out of use: disabled, scheduled for deletion, stripped of its imported
 // material, deleted or destroyed. Restoring an older backup must not make the key usable again.
-type Withdrawal struct {
+type KeyRevocation struct {
 	Key        crypto.KeyID `json:"key"`
 	State      string       `json:"state"` // Destroyed, or the name of a KeyState
 	NoMaterial bool         `json:"no_material,omitempty"`
@@ -26,14 +26,14 @@ const Destroyed = "Destroyed"
 
 // KeyRevocations returns a revocation for every key that is destroyed, soft-deleted or not enabled, except for new keys
 // that are still waiting for their first import. It scans all keys.
-func (v *View) Withdrawals() (all []Withdrawal, err error) {
+func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 	var (
 		tombstone storepb.Tombstone
 		k         storepb.KeyRecord
 	)
 	err = v.forEachKeyRecord(record.Tombstones, &tombstone, func(id crypto.KeyID) {
 		if len(all) == 0 || all[len(all)-1].Key != id { // each version has its own tombstone
-			all = append(all, Withdrawal{Key: id, State: Destroyed, Since: timeFromMs(tombstone.DestroyedMs)})
+			all = append(all, KeyRevocation{Key: id, State: Destroyed, Since: timeFromMs(tombstone.DestroyedMs)})
 		}
 	})
 	if err != nil {
@@ -44,12 +44,12 @@ func (v *View) Withdrawals() (all []Withdrawal, err error) {
 		return nil, err
 	}
 	for _, k := range deleted {
-		all = append(all, Withdrawal{k.ID, k.State.String(), k.Versions == 0, k.StateChanged})
+		all = append(all, KeyRevocation{k.ID, k.State.String(), k.Versions == 0, k.StateChanged})
 	}
 	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
 		// A key that is not enabled and never changed its state has never had material.
 		if k.State != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
-			all = append(all, Withdrawal{id, KeyState(k.State).String(), k.Versions == 0, timeFromMs(k.StateChangedMs)})
+			all = append(all, KeyRevocation{id, KeyState(k.State).String(), k.Versions == 0, timeFromMs(k.StateChangedMs)})
 		}
 	})
 	return all, err
@@ -75,7 +75,7 @@ func (v *View) forEachKeyRecord(bucket record.Bucket, m proto.Message, f func(cr
 
 // ChangesKeyRevocations reports whether a command with this result may have changed the result of
 // [View.KeyRevocations].
-func ChangesWithdrawals(r *storepb.Result) bool {
+func ChangesKeyRevocations(r *storepb.Result) bool {
 	return r.GetKey().GetStateChangedMs() != 0 || len(r.GetDestroyed())+len(r.GetExpired()) > 0
 }
 
@@ -86,29 +86,29 @@ type RevocationEffect uint8
 // deletion may have been canceled in a write that was lost.
 const (
 	NoEffect RevocationEffect = iota
-	Destroys
-	TakesMaterial
-	Disables
+	EffectDestroy
+	EffectDeleteMaterial
+	EffectDisable
 )
 
 // EffectOn returns the revocation's effect on a key with the given state and number of versions.
-func (r Withdrawal) On(state KeyState, versions int) RevocationEffect {
+func (r KeyRevocation) EffectOn(state KeyState, versions int) RevocationEffect {
 	switch {
 	case r.State == Destroyed:
-		return Destroys
+		return EffectDestroy
 	case r.NoMaterial && versions > 0:
-		return TakesMaterial
+		return EffectDeleteMaterial
 	case r.State != "" && state == Enabled:
-		return Disables
+		return EffectDisable
 	}
 	return NoEffect
 }
 
 // Deletes reports whether the key must also be soft-deleted after the revocation's effect is applied.
-func (r Withdrawal) Deletes() bool { return r.State == Deleted.String() }
+func (r KeyRevocation) Deletes() bool { return r.State == Deleted.String() }
 
 // applyKeyRevocation applies a revocation from a newer state to the key in the restored state.
-func (a *applier) applyKeyRevocation(r Withdrawal) {
+func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	if k := a.findDeletedKey(r.Key); k != nil { // the newer state decides whether the key is deleted
 		a.reinstateKey(r.Key, k)
 	}
@@ -120,12 +120,12 @@ func (a *applier) applyKeyRevocation(r Withdrawal) {
 		}
 		return
 	}
-	switch r.On(KeyState(old.State), int(old.Versions)) {
-	case Destroys:
+	switch r.EffectOn(KeyState(old.State), int(old.Versions)) {
+	case EffectDestroy:
 		a.destroyKey(r.Key, old)
-	case TakesMaterial:
+	case EffectDeleteMaterial:
 		a.removeMaterial(r.Key, old)
-	case Disables:
+	case EffectDisable:
 		k := proto.CloneOf(old)
 		a.setState(k, storepb.KeyState_DISABLED)
 		a.putKey(r.Key, old, k)
@@ -162,7 +162,7 @@ func (v *View) KeyPolicies() (all []KeyPolicy, err error) {
 // and access keys are never reused.
 
 // UserStatus records whether a user is disabled, and the ids of the user's active and inactive access keys.
-type Standing struct {
+type UserStatus struct {
 	ID       string   `json:"id"`
 	Disabled bool     `json:"disabled,omitempty"`
 	Active   []string `json:"active,omitempty"`
@@ -171,12 +171,12 @@ type Standing struct {
 
 // UserStatuses returns the status of every user. The result is nil only if the region has never had a user or a named
 // policy.
-func (v *View) Standings() ([]Standing, error) {
+func (v *View) UserStatuses() ([]UserStatus, error) {
 	if v.AccessIndex() == 0 {
 		return nil, nil
 	}
 	users, err := v.Users("", math.MaxInt)
-	all := make([]Standing, len(users))
+	all := make([]UserStatus, len(users))
 	for i, u := range users {
 		s := &all[i]
 		s.ID = u.Id
@@ -194,18 +194,18 @@ func (v *View) Standings() ([]Standing, error) {
 
 // AccessChangedSince reports whether this store has applied an entry at or after the index from that changed a user, an
 // access key or a named policy.
-func (s *Store) ChangedAccess(from uint64) bool { return s.accessIndex.Load() >= from }
+func (s *Store) AccessChangedSince(from uint64) bool { return s.accessIndex.Load() >= from }
 
 // UserRevocation describes the access that ForceNewCluster revokes from a user, because it was revoked after the backup
 // was taken.
-type Lockout struct {
-	User       string      `json:"user"`
-	Fate       string      `json:"fate,omitempty"` // StatusDeleted, StatusDisabled, or empty if the user is unchanged
-	AccessKeys []LockedKey `json:"access_keys,omitempty"`
+type UserRevocation struct {
+	User       string                `json:"user"`
+	Fate       string                `json:"fate,omitempty"` // StatusDeleted, StatusDisabled, or empty if the user is unchanged
+	AccessKeys []AccessKeyRevocation `json:"access_keys,omitempty"`
 }
 
 // AccessKeyRevocation describes one access key in a UserRevocation.
-type LockedKey struct {
+type AccessKeyRevocation struct {
 	ID string `json:"id"`
 	// Fate is StatusDeleted, StatusDisabled or empty. If it is empty, the access key is unchanged and works again once
 	// its user is enabled.
@@ -214,33 +214,33 @@ type LockedKey struct {
 
 // The values of the Fate fields.
 const (
-	FateDeleted  = "deleted"
-	FateDisabled = "disabled"
+	StatusDeleted  = "deleted"
+	StatusDisabled = "disabled"
 )
 
 // applyUserRevocation disables or deletes a user and its access keys as the revocation specifies.
-func (a *applier) applyUserRevocation(revocation Lockout) {
+func (a *applier) applyUserRevocation(revocation UserRevocation) {
 	old := a.findUser(revocation.User)
 	u := a.findUser(revocation.User)
 	if u == nil {
 		a.fail(corruptf("user %s is missing", revocation.User))
 		return
 	}
-	u.Disabled = u.Disabled || revocation.Fate == FateDisabled
+	u.Disabled = u.Disabled || revocation.Fate == StatusDisabled
 	for _, revoked := range revocation.AccessKeys {
-		if k := u.AccessKey(revoked.ID); k != nil && revoked.Fate == FateDisabled {
+		if k := u.AccessKey(revoked.ID); k != nil && revoked.Fate == StatusDisabled {
 			k.Inactive = true
 		}
 	}
 	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool {
-		return slices.Contains(revocation.AccessKeys, LockedKey{k.Id, FateDeleted})
+		return slices.Contains(revocation.AccessKeys, AccessKeyRevocation{k.Id, StatusDeleted})
 	})
-	if revocation.Fate == FateDeleted {
+	if revocation.Fate == StatusDeleted {
 		u = nil
 	}
 	a.putUser(old, u)
 	for _, revoked := range revocation.AccessKeys {
-		if revoked.Fate == FateDeleted { // leave a tombstone: the key may have been exported after the backup
+		if revoked.Fate == StatusDeleted { // leave a tombstone: the key may have been exported after the backup
 			a.put(record.Region, record.OwnerKey(revoked.ID), new(storepb.AccessKeyOwner))
 		}
 	}

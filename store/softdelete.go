@@ -15,7 +15,7 @@ import (
 
 // UndeleteWindow is how long a soft-deleted key can be undeleted before it is purged. It is measured in command
 // timestamps.
-const Grace = 3 * 24 * time.Hour
+const UndeleteWindow = 3 * 24 * time.Hour
 
 // keyChildRecords lists the buckets whose records are soft-deleted and undeleted together with their key, each with a
 // prototype of its message.
@@ -46,7 +46,7 @@ func (a *applier) softDeleteKey(id crypto.KeyID, old *storepb.KeyRecord) {
 	k := proto.CloneOf(old)
 	k.State = storepb.KeyState_DELETED
 	k.StateChangedMs = a.timestamp
-	k.DeleteAtMs = a.timestamp + Grace.Milliseconds()
+	k.DeleteAtMs = a.timestamp + UndeleteWindow.Milliseconds()
 	k.ImportTokens = nil
 	a.putDeletedKey(id, k)
 }

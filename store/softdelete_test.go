@@ -126,7 +126,7 @@ func TestRevocationIsNotTakenBack(t *testing.T) {
 	r.mustApply(&storepb.RevokeNode{Id: "b"})
 	r.mustReject(storepb.Code_INVALID, seating(3, "b"))
 	r.mustReject(storepb.Code_INVALID, seating(3, "a"))
-	if now, err := FromView(r.store, (*View).Roster); err != nil || !isMemberRemoved(now, "b") || len(now.Tokens) > 0 {
+	if now, err := FromView(r.store, (*View).DesiredMembership); err != nil || !isMemberRemoved(now, "b") || len(now.Tokens) > 0 {
 		t.Errorf("%v, %v", now, err)
 	}
 }

@@ -141,7 +141,7 @@ func catchCorruption(f func() error) (err error) {
 	defer func() {
 		debug.SetPanicOnFault(panicOnFault)
 		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v", ErrDamaged, r)
+			err = fmt.Errorf("%w: %v", ErrCorrupt, r)
 		}
 	}()
 	return f()

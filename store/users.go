@@ -74,7 +74,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 		transferred := k.ImportedFrom != "" || len(k.ExportedTo) > 0
 		switch {
 		case u.AccessKey(k.Id) != nil: // the access key is kept
-		case transferred && !k.Ended(timeFromMs(a.timestamp)):
+		case transferred && !k.Expired(timeFromMs(a.timestamp)):
 			// Leave a tombstone, so that no import can bring the access key back.
 			a.put(record.Region, record.OwnerKey(k.Id), new(storepb.AccessKeyOwner))
 		default:

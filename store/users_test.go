@@ -155,7 +155,7 @@ func TestRefusedChangesToUsersAndPoliciesChangeNothing(t *testing.T) {
 		}
 	}
 	r.read(func(v *View) {
-		if v.AccessIndex() != before || !r.store.ChangedAccess(before) || r.store.ChangedAccess(before+1) {
+		if v.AccessIndex() != before || !r.store.AccessChangedSince(before) || r.store.AccessChangedSince(before+1) {
 			t.Errorf("access index %d, want %d", v.AccessIndex(), before)
 		}
 	})
@@ -203,17 +203,17 @@ func TestSuccessorLocksOut(t *testing.T) {
 	r := accessRegion(t)
 	r.mustApply(newUser("eve", "E1"))
 	r.mustApply(newUser("joe", "J1"))
-	c := &Succession{DataEpoch: []byte("data epoch 00002"), Index: r.index + 1<<32, Term: 2, At: timeFromMs(r.timestamp), Roster: new(storepb.Roster), Lockouts: []Lockout{
-		{"ann", "", []LockedKey{{"A1", FateDeleted}, {"A2", FateDisabled}}},
-		{"eve", FateDeleted, []LockedKey{{"E1", FateDeleted}}},
-		{"joe", FateDisabled, []LockedKey{{"J1", ""}}},
+	c := &NewClusterConfig{DataEpoch: []byte("data epoch 00002"), Index: r.index + 1<<32, Term: 2, At: timeFromMs(r.timestamp), Roster: new(storepb.Roster), Lockouts: []UserRevocation{
+		{"ann", "", []AccessKeyRevocation{{"A1", StatusDeleted}, {"A2", StatusDisabled}}},
+		{"eve", StatusDeleted, []AccessKeyRevocation{{"E1", StatusDeleted}}},
+		{"joe", StatusDisabled, []AccessKeyRevocation{{"J1", ""}}},
 	}}
-	r.must(r.store.Succeed(c))
+	r.must(r.store.ForceNewCluster(c))
 	r.setSync(false)
 	r.index = c.Index
 	r.wantOwners("spent ann bob spent joe", "A1", "A2", "B1", "E1", "J1")
-	got, err := FromView(r.store, (*View).Standings)
-	want := []Standing{{ID: "id-ann", Inactive: []string{"A2"}}, {ID: "id-bob", Active: []string{"B1"}}, {ID: "id-joe", Disabled: true, Active: []string{"J1"}}}
+	got, err := FromView(r.store, (*View).UserStatuses)
+	want := []UserStatus{{ID: "id-ann", Inactive: []string{"A2"}}, {ID: "id-bob", Active: []string{"B1"}}, {ID: "id-joe", Disabled: true, Active: []string{"J1"}}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
 	}

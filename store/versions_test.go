@@ -103,10 +103,10 @@ func TestMissingVersionIsDamage(t *testing.T) {
 			})
 			r.open(Config{})
 			r.read(func(v *View) {
-				if _, err := v.Versions(id(1)); !errors.Is(err, ErrDamaged) {
+				if _, err := v.Versions(id(1)); !errors.Is(err, ErrCorrupt) {
 					t.Errorf("all: %v", err)
 				}
-				if _, err := v.Version(id(1), version(tt.remove)); !errors.Is(err, ErrDamaged) {
+				if _, err := v.Version(id(1), version(tt.remove)); !errors.Is(err, ErrCorrupt) {
 					t.Errorf("the one: %v", err)
 				}
 			})
@@ -134,7 +134,7 @@ func TestMissingImportTokenIsDamage(t *testing.T) {
 	r.open(Config{})
 	r.read(func(v *View) {
 		for _, n := range []int{1, 9} {
-			if _, err := v.ImportToken(tokenHash(n)); !errors.Is(err, ErrDamaged) {
+			if _, err := v.ImportToken(tokenHash(n)); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("token %d: %v", n, err)
 			}
 		}

@@ -119,7 +119,7 @@ func (v *View) Index() uint64 { return v.state.AppliedIndex }
 func (v *View) Term() uint64 { return v.state.AppliedTerm }
 
 // LastTimestamp returns the highest timestamp of any applied command, or the zero time if no command was applied.
-func (v *View) LastStamp() time.Time { return timeFromMs(v.state.LastStampMs) }
+func (v *View) LastTimestamp() time.Time { return timeFromMs(v.state.LastStampMs) }
 
 // Totals holds the number of each kind of resource in a region.
 type Totals struct {

@@ -12,21 +12,21 @@ import (
 )
 
 // MaxRejections is the number of rejected requests that a node remembers.
-const RefusalsKept = 10_000
+const MaxRejections = 10_000
 
 // Activity records, for one node, when each known access key was last used and which requests were recently rejected.
 // It is safe for concurrent use.
-type Memory struct {
+type Activity struct {
 	since    time.Time // uses before this time are unknown
 	lastUsed sync.Map  // access key id to *atomic.Int64, Unix seconds
 
 	mu         sync.Mutex
-	rejections [RefusalsKept]*Refusal // a ring buffer
-	next       int                    // index of the next slot to overwrite
+	rejections [MaxRejections]*RejectedRequest // a ring buffer
+	next       int                             // index of the next slot to overwrite
 }
 
 // RejectedRequest describes a rejected request, without its parameters. It is sent between nodes as JSON.
-type Refusal struct {
+type RejectedRequest struct {
 	RequestID, AccessKeyID, Principal string
 	Action, Code, Source              string
 	Time                              time.Time
@@ -43,10 +43,10 @@ type Denial struct {
 }
 
 // NewActivity returns an empty Activity that knows of uses from now on.
-func NewMemory(now time.Time) *Memory { return &Memory{since: now} }
+func NewActivity(now time.Time) *Activity { return &Activity{since: now} }
 
 // RecordUse notes that an access key has signed a request.
-func (m *Memory) Used(accessKeyID string, now time.Time) {
+func (m *Activity) RecordUse(accessKeyID string, now time.Time) {
 	found, ok := m.lastUsed.Load(accessKeyID)
 	if !ok {
 		found, _ = m.lastUsed.LoadOrStore(accessKeyID, new(atomic.Int64))
@@ -57,7 +57,7 @@ func (m *Memory) Used(accessKeyID string, now time.Time) {
 }
 
 // LastUsed returns when the access key last signed a request on this node, or the zero time if no use is known.
-func (m *Memory) LastUsed(accessKeyID string) time.Time {
+func (m *Activity) LastUsed(accessKeyID string) time.Time {
 	var last int64
 	if found, ok := m.lastUsed.Load(accessKeyID); ok {
 		last = found.(*atomic.Int64).Load()
@@ -69,14 +69,14 @@ func (m *Memory) LastUsed(accessKeyID string) time.Time {
 }
 
 // RecordRejection remembers a rejected request. When the buffer is full, the oldest is evicted.
-func (m *Memory) Refused(r *Refusal) {
+func (m *Activity) RecordRejection(r *RejectedRequest) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rejections[m.next] = r
-	m.next = (m.next + 1) % RefusalsKept
+	m.next = (m.next + 1) % MaxRejections
 }
 
-func (m *Memory) findRejection(requestID string) *Refusal {
+func (m *Activity) findRejection(requestID string) *RejectedRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range &m.rejections {
@@ -91,19 +91,19 @@ func (m *Memory) findRejection(requestID string) *Refusal {
 const Topic = ""
 
 // ActivityQuery is the JSON request for another node's [Activity]. Set one of the two fields.
-type Question struct{ RequestID, AccessKeyID string }
+type ActivityQuery struct{ RequestID, AccessKeyID string }
 
 // ActivityResponse is the JSON response to an [ActivityQuery].
-type Answer struct {
-	Refusal         *Refusal  // nil if the node does not remember the request
-	LastUsed, Since time.Time // uses before Since are not known
+type ActivityResponse struct {
+	Refusal         *RejectedRequest // nil if the node does not remember the request
+	LastUsed, Since time.Time        // uses before Since are not known
 }
 
 // HandleQuery serves a JSON [ActivityQuery].
-func (m *Memory) Answer(_ context.Context, request []byte) ([]byte, error) {
-	var q Question
+func (m *Activity) HandleQuery(_ context.Context, request []byte) ([]byte, error) {
+	var q ActivityQuery
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
-	return json.Marshal(Answer{m.findRejection(q.RequestID), m.LastUsed(q.AccessKeyID), m.since})
+	return json.Marshal(ActivityResponse{m.findRejection(q.RequestID), m.LastUsed(q.AccessKeyID), m.since})
 }

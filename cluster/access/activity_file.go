@@ -30,7 +30,7 @@ type lastUsedFile struct {
 
 // Persist loads the last uses from path, and starts a goroutine that saves them every minute if they have changed. stop
 // saves them once more and waits for the goroutine. Call Persist before any other method.
-func (m *Memory) Keep(path string, state State, log *slog.Logger) (stop func()) {
+func (m *Activity) Persist(path string, state State, log *slog.Logger) (stop func()) {
 	logError := func(err error) {
 		log.Warn("when access keys were last used may be forgotten",
 			"event", "access.last_used", "error", err.Error())
@@ -66,7 +66,7 @@ func (m *Memory) Keep(path string, state State, log *slog.Logger) (stop func()) 
 }
 
 // load reads the last uses from path. If the file is invalid, it changes nothing.
-func (m *Memory) load(path string) error {
+func (m *Activity) load(path string) error {
 	var u lastUsedFile
 	text, err := bounded.ReadFile(path, maxLastUsedFileBytes)
 	if err == nil {
@@ -80,7 +80,7 @@ func (m *Memory) load(path string) error {
 	}
 	m.since = u.Since.UTC()
 	for id, at := range u.Used {
-		m.Used(id, time.Unix(at, 0))
+		m.RecordUse(id, time.Unix(at, 0))
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (u lastUsedFile) hasValidTimes() bool {
 	return slices.Min(times) > 0 && slices.Max(times) < year9999
 }
 
-func (m *Memory) snapshot() lastUsedFile {
+func (m *Activity) snapshot() lastUsedFile {
 	u := lastUsedFile{m.since, map[string]int64{}}
 	for id := range m.lastUsed.Range {
 		if at := m.LastUsed(id.(string)); !at.IsZero() {
@@ -113,7 +113,7 @@ func (u lastUsedFile) save(path string) error {
 
 // forgetDeleted drops the last uses of users' access keys that no longer exist. If the state cannot be read, it leaves
 // them for the next call.
-func (m *Memory) forgetDeleted(ctx context.Context, state State) {
+func (m *Activity) forgetDeleted(ctx context.Context, state State) {
 	for id := range m.snapshot().Used {
 		gone := false
 		err := state.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {

@@ -20,11 +20,11 @@ import (
 
 var start = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 
-func query(t *testing.T, m *Memory, q Question) (a Answer) {
+func query(t *testing.T, m *Activity, q ActivityQuery) (a ActivityResponse) {
 	t.Helper()
 	text, err := json.Marshal(q)
 	if err == nil {
-		text, err = m.Answer(t.Context(), text)
+		text, err = m.HandleQuery(t.Context(), text)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &a)
@@ -36,18 +36,18 @@ func query(t *testing.T, m *Memory, q Question) (a Answer) {
 }
 
 func TestTheLastRefusalsAreKept(t *testing.T) {
-	m := NewMemory(start)
-	kept := func(i int) bool { return query(t, m, Question{RequestID: strconv.Itoa(i)}).Refusal != nil }
+	m := NewActivity(start)
+	kept := func(i int) bool { return query(t, m, ActivityQuery{RequestID: strconv.Itoa(i)}).Refusal != nil }
 	for i := range 10_000 {
-		m.Refused(&Refusal{RequestID: strconv.Itoa(i)})
+		m.RecordRejection(&RejectedRequest{RequestID: strconv.Itoa(i)})
 	}
 	if !kept(0) || !kept(9_999) || kept(10_000) {
 		t.Error("not all of 10,000 are kept")
 	}
-	if m.Refused(&Refusal{RequestID: "10000"}); kept(0) || !kept(1) || !kept(10_000) {
+	if m.RecordRejection(&RejectedRequest{RequestID: "10000"}); kept(0) || !kept(1) || !kept(10_000) {
 		t.Error("one more does not take the place of the oldest")
 	}
-	if _, err := m.Answer(t.Context(), []byte("?")); err == nil {
+	if _, err := m.HandleQuery(t.Context(), []byte("?")); err == nil {
 		t.Error("what is no question is answered")
 	}
 }
@@ -77,19 +77,19 @@ func TestLastUsesAreSavedEachMinute(t *testing.T) {
 	defer empty.Close()
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		m, state := NewMemory(start), &noUsers{store: empty}
-		defer m.Keep(path, state, slog.New(slog.NewTextHandler(&log, nil)))()
+		m, state := NewActivity(start), &noUsers{store: empty}
+		defer m.Persist(path, state, slog.New(slog.NewTextHandler(&log, nil)))()
 		if !strings.Contains(log.String(), "may be forgotten") {
 			t.Errorf("the log says of a torn file: %q", log.String())
 		}
 		deleted, _ := NewAccessKey()
-		m.Used("root", start)
-		m.Used(deleted, start)
+		m.RecordUse("root", start)
+		m.RecordUse(deleted, start)
 		for _, noLease := range []bool{true, false} { // only the region knows that an access key is gone
 			state.noLease.Store(noLease)
 			time.Sleep(time.Minute)
 			synctest.Wait()
-			saved := NewMemory(time.Now())
+			saved := NewActivity(time.Now())
 			if err := saved.load(path); err != nil || !saved.since.Equal(start) || !saved.LastUsed("root").Equal(start) || saved.LastUsed(deleted).IsZero() == noLease {
 				t.Errorf("without a lease %v: saved are %+v, %v", noLease, saved.snapshot(), err)
 			}
@@ -111,9 +111,9 @@ func FuzzLastUses(f *testing.F) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m := NewMemory(start)
+		m := NewActivity(start)
 		err := m.load(path)
-		if a := query(t, m, Question{AccessKeyID: "a"}); a.Since.IsZero() || err != nil && (!a.Since.Equal(start) || len(m.snapshot().Used) > 0) {
+		if a := query(t, m, ActivityQuery{AccessKeyID: "a"}); a.Since.IsZero() || err != nil && (!a.Since.Equal(start) || len(m.snapshot().Used) > 0) {
 			t.Errorf("%q: %v, and then %+v", text, err, a)
 		}
 	})

@@ -44,7 +44,7 @@ func ParseSignature(word string) (s Signature, ok bool) {
 }
 
 // RootKey is an access key of the root, as it is configured.
-type Key struct {
+type RootKey struct {
 	ID           string        // 1 to 128 of A-Z a-z 0-9 . _ -
 	Secret       crypto.Secret // at least MinSecretBytes
 	Inactive     bool          // correctly signed requests are rejected with a distinct error
@@ -67,26 +67,26 @@ type Identity struct {
 
 	// These fields are set only for a user.
 	UserID, UserName string
-	Ends             time.Time // zero if the access key does not expire
+	Expires          time.Time // zero if the access key does not expire
 	Policies         []*policy.Policy
 	Rates            *storepb.Rates
 	accessIndex      uint64 // the state's access index at which the identity was built
 
 	// Previous is the identity with the access key's previous secret while a rotation accepts both. Otherwise it is
 	// nil.
-	Before *Identity
-	macs   [macKinds]sync.Pool // reusable *MAC values, which save the key setup on each request
+	Previous *Identity
+	macs     [macKinds]sync.Pool // reusable *MAC values, which save the key setup on each request
 }
 
 // RootIdentities holds the identities of the root's access keys. It is safe for concurrent use.
-type Identities struct {
+type RootIdentities struct {
 	byKey atomic.Pointer[map[string]*Identity]
 	dummy *Identity
 }
 
 // NewRoot returns the identities for the given keys, which must be valid as [RootIdentities.SetRoot] requires.
-func NewRoot(account string, keys ...Key) (*Identities, error) {
-	ids := &Identities{dummy: &Identity{AccessKeyID: "unknown", Secret: make(crypto.Secret, 2*MinSecretBytes)}}
+func NewRoot(account string, keys ...RootKey) (*RootIdentities, error) {
+	ids := &RootIdentities{dummy: &Identity{AccessKeyID: "unknown", Secret: make(crypto.Secret, 2*MinSecretBytes)}}
 	if err := ids.SetRoot(account, keys...); err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func NewRoot(account string, keys ...Key) (*Identities, error) {
 
 // SetRoot atomically replaces the root's access keys. If two keys have the same id, the second has the previous secret,
 // and both secrets are accepted. If any key is invalid, SetRoot reports all problems and changes nothing.
-func (ids *Identities) SetRoot(account string, keys ...Key) error {
+func (ids *RootIdentities) SetRoot(account string, keys ...RootKey) error {
 	byKey := make(map[string]*Identity, len(keys))
 	var problems []error
 	if account == "" {
@@ -111,7 +111,7 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 				fmt.Errorf("access: access key id %s has the form of a user's: give the root another", k.ID))
 		case CheckSecret(k.Secret) != nil:
 			problems = append(problems, fmt.Errorf("access: secret of %s: %w", k.ID, CheckSecret(k.Secret)))
-		case byKey[k.ID] != nil && byKey[k.ID].Before != nil:
+		case byKey[k.ID] != nil && byKey[k.ID].Previous != nil:
 			problems = append(problems, fmt.Errorf("access: access key %s is given more than twice", k.ID))
 		default:
 			id := &Identity{
@@ -119,7 +119,7 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 				Account: account, Principal: policy.RootARN(account), Root: true, Owner: share.Owner(k.ID),
 			}
 			if current := byKey[k.ID]; current != nil {
-				current.Before = id
+				current.Previous = id
 			} else {
 				byKey[k.ID] = id
 			}
@@ -133,17 +133,17 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 }
 
 // Lookup finds the identity of an access key.
-func (ids *Identities) Lookup(accessKeyID string) (*Identity, bool) {
+func (ids *RootIdentities) Lookup(accessKeyID string) (*Identity, bool) {
 	id, ok := (*ids.byKey.Load())[accessKeyID]
 	return id, ok
 }
 
 // IDs returns the ids of the root's access keys, in no particular order.
-func (ids *Identities) IDs() []string { return slices.Collect(maps.Keys(*ids.byKey.Load())) }
+func (ids *RootIdentities) IDs() []string { return slices.Collect(maps.Keys(*ids.byKey.Load())) }
 
 // Dummy returns an identity that belongs to no caller. A request with an unknown access key is checked against it, so
 // that its rejection takes as long as that of a wrong signature.
-func (ids *Identities) Dummy() *Identity { return ids.dummy }
+func (ids *RootIdentities) Dummy() *Identity { return ids.dummy }
 
 // CheckSecret returns an error if secret is too short for an access key. The error never contains the secret.
 func CheckSecret(secret crypto.Secret) error {

@@ -18,7 +18,7 @@ import (
 const secret = "secretOfTheTest000001"
 
 func TestRootMayDoEverything(t *testing.T) {
-	ids, err := access.NewRoot("100000000000001", access.Key{ID: "ak", Secret: crypto.Secret(secret)}, access.Key{ID: "old", Secret: crypto.Secret(secret), Inactive: true, MinSignature: access.V3})
+	ids, err := access.NewRoot("100000000000001", access.RootKey{ID: "ak", Secret: crypto.Secret(secret)}, access.RootKey{ID: "old", Secret: crypto.Secret(secret), Inactive: true, MinSignature: access.V3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestRootMayDoEverything(t *testing.T) {
 }
 
 func TestEveryMistakeIsReported(t *testing.T) {
-	good := access.Key{ID: "ak", Secret: crypto.Secret(secret)}
-	_, err := access.NewRoot("", good, good, good, access.Key{ID: "a b", Secret: crypto.Secret(secret)}, access.Key{ID: "short", Secret: crypto.Secret("tiny")}, access.Key{ID: strings.Repeat("x", 129), Secret: crypto.Secret(secret)})
+	good := access.RootKey{ID: "ak", Secret: crypto.Secret(secret)}
+	_, err := access.NewRoot("", good, good, good, access.RootKey{ID: "a b", Secret: crypto.Secret(secret)}, access.RootKey{ID: "short", Secret: crypto.Secret("tiny")}, access.RootKey{ID: strings.Repeat("x", 129), Secret: crypto.Secret(secret)})
 	if err == nil {
 		t.Fatal("taken")
 	}
@@ -60,26 +60,26 @@ func TestEveryMistakeIsReported(t *testing.T) {
 
 // TestRootIsExchanged gives the root another access key, and another secret under one id.
 func TestRootIsExchanged(t *testing.T) {
-	key := func(id, secret string) access.Key { return access.Key{ID: id, Secret: crypto.Secret(secret)} }
+	key := func(id, secret string) access.RootKey { return access.RootKey{ID: id, Secret: crypto.Secret(secret)} }
 	ids, err := access.NewRoot("1", key("a", "the first secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	secrets := func(id string) (all string) {
 		found, _ := ids.Lookup(id)
-		for ; found != nil; found = found.Before {
+		for ; found != nil; found = found.Previous {
 			all += string(found.Secret) + "/"
 		}
 		return all
 	}
 	for _, step := range []struct {
-		keys []access.Key
+		keys []access.RootKey
 		a, b string
 	}{
-		{[]access.Key{key("b", "the second secret"), key("a", "the first secret")}, "the first secret/", "the second secret/"},
-		{[]access.Key{key("b", "the second secret")}, "", "the second secret/"},
-		{[]access.Key{key("b", "the third secret"), key("b", "the second secret")}, "", "the third secret/the second secret/"},
-		{[]access.Key{key("b", "short")}, "", "the third secret/the second secret/"}, // refused
+		{[]access.RootKey{key("b", "the second secret"), key("a", "the first secret")}, "the first secret/", "the second secret/"},
+		{[]access.RootKey{key("b", "the second secret")}, "", "the second secret/"},
+		{[]access.RootKey{key("b", "the third secret"), key("b", "the second secret")}, "", "the third secret/the second secret/"},
+		{[]access.RootKey{key("b", "short")}, "", "the third secret/the second secret/"}, // refused
 	} {
 		err := ids.SetRoot("1", step.keys...)
 		if refused := string(step.keys[0].Secret) == "short"; refused != (err != nil) {
@@ -93,7 +93,7 @@ func TestRootIsExchanged(t *testing.T) {
 
 // TestMACs compares pooled keyed hashes with fresh ones, by many at once.
 func TestMACs(t *testing.T) {
-	ids, err := access.NewRoot("1", access.Key{ID: "ak", Secret: crypto.Secret(secret)})
+	ids, err := access.NewRoot("1", access.RootKey{ID: "ak", Secret: crypto.Secret(secret)})
 	if err != nil {
 		t.Fatal(err)
 	}

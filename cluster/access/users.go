@@ -48,7 +48,7 @@ func NewUsers(state State) *Users {
 // FindStale returns the identity of an access key according to this node's local state, or nil. It needs no lease, so
 // the result may be out of date, and no response may rest on it alone: confirm an identity with Refresh, and a
 // rejection with Find. The first call after any write opens a view to validate the cache.
-func (u *Users) Guess(ctx context.Context, accessKeyID string) (*Identity, error) {
+func (u *Users) FindStale(ctx context.Context, accessKeyID string) (*Identity, error) {
 	if cache := u.cache.Load(); cache.validAt.Load() == u.state.Applied() {
 		if id, ok := cache.byKey.Load(accessKeyID); ok {
 			return id.(*Identity), nil
@@ -71,7 +71,7 @@ func (u *Users) read(ctx context.Context, o cluster.ReadOptions, accessKeyID str
 }
 
 // Refresh returns a user's identity as of the view v, or nil if the access key no longer exists.
-func (u *Users) As(v *store.View, id *Identity) (*Identity, error) {
+func (u *Users) Refresh(v *store.View, id *Identity) (*Identity, error) {
 	if id.accessIndex == v.AccessIndex() {
 		return id, nil
 	}
@@ -123,13 +123,13 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 		id.MinSignature = V3
 	}
 	if k.ExpiresMs != 0 {
-		id.Ends = time.UnixMilli(k.ExpiresMs)
+		id.Expires = time.UnixMilli(k.ExpiresMs)
 	}
 	id.Policies, err = Policies(v, user)
 	if err != nil {
 		return nil, err
 	}
-	id.Secret, err = u.state.Unwrap(crypto.AccessKeyOf(region.Region, user.Id, k.Id), k.Wrapped)
+	id.Secret, err = u.state.Unwrap(crypto.AccessKeyBinding(region.Region, user.Id, k.Id), k.Wrapped)
 	return id, err
 }
 

@@ -118,10 +118,10 @@ func auditRecordsOf(tb testing.TB, s *Server, r reply) []auditRecord {
 	n := found.(*auditNode)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	chains, err := auditlog.Chains(n.dir)
+	chains, err := auditlog.ListChains(n.dir)
 	for _, kind := range auditlog.Kinds {
-		files, errFiles := auditlog.Files(filepath.Join(n.dir, chains[0]), kind)
-		for _, f := range auditlog.Distinct(files) {
+		files, errFiles := auditlog.ListFiles(filepath.Join(n.dir, chains[0]), kind)
+		for _, f := range auditlog.DedupFiles(files) {
 			err = errors.Join(err, errFiles, n.readOn(f, kind))
 		}
 	}
@@ -138,7 +138,7 @@ func (n *auditNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	switch file, notPlain := os.Open(f.Path); {
 	case n.read[name] < 0:
 		return file.Close()
-	case notPlain == nil && !f.Packed():
+	case notPlain == nil && !f.IsCompressed():
 		text, err = io.ReadAll(io.NewSectionReader(file, n.read[name], 1<<30))
 		text, err = text[:bytes.LastIndexByte(text, '\n')+1], errors.Join(err, file.Close())
 		n.read[name] += int64(len(text))
@@ -151,7 +151,7 @@ func (n *auditNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	}
 	for raw := range bytes.Lines(text) {
 		l := auditRecord{File: kind, Raw: string(raw)}
-		parsed, errLine := auditlog.ParseLine(raw)
+		parsed, errLine := auditlog.ParseRecord(raw)
 		if err = errors.Join(err, errLine, parsed.Body.Decode(&l)); l.Request != "" {
 			n.lines[l.Request] = append(n.lines[l.Request], l)
 		}

@@ -49,9 +49,9 @@ func signForBareServer(p params, secret string) *http.Request {
 
 func TestAuthenticationRules(t *testing.T) {
 	s := newBareServer(t, bareServerNow, []string{faceHost},
-		access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)},
-		access.Key{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
-		access.Key{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
+		access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)},
+		access.RootKey{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
+		access.RootKey{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
 	const passed = protocol.CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
 	for _, tc := range []struct {
 		name    string
@@ -91,7 +91,7 @@ func TestAuthenticationRules(t *testing.T) {
 
 // TestFormatOfRefusals asks for XML: every refusal comes in it, whenever the parameter could be read.
 func TestFormatOfRefusals(t *testing.T) {
-	s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	for _, format := range []string{"xml", "XML"} {
 		for name, r := range map[string]*http.Request{
 			protocol.CodeSignatureDoesNotMatch:          signForBareServer(bareServerParams("Format", format), "x"),
@@ -112,7 +112,7 @@ func TestFormatOfRefusals(t *testing.T) {
 
 // TestOwnAddressIsAHost calls a server by the address that it listens on, which is not configured.
 func TestOwnAddressIsAHost(t *testing.T) {
-	s := newBareServer(t, bareServerNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, nil, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	server := httptest.NewServer(s)
 	defer server.Close()
 	for host, status := range map[string]int{server.Listener.Addr().String(): http.StatusServiceUnavailable, "127.0.0.2:80": http.StatusBadRequest, "localhost": http.StatusBadRequest} {
@@ -137,7 +137,7 @@ func TestOwnAddressIsAHost(t *testing.T) {
 func TestReplayIsRefusedEverywhere(t *testing.T) {
 	p := bareServerParams()
 	for range 2 {
-		s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+		s := newBareServer(t, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 		for _, want := range []string{protocol.CodeServiceUnavailableTemporary, protocol.CodeSignatureNonceUsed} {
 			if _, e := serve(t, s, signForBareServer(p, faceSecret)); e.Code != want {
 				t.Errorf("%+v, want %s", e, want)
@@ -148,7 +148,7 @@ func TestReplayIsRefusedEverywhere(t *testing.T) {
 
 // TestRefusedRequestKeepsItsNonce fails before step 7; the nonce is still fresh then.
 func TestRefusedRequestKeepsItsNonce(t *testing.T) {
-	s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	p := bareServerParams()
 	for _, r := range []*http.Request{signForBareServer(p, "wrong"), signForBareServer(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
 		if _, e := serve(t, s, r); e.Code != protocol.CodeSignatureDoesNotMatch && e.Code != protocol.CodeInvalidTimeStampExpired {
@@ -171,7 +171,7 @@ func TestFIPSOnly(t *testing.T) {
 		return
 	}
 	for _, v := range readVectors(t) {
-		s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
+		s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.RootKey{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
 		if v.After != "" || v.Verdict != "accept" {
 			continue
 		}
@@ -193,7 +193,7 @@ func FuzzAuthorization(f *testing.F) {
 	f.Add("ACS3-HMAC-SHA256 Credential=a,SignedHeaders=;;host;;,Signature=zz", "")
 	f.Add("ACS3-", "x")
 	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version,Signature="+strings.Repeat("0", 64), "ListKeys")
-	s := newBareServer(f, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(f, bareServerNow, []string{faceHost}, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	f.Fuzz(func(t *testing.T, authorization, action string) {
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
 		r.Host = faceHost
@@ -209,7 +209,7 @@ func FuzzAuthorization(f *testing.F) {
 }
 
 func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
-	s := newBareServer(t, bareServerNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, nil, access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	text := func(p params) string { return "GET&%2F&" + escape(query(p)) }
 	for size, whole := range map[int]bool{32 << 10: true, 32<<10 + 1: false} {
 		p := bareServerParams("Filling", "")

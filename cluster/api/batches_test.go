@@ -63,11 +63,11 @@ func (b *batches) as(tb testing.TB, user *harness) *batches {
 // rotateTransport makes a new transport key.
 func (b *batches) rotateTransport(tb testing.TB) {
 	tb.Helper()
-	if _, err := b.client.CallOwn(tb.Context(), "RotateTransportKey", nil, nil); err != nil {
+	if _, err := b.client.CallMeridian(tb.Context(), "RotateTransportKey", nil, nil); err != nil {
 		tb.Fatal(err)
 	}
 	var k struct{ PublicKey []byte }
-	if _, err := b.client.CallOwn(tb.Context(), "GetTransportKey", nil, &k); err != nil {
+	if _, err := b.client.CallMeridian(tb.Context(), "GetTransportKey", nil, &k); err != nil {
 		tb.Fatal(err)
 	}
 	b.public = k.PublicKey
@@ -182,7 +182,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 			disabled := b.newKey(t)
 			ofDisabled := b.encrypt(t, disabled, "x")
 			b.ok(t, "DisableKey", params{"KeyId": disabled})
-			large := strings.Repeat("k", protocol.DefaultPlaintext)
+			large := strings.Repeat("k", protocol.DefaultMaxPlaintextBytes)
 			rows := []sealed{
 				{b.encrypt(t, from, "first", "EncryptionContext", `{"a":"1","b":"2"}`), `{"b":"2","a":"1"}`},
 				{"no blob", ``},
@@ -389,13 +389,13 @@ func TestBatchLimits(t *testing.T) {
 
 func TestBatchesNeedRows(t *testing.T) {
 	b := newBatches(t)
-	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); errorCode(err) != protocol.CodeParseRequestParameterException {
+	if _, err := b.client.CallMeridian(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a form: %v", err)
 	}
 	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("rows for an action without: %v", err)
 	}
-	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
+	if _, err := b.client.CallMeridian(t.Context(), "Encrypt", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
 		t.Errorf("an action of the other version: %v", err)
 	}
 	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
@@ -449,7 +449,7 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 		}
 	}
 	for _, action := range []string{"GetTransportKey", "RotateTransportKey"} {
-		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); errorCode(err) != protocol.CodeForbiddenNoPermission {
+		if _, err := b.client.CallMeridian(t.Context(), action, nil, nil); errorCode(err) != protocol.CodeForbiddenNoPermission {
 			t.Errorf("%s: %v", action, err)
 		}
 	}
@@ -469,11 +469,11 @@ func TestBatchOfASealedNode(t *testing.T) {
 func TestRegionWithoutTransportKey(t *testing.T) {
 	b := &batches{harness: newHarness(t, Limits{})}
 	b.serve(t)
-	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
+	if _, err := b.client.CallMeridian(t.Context(), "GetTransportKey", nil, nil); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("%v; want %s", err, protocol.CodeServiceUnavailableTemporary)
 	}
 	b.proposed = func() *storepb.Result { return &storepb.Result{Code: storepb.Code_PRIMARY_CHANGED} }
-	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); errorCode(err) != protocol.CodeRejectedThrottling {
+	if _, err := b.client.CallMeridian(t.Context(), "RotateTransportKey", nil, nil); errorCode(err) != protocol.CodeRejectedThrottling {
 		t.Errorf("a rotation that came second: %v; want %s", err, protocol.CodeRejectedThrottling)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // raise gives the region the level from which on nodes seal what clients send in forms of their own.
 func (h *harness) raise(t *testing.T) {
 	t.Helper()
-	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.SealingLevel)})
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.CiphertextLevel)})
 }
 
 // TestPlaintextThatIsText encrypts what clients send as it is, by every way, and gets exactly that back.

@@ -20,7 +20,7 @@ import (
 type Limits struct {
 	Keys                  int // keys in the region
 	Aliases               int // aliases in the region
-	Plaintext             int // bytes that Encrypt accepts, at most protocol.MaxPlaintext
+	Plaintext             int // bytes that Encrypt accepts, at most protocol.MaxPlaintextBytes
 	KeyVersions           int // key versions in the region
 	NoncesPerKey          int // live nonces of one access key on this node
 	Nonces                int // live nonces on this node
@@ -41,10 +41,10 @@ const (
 )
 
 func (l *Limits) setDefaults() {
-	l.Keys = cmp.Or(l.Keys, protocol.DefaultKeys)
-	l.Aliases = cmp.Or(l.Aliases, protocol.DefaultAliases)
-	l.KeyVersions = cmp.Or(l.KeyVersions, protocol.DefaultKeyVersions)
-	l.Plaintext = cmp.Or(l.Plaintext, protocol.DefaultPlaintext)
+	l.Keys = cmp.Or(l.Keys, protocol.DefaultMaxKeys)
+	l.Aliases = cmp.Or(l.Aliases, protocol.DefaultMaxAliases)
+	l.KeyVersions = cmp.Or(l.KeyVersions, protocol.DefaultMaxKeyVersions)
+	l.Plaintext = cmp.Or(l.Plaintext, protocol.DefaultMaxPlaintextBytes)
 	l.NoncesPerKey = cmp.Or(l.NoncesPerKey, DefaultNoncesPerKey)
 	l.Nonces = cmp.Or(l.Nonces, max(DefaultNoncesPerKey, l.NoncesPerKey)/5*6)
 	l.ConnectionsPerAddress = cmp.Or(l.ConnectionsPerAddress, DefaultConnectionsPerAddress)
@@ -56,11 +56,11 @@ func (l *Limits) setDefaults() {
 // Config configures a Server.
 type Config struct {
 	Backend    actions.Backend
-	RegionID   string             // such as cn-hangzhou
-	Account    string             // digits
-	NodeID     string             // sent as X-Meridian-Node
-	Peers      actions.Peers      // the initial peers; see Server.SetPeers
-	Identities *access.Identities // the root user's access keys
+	RegionID   string                 // such as cn-hangzhou
+	Account    string                 // digits
+	NodeID     string                 // sent as X-Meridian-Node
+	Peers      actions.Peers          // the initial peers; see Server.SetPeers
+	Identities *access.RootIdentities // the root user's access keys
 	Limits     Limits
 	Audit      *audit.Recorder // nil disables the audit log
 	// Hosts lists the names and addresses, without ports, that clients may use for this node. An IPv6 address may be in
@@ -106,8 +106,8 @@ func (cfg *Config) check() error {
 	need(cfg.Limits.Aliases > 0, "limit of aliases: %d is not above zero", cfg.Limits.Aliases)
 	need(cfg.Limits.KeyVersions > 0, "limit of key versions: %d is not above zero", cfg.Limits.KeyVersions)
 	need(
-		cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintext,
-		"limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintext,
+		cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintextBytes,
+		"limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintextBytes,
 	)
 	need(cfg.Limits.NoncesPerKey > 0, "limit of nonces a key: %d is not above zero", cfg.Limits.NoncesPerKey)
 	need(

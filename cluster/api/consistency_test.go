@@ -99,7 +99,7 @@ func realRegion(t *testing.T, nodes int) (*harness, *clustertest.Cluster, []*Ser
 	h.clock.at.Store(time.Now().UnixNano())
 	var servers []*Server
 	for i := range region.Len() {
-		ids, err := access.NewRoot(clustertest.Account, access.Key{ID: testAccessKey, Secret: []byte(testSecret)})
+		ids, err := access.NewRoot(clustertest.Account, access.RootKey{ID: testAccessKey, Secret: []byte(testSecret)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,11 +40,11 @@ func TestEncryptDecrypt(t *testing.T) {
 
 // The limit of plaintext decides what may be sealed, never what may be opened.
 func TestPlaintextLimit(t *testing.T) {
-	h := newHarness(t, Limits{Plaintext: protocol.MaxPlaintext})
+	h := newHarness(t, Limits{Plaintext: protocol.MaxPlaintextBytes})
 	key := h.newKey(t)
-	most := base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintext))
+	most := base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintextBytes))
 	blob := h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": most}).text("CiphertextBlob")
-	h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintext+1))})
+	h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintextBytes+1))})
 
 	narrow, _ := h.newServer(t, Limits{Plaintext: 16})
 	post := requestStyle{method: http.MethodPost}
@@ -442,7 +442,7 @@ func TestSealedAndUnavailable(t *testing.T) {
 		}
 	}
 	h.sealed = false
-	h.readErr = store.ErrDamaged
+	h.readErr = store.ErrCorrupt
 	if r := h.fails(t, protocol.CodeInternalFailure, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "damaged") {
 		t.Errorf("a fault of ours is told: %s", r.raw)
 	}

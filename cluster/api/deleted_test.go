@@ -41,7 +41,7 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 			Keys struct{ Key []struct{} }
 			Next string
 		}
-		if _, err := b.client.CallOwn(t.Context(), "ListDeletedKeys", params{"From": from}, &got); err != nil || len(got.Keys.Key) != want || more != (got.Next != "") {
+		if _, err := b.client.CallMeridian(t.Context(), "ListDeletedKeys", params{"From": from}, &got); err != nil || len(got.Keys.Key) != want || more != (got.Next != "") {
 			t.Errorf("%d keys, then %q, %v", len(got.Keys.Key), got.Next, err)
 		}
 		return got.Next

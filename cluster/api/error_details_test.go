@@ -40,7 +40,7 @@ var errorCases = map[string]func(t *testing.T, h *harness) errorCase{
 	"invalid parameter": func(t *testing.T, h *harness) errorCase {
 		return errorCase{
 			action:  "Encrypt",
-			params:  params{"KeyId": h.newKey(t), "Plaintext": b64(strings.Repeat("a", protocol.MaxPlaintext+1))},
+			params:  params{"KeyId": h.newKey(t), "Plaintext": b64(strings.Repeat("a", protocol.MaxPlaintextBytes+1))},
 			code:    protocol.CodeInvalidParameter,
 			details: params{"Parameter": "Plaintext"},
 			phrases: []string{"Plaintext"},

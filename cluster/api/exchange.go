@@ -18,7 +18,7 @@ type exchange struct {
 	server   *Server
 	request  wire.Request
 	call     *actions.Call
-	response wire.Answer
+	response wire.Response
 	account  memoryAccount
 }
 
@@ -83,7 +83,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		return failure
 	}
 	// Count the use only after the nonce check, because an attacker can replay a signed request.
-	s.activity.Used(c.Identity.AccessKeyID, now)
+	s.activity.RecordUse(c.Identity.AccessKeyID, now)
 	failure = x.account.chargeCaller(c.Owner(), &x.request)
 	if failure != nil {
 		return failure
@@ -110,14 +110,14 @@ func (x *exchange) rememberRejection(failure *wire.Error) {
 	default:
 		code = failure.Code
 	}
-	r := &access.Refusal{
+	r := &access.RejectedRequest{
 		RequestID: c.RequestID, AccessKeyID: c.Identity.AccessKeyID, Principal: c.Identity.Principal,
 		Code: code, Source: c.Source, Time: c.Arrived, Dated: c.Time, Denial: c.Denial,
 	}
 	if a, _ := actionTable.Lookup(x.request.Claim.Version, x.request.Claim.Action); a != nil {
 		r.Action = a.Name
 	}
-	x.server.activity.Refused(r)
+	x.server.activity.RecordRejection(r)
 }
 
 // requestResult holds the data of a request that is still needed while its response is written.
@@ -144,7 +144,7 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		status:    http.StatusOK,
 		index:     c.Index,
 		stream:    c.Stream,
-		unread:    !x.request.Whole,
+		unread:    !x.request.BodyComplete,
 	}
 	fail := func(e *wire.Error) {
 		out.code = e.Code
@@ -157,7 +157,7 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 	}
 	x.rememberRejection(failure)
 	c.Record.Minor = c.IsMinor(failure)
-	x.server.cfg.Audit.Describe(c.Record)
+	x.server.cfg.Audit.Encode(c.Record)
 	x.account.reportRequestSize(len(x.request.Body))
 	x.request.Wipe()
 	c.Wipe()
@@ -169,12 +169,12 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		x.account.reserveRejection(size())
 	}
 	// the recorder has logged the cause
-	if x.server.cfg.Audit.Conclude(c.Record, out.code, time.Since(start)) != nil {
+	if x.server.cfg.Audit.Finish(c.Record, out.code, time.Since(start)) != nil {
 		if out.stream != nil {
 			_ = out.stream.Close() // the stream is discarded
 			out.stream = nil
 		}
-		if c.Record.Begun() {
+		if c.Record.HasCommand() {
 			fail(actions.ErrOutcomeUnknown(out.requestID))
 		} else {
 			fail(actions.ErrAuditUnavailable())

@@ -66,7 +66,7 @@ func TestLittleIsKeptOfARefusal(t *testing.T) {
 	u, key := h.newUser(t), h.newKey(t)
 	h.setKeyPolicy(t, key, allow("kms:*", "*", whom("user/"+u.user), when("StringEquals", "kms:tag/"+strings.Repeat("x", 30_000), "x")))
 	r := u.fails(t, forbidden, "DescribeKey", params{"KeyId": key})
-	if kept, err := h.server.activity.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`)); err != nil || len(kept) > 4<<10 {
+	if kept, err := h.server.activity.HandleQuery(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`)); err != nil || len(kept) > 4<<10 {
 		t.Errorf("%d bytes, %v", len(kept), err)
 	}
 }
@@ -88,7 +88,7 @@ func TestWhichRefusalsAreKept(t *testing.T) {
 		expired, u.fails(t, forbidden, "Encrypt", p), u.fails(t, forbidden, "Encrypt", with(p, "KeyId", canary)),
 		wrong.fails(t, protocol.CodeSignatureDoesNotMatch, "Encrypt", p), u.fails(t, protocol.CodeInvalidActionNotFound, canary, p),
 	} {
-		kept, err := h.server.activity.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`))
+		kept, err := h.server.activity.HandleQuery(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`))
 		if h.explain(t, r).has(t, params{"RefusedWith": r.code}); err != nil || strings.Contains(string(kept), canary) {
 			t.Errorf("a parameter is kept: %s, %v", kept, err)
 		}

@@ -157,7 +157,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	journey := crypto.Journey{From: testRegionID, To: testRegionID, Version: 1, Purpose: crypto.CarriesDataKeys}
+	journey := crypto.TransferContext{From: testRegionID, To: testRegionID, Version: 1, Purpose: crypto.CarriesDataKeys}
 	for _, n := range []int{0, crypto.TagKeyBytes - 1} {
 		if message, err = public.Seal(journey, make([]byte, n)); err != nil {
 			t.Fatal(err)
@@ -195,7 +195,7 @@ func (h *harness) keyFromBefore(tb testing.TB, s keySpec) string {
 	tb.Helper()
 	id, version, material := crypto.NewKeyID(), crypto.NewVersionID(), make([]byte, 32)
 	rand.Read(material)
-	wrapped, err := h.keyring.Wrap(crypto.MaterialOf(testRegionID, id, version, s.algorithm), material)
+	wrapped, err := h.keyring.Wrap(crypto.MaterialBinding(testRegionID, id, version, s.algorithm), material)
 	if err != nil {
 		tb.Fatal(err)
 	}

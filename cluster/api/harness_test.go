@@ -69,7 +69,7 @@ func newHarnessOf(tb testing.TB, limits Limits, region, account string) *harness
 // newServer starts another node on the same region.
 func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Config)) (*Server, *access.Identity) {
 	tb.Helper()
-	ids, err := access.NewRoot(h.account, access.Key{ID: testAccessKey, Secret: []byte(testSecret)})
+	ids, err := access.NewRoot(h.account, access.RootKey{ID: testAccessKey, Secret: []byte(testSecret)})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -22,9 +22,9 @@ const (
 // HTTPServer returns an http.Server for s with the API's timeouts and size limits. The caller serves it on a listener
 // from [Server.Listener], with or without TLS, and shuts it down.
 func (s *Server) HTTPServer() *http.Server {
-	return conns.Watch(&http.Server{
+	return conns.Instrument(&http.Server{
 		Handler:           s,
-		ReadHeaderTimeout: conns.HeadTimeout,
+		ReadHeaderTimeout: conns.HeaderTimeout,
 		ReadTimeout:       15 * time.Second,
 		WriteTimeout:      45 * time.Second, // from the end of the headers until the response sets its own deadline
 		IdleTimeout:       60 * time.Second,

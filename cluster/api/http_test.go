@@ -95,7 +95,7 @@ func TestHTTP2(t *testing.T) {
 		if v.Verdict != "accept" || v.Method != http.MethodPost {
 			continue
 		}
-		node.Store(newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)}))
+		node.Store(newBareServer(t, v.Now, []string{"kms.example.test"}, access.RootKey{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)}))
 		r, err := http.NewRequest(v.Method, server.URL+v.Target, strings.NewReader(v.Body))
 		if err != nil {
 			t.Fatal(err)

@@ -68,7 +68,7 @@ func TestRowsCountAsUses(t *testing.T) {
 	x := h.server.exchanges.Get().(*exchange)
 	id, _ := crypto.ParseKeyID(key)
 	x.call.Record.Batch, x.call.Record.Who = true, "somebody"
-	x.call.Record.Keys = []audit.Use{{Key: id, Version: crypto.VersionID{1}, Rows: 499, Refused: 1}, {Key: id, Version: crypto.VersionID{2}, Refused: 3}}
+	x.call.Record.Keys = []audit.KeyUse{{Key: id, Version: crypto.VersionID{1}, Rows: 499, Rejected: 1}, {Key: id, Version: crypto.VersionID{2}, Rejected: 3}}
 	export, _ := actionTable.Lookup(protocol.MeridianVersion, "ExportDataKeys")
 	x.countUses(&requestResult{code: codeOK, action: export})
 	h.ok(t, "DescribeKeyUse", params{"KeyId": key}).lists(t, "Callers", "Caller", "Calls", "499")

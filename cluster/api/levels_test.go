@@ -18,7 +18,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		SilentNodes              struct{ NodeId []string }
 	}
 	call := func(action string) error {
-		_, err := b.client.CallOwn(t.Context(), action, nil, &answer)
+		_, err := b.client.CallMeridian(t.Context(), action, nil, &answer)
 		return err
 	}
 

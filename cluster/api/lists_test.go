@@ -105,7 +105,7 @@ func TestDescribeKeys(t *testing.T) {
 		}
 		TotalCount int
 	}
-	_, err := b.client.CallOwn(t.Context(), "DescribeKeys", params{"PageSize": "100", "Filters": `[{"Key":"KeyState","Values":["PendingImport"]}]`}, &answer)
+	_, err := b.client.CallMeridian(t.Context(), "DescribeKeys", params{"PageSize": "100", "Filters": `[{"Key":"KeyState","Values":["PendingImport"]}]`}, &answer)
 	if keys := answer.Keys.Key; err != nil || answer.TotalCount != 100 || len(keys) != 100 || keys[99].KeyMetadata["Description"] != longest {
 		t.Errorf("a page of long descriptions has %d keys of %d, %v", len(keys), answer.TotalCount, err)
 	}

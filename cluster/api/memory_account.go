@@ -25,8 +25,8 @@ type memoryAccount struct {
 	server *Server
 
 	// These callbacks are allocated once and not for each request.
-	reserveBody           wire.Room // reserves memory for the body as it arrives
-	stopReading, hangUp   func()    // evict the request while it is read, or while its response is written
+	reserveBody           wire.ReserveFunc // reserves memory for the body as it arrives
+	stopReading, hangUp   func()           // evict the request while it is read, or while its response is written
 	claim, rejectionClaim share.Claim
 	interrupted           atomic.Bool // stopReading was called
 
@@ -58,7 +58,7 @@ func (a *memoryAccount) init(s *Server) {
 // begin starts the accounting for a request. kept is the size of the buffers that it inherits.
 func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) {
 	a.w = w
-	a.conn = conns.Of(r)
+	a.conn = conns.FromRequest(r)
 	a.keptBytes = kept
 	a.authenticated = false
 	a.rejection = nil
@@ -73,7 +73,7 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 	}
 	a.headerMemory += a.headerWireBytes
 	var err error
-	a.owner, err = a.conn.Begin(r)
+	a.owner, err = a.conn.BeginRequest(r)
 	if wire.Header(r, "Content-Type") == batch.ContentType {
 		a.owner += " with batches" // so that a migration does not evict other clients at its address
 	}
@@ -87,7 +87,7 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 // is called if the memory is needed for another request.
 func (a *memoryAccount) reserve(bytes int, evict func()) *wire.Error {
 	s := a.server
-	if a.rejection == nil && !s.memory.Hold(&a.claim, a.owner, a.headerMemory+bytes, evict) {
+	if a.rejection == nil && !s.memory.Acquire(&a.claim, a.owner, a.headerMemory+bytes, evict) {
 		a.rejection = wire.Throttled(
 			"those of "+string(a.owner)+" hold their share of this node's memory (limits.request_memory)", time.Second,
 		)
@@ -107,13 +107,13 @@ func (a *memoryAccount) chargeCaller(caller share.Owner, x *wire.Request) *wire.
 	a.owner = caller
 	a.authenticated = true
 	a.headerMemory -= x.HTTP.ProtoMajor / 2 * streamBytes
-	a.conn.Vouch(caller)
-	return a.reserve(max(a.keptBytes, wire.KeptBuffer)+x.Size()+a.headerWireBytes+len(x.Body), nil)
+	a.conn.MarkAuthenticated(caller)
+	return a.reserve(max(a.keptBytes, wire.MaxPooledBuffer)+x.Size()+a.headerWireBytes+len(x.Body), nil)
 }
 
 // reportRequestSize tells the connection how many bytes the request had, and whether it was authenticated.
 func (a *memoryAccount) reportRequestSize(body int) {
-	a.conn.End(a.headerWireBytes+body, a.authenticated)
+	a.conn.RequestRead(a.headerWireBytes+body, a.authenticated)
 }
 
 // reserveResponse reserves memory for writing the response, and reports whether that succeeded.
@@ -122,7 +122,7 @@ func (a *memoryAccount) reserveResponse(bytes int) bool { return a.reserve(bytes
 // reserveRejection reserves memory for a response that reserveResponse had none for, from a separate pool. If that pool
 // is exhausted too, the connection is closed.
 func (a *memoryAccount) reserveRejection(bytes int) {
-	if !a.server.rejections.Hold(&a.rejectionClaim, a.owner, a.headerMemory+bytes, a.hangUp) {
+	if !a.server.rejections.Acquire(&a.rejectionClaim, a.owner, a.headerMemory+bytes, a.hangUp) {
 		a.conn.Abort()
 	}
 }

@@ -83,7 +83,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "meridian_api_connections_refused_total",
 			Help: "Connections refused: their address had too many or held too much, or a proxy did not name it.",
-		}, func() float64 { return float64(s.guard.Refused()) }),
+		}, func() float64 { return float64(s.guard.Rejected()) }),
 	} {
 		problems = append(problems, registry.Register(c))
 	}

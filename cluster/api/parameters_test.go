@@ -50,13 +50,13 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 	expect(t, h, a, spec, "absent", prepare("-"), missing)
 	expect(t, h, a, spec, "empty", prepare(""), empty)
 	for _, value := range badValues(spec) {
-		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), errorCodeFor(a, spec))
+		expect(t, h, a, spec, "value "+wire.Truncate(value), prepare(value), errorCodeFor(a, spec))
 	}
 	for _, value := range goodValues(spec) {
 		if a.Name == "GenerateAndExportDataKey" && spec.Name == "NumberOfBytes" {
 			value = decimal(min(spec.Max, 190)) // more does not fit the public key: see TestExportFits
 		}
-		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), "")
+		expect(t, h, a, spec, "value "+wire.Truncate(value), prepare(value), "")
 	}
 }
 
@@ -182,8 +182,8 @@ func zeros(n int64) string { return base64.StdEncoding.EncodeToString(make([]byt
 
 // highest is the limit of a parameter as the harness is set.
 func highest(spec actions.ParamSpec) int64 {
-	if spec.Max == protocol.MaxPlaintext {
-		return protocol.DefaultPlaintext
+	if spec.Max == protocol.MaxPlaintextBytes {
+		return protocol.DefaultMaxPlaintextBytes
 	}
 	return spec.Max
 }

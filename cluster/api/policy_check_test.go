@@ -148,7 +148,7 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.allowUsers(t)
-	const users = protocol.MaxDifferences/2 + 1
+	const users = protocol.MaxPolicyDifferences/2 + 1
 	var commands []*storepb.Command
 	var names []string
 	for i := range users {
@@ -160,7 +160,7 @@ func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 	for _, action := range []string{"kms:Encrypt", "kms:Decrypt"} {
 		h.manyKeys(t, 1, document(allow(action, "*", `"Principal":{"RAM":["`+strings.Join(names, `","`)+`"]}`)))
 	}
-	if a := h.check(t, params{"Change": "Judge"}); !a.IsTruncated || len(a.Differences.Difference) != protocol.MaxDifferences || len(a.KeysToJudge.Key) != 1 {
+	if a := h.check(t, params{"Change": "Judge"}); !a.IsTruncated || len(a.Differences.Difference) != protocol.MaxPolicyDifferences || len(a.KeysToJudge.Key) != 1 {
 		t.Errorf("%d differences, %d keys, truncated: %v", len(a.Differences.Difference), len(a.KeysToJudge.Key), a.IsTruncated)
 	}
 
@@ -173,11 +173,11 @@ func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 func TestCheckAtItsLimits(t *testing.T) {
 	h := newHarness(t, Limits{})
 	old := document(allow("kms:Encrypt", "*", whom("user/ann")))
-	h.manyKeys(t, protocol.MaxDifferences, old)
+	h.manyKeys(t, protocol.MaxPolicyDifferences, old)
 	h.userNamed(t, "ann")
 	for _, truncated := range []bool{false, true} {
-		a := h.check(t, params{"Change": "Judge"}, fmt.Sprintf("ann kms:Encrypt %d: never > always", protocol.MaxDifferences))
-		if a.IsTruncated != truncated || len(a.KeysToJudge.Key) != protocol.MaxDifferences {
+		a := h.check(t, params{"Change": "Judge"}, fmt.Sprintf("ann kms:Encrypt %d: never > always", protocol.MaxPolicyDifferences))
+		if a.IsTruncated != truncated || len(a.KeysToJudge.Key) != protocol.MaxPolicyDifferences {
 			t.Errorf("%d keys, truncated: %v", len(a.KeysToJudge.Key), a.IsTruncated)
 		}
 		h.manyKeys(t, 1, old)

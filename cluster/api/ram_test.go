@@ -298,7 +298,7 @@ func TestSecretIsShownOnce(t *testing.T) {
 		}
 	}
 	// Neither can hide the other.
-	if _, err := access.NewRoot(testAccount, access.Key{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "give the root another") {
+	if _, err := access.NewRoot(testAccount, access.RootKey{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "give the root another") {
 		t.Errorf("the root with a user's access key id: %v", err)
 	}
 }

@@ -290,7 +290,7 @@ func ready[T any](r *testRegion, v *store.View, k *store.Key, version crypto.Ver
 	if err != nil {
 		return key, err
 	}
-	material, err := r.keyring.Unwrap(crypto.MaterialOf(r.id, k.ID, version, record.Algorithm), record.Wrapped)
+	material, err := r.keyring.Unwrap(crypto.MaterialBinding(r.id, k.ID, version, record.Algorithm), record.Wrapped)
 	if err != nil {
 		return key, err
 	}
@@ -302,7 +302,7 @@ func ready[T any](r *testRegion, v *store.View, k *store.Key, version crypto.Ver
 }
 
 func (r *testRegion) binding(id crypto.KeyID, version crypto.VersionID) crypto.Binding {
-	return crypto.MaterialOf(testRegionID, id, version, crypto.AlgorithmXAES256GCM)
+	return crypto.MaterialBinding(testRegionID, id, version, crypto.AlgorithmXAES256GCM)
 }
 
 func (r *testRegion) Wrap(b crypto.Binding, material []byte) ([]byte, error) {

@@ -22,8 +22,8 @@ type Server struct {
 	guard         *conns.Guard
 	verifier      *auth.Verifier
 	nonces        *auth.Nonces
-	activity      *access.Memory // when access keys were last used, and recent rejections
-	stopSaving    func()         // stops saving activity to LastUsedFile
+	activity      *access.Activity // when access keys were last used, and recent rejections
+	stopSaving    func()           // stops saving activity to LastUsedFile
 	uses          *usage.Counter
 	service       *actions.Service
 	metrics       *metrics
@@ -85,12 +85,12 @@ func New(cfg Config) (_ *Server, err error) {
 			VersionInterval: l.VersionInterval,
 		},
 	}, cfg.Peers)
-	s.activity = access.NewMemory(cfg.Now())
+	s.activity = access.NewActivity(cfg.Now())
 	s.stopSaving = func() {}
 	if cfg.LastUsedFile != "" {
-		s.stopSaving = s.activity.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
+		s.stopSaving = s.activity.Persist(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
-	cfg.Backend.SetMemory(access.Topic, s.activity.Answer)
+	cfg.Backend.SetMemory(access.Topic, s.activity.HandleQuery)
 	s.uses = usage.Open(usage.Config{
 		Path:    cfg.UsageFile,
 		Process: cfg.Process,
@@ -99,7 +99,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Now:     cfg.Now,
 		Logger:  cfg.Logger,
 	})
-	cfg.Backend.SetMemory(usage.Topic, s.uses.Answer)
+	cfg.Backend.SetMemory(usage.Topic, s.uses.HandleQuery)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }

@@ -34,7 +34,7 @@ func (r faultyRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store
 // newFaultyServer makes a server whose reads fail, with its log and its metrics.
 func newFaultyServer(t *testing.T, read func() error) (*Server, *bytes.Buffer, *prometheus.Registry) {
 	t.Helper()
-	ids, err := access.NewRoot("1", access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	ids, err := access.NewRoot("1", access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestMetricLabels(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	_, err := New(Config{Limits: Limits{Plaintext: protocol.MaxPlaintext + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
+	_, err := New(Config{Limits: Limits{Plaintext: protocol.MaxPlaintextBytes + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
 	if err == nil {
 		t.Fatal("an empty configuration was taken")
 	}

@@ -37,7 +37,7 @@ const otherKey = "otherAccessKey"
 
 func newLoadedServer(t *testing.T, limits Limits, backend actions.Backend, proxies netip.Prefix) *loadedServer {
 	t.Helper()
-	ids, err := access.NewRoot("1", access.Key{ID: faceKey, Secret: []byte(faceSecret)}, access.Key{ID: otherKey, Secret: []byte(faceSecret)})
+	ids, err := access.NewRoot("1", access.RootKey{ID: faceKey, Secret: []byte(faceSecret)}, access.RootKey{ID: otherKey, Secret: []byte(faceSecret)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,8 +124,8 @@ func TestOneConnectionTooManyIsAnswered(t *testing.T) {
 			t.Error(body)
 		}
 	}
-	if len(c.warnings) != 1 || c.guard.Refused() != 2 {
-		t.Errorf("%d lines of the log for %d refusals", len(c.warnings), c.guard.Refused())
+	if len(c.warnings) != 1 || c.guard.Rejected() != 2 {
+		t.Errorf("%d lines of the log for %d refusals", len(c.warnings), c.guard.Rejected())
 	}
 	c.served(first)
 	c.served(second).Close()
@@ -184,7 +184,7 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 	}
 	c.served(c.from("192.0.2.2"))
 	var large share.Claim
-	c.await("room", func() bool { return c.memory.Hold(&large, "another", 300<<10, nil) })
+	c.await("room", func() bool { return c.memory.Acquire(&large, "another", 300<<10, nil) })
 	c.memory.Release(&large)
 	if body := c.hears(slow[0], http.StatusTooManyRequests); !strings.Contains(body, "limits.request_memory") {
 		t.Error(body)

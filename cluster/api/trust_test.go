@@ -29,7 +29,7 @@ const noRejection = "<nil>"
 // own calls an action of Meridian's own and wants a code.
 func (b *batches) own(t *testing.T, code, action string, p params) {
 	t.Helper()
-	if _, err := b.client.CallOwn(t.Context(), action, p, nil); errorCode(err) != code {
+	if _, err := b.client.CallMeridian(t.Context(), action, p, nil); errorCode(err) != code {
 		t.Errorf("%s %.80v: %v; want %s", action, p, err, code)
 	}
 }

@@ -299,8 +299,8 @@ func (j *userTransfer) public(t testing.TB) *crypto.TransportPublic {
 }
 
 // forge seals anything, as whoever knows the public key can.
-func (j *userTransfer) forge(t testing.TB, purpose crypto.JourneyPurpose, plaintext []byte) params {
-	message, err := j.public(t).Seal(crypto.Journey{From: testRegionID, To: farRegion, Version: 1, Purpose: purpose}, plaintext)
+func (j *userTransfer) forge(t testing.TB, purpose crypto.TransferPurpose, plaintext []byte) params {
+	message, err := j.public(t).Seal(crypto.TransferContext{From: testRegionID, To: farRegion, Version: 1, Purpose: purpose}, plaintext)
 	if err != nil {
 		t.Fatal(err)
 	}

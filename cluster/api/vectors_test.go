@@ -129,7 +129,7 @@ func (noRegion) SameMaterial(crypto.Binding, []byte, []byte) (bool, error) {
 }
 
 // newBareServer makes a server that nobody stands behind.
-func newBareServer(t testing.TB, now time.Time, hosts []string, keys ...access.Key) *Server {
+func newBareServer(t testing.TB, now time.Time, hosts []string, keys ...access.RootKey) *Server {
 	t.Helper()
 	ids, err := access.NewRoot("100000000000001", keys...)
 	if err != nil {
@@ -180,7 +180,7 @@ func TestSignatureVectors(t *testing.T) {
 	}
 	for _, v := range vectors {
 		t.Run(v.ID, func(t *testing.T) {
-			s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
+			s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.RootKey{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
 			if v.After != "" {
 				if _, e := serve(t, s, byID[v.After].request(t)); authenticationCodes[e.Code] {
 					t.Fatalf("%s before it: %+v", v.After, e)
@@ -252,7 +252,7 @@ func TestSignatureTexts(t *testing.T) {
 // signedText returns the string to sign that a server with another secret tells. That of V3 has the hash of the canonical request.
 func signedText(t testing.TB, keyID string, r *http.Request) string {
 	t.Helper()
-	w, e := serve(t, newBareServer(t, bareServerNow, nil, access.Key{ID: keyID, Secret: crypto.Secret("a secret that nobody signs with")}), r)
+	w, e := serve(t, newBareServer(t, bareServerNow, nil, access.RootKey{ID: keyID, Secret: crypto.Secret("a secret that nobody signs with")}), r)
 	if e.Message == "" {
 		if err := xml.Unmarshal(w.Body.Bytes(), &e); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ func (b *batches) whileServed(t *testing.T, work func()) {
 }
 
 // message seals secrets for the region, as another one would.
-func (b *batches) message(t *testing.T, purpose crypto.JourneyPurpose, tagKey leftover.Secret, dataKeys ...leftover.Secret) []byte {
+func (b *batches) message(t *testing.T, purpose crypto.TransferPurpose, tagKey leftover.Secret, dataKeys ...leftover.Secret) []byte {
 	t.Helper()
 	public, err := crypto.ParseTransportPublic(b.public)
 	if err != nil {
@@ -40,7 +40,7 @@ func (b *batches) message(t *testing.T, purpose crypto.JourneyPurpose, tagKey le
 		inside = k.AppendTo(inside)
 	}
 	defer clear(inside)
-	message, err := public.Seal(crypto.Journey{From: testRegionID, To: testRegionID, Version: 1, Purpose: purpose}, inside)
+	message, err := public.Seal(crypto.TransferContext{From: testRegionID, To: testRegionID, Version: 1, Purpose: purpose}, inside)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestBatchesAreWiped(t *testing.T) {
 	var rows []sealed
 	look := func(t *testing.T, work func()) {
 		t.Helper()
-		memory := leftover.After(t, func() { b.whileServed(t, work) })
+		memory := leftover.HeapAfter(t, func() { b.whileServed(t, work) })
 		for name, secret := range map[string]leftover.Secret{"the key of tags": tagKey, "a data key": dataKey, "the last data key": last} {
 			if secret.In(memory) {
 				t.Errorf("%s is left in memory", name)
@@ -100,7 +100,7 @@ func TestBatchesAreWiped(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				inside, err := k.Open(crypto.Journey{From: testRegionID, To: testRegionID, Version: 1, Purpose: crypto.CarriesDataKeys}, message)
+				inside, err := k.Open(crypto.TransferContext{From: testRegionID, To: testRegionID, Version: 1, Purpose: crypto.CarriesDataKeys}, message)
 				defer inside.Wipe()
 				if err == nil {
 					tagKey = leftover.Hide(inside[:crypto.TagKeyBytes])

@@ -52,7 +52,7 @@ func TestWireSamples(t *testing.T) {
 		if err := json.Unmarshal(text, &recording); err != nil {
 			t.Fatal(err)
 		}
-		key := access.Key{ID: recording.AccessKeyID, Secret: crypto.Secret(recording.AccessKeySecret)}
+		key := access.RootKey{ID: recording.AccessKeyID, Secret: crypto.Secret(recording.AccessKeySecret)}
 		for _, sample := range recording.Samples {
 			count++
 			t.Run(filepath.Base(file)+"/"+sample.Name, func(t *testing.T) { checkWireSample(t, key, sample) })
@@ -63,7 +63,7 @@ func TestWireSamples(t *testing.T) {
 	}
 }
 
-func checkWireSample(t *testing.T, key access.Key, sample wireSample) {
+func checkWireSample(t *testing.T, key access.RootKey, sample wireSample) {
 	q := sample.Request
 	r := rawRequest(t, q.Method, q.Target, q.Headers, q.Body)
 	var x wire.Request

@@ -61,13 +61,13 @@ func (r *Recorder) Checkpoints(ctx context.Context) (all []auditlog.Checkpoint, 
 	newest := map[string]string{} // chains, by node
 	for _, c := range held {
 		node := auditlog.NodeOf(c.Stream.Chain)
-		if slices.Contains(unreachable, node) && auditlog.Begun(c.Stream.Chain).After(auditlog.Begun(newest[node])) {
+		if slices.Contains(unreachable, node) && auditlog.ChainStart(c.Stream.Chain).After(auditlog.ChainStart(newest[node])) {
 			newest[node] = c.Stream.Chain
 		}
 	}
 	last := map[auditlog.Stream]auditlog.Checkpoint{}
 	for _, c := range held {
-		if (c.isLocal || c.Stream.Chain == newest[auditlog.NodeOf(c.Stream.Chain)]) && c.Lines > last[c.Stream].Lines {
+		if (c.isLocal || c.Stream.Chain == newest[auditlog.NodeOf(c.Stream.Chain)]) && c.LastRecord > last[c.Stream].LastRecord {
 			last[c.Stream] = c.Checkpoint
 		}
 	}

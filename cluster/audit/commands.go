@@ -23,7 +23,7 @@ type commandID struct {
 
 // BeginCommand writes the "begun" record for a command that a request is about to propose. If it returns an error, the
 // command must not be proposed: no change may happen without a record.
-func (r *Recorder) Begin(record *Record, c *storepb.Command) error {
+func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error {
 	if r == nil {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (r *Recorder) Begin(record *Record, c *storepb.Command) error {
 
 // writeBegun writes a "begun" record and makes command the request's current command. After an error, the previous
 // command stays current.
-func (r *Recorder) writeBegun(record *Record, command commandID) error {
+func (r *Recorder) writeBegun(record *PendingRecord, command commandID) error {
 	previous := record.command
 	record.command = command
 	record.encode(EventBegun, r.digestKey())
@@ -58,7 +58,7 @@ var commandBody = new(storepb.Command).ProtoReflect().Descriptor().Oneofs().ByNa
 
 // addCommandKeys adds the keys and the version that a command refers to. It relies on all command bodies using the same
 // field names.
-func (r *Record) addCommandKeys(body protoreflect.Message) {
+func (r *PendingRecord) addCommandKeys(body protoreflect.Message) {
 	var key, version []byte
 	body.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch f.Name() {
@@ -68,22 +68,22 @@ func (r *Record) addCommandKeys(body protoreflect.Message) {
 			version = v.Bytes()
 		case "key_ids":
 			for i := range v.List().Len() {
-				r.NamedBytes(v.List().Get(i).Bytes())
+				r.AddKeyBytes(v.List().Get(i).Bytes())
 			}
 		}
 		return true
 	})
-	r.NamedBytes(key)
+	r.AddKeyBytes(key)
 	if len(key) == len(crypto.KeyID{}) && len(version) == len(crypto.VersionID{}) {
-		r.Used(crypto.KeyID(key), crypto.VersionID(version))
+		r.AddKeyVersion(crypto.KeyID(key), crypto.VersionID(version))
 	}
 }
 
 // AddKeyBytes is like AddKey for an id in the byte form that commands and results use. It ignores an id of the wrong
 // length, such as an unset field.
-func (r *Record) NamedBytes(key []byte) {
+func (r *PendingRecord) AddKeyBytes(key []byte) {
 	if len(key) == len(crypto.KeyID{}) {
-		r.Named(crypto.KeyID(key))
+		r.AddKey(crypto.KeyID(key))
 	}
 }
 
@@ -92,9 +92,9 @@ func (r *Record) NamedBytes(key []byte) {
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
 	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
 	body := c.ProtoReflect().WhichOneof(commandBody).Message()
-	record := &Record{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
+	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
 	start := time.Now()
-	if err := r.Begin(record, c); err != nil {
+	if err := r.BeginCommand(record, c); err != nil {
 		return nil, err
 	}
 	return func(result *storepb.Result, err error) {
@@ -102,11 +102,11 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 		if done := append(result.GetDestroyed(), result.GetExpired()...); len(done) > 0 {
 			record.Keys = nil
 			for _, key := range done {
-				record.NamedBytes(key)
+				record.AddKeyBytes(key)
 			}
 		}
 		outcome := result.GetCode().String()
-		record.Unknown = errors.Is(err, cluster.ErrOutcomeUnknown)
+		record.OutcomeUnknown = errors.Is(err, cluster.ErrOutcomeUnknown)
 		if err != nil {
 			outcome = outcomeNotSent
 		}
@@ -120,9 +120,9 @@ const outcomeNotSent = "NOT_SENT"
 // Steps implements [cluster.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
 // function that writes the "ended" record.
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
-	record := &Record{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
+	record := &PendingRecord{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
 	start := time.Now()
-	record.Param("NodeId", member)
+	record.AddParam("NodeId", member)
 	if err := r.writeBegun(record, commandID{change: step}); err != nil {
 		return nil, err
 	}
@@ -138,12 +138,12 @@ func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 // Happened implements [cluster.EventRecorder]. It records an event that has no command as a change, and syncs the
 // record.
 func (r *Recorder) Happened(e cluster.Event) error {
-	record := &Record{RequestID: uuid.NewString(), Action: e.Action, Who: cluster.Principal, Lasting: true}
+	record := &PendingRecord{RequestID: uuid.NewString(), Action: e.Action, Who: cluster.Principal, IsChange: true}
 	for _, name := range slices.Sorted(maps.Keys(e.Params)) {
-		record.Param(name, e.Params[name])
+		record.AddParam(name, e.Params[name])
 	}
-	r.Describe(record)
-	if err := r.Conclude(record, OutcomeOK, 0); err != nil {
+	r.Encode(record)
+	if err := r.Finish(record, OutcomeOK, 0); err != nil {
 		return err
 	}
 	_, _, err := r.log.Sync(auditlog.Changes)
@@ -151,7 +151,7 @@ func (r *Recorder) Happened(e cluster.Event) error {
 }
 
 // InternalActions returns the action names that can appear in records of the region's own actions.
-func OwnActions() []string {
+func InternalActions() []string {
 	names := cluster.RecordedActions()
 	for i := range commandBody.Fields().Len() {
 		names = append(names, string(commandBody.Fields().Get(i).Message().Name()))
@@ -160,12 +160,12 @@ func OwnActions() []string {
 }
 
 // InternalOutcomes returns the outcome names that are not error codes of the API.
-func OwnOutcomes() []string {
-	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRefused, outcomeNotSent)
+func InternalOutcomes() []string {
+	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRejected, outcomeNotSent)
 }
 
 // finishInternal encodes and writes the final record of an action, and logs an error instead of returning it.
-func (r *Recorder) finishInternal(record *Record, outcome string, start time.Time) {
-	r.Describe(record)
-	r.logError(r.Conclude(record, outcome, time.Since(start)))
+func (r *Recorder) finishInternal(record *PendingRecord, outcome string, start time.Time) {
+	r.Encode(record)
+	r.logError(r.Finish(record, outcome, time.Since(start)))
 }

@@ -21,7 +21,7 @@ const MaxCursorBytes = 16 << 10
 // member has the chain. A last entry since=TIME is present until every node has responded.
 type Cursor struct {
 	// Positions has the number of the last record that the reader has passed in each stream.
-	Lines map[auditlog.Stream]uint64
+	Positions map[auditlog.Stream]uint64
 	// Gone marks the chains that no member has. Their positions are kept, because a chain comes back when its host
 	// rejoins, and must not be read twice.
 	Gone map[string]bool
@@ -40,7 +40,7 @@ const maxGoneChains = 8
 // String encodes the cursor for [ParseCursor].
 func (c Cursor) String() string {
 	chains := map[string]bool{}
-	for s := range c.Lines {
+	for s := range c.Positions {
 		chains[s.Chain] = true
 	}
 	var b []byte
@@ -48,7 +48,7 @@ func (c Cursor) String() string {
 		b = append(append(b, ','), chain...)
 		for _, kind := range auditlog.Kinds {
 			b = append(b, ':')
-			if n, ok := c.Lines[auditlog.Stream{Chain: chain, Kind: kind}]; ok {
+			if n, ok := c.Positions[auditlog.Stream{Chain: chain, Kind: kind}]; ok {
 				b = strconv.AppendUint(b, n, 10)
 			}
 		}
@@ -81,7 +81,7 @@ func ParseCursor(text string) (Cursor, error) {
 			c.Gone[fields[0]] = gone
 			for i, kind := range auditlog.Kinds {
 				if n, err := strconv.ParseUint(fields[1+i], 10, 63); err == nil {
-					c.Lines[auditlog.Stream{Chain: fields[0], Kind: kind}] = n
+					c.Positions[auditlog.Stream{Chain: fields[0], Kind: kind}] = n
 				}
 			}
 		}
@@ -95,7 +95,7 @@ func ParseCursor(text string) (Cursor, error) {
 // clone returns a deep copy whose maps are not nil.
 func (c Cursor) clone() Cursor {
 	clone := Cursor{map[auditlog.Stream]uint64{}, map[string]bool{}, c.Since}
-	maps.Copy(clone.Lines, c.Lines)
+	maps.Copy(clone.Positions, c.Positions)
 	maps.Copy(clone.Gone, c.Gone)
 	return clone
 }
@@ -104,10 +104,10 @@ func (c Cursor) clone() Cursor {
 func (c Cursor) trimGone() {
 	maps.DeleteFunc(c.Gone, func(_ string, gone bool) bool { return !gone })
 	gone := slices.SortedFunc(maps.Keys(c.Gone), func(a, b string) int {
-		return cmp.Or(auditlog.Begun(a).Compare(auditlog.Begun(b)), strings.Compare(a, b))
+		return cmp.Or(auditlog.ChainStart(a).Compare(auditlog.ChainStart(b)), strings.Compare(a, b))
 	})
 	for _, chain := range gone[:max(len(gone)-maxGoneChains, 0)] {
-		maps.DeleteFunc(c.Lines, func(s auditlog.Stream, _ uint64) bool { return s.Chain == chain })
+		maps.DeleteFunc(c.Positions, func(s auditlog.Stream, _ uint64) bool { return s.Chain == chain })
 		delete(c.Gone, chain)
 	}
 }

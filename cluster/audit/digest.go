@@ -29,7 +29,7 @@ func appendDigest(b []byte, mac hash.Hash, buf *[sha256.Size]byte, pair []byte) 
 
 // RequireContext restricts f to the records that have every pair of an encryption context. It returns
 // [auditlog.ErrSealed] while the node is sealed.
-func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
+func (r *Recorder) RequireContext(f *Filter, context crypto.Context) error {
 	k := r.keys()
 	if k == nil {
 		return auditlog.ErrSealed
@@ -38,9 +38,9 @@ func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
 	for name, pair := range context.Encoded() {
 		value := `:"` + string(appendDigest(nil, mac, new([sha256.Size]byte), pair)) + `"`
 		// Match the full name too, because earlier releases did not truncate names.
-		truncatedName := string(auditlog.Quote(nil, Shorten(name, MaxNameBytes)))
+		truncatedName := string(auditlog.Quote(nil, Truncate(name, MaxNameBytes)))
 		fullName := string(auditlog.Quote(nil, name))
-		f.Want(truncatedName+value, fullName+value)
+		f.RequireAny(truncatedName+value, fullName+value)
 	}
 	return nil
 }

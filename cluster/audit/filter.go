@@ -10,7 +10,7 @@ import (
 
 // OutcomeRejected is a value for [Filter.Outcome]. It matches every request that failed, and every batch with rejected
 // rows.
-const OutcomeRefused = "refused"
+const OutcomeRejected = "refused"
 
 // Filter selects records. The zero value matches all. It is sent to other nodes as JSON, so its field names are part of
 // the peer protocol.
@@ -26,11 +26,11 @@ type Filter struct {
 }
 
 // EncodeField returns a string field as it appears in records, or "" if value is empty.
-func Member(name, value string) string { return string(auditlog.Members{}.Text(name, value)) }
+func EncodeField(name, value string) string { return string(auditlog.Fields{}.Text(name, value)) }
 
 // RequireAny restricts f to the records that contain at least one of the encoded fields. It ignores empty strings, and
 // does nothing if no field is left.
-func (f *Filter) Want(oneOf ...string) {
+func (f *Filter) RequireAny(oneOf ...string) {
 	oneOf = slices.DeleteFunc(oneOf, func(m string) bool { return m == "" })
 	if len(oneOf) > 0 {
 		f.Members = append(f.Members, oneOf)
@@ -39,9 +39,9 @@ func (f *Filter) Want(oneOf ...string) {
 
 func (f *Filter) isPastWindow(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
-func (f *Filter) matches(rec auditlog.Line) bool {
-	isFinal := rec.Body.Is(EventRequest) || rec.Body.Is(EventEnded) || rec.Body.Is(EventSettled)
-	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.Is(EventBegun) {
+func (f *Filter) matches(rec auditlog.Record) bool {
+	isFinal := rec.Body.IsEvent(EventRequest) || rec.Body.IsEvent(EventEnded) || rec.Body.IsEvent(EventSettled)
+	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.IsEvent(EventBegun) {
 		return false
 	}
 	for _, oneOf := range f.Members {
@@ -61,7 +61,7 @@ func hasOutcome(body []byte, want string) bool {
 		return false
 	}
 	outcome, _, _ := bytes.Cut(body[at+len(prefix):], []byte(`"`))
-	if want != OutcomeRefused {
+	if want != OutcomeRejected {
 		return bytes.EqualFold(outcome, []byte(want))
 	}
 	if string(outcome) != OutcomeOK {

@@ -37,7 +37,7 @@ func (d *inDoubtWrites) takeAll() (writes []unresolvedWrite) {
 }
 
 // trackInDoubt queues a request for resolveInDoubt. The record must be encoded, and must not have its outcome yet.
-func (r *Recorder) trackInDoubt(record *Record) {
+func (r *Recorder) trackInDoubt(record *PendingRecord) {
 	r.inDoubt.add(unresolvedWrite{
 		Action:  record.Action,
 		Who:     record.Who,

@@ -40,77 +40,77 @@ const (
 
 // PendingRecord collects the details of one request, from which the [Recorder] writes its audit records. Its strings
 // may alias the request's buffer, so it must be encoded before that buffer is wiped.
-type Record struct {
-	RequestID, Action string
-	Who, AccessKeyID  string // before authentication, Who is empty and AccessKeyID is only a claim
-	From, Reason      string // the client's address, and the reason that the caller gave
-	Alias             string
-	Made              string // id of the access key that the request created
-	Keys              []Use
-	Batch             bool // the request is a batch, so Keys have row counts
-	Unknown           bool // it is not known whether the write was applied
-	Lasting           bool // on success, log the request as a change even if it has no command
-	Minor             bool // the request failed or needs no permission; such requests are sampled
+type PendingRecord struct {
+	RequestID, Action  string
+	Who, AccessKeyID   string // before authentication, Who is empty and AccessKeyID is only a claim
+	From, Reason       string // the client's address, and the reason that the caller gave
+	Alias              string
+	CreatedAccessKeyID string // id of the access key that the request created
+	Keys               []KeyUse
+	Batch              bool // the request is a batch, so Keys have row counts
+	OutcomeUnknown     bool // it is not known whether the write was applied
+	IsChange           bool // on success, log the request as a change even if it has no command
+	Minor              bool // the request failed or needs no permission; such requests are sampled
 
 	Context, SourceContext crypto.Context
 
-	params    auditlog.Members
-	grant     auditlog.Members // further parameters, from the last command that granted anything
-	command   commandID        // the last command that has a "begun" record
-	body      auditlog.Members // the encoded record
-	mac       hash.Hash        // computes context digests; kept across Reset
+	params    auditlog.Fields
+	grant     auditlog.Fields // further parameters, from the last command that granted anything
+	command   commandID       // the last command that has a "begun" record
+	body      auditlog.Fields // the encoded record
+	mac       hash.Hash       // computes context digests; kept across Reset
 	digestBuf [32]byte
 }
 
 // KeyUse is a key that a request referred to. Version is zero unless the request got far enough to use a version.
-type Use struct {
-	Key           crypto.KeyID
-	Version       crypto.VersionID
-	Rows, Refused int // numbers of successful and rejected rows of a batch
+type KeyUse struct {
+	Key            crypto.KeyID
+	Version        crypto.VersionID
+	Rows, Rejected int // numbers of successful and rejected rows of a batch
 }
 
 // Reset clears r for the next request. It keeps the buffers unless they have grown large.
-func (r *Record) Reset() {
+func (r *PendingRecord) Reset() {
 	if cap(r.body) > maxRetainedBodyBytes || cap(r.Keys) > 4 {
 		r.body = nil
 		r.Keys = nil
 	}
-	*r = Record{Keys: r.Keys[:0], params: r.params[:0], body: r.body[:0], mac: r.mac}
+	*r = PendingRecord{Keys: r.Keys[:0], params: r.params[:0], body: r.body[:0], mac: r.mac}
 }
 
 // AddKey adds a key that the request refers to, unless it is already listed.
-func (r *Record) Named(key crypto.KeyID) {
-	if !slices.ContainsFunc(r.Keys, func(u Use) bool { return u.Key == key }) {
-		r.Keys = append(r.Keys, Use{Key: key})
+func (r *PendingRecord) AddKey(key crypto.KeyID) {
+	if !slices.ContainsFunc(r.Keys, func(u KeyUse) bool { return u.Key == key }) {
+		r.Keys = append(r.Keys, KeyUse{Key: key})
 	}
 }
 
 // AddKeyVersion adds a key version that the request used. If the key is listed without a version, that entry is
 // completed.
-func (r *Record) Used(key crypto.KeyID, version crypto.VersionID) {
+func (r *PendingRecord) AddKeyVersion(key crypto.KeyID, version crypto.VersionID) {
 	for i, u := range r.Keys {
 		if u.Key == key && (u.Version.IsZero() || u.Version == version) {
 			r.Keys[i].Version = version
 			return
 		}
 	}
-	r.Keys = append(r.Keys, Use{Key: key, Version: version})
+	r.Keys = append(r.Keys, KeyUse{Key: key, Version: version})
 }
 
 // AddParam adds a request parameter. The value must not be a secret or user data. If a name is added twice, the first
 // value is kept.
-func (r *Record) Param(name, value string) {
-	if len(r.params) == 0 || !bytes.Contains(r.params, auditlog.Members{}.Name(name)) {
+func (r *PendingRecord) AddParam(name, value string) {
+	if len(r.params) == 0 || !bytes.Contains(r.params, auditlog.Fields{}.Name(name)) {
 		r.params = r.params.Text(name, value)
 	}
 }
 
 // SetGrantParams sets the parameters that describe the permissions that a command grants. They replace those of an
 // earlier command of the same request.
-func (r *Record) Grant(params auditlog.Members) { r.grant = params }
+func (r *PendingRecord) SetGrantParams(params auditlog.Fields) { r.grant = params }
 
 // encode writes all fields except the outcome into r.body.
-func (r *Record) encode(event string, digests *digestKey) {
+func (r *PendingRecord) encode(event string, digests *digestKey) {
 	m := r.body.Event(event).Text("request", r.RequestID).Text("action", r.Action).Text("who", r.Who).
 		Text("access_key", r.AccessKeyID).Text("from", r.From)
 	if len(r.Keys) == 1 && !r.Batch {
@@ -122,7 +122,7 @@ func (r *Record) encode(event string, digests *digestKey) {
 		}
 		m = append(m, ']')
 	}
-	m = r.appendContext(m.Text("alias", r.Alias).Text("made", r.Made), "source_context", r.SourceContext, digests)
+	m = r.appendContext(m.Text("alias", r.Alias).Text("made", r.CreatedAccessKeyID), "source_context", r.SourceContext, digests)
 	m = r.appendContext(m, "context", r.Context, digests)
 	if len(r.params)+len(r.grant) > 0 {
 		m = append(append(m.Name("params"), '{'), r.params...)
@@ -135,32 +135,32 @@ func (r *Record) encode(event string, digests *digestKey) {
 	if r.isSampled() {
 		reasonBytes = maxMinorReasonBytes
 	}
-	m = m.Text("reason", Shorten(r.Reason, reasonBytes))
-	if r.Begun() {
+	m = m.Text("reason", Truncate(r.Reason, reasonBytes))
+	if r.HasCommand() {
 		m = m.Text("command", r.command.id).Text("change", r.command.change)
 	}
 	r.body = m
 }
 
-func (u *Use) appendTo(m auditlog.Members) auditlog.Members {
+func (u *KeyUse) appendTo(m auditlog.Fields) auditlog.Fields {
 	m = append(u.Key.AppendTo(append(m.Name("key"), '"')), '"')
 	if !u.Version.IsZero() {
 		m = append(u.Version.AppendTo(append(m.Name("version"), '"')), '"')
 	}
-	if u.Rows+u.Refused > 0 {
+	if u.Rows+u.Rejected > 0 {
 		m = m.Number("rows", uint64(u.Rows))
 	}
-	if u.Refused > 0 {
-		m = m.Number("refused", uint64(u.Refused))
+	if u.Rejected > 0 {
+		m = m.Number("refused", uint64(u.Rejected))
 	}
 	return m
 }
 
 // appendContext appends an encryption context as an object that maps its names to digests. The digests are empty while
 // the node is sealed. For a sampled request, an ellipsis replaces the names after maxMinorContextNames.
-func (r *Record) appendContext(
-	m auditlog.Members, name string, context crypto.Context, digests *digestKey,
-) auditlog.Members {
+func (r *PendingRecord) appendContext(
+	m auditlog.Fields, name string, context crypto.Context, digests *digestKey,
+) auditlog.Fields {
 	if context.Empty() {
 		return m
 	}
@@ -175,7 +175,7 @@ func (r *Record) appendContext(
 			m = append(auditlog.Quote(m.Comma(), ellipsis), `:""`...)
 			break
 		}
-		m = append(auditlog.Quote(m.Comma(), Shorten(name, MaxNameBytes)), `:"`...)
+		m = append(auditlog.Quote(m.Comma(), Truncate(name, MaxNameBytes)), `:"`...)
 		if r.mac != nil {
 			m = appendDigest(m, r.mac, &r.digestBuf, pair)
 		}
@@ -185,11 +185,11 @@ func (r *Record) appendContext(
 }
 
 // HasCommand reports whether a command may have been proposed for the request.
-func (r *Record) Begun() bool { return r.command.change != "" }
+func (r *PendingRecord) HasCommand() bool { return r.command.change != "" }
 
 // appendOutcome completes the encoded record with the outcome and the duration, and returns it.
-func (r *Record) appendOutcome(outcome string, elapsed time.Duration) auditlog.Members {
-	if r.Unknown {
+func (r *PendingRecord) appendOutcome(outcome string, elapsed time.Duration) auditlog.Fields {
+	if r.OutcomeUnknown {
 		outcome = OutcomeUnknown
 	}
 	r.body = r.body.Text("outcome", outcome).Number("micros", uint64(max(elapsed.Microseconds(), 0)))
@@ -197,12 +197,12 @@ func (r *Record) appendOutcome(outcome string, elapsed time.Duration) auditlog.M
 }
 
 // isSampled reports whether the request is subject to sampling and to the limits for minor requests.
-func (r *Record) isSampled() bool { return r.Minor && !r.Begun() }
+func (r *PendingRecord) isSampled() bool { return r.Minor && !r.HasCommand() }
 
 const ellipsis = "…"
 
 // Truncate cuts text to at most limit bytes and appends an ellipsis. Text within the limit is returned unchanged.
-func Shorten(text string, limit int) string {
+func Truncate(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}

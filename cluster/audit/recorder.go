@@ -180,7 +180,7 @@ func (r *Recorder) logError(err error) {
 // checkpointLoop publishes a checkpoint at every interval until ctx is done. It waits for the node to be unsealed, and
 // then contacts the other members before it signs, because their checkpoints reveal whether this disk was rolled back.
 func (r *Recorder) checkpointLoop(ctx context.Context) {
-	backoff := wait.Backoff{Least: r.cfg.Interval / 100, Most: r.cfg.Interval}
+	backoff := wait.Backoff{Min: r.cfg.Interval / 100, Max: r.cfg.Interval}
 	for r.keys() == nil && backoff.Wait(ctx) {
 		r.logError(r.checkpoint()) // without a key, this only syncs
 	}
@@ -215,7 +215,7 @@ func (r *Recorder) maintenanceLoop(ctx context.Context) {
 func (r *Recorder) retentionTime(ctx context.Context) (agreed time.Time) {
 	// If the node has no lease, the time stays zero, and nothing expires.
 	_ = r.node.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
-		agreed = v.LastStamp()
+		agreed = v.LastTimestamp()
 		return nil
 	})
 	if now := r.now(); now.Before(agreed) {

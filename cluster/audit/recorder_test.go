@@ -83,16 +83,16 @@ type decodedRecord struct {
 // records returns the matching records of node i.
 func (r *recordedRegion) records(i int, kind auditlog.Kind, match func(decodedRecord) bool) (found []decodedRecord) {
 	t := r.recorder(i).log
-	files, err := auditlog.Files(filepath.Join(t.Dir(), t.Chain()), kind)
+	files, err := auditlog.ListFiles(filepath.Join(t.Dir(), t.Chain()), kind)
 	r.must(err)
-	for _, f := range auditlog.Distinct(files) {
+	for _, f := range auditlog.DedupFiles(files) {
 		text, err := f.Read()
 		if !errors.Is(err, fs.ErrNotExist) {
 			r.must(err)
 		}
 		for raw := range bytes.Lines(text) {
 			var l decodedRecord
-			if parsed, err := auditlog.ParseLine(raw); err == nil && parsed.Body.Decode(&l) == nil && match(l) {
+			if parsed, err := auditlog.ParseRecord(raw); err == nil && parsed.Body.Decode(&l) == nil && match(l) {
 				found = append(found, l)
 			}
 		}
@@ -131,10 +131,10 @@ func (r *recordedRegion) newKey() crypto.KeyID {
 }
 
 // begin writes the "begun" record of a command on the first node. If sent is set, it also applies the command.
-func (r *recordedRegion) begin(request string, c *storepb.Command, sent bool) *Record {
-	record := &Record{RequestID: request, Action: "Any", Who: "user/a"}
+func (r *recordedRegion) begin(request string, c *storepb.Command, sent bool) *PendingRecord {
+	record := &PendingRecord{RequestID: request, Action: "Any", Who: "user/a"}
 	c.Id, c.Origin = cluster.NewCommandID(), &storepb.Origin{RequestId: request}
-	r.must(r.recorder(0).Begin(record, c))
+	r.must(r.recorder(0).BeginCommand(record, c))
 	if sent {
 		_, err := r.Node(0).Propose(r.t.Context(), c)
 		r.must(err)
@@ -177,8 +177,8 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 		r := newRecordedRegion(t, 1)
 		key := r.newKey()
 		whole := r.begin("whole", clustertest.Enable(key), true)
-		r.recorder(0).Describe(whole)
-		r.must(r.recorder(0).Conclude(whole, OutcomeOK, 0))
+		r.recorder(0).Encode(whole)
+		r.must(r.recorder(0).Finish(whole, OutcomeOK, 0))
 		r.begin("done", clustertest.Disable(key), true)
 		r.begin("refused", clustertest.Disable(crypto.KeyID{1}), true)
 		r.begin("half", &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, true)
@@ -213,9 +213,9 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 		key, recorder := r.newKey(), r.recorder(0)
 		for request, sent := range map[string]bool{"done": true, "unsent": false} {
 			record := r.begin(request, clustertest.Disable(key), sent)
-			record.Unknown = true
-			recorder.Describe(record)
-			r.must(recorder.Conclude(record, "InternalFailure", 0))
+			record.OutcomeUnknown = true
+			recorder.Encode(record)
+			r.must(recorder.Finish(record, "InternalFailure", 0))
 		}
 		r.await("the end of all doubts", func() bool {
 			recorder.resolveInDoubt(t.Context())
@@ -224,8 +224,8 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 		if got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
 			t.Errorf("%+v", got)
 		}
-		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
-		if err != nil || len(p.Lines) != 1 {
+		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{EncodeField("request", "done")}}}})
+		if err != nil || len(p.Records) != 1 {
 			t.Errorf("a search finds %+v, %v", p, err)
 		}
 		if recorder.inDoubt.add(make([]unresolvedWrite, maxInDoubtWrites+1)...); len(recorder.inDoubt.writes) != maxInDoubtWrites {
@@ -239,12 +239,12 @@ func TestStrangersAreSampledAndCounted(t *testing.T) {
 		r := newRecordedRegion(t, 1, func(c *Config) { c.Sample = rate.NewLimiter(0, SampleBurst) })
 		recorder := r.recorder(0)
 		for i := range SampleBurst + 30 {
-			record := &Record{RequestID: "stranger"}
+			record := &PendingRecord{RequestID: "stranger"}
 			if i >= SampleBurst+20 {
 				record.RequestID, record.Who = "user", "user/a"
 			}
-			recorder.Describe(record)
-			r.must(recorder.Conclude(record, "Refused", 0))
+			recorder.Encode(record)
+			r.must(recorder.Finish(record, "Refused", 0))
 		}
 		r.must(recorder.Close())
 		got := map[string]int{}

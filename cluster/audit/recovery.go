@@ -22,8 +22,8 @@ import (
 type unresolvedWrite struct {
 	Action, Who     string
 	Command, Change string
-	fields          auditlog.Members // the fields of its last record, after "event"
-	lookups         int              // lookups that found no result
+	fields          auditlog.Fields // the fields of its last record, after "event"
+	lookups         int             // lookups that found no result
 }
 
 // findUnfinished returns the writes for which an earlier process wrote a "begun" record but no "ended" record. It reads
@@ -31,19 +31,19 @@ type unresolvedWrite struct {
 // writes.
 func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 	const lastFiles = 3
-	chains, err := auditlog.Chains(dir)
+	chains, err := auditlog.ListChains(dir)
 	if err != nil {
 		return nil, err
 	}
 	var files []auditlog.File
 	for _, chain := range chains {
-		more, err := auditlog.Files(filepath.Join(dir, chain), auditlog.Changes)
+		more, err := auditlog.ListFiles(filepath.Join(dir, chain), auditlog.Changes)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, auditlog.Distinct(more)...)
+		files = append(files, auditlog.DedupFiles(more)...)
 	}
-	byRequest := map[string]auditlog.Members{}
+	byRequest := map[string]auditlog.Fields{}
 	var order []string
 	for _, f := range files[max(len(files)-lastFiles, 0):] {
 		text, err := f.Read()
@@ -51,13 +51,13 @@ func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 			return nil, err
 		}
 		for raw := range bytes.Lines(text) {
-			rec, _ := auditlog.ParseLine(raw) // a corrupt record has no body, and matches no case
+			rec, _ := auditlog.ParseRecord(raw) // a corrupt record has no body, and matches no case
 			switch {
-			case rec.Body.Is(EventBegun):
+			case rec.Body.IsEvent(EventBegun):
 				request := requestIDOf(rec.Body)
 				byRequest[request] = rec.Body
 				order = append(order, request)
-			case rec.Body.Is(EventEnded):
+			case rec.Body.IsEvent(EventEnded):
 				delete(byRequest, requestIDOf(rec.Body))
 			}
 		}
@@ -75,21 +75,21 @@ func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 	return writes, nil
 }
 
-func requestIDOf(body auditlog.Members) string {
+func requestIDOf(body auditlog.Fields) string {
 	_, rest, _ := bytes.Cut(body, []byte(`"request":"`))
 	id, _, _ := bytes.Cut(rest, []byte(`"`))
 	return string(id)
 }
 
 // fieldsAfterEvent returns a copy of body without its leading "event" field, which must have the given value.
-func fieldsAfterEvent(body auditlog.Members, event string) auditlog.Members {
-	return slices.Clone(body[len(auditlog.Members{}.Event(event)):])
+func fieldsAfterEvent(body auditlog.Fields, event string) auditlog.Fields {
+	return slices.Clone(body[len(auditlog.Fields{}.Event(event)):])
 }
 
 // recoverUnfinished writes an "ended" record for each write that a crash interrupted. It retries until the region has a
 // leader or ctx is done.
 func (r *Recorder) recoverUnfinished(ctx context.Context, writes []unresolvedWrite) {
-	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
+	retry := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for len(writes) > 0 && retry.Wait(ctx) {
 		results, err := r.lookUpResults(ctx, writes)
 		if err != nil {
@@ -132,8 +132,8 @@ const actionImportUser = "ImportUser"
 
 // outcomeBody returns the body of the record that gives the write's outcome; result may be nil. If only a preparatory
 // command of a request is known to have succeeded, the outcome of the request itself is unknown.
-func (u *unresolvedWrite) outcomeBody(event string, result *storepb.Result) auditlog.Members {
-	m := append(auditlog.Members{}.Event(event), u.fields...)
+func (u *unresolvedWrite) outcomeBody(event string, result *storepb.Result) auditlog.Fields {
+	m := append(auditlog.Fields{}.Event(event), u.fields...)
 	if result == nil {
 		return m.Text("outcome", OutcomeUnknown)
 	}

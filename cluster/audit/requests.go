@@ -7,12 +7,12 @@ import (
 )
 
 // Encode copies the request's details into the record's own buffer. After that, the request may be wiped.
-func (r *Recorder) Describe(record *Record) {
+func (r *Recorder) Encode(record *PendingRecord) {
 	if r == nil {
 		return
 	}
 	event := EventRequest
-	if record.Begun() {
+	if record.HasCommand() {
 		event = EventEnded
 	}
 	record.encode(event, r.digestKey())
@@ -21,16 +21,16 @@ func (r *Recorder) Describe(record *Record) {
 // Finish adds the outcome to an encoded record and writes it. Changes go to the Changes stream, and everything else to
 // Uses. Unauthenticated and minor requests are sampled, and may only be counted. If Finish returns an error, the
 // response must not be sent.
-func (r *Recorder) Conclude(record *Record, outcome string, elapsed time.Duration) error {
+func (r *Recorder) Finish(record *PendingRecord, outcome string, elapsed time.Duration) error {
 	switch {
 	case r == nil:
 		return nil
-	case record.Begun():
-		if record.Unknown {
+	case record.HasCommand():
+		if record.OutcomeUnknown {
 			r.trackInDoubt(record)
 		}
 		return r.log.WriteOrQueue(auditlog.Changes, record.appendOutcome(outcome, elapsed))
-	case record.Lasting && outcome == OutcomeOK:
+	case record.IsChange && outcome == OutcomeOK:
 		return r.log.Write(auditlog.Changes, record.appendOutcome(outcome, elapsed))
 	case record.Who == "":
 		// An unauthenticated request is rejected anyway, so a failure to write its record does not change the response.

@@ -14,9 +14,9 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 	n := r.node("a")
 	conclude := func(who string, minor bool, count int) {
 		for range count {
-			record := &Record{RequestID: "r", Who: who, Minor: minor}
-			n.Describe(record)
-			r.must(n.Conclude(record, "Code", 0))
+			record := &PendingRecord{RequestID: "r", Who: who, Minor: minor}
+			n.Encode(record)
+			r.must(n.Finish(record, "Code", 0))
 		}
 	}
 	conclude("noisy", true, 900)
@@ -27,7 +27,7 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 	page, err := n.Search(t.Context(), Query{Kind: auditlog.Uses})
 	r.must(err)
 	lines, counted := map[string]int{}, map[string]int{}
-	for _, text := range page.Lines {
+	for _, text := range page.Records {
 		var l struct {
 			Event, Who string
 			Counts     map[string]int

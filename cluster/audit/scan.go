@@ -121,7 +121,7 @@ func encodeScanResults(results []scanResult) ([]byte, error) {
 
 // localChains returns the chains in this node's directory, except for copies of the chains of other current members.
 func (r *Recorder) localChains() ([]string, error) {
-	chains, err := auditlog.Chains(r.cfg.Dir)
+	chains, err := auditlog.ListChains(r.cfg.Dir)
 	members := r.node.MemberIDs()
 	return slices.DeleteFunc(chains, func(chain string) bool {
 		return auditlog.NodeOf(chain) != r.cfg.Node && slices.Contains(members, auditlog.NodeOf(chain))
@@ -133,7 +133,7 @@ func (r *Recorder) localChains() ([]string, error) {
 func (r *Recorder) lastSignedRecord(stream auditlog.Stream) (lastRecord uint64, held bool) {
 	for _, c := range r.log.LatestCheckpoints() {
 		if c.Stream == stream {
-			return c.Lines, true
+			return c.LastRecord, true
 		}
 	}
 	return 0, false
@@ -156,7 +156,7 @@ func mayExtendPast(c auditlog.Checkpoint, since time.Time) bool {
 // names of a file that is being compressed.
 func (s *scanner) listFiles(stream auditlog.Stream) (files []auditlog.File, err error) {
 	for range 2 {
-		listed, err := auditlog.Files(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
+		listed, err := auditlog.ListFiles(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -175,7 +175,7 @@ func (s *scanner) lastRecordOfEnded(stream auditlog.Stream, files []auditlog.Fil
 		text, err := last.Read() // scanFile handles a read error when it needs the records
 		end = max(last.First, 1) - 1
 		for raw := range bytes.Lines(text) {
-			rec, _ := auditlog.ParseLine(raw)
+			rec, _ := auditlog.ParseRecord(raw)
 			end = cmp.Or(rec.Number, end+1)
 		}
 		end = max(end, last.First)
@@ -208,7 +208,7 @@ func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
 	for _, chain := range chains {
 		stream := auditlog.Stream{Chain: chain, Kind: kind}
 		end := synced
-		if auditlog.Begun(chain).After(auditlog.Begun(current.Chain)) { // it began after the sync
+		if auditlog.ChainStart(chain).After(auditlog.ChainStart(current.Chain)) { // it began after the sync
 			continue
 		}
 		files, err := s.listFiles(stream)
@@ -220,7 +220,7 @@ func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
 		}
 		from := s.startPosition(stream, files, end)
 		if from > end && stream == current && syncErr == nil {
-			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapWentBack})
+			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapRolledBack})
 			from = end
 		}
 		scanned := scannedRange{stream, from, from}
@@ -235,7 +235,7 @@ func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
 // startPosition returns the number of the record after which the scan of a stream starts. That is the cursor's position
 // if it has one. Otherwise it follows from the request's Last, or from the cursor's Since.
 func (s *scan) startPosition(stream auditlog.Stream, files []auditlog.File, end uint64) uint64 {
-	if n, ok := s.cursor.Lines[stream]; ok {
+	if n, ok := s.cursor.Positions[stream]; ok {
 		return n
 	}
 	switch since := s.cursor.Since; {
@@ -264,7 +264,7 @@ func lastRecordBefore(files []auditlog.File, since time.Time) uint64 {
 			return before
 		}
 		for raw := range bytes.Lines(text) {
-			if rec, err := auditlog.ParseLine(raw); err == nil && rec.Time.Before(since) {
+			if rec, err := auditlog.ParseRecord(raw); err == nil && rec.Time.Before(since) {
 				before = rec.Number
 			} else if err == nil {
 				return before
@@ -339,20 +339,20 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 		offset = max(0, bytes.Index(text, fmt.Appendf(nil, `/%s/%d","time":"`, scanned.Stream.Kind, scanned.To)))
 	}
 	for raw := range bytes.Lines(text[offset:]) {
-		rec, err := auditlog.ParseLine(raw)
+		rec, err := auditlog.ParseRecord(raw)
 		if err != nil || rec.Stream != scanned.Stream {
 			continue
 		}
 		if rec.Number <= scanned.To || rec.Number > last || len(raw) > maxScanResultBytes {
 			continue
 		}
-		s.skipGap(scanned, rec.Number-1, GapDamaged, rec.Time)
+		s.skipGap(scanned, rec.Number-1, GapCorrupt, rec.Time)
 		s.collectSampledUser(rec)
 		wanted := s.Filter.matches(rec)
 		s.Reached = rec.Time
 		s.More = len(s.Gaps) >= maxScanResultGaps || wanted && len(s.Text)+len(raw) > maxScanResultBytes
 		if s.More {
-			if f.Packed() {
+			if f.IsCompressed() {
 				s.partlyRead[scanned.Stream.Kind] = decompressedFile{f.Path, text}
 			}
 			return nil
@@ -362,14 +362,14 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 			s.Text = append(s.Text, raw...)
 		}
 	}
-	s.skipGap(scanned, last, GapDamaged, time.Time{})
+	s.skipGap(scanned, last, GapCorrupt, time.Time{})
 	return nil
 }
 
 // collectSampledUser adds a user to Sampled if rec counts requests of that user that got no record. Such a record
 // covers the interval before it, so it may lie slightly after the search window.
-func (s *scan) collectSampledUser(rec auditlog.Line) {
-	if !rec.Body.Is(EventRejections) || s.Filter.isPastWindow(rec.Time.Add(-DefaultInterval)) {
+func (s *scan) collectSampledUser(rec auditlog.Record) {
+	if !rec.Body.IsEvent(EventRejections) || s.Filter.isPastWindow(rec.Time.Add(-DefaultInterval)) {
 		return
 	}
 	var counts struct{ Who string }

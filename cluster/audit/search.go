@@ -18,7 +18,7 @@ import (
 
 const (
 	// MaxPageBytes is the maximum total size of the records in a page.
-	PageBytes = 1 << 20
+	MaxPageBytes = 1 << 20
 	// queryTimeout is how long a member may take to respond. It may have to wait for other searches and for its disk.
 	queryTimeout = 6 * time.Second
 	// newMemberGrace is how long a new chain of an unknown node is assumed to belong to a member that has just joined.
@@ -38,11 +38,11 @@ type Query struct {
 
 // SearchPage is one page of search results. The records of a stream keep their order, and the streams are merged by
 // time.
-type Page struct {
-	Lines       []string // as stored in the files, without line feeds
+type SearchPage struct {
+	Records     []string // as stored in the files, without line feeds
 	Start, Next Cursor   // positions before the page, and after all that was examined
 	More        bool     // can be true for an empty page, because each node limits its scan
-	Silent      []string // members that did not respond; later pages have their records
+	Unreachable []string // members that did not respond; later pages have their records
 	Gaps        []Gap
 	Sampled     []string // users with requests that were only counted
 }
@@ -58,27 +58,27 @@ type Gap struct {
 
 // Reasons for a [Gap].
 const (
-	GapRemoved  = "removed"   // older than the oldest record that is kept
-	GapDamaged  = "damaged"   // corrupt, or missing between other records
-	GapGone     = "gone"      // no member has the chain
-	GapWentBack = "went back" // the cursor is ahead of the chain, which will reuse these numbers
+	GapRemoved    = "removed"   // older than the oldest record that is kept
+	GapCorrupt    = "damaged"   // corrupt, or missing between other records
+	GapGone       = "gone"      // no member has the chain
+	GapRolledBack = "went back" // the cursor is ahead of the chain, which will reuse these numbers
 )
 
 // ErrNotMember is returned when [Query.Node] is not a member of the region.
-var ErrNoMember = errors.New("no member of the region")
+var ErrNotMember = errors.New("no member of the region")
 
 // Search sends q to the members and merges their results into one page. A member that does not respond is listed in the
 // page, and is not an error.
-func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
+func (r *Recorder) Search(ctx context.Context, q Query) (*SearchPage, error) {
 	members := r.node.MemberIDs()
 	targets := members
 	if q.Node != "" {
 		targets = []string{q.Node}
 		if !slices.Contains(members, q.Node) {
-			return nil, ErrNoMember
+			return nil, ErrNotMember
 		}
 	}
-	p := &Page{Start: q.After.clone()}
+	p := &SearchPage{Start: q.After.clone()}
 	if q.Last > 0 { // members that are unreachable now will start from this time
 		p.Start.Since = r.now()
 	}
@@ -91,22 +91,22 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 		return nil, err
 	}
 	var sources []*mergeSource
-	sources, p.Silent = queryMembers(ctx, r.node, targets, topicScan, text, decodeScanResults)
+	sources, p.Unreachable = queryMembers(ctx, r.node, targets, topicScan, text, decodeScanResults)
 	foundChains := map[string]bool{}
 	for _, source := range sources {
 		for _, scanned := range source.Spans {
-			p.Start.Lines[scanned.Stream] = scanned.From
+			p.Start.Positions[scanned.Stream] = scanned.From
 			foundChains[scanned.Stream.Chain] = true
 			delete(p.Start.Gone, scanned.Stream.Chain)
 		}
 	}
-	if len(p.Silent) == 0 {
+	if len(p.Unreachable) == 0 {
 		p.Start.Since = time.Time{}
 	}
 	if q.Node == "" {
 		r.markGone(ctx, p, members, foundChains)
-		if len(q.After.Lines) == 0 && q.Last == 0 {
-			p.Gaps = append(p.Gaps, r.goneStreamGaps(q, p.Silent, foundChains)...)
+		if len(q.After.Positions) == 0 && q.Last == 0 {
+			p.Gaps = append(p.Gaps, r.goneStreamGaps(q, p.Unreachable, foundChains)...)
 		}
 	}
 	p.merge(sources)
@@ -148,7 +148,7 @@ func queryMembers[T any](
 func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map[string]bool) (gaps []Gap) {
 	for _, c := range r.log.LatestCheckpoints() {
 		s := c.Stream
-		inWindow := mayExtendPast(c, q.After.Since) && !q.Filter.isPastWindow(auditlog.Begun(s.Chain)) &&
+		inWindow := mayExtendPast(c, q.After.Since) && !q.Filter.isPastWindow(auditlog.ChainStart(s.Chain)) &&
 			(q.Kind == "" || q.Kind == s.Kind)
 		if inWindow && !foundChains[s.Chain] && !slices.Contains(unreachable, auditlog.NodeOf(s.Chain)) {
 			gaps = append(gaps, Gap{Stream: s, From: 1, Why: GapGone})
@@ -159,7 +159,7 @@ func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map
 
 // markGone marks the cursor's chains that no member has any more, and reports their unread records as gaps, once for
 // each chain.
-func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, foundChains map[string]bool) {
+func (r *Recorder) markGone(ctx context.Context, p *SearchPage, members []string, foundChains map[string]bool) {
 	reported := maps.Clone(p.Start.Gone)
 	defer p.Start.trimGone()
 	membersAreCurrent := sync.OnceValue(func() bool {
@@ -169,18 +169,18 @@ func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, foun
 		return err == nil && slices.Equal(members, r.node.MemberIDs())
 	})
 	byName := func(a, b auditlog.Stream) int { return strings.Compare(a.String(), b.String()) }
-	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), byName) {
+	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Positions), byName) {
 		node := auditlog.NodeOf(s.Chain)
-		if foundChains[s.Chain] || reported[s.Chain] || slices.Contains(p.Silent, node) {
+		if foundChains[s.Chain] || reported[s.Chain] || slices.Contains(p.Unreachable, node) {
 			continue
 		}
 		// The chain of a non-member may be stored on an unreachable member, or its node may have just joined.
 		if !slices.Contains(members, node) &&
-			(len(p.Silent) > 0 || r.now().Sub(auditlog.Begun(s.Chain)) < newMemberGrace || !membersAreCurrent()) {
+			(len(p.Unreachable) > 0 || r.now().Sub(auditlog.ChainStart(s.Chain)) < newMemberGrace || !membersAreCurrent()) {
 			continue
 		}
-		if signed, held := r.lastSignedRecord(s); !held || signed > p.Start.Lines[s] {
-			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Lines[s] + 1, To: signed, Why: GapGone})
+		if signed, held := r.lastSignedRecord(s); !held || signed > p.Start.Positions[s] {
+			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Positions[s] + 1, To: signed, Why: GapGone})
 		}
 		p.Start.Gone[s.Chain] = true
 	}
@@ -194,7 +194,7 @@ type mergeSource struct {
 
 // foundRecord is a parsed record and its text, without the line feed.
 type foundRecord struct {
-	auditlog.Line
+	auditlog.Record
 	text []byte
 }
 
@@ -211,7 +211,7 @@ func decodeScanResults(response []byte) (all []*mergeSource, err error) {
 	for i, source := range sources {
 		m := &mergeSource{scanResult: source}
 		for raw := range bytes.Lines(parts[1+i]) {
-			rec, err := auditlog.ParseLine(raw)
+			rec, err := auditlog.ParseRecord(raw)
 			if err != nil {
 				return nil, err
 			}
@@ -227,7 +227,7 @@ func decodeScanResults(response []byte) (all []*mergeSource, err error) {
 // It takes no record that is later than the time which the slowest unfinished scan has reached, because that scan may
 // still find earlier records. The slowest scan's own records are exempt, so that a clock that was set back cannot stall
 // the search.
-func (p *Page) merge(sources []*mergeSource) {
+func (p *SearchPage) merge(sources []*mergeSource) {
 	var slowest *mergeSource
 	for _, m := range sources {
 		if m.More && (slowest == nil || m.Reached.Before(slowest.Reached)) {
@@ -247,15 +247,15 @@ func (p *Page) merge(sources []*mergeSource) {
 				next = m
 			}
 		}
-		if next == nil || size+len(next.remaining[0].text) > PageBytes {
+		if next == nil || size+len(next.remaining[0].text) > MaxPageBytes {
 			break
 		}
 		rec := next.remaining[0]
 		next.remaining = next.remaining[1:]
 		// Skip duplicates: two members may both have the directory of a former member.
-		if rec.Number > p.Next.Lines[rec.Stream] {
-			p.Lines = append(p.Lines, string(rec.text))
-			p.Next.Lines[rec.Stream] = rec.Number
+		if rec.Number > p.Next.Positions[rec.Stream] {
+			p.Records = append(p.Records, string(rec.text))
+			p.Next.Positions[rec.Stream] = rec.Number
 			size += len(rec.text)
 		}
 	}
@@ -266,18 +266,18 @@ func (p *Page) merge(sources []*mergeSource) {
 
 // advancePast moves p.Next over all that a source has scanned, up to its first record that is not in the page. It adds
 // the gaps that the cursor has now passed, and the source's sampled users.
-func (p *Page) advancePast(m *mergeSource) {
+func (p *SearchPage) advancePast(m *mergeSource) {
 	p.More = p.More || m.More || len(m.remaining) > 0
 	p.Sampled = slices.Compact(slices.Sorted(slices.Values(append(p.Sampled, m.Sampled...))))
 	for _, scanned := range m.Spans {
 		if len(m.remaining) > 0 && m.remaining[0].Stream == scanned.Stream {
-			p.Next.Lines[scanned.Stream] = max(p.Next.Lines[scanned.Stream], m.remaining[0].Number-1)
+			p.Next.Positions[scanned.Stream] = max(p.Next.Positions[scanned.Stream], m.remaining[0].Number-1)
 			break
 		}
-		p.Next.Lines[scanned.Stream] = max(p.Next.Lines[scanned.Stream], scanned.To)
+		p.Next.Positions[scanned.Stream] = max(p.Next.Positions[scanned.Stream], scanned.To)
 	}
 	for _, g := range m.Gaps {
-		if g.To <= p.Next.Lines[g.Stream] || g.Why == GapWentBack {
+		if g.To <= p.Next.Positions[g.Stream] || g.Why == GapRolledBack {
 			p.Gaps = append(p.Gaps, g)
 		}
 	}

@@ -131,7 +131,7 @@ func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) 
 	for range count {
 		request := fmt.Sprintf("%s-%d", id, len(r.written))
 		r.written = append(r.written, request)
-		r.must(r.node(id).log.Write(kind, auditlog.Members{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
+		r.must(r.node(id).log.Write(kind, auditlog.Fields{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
 	}
 	r.must(r.node(id).log.Maintain())
 }
@@ -139,14 +139,14 @@ func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) 
 func (r *searchRegion) files(id string, kind auditlog.Kind) []auditlog.File {
 	n := r.node(id)
 	r.must(n.log.Maintain())
-	files, err := auditlog.Files(filepath.Join(n.dir, n.log.Chain()), kind)
+	files, err := auditlog.ListFiles(filepath.Join(n.dir, n.log.Chain()), kind)
 	r.must(err)
 	return files
 }
 
 // searchResults is all pages of a query, combined.
 type searchResults struct {
-	Page
+	SearchPage
 	requests []string
 	cursors  []Cursor // behind each line
 	pages    int
@@ -163,19 +163,19 @@ func (r *searchRegion) search(q Query) (f searchResults) {
 			r.Fatalf("no end at %s", p.Next)
 		}
 		size, at := 0, p.Start
-		for _, text := range p.Lines {
-			l, err := auditlog.ParseLine([]byte(text + "\n"))
+		for _, text := range p.Records {
+			l, err := auditlog.ParseRecord([]byte(text + "\n"))
 			r.must(err)
 			at, size = at.clone(), size+len(text)
-			at.Lines[l.Stream] = l.Number
+			at.Positions[l.Stream] = l.Number
 			f.requests, f.cursors = append(f.requests, requestIDOf(l.Body)), append(f.cursors, at)
 		}
-		if size > PageBytes {
+		if size > MaxPageBytes {
 			r.Errorf("a page has %d bytes", size)
 		}
 		q.After, err = ParseCursor(p.Next.String())
 		r.must(err)
-		f.More, f.Next, f.Silent, f.Gaps, q.Last = p.More, q.After, p.Silent, append(f.Gaps, p.Gaps...), 0
+		f.More, f.Next, f.Unreachable, f.Gaps, q.Last = p.More, q.After, p.Unreachable, append(f.Gaps, p.Gaps...), 0
 	}
 	return f
 }

@@ -24,7 +24,7 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 		r.write("a", auditlog.Changes, 2, 40<<10)
 		r.write("c", auditlog.Changes, 1, 100<<10)
 	}
-	if !r.files("a", auditlog.Uses)[0].Packed() {
+	if !r.files("a", auditlog.Uses)[0].IsCompressed() {
 		t.Fatal("nothing is packed")
 	}
 	f := r.finds(Query{}, r.written, 0)
@@ -36,7 +36,7 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 	if got := r.search(Query{Node: "c", Kind: auditlog.Changes}); len(got.requests) != 8 {
 		t.Errorf("changes of c: %v", got.requests)
 	}
-	if _, err := r.node("a").Search(t.Context(), Query{Node: "d"}); !errors.Is(err, ErrNoMember) {
+	if _, err := r.node("a").Search(t.Context(), Query{Node: "d"}); !errors.Is(err, ErrNotMember) {
 		t.Errorf("a node that is none: %v", err)
 	}
 }
@@ -72,8 +72,8 @@ func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
 	var f searchResults
 	var got []string
 	for len(got) < count && !t.Failed() {
-		if f = r.search(Query{After: f.Next}); len(f.Gaps)+len(f.Silent) > 0 {
-			t.Errorf("gaps %v, silent %v", f.Gaps, f.Silent)
+		if f = r.search(Query{After: f.Next}); len(f.Gaps)+len(f.Unreachable) > 0 {
+			t.Errorf("gaps %v, silent %v", f.Gaps, f.Unreachable)
 		}
 		got = append(got, f.requests...)
 	}
@@ -115,14 +115,14 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 	var cursors []Cursor
 	for _, before := range []searchResults{first, last} {
 		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
-		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Silent, []string{"b"}) {
-			t.Errorf("silent: %v", f.Silent)
+		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Unreachable, []string{"b"}) {
+			t.Errorf("silent: %v", f.Unreachable)
 		}
 	}
 	r.node("b").away.Store(false)
 	for _, cursor := range cursors {
-		if f := r.finds(Query{After: cursor}, r.written[2:4], 0); len(f.Silent) > 0 || !f.Next.Since.IsZero() {
-			t.Errorf("silent: %v; cursor: %s", f.Silent, f.Next)
+		if f := r.finds(Query{After: cursor}, r.written[2:4], 0); len(f.Unreachable) > 0 || !f.Next.Since.IsZero() {
+			t.Errorf("silent: %v; cursor: %s", f.Unreachable, f.Next)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 		t.Errorf("found %v, up to %s", f.requests, f.Next)
 	}
 	if !slices.ContainsFunc(f.Gaps, func(g Gap) bool {
-		return g.Stream == lost && g.Why == GapGone && g.From == cursor.Lines[lost]+1 && g.To > g.From
+		return g.Stream == lost && g.Why == GapGone && g.From == cursor.Positions[lost]+1 && g.To > g.From
 	}) {
 		t.Errorf("gaps: %v", f.Gaps)
 	}
@@ -170,7 +170,7 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	}
 	for i := range maxGoneChains {
 		chain := fmt.Sprintf("x.00000000.%d", i+1)
-		after.Gone[chain], after.Lines[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}] = true, 1
+		after.Gone[chain], after.Positions[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}] = true, 1
 	}
 	after.trimGone()
 	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGoneChains || !read.Gone[left] {
@@ -192,7 +192,7 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 		t.Errorf("found %v, want %v", f.requests, want)
 	}
 	stream := auditlog.Stream{Chain: r.node("a").log.Chain(), Kind: auditlog.Uses}
-	changed := whole.cursors[11].Lines[stream]
+	changed := whole.cursors[11].Positions[stream]
 	want := fmt.Sprintf("removed 1-%d damaged %d-%d damaged %d-%d damaged %d-%[6]d ",
 		files[1].First-1, files[2].First, files[3].First-1, files[3].First, files[4].First-1, changed)
 	got := ""
@@ -204,8 +204,8 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 	}
 	r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 0)
 
-	f.Next.Lines[stream] += 1000
-	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != GapWentBack || ahead.Next.Lines[stream] >= 1000 {
+	f.Next.Positions[stream] += 1000
+	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != GapRolledBack || ahead.Next.Positions[stream] >= 1000 {
 		t.Errorf("a cursor that is ahead: %v, %s", ahead.Gaps, ahead.Next)
 	}
 }
@@ -240,8 +240,8 @@ func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
 	path := r.files("a", auditlog.Uses)[0].Path
 	r.must(os.Remove(path))
 	r.must(os.Symlink(filepath.Base(path), path))
-	if f := r.finds(Query{}, nil, 0); !slices.Equal(f.Silent, []string{"a"}) {
-		t.Errorf("silent: %v", f.Silent)
+	if f := r.finds(Query{}, nil, 0); !slices.Equal(f.Unreachable, []string{"a"}) {
+		t.Errorf("silent: %v", f.Unreachable)
 	}
 	r.finds(Query{BestEffort: true}, r.written[2:], 1)
 }
@@ -252,23 +252,23 @@ func TestFiltersAreNotFooled(t *testing.T) {
 	context, err := crypto.ParseContext([]byte(`{"a":"","key":"k","outcome":"OK","refused":"1","x\"action":"Decrypt"}`))
 	r.must(err)
 	for _, one := range []struct {
-		Record
+		PendingRecord
 		outcome string
 	}{
-		{Record{RequestID: "sly", Context: context, Reason: `","action":"Decrypt","outcome":"Denied",,"refused":1`}, OutcomeOK},
-		{Record{RequestID: "denied", Action: "Decrypt", Context: context}, "Denied"},
-		{Record{RequestID: "rows", Batch: true, Keys: []Use{{Rows: 1}, {Refused: 1}}, Context: context}, OutcomeOK},
-		{Record{RequestID: "unknown", Unknown: true}, OutcomeOK},
+		{PendingRecord{RequestID: "sly", Context: context, Reason: `","action":"Decrypt","outcome":"Denied",,"refused":1`}, OutcomeOK},
+		{PendingRecord{RequestID: "denied", Action: "Decrypt", Context: context}, "Denied"},
+		{PendingRecord{RequestID: "rows", Batch: true, Keys: []KeyUse{{Rows: 1}, {Rejected: 1}}, Context: context}, OutcomeOK},
+		{PendingRecord{RequestID: "unknown", OutcomeUnknown: true}, OutcomeOK},
 	} {
 		one.Who = "somebody"
-		r.node("a").Describe(&one.Record)
-		r.must(r.node("a").Conclude(&one.Record, one.outcome, 0))
+		r.node("a").Encode(&one.PendingRecord)
+		r.must(r.node("a").Finish(&one.PendingRecord, one.outcome, 0))
 	}
-	r.must(r.node("a").writeBegun(&Record{RequestID: "begun", Context: context}, commandID{change: "Any"}))
-	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, OutcomeRefused: {"denied", "rows"}, OutcomeUnknown: {"unknown"}} {
+	r.must(r.node("a").writeBegun(&PendingRecord{RequestID: "begun", Context: context}, commandID{change: "Any"}))
+	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, OutcomeRejected: {"denied", "rows"}, OutcomeUnknown: {"unknown"}} {
 		r.finds(Query{Filter: Filter{Outcome: outcome}}, want, 0)
 	}
-	r.finds(Query{Filter: Filter{Members: [][]string{{Member("action", "Decrypt")}}}}, []string{"denied"}, 0)
+	r.finds(Query{Filter: Filter{Members: [][]string{{EncodeField("action", "Decrypt")}}}}, []string{"denied"}, 0)
 }
 
 func TestCheckpointsOfAllMembers(t *testing.T) {
@@ -284,8 +284,8 @@ func TestCheckpointsOfAllMembers(t *testing.T) {
 	all, silent := r.node("a").Checkpoints(t.Context())
 	var chains []string
 	for _, c := range all {
-		if chains = append(chains, c.Stream.Chain); c.Stream == stream && c.Lines < lines {
-			t.Errorf("%d of %d lines are signed", c.Lines, lines)
+		if chains = append(chains, c.Stream.Chain); c.Stream == stream && c.LastRecord < lines {
+			t.Errorf("%d of %d lines are signed", c.LastRecord, lines)
 		}
 	}
 	want := []string{former, r.node("a").log.Chain(), stream.Chain, r.node("c").log.Chain()}
@@ -318,10 +318,10 @@ func FuzzSearchMessages(f *testing.F) {
 			t.Errorf("%q is read as %q", text, c)
 		}
 		if runs, err := decodeScanResults([]byte(text)); err == nil {
-			new(Page).merge(runs)
+			new(SearchPage).merge(runs)
 		}
 		_, _ = decodeSignResponse([]byte(text))
-		hasOutcome([]byte(text), OutcomeRefused)
+		hasOutcome([]byte(text), OutcomeRejected)
 	})
 }
 
@@ -334,10 +334,10 @@ func BenchmarkSearch(b *testing.B) {
 	r.must(err)
 	size := 0
 	for i := 0; size < 100e6; i++ {
-		record := Record{RequestID: fmt.Sprintf("%036d", i), Action: "Decrypt", Who: "acs:ram::100000000000001:user/app", AccessKeyID: "LTAI0123456789abcdefghij",
-			From: "127.0.0.1:57260", Keys: []Use{{Key: crypto.KeyID{1}, Version: crypto.VersionID{1}}}, Context: context}
-		n.Describe(&record)
-		r.must(n.Conclude(&record, OutcomeOK, time.Millisecond))
+		record := PendingRecord{RequestID: fmt.Sprintf("%036d", i), Action: "Decrypt", Who: "acs:ram::100000000000001:user/app", AccessKeyID: "LTAI0123456789abcdefghij",
+			From: "127.0.0.1:57260", Keys: []KeyUse{{Key: crypto.KeyID{1}, Version: crypto.VersionID{1}}}, Context: context}
+		n.Encode(&record)
+		r.must(n.Finish(&record, OutcomeOK, time.Millisecond))
 		size += len(record.body) + 160
 	}
 	r.files("a", auditlog.Uses)
@@ -345,8 +345,8 @@ func BenchmarkSearch(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(size))
 			for b.Loop() {
-				for p := (&Page{More: true}); p.More; {
-					p, err = n.Search(b.Context(), Query{After: p.Next, Filter: Filter{Members: [][]string{{Member("action", action)}}}})
+				for p := (&SearchPage{More: true}); p.More; {
+					p, err = n.Search(b.Context(), Query{After: p.Next, Filter: Filter{Members: [][]string{{EncodeField("action", action)}}}})
 					r.must(err)
 				}
 			}

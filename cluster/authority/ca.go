@@ -22,14 +22,14 @@ const (
 )
 
 // CA is a certificate authority with its private key.
-type Authority struct {
+type CA struct {
 	key    crypto.Signer
 	chain  []*x509.Certificate // the CA's certificate, then its issuers up to the root
 	bridge []*x509.Certificate // cross-certificates that link the root to the CAs it replaced
 }
 
 // New generates a self-signed CA.
-func New(name string, now time.Time) (*Authority, error) {
+func New(name string, now time.Time) (*CA, error) {
 	key, _, err := NewKey()
 	if err != nil {
 		return nil, err
@@ -43,13 +43,13 @@ func New(name string, now time.Time) (*Authority, error) {
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 	}
-	ca := &Authority{key: key, chain: []*x509.Certificate{template}}
+	ca := &CA{key: key, chain: []*x509.Certificate{template}}
 	ca.chain[0], err = ca.sign(template, key.Public())
 	return ca, err
 }
 
 // Parse loads a CA from the PEM that Chain, Key and Bridge return. For an external CA, bridge is empty.
-func Parse(chain, key, bridge []byte) (*Authority, error) {
+func Parse(chain, key, bridge []byte) (*CA, error) {
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func Parse(chain, key, bridge []byte) (*Authority, error) {
 	if !pair.Leaf.IsCA {
 		return nil, fmt.Errorf("%q is no authority: its certificate lacks basicConstraints CA:TRUE", pair.Leaf.Subject)
 	}
-	ca := &Authority{key: pair.PrivateKey.(crypto.Signer)}
+	ca := &CA{key: pair.PrivateKey.(crypto.Signer)}
 	ca.chain, err = Decode(chain)
 	if err == nil && len(bridge) > 0 {
 		ca.bridge, err = Decode(bridge)
@@ -66,40 +66,40 @@ func Parse(chain, key, bridge []byte) (*Authority, error) {
 }
 
 // Certificate returns the CA's own certificate.
-func (ca *Authority) Certificate() *x509.Certificate { return ca.chain[0] }
+func (ca *CA) Certificate() *x509.Certificate { return ca.chain[0] }
 
 // Root returns the root certificate, which clients must trust.
-func (ca *Authority) Root() *x509.Certificate { return ca.chain[len(ca.chain)-1] }
+func (ca *CA) Root() *x509.Certificate { return ca.chain[len(ca.chain)-1] }
 
 // Chain returns the CA's certificate followed by its issuers, as PEM.
-func (ca *Authority) Chain() []byte { return Encode(ca.chain...) }
+func (ca *CA) Chain() []byte { return Encode(ca.chain...) }
 
 // Key returns the CA's private key as PEM.
-func (ca *Authority) Key() ([]byte, error) { return encodeKey(ca.key) }
+func (ca *CA) Key() ([]byte, error) { return encodeKey(ca.key) }
 
 // Bridge returns the cross-certificates created by CrossSignWith, as PEM.
-func (ca *Authority) Bridge() []byte { return Encode(ca.bridge...) }
+func (ca *CA) Bridge() []byte { return Encode(ca.bridge...) }
 
 // Signed reports whether cert was signed directly by this CA.
-func (ca *Authority) Signed(cert *x509.Certificate) bool {
+func (ca *CA) Signed(cert *x509.Certificate) bool {
 	return cert.CheckSignatureFrom(ca.chain[0]) == nil
 }
 
 // NotAfter returns the earliest expiry in the CA's chain. No certificate that it issued is valid after that.
-func (ca *Authority) End() time.Time {
+func (ca *CA) NotAfter() time.Time {
 	first := slices.MinFunc(ca.chain, func(x, y *x509.Certificate) int { return x.NotAfter.Compare(y.NotAfter) })
 	return first.NotAfter
 }
 
 // Issue signs a certificate for s and returns it, followed by the intermediates to present with it. It fails unless the
 // chain verifies against Root.
-func (ca *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*x509.Certificate, error) {
+func (ca *CA) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*x509.Certificate, error) {
 	template, err := s.template()
 	if err != nil {
 		return nil, err
 	}
-	if !now.Before(ca.End()) {
-		return nil, fmt.Errorf("the authority has ended on %s", ca.End().UTC().Format(time.DateOnly))
+	if !now.Before(ca.NotAfter()) {
+		return nil, fmt.Errorf("the authority has ended on %s", ca.NotAfter().UTC().Format(time.DateOnly))
 	}
 	template.NotBefore = now.Add(-backdate)
 	template.NotAfter = now.Add(lifetime)
@@ -112,9 +112,9 @@ func (ca *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) ([]
 }
 
 // sign signs template for key. It shortens the validity so that the certificate does not outlive the CA.
-func (ca *Authority) sign(template *x509.Certificate, key crypto.PublicKey) (*x509.Certificate, error) {
-	if template.NotAfter.After(ca.End()) {
-		template.NotAfter = ca.End()
+func (ca *CA) sign(template *x509.Certificate, key crypto.PublicKey) (*x509.Certificate, error) {
+	if template.NotAfter.After(ca.NotAfter()) {
+		template.NotAfter = ca.NotAfter()
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.chain[0], key, ca.key)
 	if err != nil {
@@ -124,7 +124,7 @@ func (ca *Authority) sign(template *x509.Certificate, key crypto.PublicKey) (*x5
 }
 
 // intermediates returns the unexpired intermediates and cross-certificates to present with an issued certificate.
-func (ca *Authority) intermediates(now time.Time) []*x509.Certificate {
+func (ca *CA) intermediates(now time.Time) []*x509.Certificate {
 	return slices.DeleteFunc(slices.Concat(ca.chain, ca.bridge), func(c *x509.Certificate) bool {
 		return now.After(c.NotAfter) || isRoot(c)
 	})
@@ -140,7 +140,7 @@ func isRoot(c *x509.Certificate) bool {
 // CrossSignWith has the previous CA cross-sign this CA's root, so that clients that trust only the old root keep
 // working after a rotation. It reports whether such clients accept a certificate for s. They do not if the old CA has
 // expired or may not sign other CAs, and then no cross-certificate is kept.
-func (ca *Authority) Succeed(old *Authority, s Subject, now time.Time) (bool, error) {
+func (ca *CA) CrossSignWith(old *CA, s Subject, now time.Time) (bool, error) {
 	ca.bridge = old.bridge
 	if !ca.Root().Equal(old.Root()) {
 		template := *ca.Root()
@@ -187,7 +187,7 @@ func Verify(chain []*x509.Certificate, root *x509.Certificate) error {
 
 // CheckUsable validates an imported CA. Its chain must be in order, end at a root, and be valid from now for at least
 // 30 days.
-func (ca *Authority) Usable(now time.Time) error {
+func (ca *CA) CheckUsable(now time.Time) error {
 	for i, issuer := range ca.chain[1:] {
 		if err := ca.chain[i].CheckSignatureFrom(issuer); err != nil {
 			return fmt.Errorf("%q is followed by %q, which has not signed it (%w): "+
@@ -199,8 +199,8 @@ func (ca *Authority) Usable(now time.Time) error {
 		return fmt.Errorf("its chain does not go up to a root: append the certificate of %q", ca.Root().Issuer)
 	case slices.ContainsFunc(ca.chain, func(c *x509.Certificate) bool { return now.Before(c.NotBefore) }):
 		return errors.New("it is not valid yet")
-	case ca.End().Sub(now) < renewBefore:
-		return fmt.Errorf("it ends on %s, and has to last for 30 days at least", ca.End().UTC().Format(time.DateOnly))
+	case ca.NotAfter().Sub(now) < renewBefore:
+		return fmt.Errorf("it ends on %s, and has to last for 30 days at least", ca.NotAfter().UTC().Format(time.DateOnly))
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func subject(hosts ...string) (Subject, []byte) {
 }
 
 // intermediate is a company's issuing authority below a root of its own, as read from files.
-func intermediate(edit func(*x509.Certificate)) (*Authority, error) {
+func intermediate(edit func(*x509.Certificate)) (*CA, error) {
 	root := must(New("root", now))
 	s, key := subject()
 	template := &x509.Certificate{
@@ -42,10 +42,10 @@ func intermediate(edit func(*x509.Certificate)) (*Authority, error) {
 
 func TestClientsOfEarlierAuthoritiesGoOn(t *testing.T) {
 	s, _ := subject("kms.example")
-	line := []*Authority{must(New("r1", now)), must(New("r1", now)), must(intermediate(func(*x509.Certificate) {}))}
+	line := []*CA{must(New("r1", now)), must(New("r1", now)), must(intermediate(func(*x509.Certificate) {}))}
 	line = append(line, must(Parse(line[2].Chain(), must(line[2].Key()), nil))) // the same once more
 	for i, next := range line[1:] {
-		if !must(next.Succeed(line[i], s, now)) {
+		if !must(next.CrossSignWith(line[i], s, now)) {
 			t.Fatalf("authority %d does not vouch for the next", i)
 		}
 	}
@@ -56,10 +56,10 @@ func TestClientsOfEarlierAuthoritiesGoOn(t *testing.T) {
 			t.Errorf("a client of authority %d: %v", i, err)
 		}
 	}
-	if next := must(New("r1", now)); must(next.Succeed(last, s, now)) || next.Bridge() != nil {
+	if next := must(New("r1", now)); must(next.CrossSignWith(last, s, now)) || next.Bridge() != nil {
 		t.Error("an authority that may sign no other vouches for one")
 	}
-	if later := now.Add(caLifetime + day); must(must(New("r1", later)).Succeed(line[0], s, later)) {
+	if later := now.Add(caLifetime + day); must(must(New("r1", later)).CrossSignWith(line[0], s, later)) {
 		t.Error("an authority that has ended vouches for one")
 	}
 }
@@ -78,7 +78,7 @@ func TestAuthoritiesThatWillNotDo(t *testing.T) {
 		ca, err := intermediate(edit)
 		if err == nil {
 			_, err = ca.Issue(s, now, Lifetime)
-			err = cmp.Or(ca.Usable(now), err)
+			err = cmp.Or(ca.CheckUsable(now), err)
 		}
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
@@ -92,7 +92,7 @@ func TestChainsGoUpToTheirRoot(t *testing.T) {
 		"append the certificate of": Encode(ca.Certificate()),
 		"which has not signed it":   Encode(ca.Certificate(), ca.Root(), other.Root()),
 	} {
-		if err := must(Parse(chain, must(ca.Key()), nil)).Usable(now); !strings.Contains(fmt.Sprint(err), want) {
+		if err := must(Parse(chain, must(ca.Key()), nil)).CheckUsable(now); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -132,7 +132,7 @@ func TestRenewals(t *testing.T) {
 		}
 	}
 	leaf := must(tls.LoadX509KeyPair(r.CertFile, r.CertFile)).Leaf
-	if !slices.Equal(Hosts(leaf), []string{"balancer.example", "fd00::1"}) || !leaf.NotAfter.Equal(ca.End()) || !must(ReadFile(r.CAFile))[0].Equal(ca.Root()) {
+	if !slices.Equal(Hosts(leaf), []string{"balancer.example", "fd00::1"}) || !leaf.NotAfter.Equal(ca.NotAfter()) || !must(ReadFile(r.CAFile))[0].Equal(ca.Root()) {
 		t.Errorf("the last one is for %v until %v", Hosts(leaf), leaf.NotAfter)
 	}
 	if putTheirs(); must(r.Renew(ca, nil, now, true)) != Foreign || !theirs.Signed(must(ReadFile(r.CertFile))[0]) {

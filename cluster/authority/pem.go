@@ -91,7 +91,7 @@ func Decode(text []byte) (certs []*x509.Certificate, err error) {
 
 // ReadFile reads a PEM file and parses its certificates with Decode.
 func ReadFile(path string) ([]*x509.Certificate, error) {
-	text, err := textfile.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}

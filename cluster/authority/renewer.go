@@ -50,14 +50,14 @@ func recordPath(dataDir string, use Use) string { return filepath.Join(dataDir, 
 
 // IsAutoRenewed reports whether the node with this data directory renews the certificate itself. Such a node must be
 // allowed to start with an expired certificate.
-func Renews(dataDir string, use Use) bool {
+func IsAutoRenewed(dataDir string, use Use) bool {
 	_, err := os.Stat(recordPath(dataDir, use))
 	return err == nil
 }
 
 // RecordIssuer writes the renewal record: the fingerprint of the CA that issued the certificate, and the configured
 // hosts.
-func (r *Renewer) Note(fingerprint []byte) error {
+func (r *Renewer) RecordIssuer(fingerprint []byte) error {
 	text, err := json.Marshal(renewalRecord{fingerprint, canonicalHosts(r.Subject.Hosts)})
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (r *Renewer) Note(fingerprint []byte) error {
 // readRecord returns the renewal record, or the zero value if there is none.
 func (r *Renewer) readRecord() (last renewalRecord, err error) {
 	path := recordPath(r.DataDir, r.Use)
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return last, nil
 	}
@@ -79,7 +79,7 @@ func (r *Renewer) readRecord() (last renewalRecord, err error) {
 }
 
 // CheckWritable returns an error if the process could not replace the certificate file or the CA file.
-func (r *Renewer) Writable() error {
+func (r *Renewer) CheckWritable() error {
 	for _, file := range []string{r.CertFile, r.CAFile} {
 		if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil && file != "" {
 			return fmt.Errorf("the server may not write in %s (%w): "+
@@ -101,7 +101,7 @@ const (
 
 // Renew issues a new certificate if the current one expires soon, names the wrong hosts or comes from an earlier CA, or
 // if force is set. It also writes trusted to CAFile.
-func (r *Renewer) Renew(ca *Authority, trusted []byte, now time.Time, force bool) (Outcome, error) {
+func (r *Renewer) Renew(ca *CA, trusted []byte, now time.Time, force bool) (Outcome, error) {
 	old, errOld := ReadFile(r.CertFile)
 	last, errLast := r.readRecord()
 	if err := errors.Join(errOld, errLast); err != nil {
@@ -114,7 +114,7 @@ func (r *Renewer) Renew(ca *Authority, trusted []byte, now time.Time, force bool
 	}
 	// Create the record before touching the files: after a crash they may not match each other, and the node must still
 	// be allowed to start.
-	if !Renews(r.DataDir, r.Use) {
+	if !IsAutoRenewed(r.DataDir, r.Use) {
 		if err := writeIfChanged(recordPath(r.DataDir, r.Use), []byte("{}")); err != nil {
 			return Fresh, err
 		}
@@ -138,18 +138,18 @@ func (r *Renewer) Renew(ca *Authority, trusted []byte, now time.Time, force bool
 	if err != nil {
 		return Fresh, err
 	}
-	return Renewed, r.Note(Fingerprint(ca.Certificate()))
+	return Renewed, r.RecordIssuer(Fingerprint(ca.Certificate()))
 }
 
 // isRenewalDue reports whether a new certificate would have better dates. That is so if cert expires soon and the CA
 // outlives it, or if cert is not valid yet, which means that a wrong clock issued it.
-func isRenewalDue(cert *x509.Certificate, ca *Authority, now time.Time) bool {
-	return now.Before(cert.NotBefore) || cert.NotAfter.Sub(now) < renewBefore && cert.NotAfter.Before(ca.End())
+func isRenewalDue(cert *x509.Certificate, ca *CA, now time.Time) bool {
+	return now.Before(cert.NotBefore) || cert.NotAfter.Sub(now) < renewBefore && cert.NotAfter.Before(ca.NotAfter())
 }
 
 // replaceCertificates replaces the certificates in a PEM file and keeps its other blocks, such as a private key.
 func replaceCertificates(path string, certs []byte) error {
-	old, err := bounded.ReadFile(path, bounded.Settings)
+	old, err := bounded.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -162,7 +162,7 @@ func replaceCertificates(path string, certs []byte) error {
 }
 
 func writeIfChanged(path string, text []byte) error {
-	if old, err := bounded.ReadFile(path, bounded.Settings); err == nil && bytes.Equal(old, text) {
+	if old, err := bounded.ReadFile(path, bounded.MaxConfigBytes); err == nil && bytes.Equal(old, text) {
 		return nil
 	}
 	return durable.WriteFile(path, text, 0o600)

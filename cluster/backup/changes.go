@@ -18,14 +18,14 @@ type Changes struct {
 	// Cancelled lists the keys whose deletion was cancelled. They are disabled instead.
 	Cancelled []crypto.KeyID `json:"cancelled,omitempty"`
 	// Deletions lists all pending deletions, because any of them may have been cancelled since.
-	Deletions []Deletion      `json:"deletions,omitempty"`
-	Lockouts  []store.Lockout `json:"lockouts,omitempty"` // users and access keys that are revoked again
+	Deletions []Deletion             `json:"deletions,omitempty"`
+	Lockouts  []store.UserRevocation `json:"lockouts,omitempty"` // users and access keys that are revoked again
 
 	keyCountDelta int // change in the number of keys that the API shows
 }
 
 // KeyCountAfter returns the number of keys after the restore, given the number in the restored state.
-func (c Changes) KeysOf(before uint64) uint64 { return uint64(int(before) + c.keyCountDelta) }
+func (c Changes) KeyCountAfter(before uint64) uint64 { return uint64(int(before) + c.keyCountDelta) }
 
 // Deletion is a key that is waiting to be destroyed.
 type Deletion struct {
@@ -36,14 +36,14 @@ type Deletion struct {
 }
 
 // addKey adds the changes that a restore makes to k, given the later revocations.
-func (c *Changes) addKey(k *store.Key, later *Sequel) {
+func (c *Changes) addKey(k *store.Key, later *Revocations) {
 	w := later.keys[k.ID]
 	if k.State == store.Deleted {
 		c.keyCountDelta++ // the cases below subtract it again if the key stays deleted
 	}
 	switch {
 	case w.Deletes():
-		c.addSoftDeleted(k.ID, w.Since.Add(store.Grace))
+		c.addSoftDeleted(k.ID, w.Since.Add(store.UndeleteWindow))
 	case k.State == store.Deleted && later.listCount == 0:
 		c.addSoftDeleted(k.ID, k.DeleteAt)
 	default:
@@ -59,15 +59,15 @@ func (c *Changes) addSoftDeleted(id crypto.KeyID, due time.Time) {
 
 // addRevocationEffect adds the changes to a key that is not soft-deleted after the restore: the effect of its
 // revocation, if any, and whether its deletion is still pending or was cancelled.
-func (c *Changes) addRevocationEffect(k *store.Key, later *Sequel) {
-	switch later.keys[k.ID].On(k.State, k.Versions) {
-	case store.Destroys:
+func (c *Changes) addRevocationEffect(k *store.Key, later *Revocations) {
+	switch later.keys[k.ID].EffectOn(k.State, k.Versions) {
+	case store.EffectDestroy:
 		c.keyCountDelta--
 		c.Destroyed = append(c.Destroyed, k.ID)
 		return
-	case store.Disables:
+	case store.EffectDisable:
 		c.Disabled = append(c.Disabled, k.ID)
-	case store.TakesMaterial:
+	case store.EffectDeleteMaterial:
 		c.WithoutMaterial = append(c.WithoutMaterial, k.ID)
 	}
 	switch {
@@ -79,7 +79,7 @@ func (c *Changes) addRevocationEffect(k *store.Key, later *Sequel) {
 }
 
 // ChangesOf returns the changes that the revocations make to a node's state. For a backup, [Check] computes them.
-func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
+func ChangesOf(v *store.View, later *Revocations) (c Changes, err error) {
 	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
 	users, errUsers := v.Users("", math.MaxInt)
 	if err := cmp.Or(err, errUsers); err != nil {
@@ -106,7 +106,7 @@ func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
 // At returns a copy with the due dates for a restore at now. No key is destroyed during a grace period after a restore,
 // because the cancellation of its deletion may have been lost.
 func (c Changes) At(now time.Time) Changes {
-	earliest := now.Add(store.Reprieve).UTC().Truncate(time.Millisecond)
+	earliest := now.Add(store.RestoreDeletionDelay).UTC().Truncate(time.Millisecond)
 	c.Deletions = slices.Clone(c.Deletions)
 	for i, d := range c.Deletions {
 		c.Deletions[i].Due = slices.MaxFunc([]time.Time{d.WasDue, earliest}, time.Time.Compare)

@@ -22,7 +22,7 @@ type Checked struct {
 	Bytes    int64 // size of the backup
 	Settings join.Settings
 	Roster   *storepb.Roster // the desired membership and the CAs
-	Sequel   Sequel          // revocations made after the backup
+	Sequel   Revocations     // revocations made after the backup
 	Changes  Changes         // what a restore would change because of them
 
 	Inventory Inventory
@@ -37,7 +37,7 @@ type Checked struct {
 
 // Check reads and decodes every record of a backup, tries to unwrap every secret in it, and authenticates the trailer.
 // lists may be nil. The caller must close the result.
-func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Lists) (*Checked, error) {
+func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *RevocationFile) (*Checked, error) {
 	r, err := NewReader(ctx, from)
 	if err != nil {
 		return nil, err
@@ -62,10 +62,10 @@ func (c *Checked) Close() { c.close() }
 func (c *Checked) Ring() keys.Ring { return c.ring }
 
 // check is like Check for a keyring that is already open. The result must not be closed.
-func (r *Reader) check(ring keys.Ring, lists *Lists) (c *Checked, err error) {
+func (r *Reader) check(ring keys.Ring, lists *RevocationFile) (c *Checked, err error) {
 	r.ring = ring
 	c = &Checked{Manifest: r.Manifest, Roster: new(storepb.Roster), ring: ring}
-	c.Sequel, err = lists.After(c.Origin, ring)
+	c.Sequel, err = lists.RevocationsSince(c.Origin, ring)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (c *Checked) checkRecord(r store.Record) error {
 	case *store.Key:
 		c.Changes.addKey(d, &c.Sequel)
 	case *store.Version:
-		err = c.checkSecret(crypto.MaterialOf(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
+		err = c.checkSecret(crypto.MaterialBinding(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
 	case *storepb.TransportKeysRecord:
 		for _, k := range d.Keys {
 			err = errors.Join(err, c.checkSecret(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
@@ -99,13 +99,13 @@ func (c *Checked) checkRecord(r store.Record) error {
 		c.AccessKeys += uint64(len(d.AccessKeys))
 		c.Changes.addUser(d, &c.Sequel)
 		for _, k := range d.AccessKeys {
-			err = errors.Join(err, c.checkSecret(crypto.AccessKeyOf(c.Region, d.Id, k.Id), k.Wrapped))
+			err = errors.Join(err, c.checkSecret(crypto.AccessKeyBinding(c.Region, d.Id, k.Id), k.Wrapped))
 		}
 	case *storepb.Roster:
 		c.Roster = d
 		for _, a := range []*storepb.Authority{d.Nodes, d.Api} {
 			if a != nil {
-				err = errors.Join(err, c.checkSecret(keys.AuthorityBinding(c.Region, a.Chain), a.Wrapped))
+				err = errors.Join(err, c.checkSecret(keys.CABinding(c.Region, a.Chain), a.Wrapped))
 			}
 		}
 	}
@@ -132,11 +132,11 @@ func (c *Checked) checkSecret(b crypto.Binding, wrapped []byte) error {
 
 // UnwrapError returns an [InvalidFileError] if any secret in the backup did not unwrap, and nil otherwise. Such a
 // secret was already unusable in the region, and does not prevent the other keys from being restored.
-func (c *Checked) Unopened() error {
+func (c *Checked) UnwrapError() error {
 	if len(c.unwrapFailures) == 0 {
 		return nil
 	}
-	return Flaw(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)",
+	return InvalidFileError(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)",
 		c.unwrapFailures[0], len(c.unwrapFailures)))
 }
 
@@ -146,8 +146,8 @@ func (c *Checked) Load(ctx context.Context, from io.Reader, into *store.Store) e
 	if err == nil {
 		err = into.Load(r.Next)
 	}
-	if errors.As(err, new(Flaw)) || err == nil && !bytes.Equal(c.sum, r.in.sum.Sum(nil)) {
-		return Flaw("has changed since it was checked a moment ago: wait until it is copied, and try again")
+	if errors.As(err, new(InvalidFileError)) || err == nil && !bytes.Equal(c.sum, r.in.sum.Sum(nil)) {
+		return InvalidFileError("has changed since it was checked a moment ago: wait until it is copied, and try again")
 	}
 	return err
 }

@@ -24,7 +24,7 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 	r := newRegion(t)
 	r.key(1, "r1")
 	whole := r.backup()
-	if c, err := r.check(whole, nil); err != nil || c.Keys != 1 || string(c.Settings.RootSecret) != rootSecret || c.Unopened() != nil {
+	if c, err := r.check(whole, nil); err != nil || c.Keys != 1 || string(c.Settings.RootSecret) != rootSecret || c.UnwrapError() != nil {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	for at := range whole {
@@ -102,7 +102,7 @@ func TestVersionThatDoesNotOpenIsNamed(t *testing.T) {
 	r := newRegion(t)
 	r.key(1, "r1")
 	bad := r.key(2, "another")
-	if err := must(r.check(r.backup(), nil)).Unopened(); !isInvalidFile(err, "of key "+bad.String()+" (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "of key "+bad.String()+" (1 in all)") {
 		t.Error(err)
 	}
 }
@@ -180,7 +180,7 @@ func TestFirstFormatsStayReadable(t *testing.T) {
 	c := must(r.check(file("first.backup"), file("first.destroyed")))
 	into := must(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
 	defer into.Close()
-	r.ok(errors.Join(c.Unopened(), c.Load(t.Context(), bytes.NewReader(file("first.backup")), into), into.Check(t.Context())))
+	r.ok(errors.Join(c.UnwrapError(), c.Load(t.Context(), bytes.NewReader(file("first.backup")), into), into.Check(t.Context())))
 	if c.Keys != 6 || len(c.Changes.Disabled) != 1 || len(c.Changes.Cancelled) != 1 || len(c.Sequel.Members) != 3 || c.Roster.Api == nil || c.Settings.RootSecret == nil {
 		t.Errorf("%d keys, %+v, %+v", c.Keys, c.Changes, c.Sequel)
 	}

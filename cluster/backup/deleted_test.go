@@ -16,14 +16,14 @@ func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 	c, state := must(r.check(backup, list)), must(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
 	defer state.Close()
 	r.ok(c.Load(r.Context(), bytes.NewReader(backup), state))
-	r.ok(state.Succeed(&store.Succession{
-		DataEpoch: random(16), Index: 1 << 32, Term: 2, At: r.now, Roster: new(storepb.Roster), Withdrawals: c.Sequel.Withdrawals(), Cancelled: c.Changes.Cancelled,
+	r.ok(state.ForceNewCluster(&store.NewClusterConfig{
+		DataEpoch: random(16), Index: 1 << 32, Term: 2, At: r.now, Roster: new(storepb.Roster), Withdrawals: c.Sequel.Keys(), Cancelled: c.Changes.Cancelled,
 	}))
 	r.ok(state.CheckRecords(r.Context()))
 	v, told := must(state.View()), c.Changes.At(r.now)
 	defer v.Close()
-	if told.KeysOf(c.Keys) != v.Totals().Keys {
-		r.Errorf("told of %d keys, of %d", told.KeysOf(c.Keys), v.Totals().Keys)
+	if told.KeyCountAfter(c.Keys) != v.Totals().Keys {
+		r.Errorf("told of %d keys, of %d", told.KeyCountAfter(c.Keys), v.Totals().Keys)
 	}
 	if k, err := v.Key(id); err == nil {
 		return k.State.String()
@@ -33,10 +33,10 @@ func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 		return store.Destroyed
 	}
 	region, _ := v.Region()
-	if due := deleted[0].DeleteAt; due.Sub(r.now) != store.Reprieve || len(told.Deletions) != 1 || !told.Deletions[0].Due.Equal(due) || region.FeatureLevel < store.GuardLevel {
+	if due := deleted[0].DeleteAt; due.Sub(r.now) != store.RestoreDeletionDelay || len(told.Deletions) != 1 || !told.Deletions[0].Due.Equal(due) || region.FeatureLevel < store.GuardLevel {
 		r.Errorf("kept until %v at level %d; told %+v", due, region.FeatureLevel, told)
 	}
-	if recovered := must(ChangesOf(v, new(Sequel))); len(recovered.Deletions) != 1 || recovered.KeysOf(0) != 0 {
+	if recovered := must(ChangesOf(v, new(Revocations))); len(recovered.Deletions) != 1 || recovered.KeyCountAfter(0) != 0 {
 		r.Errorf("a recover would tell %+v", recovered)
 	}
 	return "Deleted"
@@ -65,7 +65,7 @@ func TestBackupsAroundADeletedKey(t *testing.T) {
 	both(nil, "Enabled Deleted")
 	both(r.listFile(), "Deleted Deleted")
 	differs(before, "Enabled", "Deleted")
-	var epochs Sequel
+	var epochs Revocations
 	epochs.add(r.list(), Origin{})
 
 	r.apply(&storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: id[:]}}})
@@ -73,17 +73,17 @@ func TestBackupsAroundADeletedKey(t *testing.T) {
 	differs(between, "Deleted", "Disabled")
 	r.apply(&storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: id[:]}}})
 	both(r.listFile(), "Enabled Disabled")
-	if epochs.add(r.list(), Origin{}); epochs.Withdrawals()[0].Deletes() {
+	if epochs.add(r.list(), Origin{}); epochs.Keys()[0].Deletes() {
 		t.Error("the list of an earlier epoch deletes a key that was undeleted since")
 	}
 
 	r.destroy(id)
-	r.now = r.now.Add(store.Grace)
+	r.now = r.now.Add(store.UndeleteWindow)
 	r.apply(&storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: [][]byte{id[:]}}}})
 	both(r.listFile(), "Destroyed Destroyed")
 
 	r.destroy(r.key(2, "another region"))
-	if must(r.check(r.backup(), nil)).Unopened() == nil {
+	if must(r.check(r.backup(), nil)).UnwrapError() == nil {
 		t.Error("the material of a deleted key is not opened")
 	}
 }

@@ -22,7 +22,7 @@ type Difference struct {
 type RecordReader interface{ Next() (store.Record, error) }
 
 // CheckSameCluster returns an error unless the backup is of the same cluster as the region.
-func SameCluster(backup, region Origin) error {
+func CheckSameCluster(backup, region Origin) error {
 	if backup.ClusterID != region.ClusterID {
 		return clusterMismatchError(backup, "the node that answers", region)
 	}

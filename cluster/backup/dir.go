@@ -22,8 +22,8 @@ const (
 
 // CoverageOf returns the key versions that a backup is sure to contain if it is taken after the view.
 func CoverageOf(v *store.View) (protocol.BackupCoverage, error) {
-	versions, err := v.CountVersionsSince(v.LastStamp())
-	return protocol.BackupCoverage{Timestamp: v.LastStamp(), Versions: versions}, err
+	versions, err := v.CountVersionsSince(v.LastTimestamp())
+	return protocol.BackupCoverage{Timestamp: v.LastTimestamp(), Versions: versions}, err
 }
 
 // CountMissingVersions returns the number of key versions in the state that backup m does not contain.
@@ -33,18 +33,18 @@ func CountMissingVersions(m protocol.BackupInfo, v *store.View) (int, error) {
 }
 
 // Dir is the directory for scheduled backups and revocation files. Several nodes and regions may share it.
-type Folder string
+type Dir string
 
-func (d Folder) path(name string) string { return filepath.Join(string(d), name) }
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
 
 // backupPath returns the path of a scheduled backup, which has the region and the time in its name.
-func (d Folder) backupPath(o Origin) string {
+func (d Dir) backupPath(o Origin) string {
 	return d.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + backupSuffix)
 }
 
 // Backups returns the scheduled backups of origin's data epoch, oldest first. It ignores files that were renamed or
 // cannot be read, so that they are never pruned.
-func (d Folder) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
+func (d Dir) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
 	entries, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -69,7 +69,7 @@ func (d Folder) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
 // prune removes backups until schedule.Keep are left, and never removes the one that was just created. It first removes
 // those that were taken ahead of schedule, so that a burst of new keys does not shorten the history. Backups from
 // before a restore are kept, because the wrong backup may have been restored.
-func (d Folder) prune(created Origin, schedule Schedule) error {
+func (d Dir) prune(created Origin, schedule Schedule) error {
 	others, err := d.Backups(created)
 	var early, regular []protocol.BackupInfo
 	for _, m := range others {
@@ -91,32 +91,32 @@ func (d Folder) prune(created Origin, schedule Schedule) error {
 }
 
 // createPartial creates the directory if necessary, and a partial file whose name is unique to the node.
-func (d Folder) createPartial(region, node, suffix string) (*PartialFile, error) {
+func (d Dir) createPartial(region, node, suffix string) (*PartialFile, error) {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, err
 	}
-	return Begin(d.path(region + "." + node + suffix))
+	return CreatePartial(d.path(region + "." + node + suffix))
 }
 
 // ListPath returns the path of a region's [RevocationFile].
-func (d Folder) Lists(region string) string { return d.path(region + listSuffix) }
+func (d Dir) ListPath(region string) string { return d.path(region + listSuffix) }
 
 var errOtherRegion = errors.New("is of a region of this name that began later: " +
 	"stop the one that is not to serve, or give each a folder of its own")
 
 // putList writes l into the region's revocation file, replacing a file that is invalid. It does nothing if another node
 // has already written a later list of the same data epoch, and fails if the file is of a later epoch.
-func (d Folder) putList(l *List, node string, ring keys.Ring) (err error) {
+func (d Dir) putList(l *RevocationList, node string, ring keys.Ring) (err error) {
 	p, err := d.createPartial(l.Region, node, listSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	path := d.Lists(l.Region)
-	old, err := ReadLists(path)
+	path := d.ListPath(l.Region)
+	old, err := ReadRevocationFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
-		old = new(Lists)
+	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(InvalidFileError)):
+		old = new(RevocationFile)
 	case err != nil:
 		return err
 	case !l.Before(old.lists[0].Origin):

@@ -14,7 +14,7 @@ import (
 )
 
 func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
-	r, f := newRegion(t), Folder(t.TempDir())
+	r, f := newRegion(t), Dir(t.TempDir())
 	put := func(suffix string, edits ...func(*Manifest)) string {
 		r.now = r.now.Add(time.Hour)
 		path := strings.TrimSuffix(f.backupPath(r.manifest().Origin), backupSuffix) + suffix
@@ -34,7 +34,7 @@ func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
 }
 
 func TestPruneRemovesEarlyBackupsFirst(t *testing.T) {
-	r, f := newRegion(t), Folder(t.TempDir())
+	r, f := newRegion(t), Dir(t.TempDir())
 	var files []string
 	for _, after := range []time.Duration{0, time.Hour, time.Minute, time.Minute, time.Minute} {
 		r.now = r.now.Add(after)
@@ -48,7 +48,7 @@ func TestPruneRemovesEarlyBackupsFirst(t *testing.T) {
 }
 
 func TestListInASharedFolderGoesForward(t *testing.T) {
-	r, f := newRegion(t), Folder(t.TempDir())
+	r, f := newRegion(t), Dir(t.TempDir())
 	key := r.key(1, "r1")
 	backup, lagging := r.backup(), r.list()
 	r.disable(key)
@@ -62,7 +62,7 @@ func TestListInASharedFolderGoesForward(t *testing.T) {
 		t.Error("the former region writes over the list of its successor")
 	}
 	// The restore was made without the list, and is made again with it.
-	file := must(os.ReadFile(f.Lists("r1")))
+	file := must(os.ReadFile(f.ListPath("r1")))
 	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.listCount != 2 {
 		t.Errorf("%+v, %+v", c.Changes, c.Sequel)
 	}
@@ -81,12 +81,12 @@ func TestWhatASavedBackupReplaces(t *testing.T) {
 		"": "<nil>", string(earlier): "<nil>", "a root key": "no backup", string(r.backup()): "newer", string(newRegion(t).backup()): "another region",
 	} {
 		r.ok(os.WriteFile(path, []byte(content), 0o600))
-		if err := Replaceable(path, by); !strings.Contains(fmt.Sprint(err), want) {
+		if err := CheckReplaceable(path, by); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	first := must(Begin(path))
-	if _, err := Begin(path); err == nil {
+	first := must(CreatePartial(path))
+	if _, err := CreatePartial(path); err == nil {
 		t.Error("two write one file")
 	}
 	r.ok(first.Close())

@@ -82,7 +82,7 @@ func (r *region) key(n byte, wrappedFor string) crypto.KeyID {
 	id := crypto.KeyID{n}
 	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
 		KeyId: id[:], VersionId: id[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM),
-		Wrapped: must(r.ring.Wrap(crypto.MaterialOf(wrappedFor, id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM), random(32))),
+		Wrapped: must(r.ring.Wrap(crypto.MaterialBinding(wrappedFor, id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM), random(32))),
 	}}})
 	return id
 }
@@ -115,19 +115,19 @@ func (r *region) backup(edits ...func(*Manifest)) []byte {
 	return b.Bytes()
 }
 
-func (r *region) list() *List {
-	return must(store.FromView(r.state, func(v *store.View) (*List, error) { return ListOf(v, r.now) }))
+func (r *region) list() *RevocationList {
+	return must(store.FromView(r.state, func(v *store.View) (*RevocationList, error) { return NewRevocationList(v, r.now) }))
 }
 
 func (r *region) listFile() []byte {
 	var b bytes.Buffer
-	r.ok(new(Lists).write(&b, r.list(), r.ring))
+	r.ok(new(RevocationFile).write(&b, r.list(), r.ring))
 	return b.Bytes()
 }
 
 // check runs Check on the contents of a backup and a revocation file. list may be nil.
 func (r *region) check(backup, list []byte) (_ *Checked, err error) {
-	var l *Lists
+	var l *RevocationFile
 	if list != nil {
 		if l, err = parseRevocationFile("list", list); err != nil {
 			return nil, err
@@ -141,5 +141,5 @@ func (r *region) check(backup, list []byte) (_ *Checked, err error) {
 }
 
 func isInvalidFile(err error, words string) bool {
-	return errors.As(err, new(Flaw)) && strings.Contains(err.Error(), words) && !strings.Contains(err.Error(), "\n")
+	return errors.As(err, new(InvalidFileError)) && strings.Contains(err.Error(), words) && !strings.Contains(err.Error(), "\n")
 }

@@ -45,7 +45,7 @@ func InventoryOf(v *store.View) (Inventory, error) {
 	policies, errPolicies := v.NamedPolicies("", math.MaxInt)
 	keyPolicies, errKeyPolicies := v.KeyPolicies()
 	trusted, errTrusted := v.TrustedRegions()
-	membership, errMembership := v.Roster()
+	membership, errMembership := v.DesiredMembership()
 	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errMembership); err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func compareItems(backup, region []Item) []Difference {
 
 // Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users
 // and access keys that the restore revokes again. It returns nil if the newest list has no inventory.
-func (s *Sequel) Undone(state Inventory) []Difference {
+func (s *Revocations) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil
 	}

@@ -105,7 +105,7 @@ func (m *Manifest) unwrapSettings(ring keys.Ring) (s join.Settings, err error) {
 }
 
 // CompleteUntil returns the time up to which the backup has every acknowledged write.
-func (m *Manifest) Complete() time.Time { return cmp.Or(m.StaleSince, m.Time) }
+func (m *Manifest) CompleteUntil() time.Time { return cmp.Or(m.StaleSince, m.Time) }
 
 // RootKeys returns the ids of the root keys that can open the backup, joined with "or". An id is the "id" line of a
 // root key file.
@@ -124,10 +124,10 @@ func (m *Manifest) openKeyring(ctx context.Context, root seal.Provider) (*crypto
 		return nil, errForged
 	}
 	region := store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Canary: m.Canary}
-	ring, _, err := keys.OpenKeyring(ctx, root, region)
+	ring, _, err := keys.UnwrapKeyring(ctx, root, region)
 	switch {
 	case errors.Is(err, seal.ErrOtherKey):
-		return nil, Flaw(fmt.Sprintf("is of region %s and needs the root key with the id %s; this one is %v",
+		return nil, InvalidFileError(fmt.Sprintf("is of region %s and needs the root key with the id %s; this one is %v",
 			m.Region, m.RootKeys(), root))
 	case errors.Is(err, seal.ErrUnwrap), errors.Is(err, crypto.ErrUnwrap):
 		return nil, errForged

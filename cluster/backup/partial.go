@@ -28,7 +28,7 @@ type PartialFile struct {
 }
 
 // CreatePartial creates and locks the partial file for path. The caller must close it.
-func Begin(path string) (*PartialFile, error) {
+func CreatePartial(path string) (*PartialFile, error) {
 	tempPath := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".partial")
 	f, err := os.OpenFile(tempPath, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *PartialFile) Close() error {
 
 // CheckReplaceable returns an error unless a backup with the given origin may be saved at path. That is allowed if path
 // does not exist, is an empty file, or is a backup of the same data epoch that is not newer.
-func Replaceable(path string, replacement Origin) error {
+func CheckReplaceable(path string, replacement Origin) error {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -91,7 +91,7 @@ func Replaceable(path string, replacement Origin) error {
 		return nil
 	}
 	switch old, err := ReadManifest(path); {
-	case errors.As(err, new(Flaw)):
+	case errors.As(err, new(InvalidFileError)):
 		return fmt.Errorf("%s is there, and no backup that this build reads: name another file, or remove it", path)
 	case err != nil:
 		return err

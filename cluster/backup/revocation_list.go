@@ -28,36 +28,36 @@ const (
 
 // RevocationList names all keys of a state that are out of use, and all users with their access keys. It also names the
 // members, which may have changed since the last backup.
-type List struct {
+type RevocationList struct {
 	Origin
-	Members     []protocol.Peer    `json:"members"`
-	Users       []store.Standing   `json:"users,omitzero"`     // in the header, where older builds ignore it
-	Inventory   Inventory          `json:"inventory,omitzero"` // likewise
-	Writer      string             `json:"writer,omitempty"`   // a random id of the process that wrote it
-	Withdrawals []store.Withdrawal `json:"-"`                  // the revoked keys, one line each
+	Members     []protocol.Peer       `json:"members"`
+	Users       []store.UserStatus    `json:"users,omitzero"`     // in the header, where older builds ignore it
+	Inventory   Inventory             `json:"inventory,omitzero"` // likewise
+	Writer      string                `json:"writer,omitempty"`   // a random id of the process that wrote it
+	Withdrawals []store.KeyRevocation `json:"-"`                  // the revoked keys, one line each
 
 	text, fingerprint []byte // set by encodeAndSign or parseList
 }
 
 // NewRevocationList returns the list for a view. The caller sets Members and Writer.
-func ListOf(v *store.View, now time.Time) (*List, error) {
-	all, err := v.Withdrawals()
-	users, errUsers := v.Standings()
+func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
+	all, err := v.KeyRevocations()
+	users, errUsers := v.UserStatuses()
 	inventory, errInventory := InventoryOf(v)
-	list := &List{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}
+	list := &RevocationList{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}
 	return list, cmp.Or(err, errUsers, errInventory)
 }
 
 // listHeader is the first line of a stored list.
 type listHeader struct {
 	Format string `json:"format"`
-	*List
+	*RevocationList
 	Keys    int `json:"keys"`    // number of key lines that follow
 	Earlier int `json:"earlier"` // number of older lists that follow in the file
 }
 
 // encodeAndSign sets the list's text and fingerprint. earlier is the number of lists that will follow it in the file.
-func (l *List) encodeAndSign(earlier int, ring keys.Ring) (err error) {
+func (l *RevocationList) encodeAndSign(earlier int, ring keys.Ring) (err error) {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
 	errText := lines.Encode(listHeader{listFormat, l, len(l.Withdrawals), earlier})
@@ -69,26 +69,26 @@ func (l *List) encodeAndSign(earlier int, ring keys.Ring) (err error) {
 	return cmp.Or(errText, err)
 }
 
-func (l *List) sum() []byte {
+func (l *RevocationList) sum() []byte {
 	sum := sha256.Sum256(l.text)
 	return sum[:]
 }
 
 // RevocationFile is the file REGION.destroyed. It has the last [RevocationList] of each data epoch, newest first. The
 // older lists allow a restore to be repeated if it was done without the file or from the wrong backup.
-type Lists struct {
+type RevocationFile struct {
 	name  string
-	lists []*List
+	lists []*RevocationList
 }
 
 // write writes newest followed by the file's lists. newest replaces the first list if that is of the same data epoch.
-func (f *Lists) write(w io.Writer, newest *List, ring keys.Ring) error {
+func (f *RevocationFile) write(w io.Writer, newest *RevocationList, ring keys.Ring) error {
 	earlier := f.lists
 	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
 		earlier = earlier[1:]
 	}
 	err := newest.encodeAndSign(len(earlier), ring)
-	for _, l := range append([]*List{newest}, earlier...) {
+	for _, l := range append([]*RevocationList{newest}, earlier...) {
 		if err == nil {
 			_, err = fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint)
 		}
@@ -97,8 +97,8 @@ func (f *Lists) write(w io.Writer, newest *List, ring keys.Ring) error {
 }
 
 // HasEpoch reports whether the file has a list of the given data epoch.
-func (f *Lists) Has(epoch string) bool {
-	return slices.ContainsFunc(f.lists, func(l *List) bool { return l.DataEpoch == epoch })
+func (f *RevocationFile) HasEpoch(epoch string) bool {
+	return slices.ContainsFunc(f.lists, func(l *RevocationList) bool { return l.DataEpoch == epoch })
 }
 
 // maxRevocationFileBytes is the maximum size of a revocation file. It is enough for millions of keys.
@@ -106,7 +106,7 @@ const maxRevocationFileBytes = 1 << 30
 
 // ReadRevocationFile reads and parses a revocation file. It does not authenticate the lists; RevocationsSince and
 // IsAheadOf do that.
-func ReadLists(path string) (*Lists, error) {
+func ReadRevocationFile(path string) (*RevocationFile, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -128,30 +128,30 @@ func ReadLists(path string) (*Lists, error) {
 func normalizeListFile(file []byte) ([]byte, error) {
 	text, err := textfile.Normalize(file)
 	if err != nil {
-		return nil, Flaw(err.Error())
+		return nil, InvalidFileError(err.Error())
 	}
 	text = bytes.TrimSpace(text)
 	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
-		return nil, Flaw("is damaged, or no list of destroyed keys: that is REGION" + listSuffix +
+		return nil, InvalidFileError("is damaged, or no list of destroyed keys: that is REGION" + listSuffix +
 			", beside the scheduled backups")
 	}
 	return text, nil
 }
 
-func parseRevocationFile(name string, file []byte) (*Lists, error) {
+func parseRevocationFile(name string, file []byte) (*RevocationFile, error) {
 	text, err := normalizeListFile(file)
 	if err != nil {
-		return nil, Named(name, err)
+		return nil, WithFileName(name, err)
 	}
-	f := &Lists{name: name}
+	f := &RevocationFile{name: name}
 	rest := bytes.NewBuffer(append(text, '\n'))
 	for more := true; more; {
 		header, ok := parseList(rest)
 		more = header.Earlier > 0
 		if !ok || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
-			return nil, Named(name, Flaw("is cut short or damaged: take another copy"))
+			return nil, WithFileName(name, InvalidFileError("is cut short or damaged: take another copy"))
 		}
-		f.lists = append(f.lists, header.List)
+		f.lists = append(f.lists, header.RevocationList)
 	}
 	return f, nil
 }
@@ -159,11 +159,11 @@ func parseRevocationFile(name string, file []byte) (*Lists, error) {
 // parseList consumes one list from rest. ok is false if the list is truncated or malformed.
 func parseList(rest *bytes.Buffer) (header listHeader, ok bool) {
 	line := func() []byte { return rest.Next(bytes.IndexByte(rest.Bytes(), '\n') + 1) }
-	l := &List{text: rest.Bytes()}
-	header.List = l
+	l := &RevocationList{text: rest.Bytes()}
+	header.RevocationList = l
 	ok = json.Unmarshal(line(), &header) == nil
 	for ok && len(l.Withdrawals) < header.Keys {
-		var w store.Withdrawal
+		var w store.KeyRevocation
 		ok = json.Unmarshal(line(), &w) == nil
 		l.Withdrawals = append(l.Withdrawals, w)
 	}

@@ -15,13 +15,13 @@ import (
 
 // Revocations is what the revocation lists say about the time after a given state. The zero value means that nothing is
 // known.
-type Sequel struct {
+type Revocations struct {
 	Index    uint64          // the highest index that the region is known to have reached
 	Known    time.Time       // time of the last list of the state's own data epoch
 	Restored time.Time       // when a later data epoch began, if any did
 	Members  []protocol.Peer // the members named by any of the lists
 
-	keys             map[crypto.KeyID]store.Withdrawal
+	keys             map[crypto.KeyID]store.KeyRevocation
 	listCount        int
 	pendingDeletions map[scheduledDeletion]int // the number of lists that have each pending deletion
 	userLists        []userList                // from the lists that include users, oldest first
@@ -37,7 +37,7 @@ type scheduledDeletion struct {
 // RevocationsSince authenticates the lists of the state's cluster, and merges those that are not older than the state.
 // Older lists are ignored, because their keys may be in use again. It fails if no list is of that cluster. f may be
 // nil.
-func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
+func (f *RevocationFile) RevocationsSince(state Origin, ring keys.Ring) (s Revocations, err error) {
 	if f == nil {
 		return s, nil
 	}
@@ -54,12 +54,12 @@ func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
 			s.add(l, state)
 		}
 	}
-	return s, Named(f.name, err)
+	return s, WithFileName(f.name, err)
 }
 
 // IsAheadOf reports whether the file has an authentic list of the same cluster that is later than state.
-func (f *Lists) AheadOf(state Origin, ring keys.Ring) bool {
-	return slices.ContainsFunc(f.lists, func(l *List) bool {
+func (f *RevocationFile) IsAheadOf(state Origin, ring keys.Ring) bool {
+	return slices.ContainsFunc(f.lists, func(l *RevocationList) bool {
 		return l.ClusterID == state.ClusterID && state.Before(l.Origin) &&
 			verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum()) == nil
 	})
@@ -67,7 +67,7 @@ func (f *Lists) AheadOf(state Origin, ring keys.Ring) bool {
 
 // add merges a list into s. Lists must be added oldest first. A later list cannot undo the destruction of a key or the
 // loss of its material.
-func (s *Sequel) add(l *List, state Origin) {
+func (s *Revocations) add(l *RevocationList, state Origin) {
 	s.Index = max(s.Index, l.Index)
 	s.Members = append(s.Members, l.Members...)
 	if l.DataEpoch == state.DataEpoch {
@@ -80,7 +80,7 @@ func (s *Sequel) add(l *List, state Origin) {
 		s.userLists = append(s.userLists, newUserList(l, state))
 	}
 	if s.keys == nil {
-		s.keys = make(map[crypto.KeyID]store.Withdrawal, len(l.Withdrawals))
+		s.keys = make(map[crypto.KeyID]store.KeyRevocation, len(l.Withdrawals))
 		s.pendingDeletions = make(map[scheduledDeletion]int)
 	}
 	for id, w := range s.keys {
@@ -102,19 +102,19 @@ func (s *Sequel) add(l *List, state Origin) {
 }
 
 // Keys returns the keys that any of the lists has out of use, sorted by id.
-func (s *Sequel) Withdrawals() []store.Withdrawal {
-	return slices.SortedFunc(maps.Values(s.keys), func(a, b store.Withdrawal) int {
+func (s *Revocations) Keys() []store.KeyRevocation {
+	return slices.SortedFunc(maps.Values(s.keys), func(a, b store.KeyRevocation) int {
 		return bytes.Compare(a.Key[:], b.Key[:])
 	})
 }
 
 // wasDeletionCancelled reports whether k's pending deletion was cancelled later, which shows as its absence from a
 // list. That includes a deletion that was cancelled and then scheduled again.
-func (s *Sequel) wasDeletionCancelled(k *store.Key) bool {
+func (s *Revocations) wasDeletionCancelled(k *store.Key) bool {
 	return s.pendingDeletions[scheduledDeletion{k.ID, k.StateChanged.UnixMilli()}] < s.listCount
 }
 
 func clusterMismatchError(file Origin, otherName string, other Origin) error {
-	return Flaw(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s",
+	return InvalidFileError(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s",
 		file.Region, file.ClusterID, otherName, other.Region, other.ClusterID))
 }

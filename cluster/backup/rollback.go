@@ -18,11 +18,11 @@ var errRolledBack = errors.New("the region's data has gone back in time")
 // checkRollback detects that the region's data was rolled back: the list in dir is of a later state than the region
 // has. That list is then the only record of the keys that were disabled or destroyed since, and must not be
 // overwritten. The check runs before every write of the list, because the directory may have been mounted late.
-func (s *Scheduler) checkRollback(ctx context.Context, dir Folder, state Origin) error {
-	path := dir.Lists(state.Region)
-	old, err := ReadLists(path)
+func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) error {
+	path := dir.ListPath(state.Region)
+	old, err := ReadRevocationFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
+	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(InvalidFileError)):
 		return nil
 	case err != nil:
 		return err
@@ -41,7 +41,7 @@ func (s *Scheduler) checkRollback(ctx context.Context, dir Folder, state Origin)
 		}
 	}
 	switch {
-	case !old.AheadOf(state, s.cfg.Ring):
+	case !old.IsAheadOf(state, s.cfg.Ring):
 		return nil
 	case alone && newest.Time.After(s.startTime):
 		// A clone of this node is running and wrote the list. It must not stop the original.
@@ -52,7 +52,7 @@ func (s *Scheduler) checkRollback(ctx context.Context, dir Folder, state Origin)
 
 // preserveList reports a rollback to the node and, if the node keeps running, renames the list so that it is not
 // overwritten.
-func (s *Scheduler) preserveList(dir Folder, path string, index uint64) error {
+func (s *Scheduler) preserveList(dir Dir, path string, index uint64) error {
 	if !s.cfg.RolledBack(index) {
 		return errRolledBack
 	}
@@ -64,8 +64,8 @@ func (s *Scheduler) preserveList(dir Folder, path string, index uint64) error {
 }
 
 // pendingRollback returns an error until an operator has removed the list that preserveList renamed.
-func (d Folder) pendingRollback(region string) error {
-	path := d.Lists(region) + rollbackSuffix
+func (d Dir) pendingRollback(region string) error {
+	path := d.ListPath(region) + rollbackSuffix
 	if _, err := os.Lstat(path); err == nil {
 		return rollbackError(path)
 	}

@@ -14,14 +14,14 @@ import (
 // createBackup writes a backup to a partial file, verifies it by reading it back, and only then gives it its final
 // name. It then prunes old backups.
 func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region string) (err error) {
-	dir := Folder(schedule.To)
+	dir := Dir(schedule.To)
 	s.cfg.Logger.Info("a backup begins", "event", "backup_begins", "folder", schedule.To)
 	p, err := dir.createPartial(region, s.cfg.Node, backupSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	p.checkSpace = func() error { return s.cfg.Room(schedule.To) }
+	p.checkSpace = func() error { return s.cfg.CheckSpace(schedule.To) }
 	covers, err := store.FromView(s.cfg.State(), CoverageOf)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	}
 	c, err := s.verifyBackup(ctx, p)
 	if err != nil {
-		return Named("the backup", err)
+		return WithFileName("the backup", err)
 	}
 	info := protocol.BackupInfo{
 		Node:   s.cfg.Node,
@@ -46,7 +46,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	s.setNewest(info)
 	s.cfg.Logger.Info("a backup is made and checked",
 		"event", "backup_made", "file", info.File, "index", info.Index, "bytes", c.Bytes)
-	return cmp.Or(dir.prune(c.Origin, schedule), Named(info.File, c.Unopened()))
+	return cmp.Or(dir.prune(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
 }
 
 func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
@@ -64,7 +64,7 @@ func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
 
 // verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.
 func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile) (*Checked, error) {
-	throttled := wait.Throttle(ctx, progressWriter{s}, Burst, func() bool { return false })
+	throttled := wait.Throttle(ctx, progressWriter{s}, ThrottleBytes, func() bool { return false })
 	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), throttled))
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile) (*Checked,
 
 // ThrottleBytes is the number of backup bytes that a node processes between pauses. It takes about a millisecond of CPU
 // time.
-const Burst = bufferBytes
+const ThrottleBytes = bufferBytes
 
 // progressWriter discards its input, and treats each write as a sign that the backup directory is responding.
 type progressWriter struct{ s *Scheduler }

@@ -33,7 +33,7 @@ type Config struct {
 	Ring         keys.Ring
 	Logger       *slog.Logger
 	Now          func() time.Time
-	Room         func(dir string) error // returns an error if dir has too little free space
+	CheckSpace   func(dir string) error // returns an error if dir has too little free space
 	Reconfigured func() uint64          // returns the index of the last membership change
 
 	State func() *store.Store
@@ -49,10 +49,10 @@ type Config struct {
 	// Origin, List and Open return the current origin, revocation list and backup stream. They fail while the node is
 	// not serving.
 	Origin func(context.Context) (Origin, error)
-	List   func(context.Context) (*List, error)
+	List   func(context.Context) (*RevocationList, error)
 	Open   func(context.Context) (io.ReadCloser, error)
 	// PeerStatuses returns the backup status of the other members that are serving, by id.
-	Others func(context.Context) map[string]protocol.BackupStatus
+	PeerStatuses func(context.Context) map[string]protocol.BackupStatus
 }
 
 // Scheduler takes this node's share of the region's backups, and keeps the revocation list in its directory up to date.
@@ -88,7 +88,7 @@ func (s *Scheduler) withLock(f func()) {
 }
 
 // SetSchedule changes the schedule, and clears earlier errors so that failed work is retried immediately.
-func (s *Scheduler) Set(schedule Schedule) {
+func (s *Scheduler) SetSchedule(schedule Schedule) {
 	if schedule.To == "" {
 		schedule.Every = 0
 	}
@@ -100,7 +100,7 @@ func (s *Scheduler) Set(schedule Schedule) {
 		s.errList = nil
 	})
 	wait.Signal(s.rescheduled)
-	s.Withdrawn()
+	s.NotifyRevocation()
 }
 
 func (s *Scheduler) currentSchedule() (schedule Schedule) {
@@ -109,7 +109,7 @@ func (s *Scheduler) currentSchedule() (schedule Schedule) {
 }
 
 // NotifyRevocation tells the scheduler that the revocation list may have changed. It does not block.
-func (s *Scheduler) Withdrawn() {
+func (s *Scheduler) NotifyRevocation() {
 	s.recount.Store(true)
 	wait.Signal(s.listChanged)
 }
@@ -154,7 +154,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	<-ctx.Done()
 	limit, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	err := wait.InTime(limit, func() error {
+	err := wait.Await(limit, func() error {
 		wg.Wait()
 		return nil
 	})
@@ -174,7 +174,7 @@ func (s *Scheduler) listLoop(ctx context.Context) {
 // because its time says until when it is known to be correct.
 func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	const refresh = 15 * time.Minute
-	dir := Folder(s.currentSchedule().To)
+	dir := Dir(s.currentSchedule().To)
 	if dir == "" {
 		return refresh
 	}
@@ -213,7 +213,7 @@ func (s *Scheduler) backupLoop(ctx context.Context) {
 		pause = min(schedule.Every/10, 5*time.Second)
 		if loadedDir != schedule.To {
 			loadedDir = schedule.To
-			s.loadNewest(ctx, Folder(loadedDir), origin)
+			s.loadNewest(ctx, Dir(loadedDir), origin)
 		}
 		s.countUnbacked()
 		if s.claimBackup(ctx) {
@@ -255,7 +255,7 @@ func (s *Scheduler) countUnbacked() {
 func (s *Scheduler) markProgress() { s.withLock(func() { s.status.Busy = s.cfg.Now() }) }
 
 // loadNewest finds the newest backup that is already in dir, for example from an earlier process.
-func (s *Scheduler) loadNewest(ctx context.Context, dir Folder, origin Origin) {
+func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 	s.markProgress()
 	all, err := dir.Backups(origin)
 	s.setResult(ctx, &s.errBackup, "the folder of the backups can't be read", err)
@@ -270,7 +270,7 @@ func (s *Scheduler) claimBackup(ctx context.Context) bool {
 	local := s.Status()
 	local.Busy = time.Time{}
 	for range 2 {
-		nodes := s.cfg.Others(ctx)
+		nodes := s.cfg.PeerStatuses(ctx)
 		now := s.cfg.Now()
 		nodes[s.cfg.Node] = local
 		s.setNewest(Newest(nodes, now))
@@ -288,7 +288,7 @@ func (s *Scheduler) claimBackup(ctx context.Context) bool {
 func (s *Scheduler) setNewest(newest protocol.BackupInfo) {
 	s.withLock(func() {
 		if newest.Index > s.status.Newest.Index {
-			s.Withdrawn()
+			s.NotifyRevocation()
 		}
 		s.status.Newest = newest
 	})

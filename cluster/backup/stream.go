@@ -35,18 +35,18 @@ const (
 
 // InvalidFileError describes a problem with the content of a file. The text is a predicate, such as "is damaged", to
 // which [WithFileName] adds the subject.
-type Flaw string
+type InvalidFileError string
 
-func (f Flaw) Error() string { return string(f) }
+func (f InvalidFileError) Error() string { return string(f) }
 
 const (
-	errNotBackup Flaw = "is not a backup of Meridian; if it is compressed or encrypted, unpack it first"
-	errForged    Flaw = "was changed after the region had written it: take another copy"
+	errNotBackup InvalidFileError = "is not a backup of Meridian; if it is compressed or encrypted, unpack it first"
+	errForged    InvalidFileError = "was changed after the region had written it: take another copy"
 )
 
 // WithFileName prefixes an [InvalidFileError] with the name of the file. It returns other errors unchanged.
-func Named(name string, err error) error {
-	if invalid, ok := err.(Flaw); ok {
+func WithFileName(name string, err error) error {
+	if invalid, ok := err.(InvalidFileError); ok {
 		return fmt.Errorf("%s %w", name, invalid)
 	}
 	return err
@@ -118,7 +118,7 @@ func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case string(header[:len(magic)]) != magic:
-		return nil, Flaw(fmt.Sprintf("is damaged, or of a format that takes a newer build (%q)", header[:len(magic)]))
+		return nil, InvalidFileError(fmt.Sprintf("is damaged, or of a format that takes a newer build (%q)", header[:len(magic)]))
 	}
 	if err := r.readManifest(binary.BigEndian.Uint32(header[len(magic):])); err != nil {
 		return nil, err
@@ -159,8 +159,8 @@ func (r *Reader) Next() (store.Record, error) {
 		err = r.truncatedError()
 	case errors.Is(err, store.ErrFeatureLevel):
 		err = r.tooNewError()
-	case errors.Is(err, store.ErrDamaged):
-		err = r.corruptError(strings.TrimPrefix(err.Error(), store.ErrDamaged.Error()+": "))
+	case errors.Is(err, store.ErrCorrupt):
+		err = r.corruptError(strings.TrimPrefix(err.Error(), store.ErrCorrupt.Error()+": "))
 	}
 	return record, err
 }
@@ -234,16 +234,16 @@ func (r *Reader) read(size int) ([]byte, error) {
 const corruptAdvice = "take another copy, or an earlier backup"
 
 func (r *Reader) truncatedError() error {
-	return Flaw(fmt.Sprintf("is cut short or damaged: it ends after %d bytes, before its trailer; %s",
+	return InvalidFileError(fmt.Sprintf("is cut short or damaged: it ends after %d bytes, before its trailer; %s",
 		r.Bytes(), corruptAdvice))
 }
 
 func (r *Reader) corruptError(detail string) error {
-	return Flaw(fmt.Sprintf("is damaged before byte %d: %s; %s", r.Bytes(), detail, corruptAdvice))
+	return InvalidFileError(fmt.Sprintf("is damaged before byte %d: %s; %s", r.Bytes(), detail, corruptAdvice))
 }
 
 func (r *Reader) tooNewError() error {
-	return Flaw(fmt.Sprintf(
+	return InvalidFileError(fmt.Sprintf(
 		"has feature level %d, and this build knows %d: take build %s, which made it, or a newer one",
 		r.FeatureLevel, store.FeatureLevel, r.Build))
 }

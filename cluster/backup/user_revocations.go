@@ -11,7 +11,7 @@ import (
 
 // userList is the users of one [RevocationList].
 type userList struct {
-	byID map[string]store.Standing
+	byID map[string]store.UserStatus
 	time time.Time
 	// statusIfAbsent applies to a user or access key that the list does not name. Within the state's own data epoch,
 	// absence means deletion. A later epoch may come from an older backup that never had it, so then it is only
@@ -19,10 +19,10 @@ type userList struct {
 	statusIfAbsent string
 }
 
-func newUserList(l *List, state Origin) userList {
-	s := userList{make(map[string]store.Standing, len(l.Users)), l.Time, store.FateDisabled}
+func newUserList(l *RevocationList, state Origin) userList {
+	s := userList{make(map[string]store.UserStatus, len(l.Users)), l.Time, store.StatusDisabled}
 	if l.DataEpoch == state.DataEpoch {
-		s.statusIfAbsent = store.FateDeleted
+		s.statusIfAbsent = store.StatusDeleted
 	}
 	for _, u := range l.Users {
 		s.byID[u.ID] = u
@@ -37,7 +37,7 @@ func (s userList) userStatus(u *storepb.User) (status string) {
 	case !has:
 		return s.statusIfAbsent
 	case later.Disabled:
-		return store.FateDisabled
+		return store.StatusDisabled
 	}
 	return ""
 }
@@ -48,7 +48,7 @@ func (s userList) accessKeyStatus(u *storepb.User, k *storepb.AccessKey) (status
 	case slices.Contains(later.Active, k.Id):
 		return ""
 	case slices.Contains(later.Inactive, k.Id):
-		return store.FateDisabled
+		return store.StatusDisabled
 	}
 	return s.statusIfAbsent
 }
@@ -56,30 +56,30 @@ func (s userList) accessKeyStatus(u *storepb.User, k *storepb.AccessKey) (status
 // restoredStatus returns the revocation that a restore applies to a user or access key, or "" for none. The oldest list
 // with a revocation decides; only that list can be of the state's own epoch and so delete. Disabling is omitted if the
 // user or key is already disabled.
-func (s *Sequel) restoredStatus(disabled bool, statusIn func(userList) string) (status string) {
+func (s *Revocations) restoredStatus(disabled bool, statusIn func(userList) string) (status string) {
 	for _, list := range s.userLists {
 		status = cmp.Or(status, statusIn(list))
 	}
-	if disabled && status == store.FateDisabled {
+	if disabled && status == store.StatusDisabled {
 		return ""
 	}
 	return status
 }
 
 // hasExpired reports whether an access key had expired by the time of any of the lists.
-func (s *Sequel) hasExpired(k *storepb.AccessKey) bool {
-	return slices.ContainsFunc(s.userLists, func(list userList) bool { return k.Ended(list.time) })
+func (s *Revocations) hasExpired(k *storepb.AccessKey) bool {
+	return slices.ContainsFunc(s.userLists, func(list userList) bool { return k.Expired(list.time) })
 }
 
 // addUser adds the revocations of a user and its access keys. If the user is revoked, its active access keys are listed
 // too. Expired access keys are omitted.
-func (c *Changes) addUser(u *storepb.User, later *Sequel) {
+func (c *Changes) addUser(u *storepb.User, later *Revocations) {
 	userStatus := later.restoredStatus(u.Disabled, func(s userList) string { return s.userStatus(u) })
-	l := store.Lockout{User: u.Name, Fate: userStatus}
+	l := store.UserRevocation{User: u.Name, Fate: userStatus}
 	for _, k := range u.AccessKeys {
 		status := later.restoredStatus(k.Inactive, func(s userList) string { return s.accessKeyStatus(u, k) })
 		if (status != "" || l.Fate != "" && !k.Inactive) && !later.hasExpired(k) {
-			l.AccessKeys = append(l.AccessKeys, store.LockedKey{ID: k.Id, Fate: status})
+			l.AccessKeys = append(l.AccessKeys, store.AccessKeyRevocation{ID: k.Id, Fate: status})
 		}
 	}
 	if l.Fate != "" || len(l.AccessKeys) > 0 {

@@ -20,7 +20,7 @@ func (r *region) setUser(c *storepb.SetUser) {
 func (r *region) user(name string, accessKeys ...string) {
 	u := &storepb.User{Id: fmt.Sprintf("%x", random(8)), Name: name}
 	for _, id := range accessKeys {
-		u.AccessKeys = append(u.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: must(r.ring.Wrap(crypto.AccessKeyOf("r1", u.Id, id), random(40)))})
+		u.AccessKeys = append(u.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: must(r.ring.Wrap(crypto.AccessKeyBinding("r1", u.Id, id), random(40)))})
 	}
 	r.setUser(&storepb.SetUser{Name: name, User: u, Limit: 100})
 }
@@ -124,11 +124,11 @@ func TestCheckOpensAccessKeys(t *testing.T) {
 	r := newRegion(t)
 	r.user("ann", "A1", "A2")
 	r.user("bob", "B1")
-	if c := must(r.check(r.backup(), nil)); c.Users != 2 || c.AccessKeys != 3 || c.Unopened() != nil {
-		t.Errorf("%d users, %d access keys, %v", c.Users, c.AccessKeys, c.Unopened())
+	if c := must(r.check(r.backup(), nil)); c.Users != 2 || c.AccessKeys != 3 || c.UnwrapError() != nil {
+		t.Errorf("%d users, %d access keys, %v", c.Users, c.AccessKeys, c.UnwrapError())
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
-	if err := must(r.check(r.backup(), nil)).Unopened(); !isInvalidFile(err, ": access key A2 (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, ": access key A2 (1 in all)") {
 		t.Error(err)
 	}
 }

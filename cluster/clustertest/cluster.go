@@ -416,7 +416,7 @@ func (r *Cluster) close() {
 	r.opening.Wait()
 	var wg sync.WaitGroup
 	for i := range r.nodes {
-		r.Mend(i) // unblocks I/O on a link that is cut
+		r.Reconnect(i) // unblocks I/O on a link that is cut
 		wg.Go(func() { r.Kill(i) })
 	}
 	wg.Wait()
@@ -466,7 +466,7 @@ func listenWithRetry(network, address string) (net.Listener, error) {
 
 // NonMemberConfig returns the configuration of an extra node that is not a member. It has a certificate from the
 // region's CA, and lists itself and all members as voters.
-func (r *Cluster) Stranger(id string) cluster.Config {
+func (r *Cluster) NonMemberConfig(id string) cluster.Config {
 	v := cluster.Voter{ID: id, Address: r.addresses(1)[0]}
 	c := r.Config(0)
 	c.NodeID = id

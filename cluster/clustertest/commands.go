@@ -21,7 +21,7 @@ func CreateKey(ctx context.Context, n *cluster.Node, region string) (crypto.KeyI
 func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *storepb.CreateKey) (crypto.KeyID, error) {
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
-	wrapped, err := NewVersion(n, crypto.MaterialOf(region, key, version, crypto.Algorithm(c.Algorithm)))
+	wrapped, err := NewVersion(n, crypto.MaterialBinding(region, key, version, crypto.Algorithm(c.Algorithm)))
 	if err != nil {
 		return key, err
 	}
@@ -29,7 +29,7 @@ func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *store
 	c.VersionId = version[:]
 	c.Wrapped = wrapped
 	c.Creator = Account
-	return key, Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: c}}))
+	return key, ResultError(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: c}}))
 }
 
 // NewVersion generates key material and has node n wrap it for binding.
@@ -55,7 +55,7 @@ func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
 	token := crypto.NewVersionID()
-	binding := crypto.MaterialOf(region, key, version, crypto.AlgorithmXAES256GCM)
+	binding := crypto.MaterialBinding(region, key, version, crypto.AlgorithmXAES256GCM)
 	material := crypto.NewMaterial(binding.Algorithm)
 	defer material.Wipe()
 	wrapped, err := n.Wrap(binding, material)
@@ -83,7 +83,7 @@ func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time
 			Wrapped: wrapped, Fingerprint: fingerprint, ExpiresMs: expiresMs,
 		}}},
 	} {
-		if err := Settle(ctx, n, c); err != nil {
+		if err := ProposeWithRetry(ctx, n, c); err != nil {
 			return key, fmt.Errorf("%T: %w", c.Body, err)
 		}
 	}
@@ -122,9 +122,9 @@ func Describe(key crypto.KeyID, text string) *storepb.Command {
 }
 
 // ProposeWithRetry proposes a command, and retries it under the same id until its outcome is known.
-func Settle(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
+func ProposeWithRetry(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 	for {
-		err := Decide(n.Propose(ctx, c))
+		err := ResultError(n.Propose(ctx, c))
 		if ctx.Err() != nil || !errors.Is(err, cluster.ErrOutcomeUnknown) && !errors.Is(err, cluster.ErrUnavailable) {
 			return err
 		}
@@ -132,7 +132,7 @@ func Settle(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 }
 
 // ResultError returns err, or an error for a result that is not OK.
-func Decide(result *storepb.Result, err error) error {
+func ResultError(result *storepb.Result, err error) error {
 	if err != nil {
 		return err
 	}

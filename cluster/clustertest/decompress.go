@@ -12,7 +12,7 @@ import (
 )
 
 // Decompress gunzips every file under from to the same relative path under to, without the .gz suffix.
-func Unpack(tb testing.TB, from, to string) {
+func Decompress(tb testing.TB, from, to string) {
 	tb.Helper()
 	err := filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

@@ -46,7 +46,7 @@ func (r *Cluster) Cut(i int) {
 }
 
 // Reconnect undoes Cut and BlockInbound. It closes all of the node's existing connections.
-func (r *Cluster) Mend(i int) {
+func (r *Cluster) Reconnect(i int) {
 	l := r.nodes[i].link
 	l.mu.Lock()
 	if l.cut != nil {
@@ -63,7 +63,7 @@ func (r *Cluster) Mend(i int) {
 }
 
 // BlockInbound closes a node's inbound connections and rejects new ones. Its outbound connections keep working.
-func (r *Cluster) Deafen(i int) {
+func (r *Cluster) BlockInbound(i int) {
 	l := r.nodes[i].link
 	l.mu.Lock()
 	l.inboundBlocked = true

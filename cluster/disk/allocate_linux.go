@@ -17,7 +17,7 @@ func allocate(f *os.File, size int64) error { return fallocate(f, 0, size) }
 
 // Preallocate reserves size bytes of the volume for an empty file that is about to be written. The file's size stays 0
 // if the file system supports that. Otherwise the file is filled with zeros.
-func AllocateAhead(f *os.File, size int64) error { return fallocate(f, unix.FALLOC_FL_KEEP_SIZE, size) }
+func Preallocate(f *os.File, size int64) error { return fallocate(f, unix.FALLOC_FL_KEEP_SIZE, size) }
 
 func fallocate(f *os.File, mode uint32, size int64) error {
 	for {

@@ -14,4 +14,4 @@ func availableBytes(s *unix.Statfs_t) uint64 { return s.Bavail * uint64(s.Bsize)
 func allocate(f *os.File, size int64) error { return WriteZeros(f, size) }
 
 // Preallocate reserves size bytes of the volume for an empty file that is about to be written, by writing zeros.
-func AllocateAhead(f *os.File, size int64) error { return WriteZeros(f, size) }
+func Preallocate(f *os.File, size int64) error { return WriteZeros(f, size) }

@@ -41,7 +41,7 @@ func (l *Limits) SetDefaults() {
 }
 
 // Dir is a node's data directory.
-type Folder struct {
+type Dir struct {
 	*Watchdog // watches the storage calls in the directory
 
 	path   string
@@ -56,20 +56,20 @@ type Folder struct {
 
 // Open creates the directory if necessary and checks that it accepts writes. While Run is running, onStall is called if
 // a storage call hangs.
-func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onStall func(error)) (*Folder, error) {
+func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onStall func(error)) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
 	}
-	d := &Folder{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
+	d := &Dir{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
 	if err := d.probe(ctx); err != nil {
 		return nil, err
 	}
-	d.Look()
+	d.CheckSpace()
 	return d, nil
 }
 
 // Run monitors the free space and the storage calls until ctx is cancelled.
-func (d *Folder) Run(ctx context.Context) {
+func (d *Dir) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.watchCalls(ctx) })
@@ -78,7 +78,7 @@ func (d *Folder) Run(ctx context.Context) {
 
 // Quarantine renames a file or directory to KIND.REASON-TIMESTAMP in the data directory, and deletes earlier ones with
 // the same kind and reason. It does nothing if path does not exist.
-func (d *Folder) SetAside(path, kind, reason string, now time.Time) error {
+func (d *Dir) Quarantine(path, kind, reason string, now time.Time) error {
 	prefix := filepath.Join(d.path, kind+"."+reason+"-")
 	older, err := filepath.Glob(prefix + "*")
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 )
 
 // newTestDir is one that nobody watches.
-func newTestDir(path string, limits Limits) *Folder {
-	return &Folder{path: path, limits: limits, log: slog.New(slog.DiscardHandler)}
+func newTestDir(path string, limits Limits) *Dir {
+	return &Dir{path: path, limits: limits, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestWatchdogReportsAStalledCall(t *testing.T) {
@@ -88,7 +88,7 @@ func TestSpaceRefusesWritesBeforeTheDiskIsFull(t *testing.T) {
 		{50 << 20, false, true},
 	} {
 		free = step.free
-		f.Look()
+		f.CheckSpace()
 		if f.Low() != step.low || reserve() != step.reserve {
 			t.Errorf("%d bytes free: low %v, reserve %v; want %v, %v", step.free, f.Low(), reserve(), step.low, step.reserve)
 		}
@@ -142,16 +142,16 @@ func TestSmallFilesAreOnDisk(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		before []string // files
-		do     func(f *Folder) error
+		do     func(f *Dir) error
 		want   []string
 	}{
-		{"marker made", nil, func(f *Folder) error { return f.Mark("m") }, []string{"m with m", ". with m"}},
-		{"marker removed", []string{"m"}, func(f *Folder) error { return f.Unmark("m") }, []string{". with "}},
-		{"marker counts", nil, func(f *Folder) error { _, err := f.CountUp("m"); return err }, []string{"m with m", ". with m"}},
-		{"set aside", []string{"state.db"}, func(f *Folder) error {
-			return f.SetAside(filepath.Join(f.path, "state.db"), "state.db", "damaged", time.Unix(1_000_000_000, 0))
+		{"marker made", nil, func(f *Dir) error { return f.CreateMarker("m") }, []string{"m with m", ". with m"}},
+		{"marker removed", []string{"m"}, func(f *Dir) error { return f.RemoveMarker("m") }, []string{". with "}},
+		{"marker counts", nil, func(f *Dir) error { _, err := f.IncrementMarker("m"); return err }, []string{"m with m", ". with m"}},
+		{"set aside", []string{"state.db"}, func(f *Dir) error {
+			return f.Quarantine(filepath.Join(f.path, "state.db"), "state.db", "damaged", time.Unix(1_000_000_000, 0))
 		}, []string{". with state.db.damaged-20010909T014640.000000"}},
-		{"probe", nil, func(f *Folder) error { return writePage(filepath.Join(f.path, "probe")) }, []string{"probe with probe"}},
+		{"probe", nil, func(f *Dir) error { return writePage(filepath.Join(f.path, "probe")) }, []string{"probe with probe"}},
 	} {
 		dir := t.TempDir()
 		for _, name := range test.before {
@@ -170,7 +170,7 @@ func TestMarkerOnAHungDisk(t *testing.T) {
 	really, hung, calls := durable.Sync, make(chan struct{}), make(chan string, 2)
 	defer func() { durable.Sync = really }()
 	durable.Sync = func(f *os.File) error { <-hung; calls <- f.Name(); return nil }
-	if err := newTestDir(t.TempDir(), Limits{StallLimit: 10 * time.Millisecond}).MarkInTime("m"); !errors.Is(err, ErrNoWrites) {
+	if err := newTestDir(t.TempDir(), Limits{StallLimit: 10 * time.Millisecond}).CreateMarkerWithTimeout("m"); !errors.Is(err, ErrNoWrites) {
 		t.Errorf("made, or another error: %v", err)
 	}
 	close(hung)

@@ -15,7 +15,7 @@ import (
 // Marker files tell the next start how the last run ended. Only their existence or their length matters.
 
 // CreateMarker durably creates an empty marker file.
-func (d *Folder) Mark(name string) error {
+func (d *Dir) CreateMarker(name string) error {
 	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -25,16 +25,16 @@ func (d *Folder) Mark(name string) error {
 
 // CreateMarkerWithTimeout is like CreateMarker, but gives up after the stall limit. It is for a node that is already
 // failing, for which the watchdog's report would come too late.
-func (d *Folder) MarkInTime(name string) error {
+func (d *Dir) CreateMarkerWithTimeout(name string) error {
 	limit := d.limits.StallLimit
 	cause := fmt.Errorf("%w: %s is not made after %v", ErrNoWrites, name, limit)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limit, cause)
 	defer cancel()
-	return wait.InTime(ctx, func() error { return d.Mark(name) })
+	return wait.Await(ctx, func() error { return d.CreateMarker(name) })
 }
 
 // HasMarker reports whether a marker exists.
-func (d *Folder) Marked(name string) (bool, error) {
+func (d *Dir) HasMarker(name string) (bool, error) {
 	_, err := os.Stat(filepath.Join(d.path, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -43,7 +43,7 @@ func (d *Folder) Marked(name string) (bool, error) {
 }
 
 // RemoveMarker durably removes a marker, if it exists.
-func (d *Folder) Unmark(name string) error {
+func (d *Dir) RemoveMarker(name string) error {
 	err := os.Remove(filepath.Join(d.path, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -52,7 +52,7 @@ func (d *Folder) Unmark(name string) error {
 }
 
 // IncrementMarker durably adds one to a counter marker, whose value is its length, and returns the previous value.
-func (d *Folder) CountUp(name string) (before int64, err error) {
+func (d *Dir) IncrementMarker(name string) (before int64, err error) {
 	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return 0, err

@@ -20,16 +20,16 @@ const (
 )
 
 // FreeSpace returns the free bytes at the last check, and the threshold below which writes are rejected.
-func (d *Folder) Room() (free, minFree uint64) { return d.free.Load(), d.limits.MinFree }
+func (d *Dir) FreeSpace() (free, minFree uint64) { return d.free.Load(), d.limits.MinFree }
 
 // Low reports whether free space is below the threshold, so that writes must be rejected.
-func (d *Folder) Low() bool { return d.low.Load() }
+func (d *Dir) Low() bool { return d.low.Load() }
 
 // StaysLow reports whether both of the last two checks found space low.
-func (d *Folder) StaysLow() bool { return d.lowChecks.Load() > 1 }
+func (d *Dir) StaysLow() bool { return d.lowChecks.Load() > 1 }
 
 // watchSpace calls CheckSpace periodically until ctx is cancelled.
-func (d *Folder) watchSpace(ctx context.Context) {
+func (d *Dir) watchSpace(ctx context.Context) {
 	ticker := time.NewTicker(spaceCheckInterval)
 	defer ticker.Stop()
 	for {
@@ -37,14 +37,14 @@ func (d *Folder) watchSpace(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			d.Look()
+			d.CheckSpace()
 		}
 	}
 }
 
 // CheckSpace measures the free space and updates Low. It deletes the reserve file when the volume is almost full, and
 // creates it when there is enough space.
-func (d *Folder) Look() {
+func (d *Dir) CheckSpace() {
 	free, err := d.limits.Free(d.path)
 	if err != nil {
 		d.log.Error("free space of the data folder cannot be read", "dir", d.path, "error", err)
@@ -76,10 +76,10 @@ func (d *Folder) Look() {
 	}
 }
 
-func (d *Folder) reservePath() string { return filepath.Join(d.path, reserveName) }
+func (d *Dir) reservePath() string { return filepath.Join(d.path, reserveName) }
 
 // ensureReserve creates the reserve file unless a complete one exists.
-func (d *Folder) ensureReserve() error {
+func (d *Dir) ensureReserve() error {
 	// ZFS accounts for a file's blocks some seconds after they are written, so trust a reserve that this process
 	// created.
 	info, err := os.Stat(d.reservePath())
@@ -116,7 +116,7 @@ func occupySpace(f *os.File, size int64, allocate func(*os.File, int64) error) e
 }
 
 // releaseReserve deletes the reserve file, if it exists.
-func (d *Folder) releaseReserve() error {
+func (d *Dir) releaseReserve() error {
 	err := os.Remove(d.reservePath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -130,7 +130,7 @@ func (d *Folder) releaseReserve() error {
 // probe checks at start-up that the disk accepts writes. If the disk is full, it releases the reserve and tries again,
 // so that a node that exited for lack of space can restart, reject writes and still count towards the quorum. The
 // reserve is released only after a first probe has returned, because only the probe has a timeout if the disk hangs.
-func (d *Folder) probe(ctx context.Context) error {
+func (d *Dir) probe(ctx context.Context) error {
 	err := probeDisk(ctx, d.path, d.limits.StallLimit)
 	if !IsFull(err) {
 		return err
@@ -146,7 +146,7 @@ func (d *Folder) probe(ctx context.Context) error {
 func probeDisk(ctx context.Context, dir string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("a write to %s has not returned for %v", dir, limit))
 	defer cancel()
-	if err := wait.InTime(ctx, func() error { return writePage(filepath.Join(dir, "probe")) }); err != nil {
+	if err := wait.Await(ctx, func() error { return writePage(filepath.Join(dir, "probe")) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoWrites, err)
 	}
 	return nil

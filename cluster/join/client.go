@@ -40,15 +40,15 @@ func SelfSigned(key crypto.Signer) (tls.Certificate, error) {
 }
 
 // TemporaryError is a failure after which the same request may be retried.
-type PassingError struct{ error }
+type TemporaryError struct{ error }
 
 var errOtherRegion = errors.New("another authority")
 
 // Send sends a join request to the member named in the token and returns its response. Meanwhile it accepts the
 // member's callback on h.Listener. Each error is one line that tells the operator what to do, and a TemporaryError may
 // be retried.
-func (h Host) Ask(ctx context.Context, t Token, r Request) (*Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, Limit+2*connectTimeout)
+func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, ResponseTimeout+2*connectTimeout)
 	var callbacks sync.WaitGroup
 	defer callbacks.Wait()
 	defer cancel()
@@ -69,22 +69,22 @@ func (h Host) Ask(ctx context.Context, t Token, r Request) (*Answer, error) {
 	}
 	if err != nil {
 		reason, _ := transport.Explain(err)
-		return nil, PassingError{fmt.Errorf("this host does not reach the member at %s (%s): "+
+		return nil, TemporaryError{fmt.Errorf("this host does not reach the member at %s (%s): "+
 			"open that port for it, or name another member with --via HOST:PORT", t.Address, reason)}
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	r.Secret = t.Secret[:]
-	resp := new(Answer)
+	resp := new(Response)
 	if err = json.NewEncoder(conn).Encode(r); err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, maxResponseBytes)).Decode(resp)
 	}
 	switch {
 	case err != nil:
-		return nil, PassingError{
+		return nil, TemporaryError{
 			fmt.Errorf("the member at %s has not answered (%w); the same command goes on", t.Address, err),
 		}
 	case resp.Passing:
-		return nil, PassingError{errors.New(resp.Refusal)}
+		return nil, TemporaryError{errors.New(resp.Refusal)}
 	case resp.Refusal != "":
 		return nil, errors.New(resp.Refusal)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // ResponseTimeout bounds the time that a member takes to respond.
-const Limit = 30 * time.Second
+const ResponseTimeout = 30 * time.Second
 
 // Request is the message that the joining host sends.
 type Request struct {
@@ -21,7 +21,7 @@ type Request struct {
 }
 
 // Response is the member's response to a Request.
-type Answer struct {
+type Response struct {
 	Refusal string `json:"refusal,omitempty"` // why the join is rejected; if set, only Passing is valid too
 	Passing bool   `json:"passing,omitempty"` // the rejection is temporary, so the request may be retried
 

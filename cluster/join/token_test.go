@@ -48,7 +48,7 @@ func TestWhoMayAnswerAJoin(t *testing.T) {
 	}
 	token := Token{Region: "cn-1", Authority: [32]byte(authority.Fingerprint(own.Root()))}
 	for name, test := range map[string]struct {
-		by     *authority.Authority
+		by     *authority.CA
 		region string
 		want   error
 	}{

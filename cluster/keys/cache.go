@@ -149,7 +149,7 @@ func (c *cipherCache) unwrapVersion(ring *crypto.Keyring, record *store.Version)
 	case err != nil:
 		return nil, fmt.Errorf("cluster: key %s, version %s: %w", record.KeyID, record.ID, err)
 	}
-	material, err := ring.Unwrap(crypto.MaterialOf(c.region, record.KeyID, record.ID, record.Algorithm), record.Wrapped)
+	material, err := ring.Unwrap(crypto.MaterialBinding(c.region, record.KeyID, record.ID, record.Algorithm), record.Wrapped)
 	if errors.Is(err, crypto.ErrKeyringClosed) {
 		return nil, ErrSealed
 	}

@@ -45,7 +45,7 @@ func cipherFixtureOf(t testing.TB, algorithm crypto.Algorithm) (c *cipherCache, 
 		material, err = pair.Marshal()
 		must(err)
 	}
-	wrapped, err := ring.Wrap(crypto.MaterialOf("r1", key, version, algorithm), material)
+	wrapped, err := ring.Wrap(crypto.MaterialBinding("r1", key, version, algorithm), material)
 	must(err)
 	s, err := store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db"), InitialMmapSize: 1 << 20})
 	must(err)
@@ -135,7 +135,7 @@ func TestCipherUnderAnotherKeyring(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.cipher(other, v, key, version); !errors.Is(err, errMaterial) || errors.Is(err, store.ErrDamaged) {
+	if _, err := c.cipher(other, v, key, version); !errors.Is(err, errMaterial) || errors.Is(err, store.ErrCorrupt) {
 		t.Errorf("another keyring: %v, want errMaterial, which does not end the process", err)
 	}
 	other.Close()
@@ -147,7 +147,7 @@ func TestCipherUnderAnotherKeyring(t *testing.T) {
 func TestVersionOfAnUnknownAlgorithm(t *testing.T) {
 	c, ring, _, key, version := cipherFixture(t)
 	_, err := c.unwrapVersion(ring, &store.Version{KeyID: key, ID: version, Algorithm: 99, Wrapped: []byte("wrapped")})
-	if !errors.Is(err, errAlgorithm) || errors.Is(err, store.ErrDamaged) {
+	if !errors.Is(err, errAlgorithm) || errors.Is(err, store.ErrCorrupt) {
 		t.Fatalf("error %v, want errAlgorithm, which does not end the process", err)
 	}
 	for _, part := range []string{key.String(), version.String(), "algorithm 99"} {
@@ -207,7 +207,7 @@ func TestVersionThatDoesNotOpen(t *testing.T) {
 			t.Errorf("%v of another version: %v, want errMaterial", a, err)
 		}
 		// It opens, and is none of the algorithm that its record says.
-		wrapped, err := ring.Wrap(crypto.MaterialOf("r1", key, version, a), []byte("no material"))
+		wrapped, err := ring.Wrap(crypto.MaterialBinding("r1", key, version, a), []byte("no material"))
 		if err != nil {
 			t.Fatal(err)
 		}

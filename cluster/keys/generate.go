@@ -11,7 +11,7 @@ import (
 
 // Generate creates the keyring of a new region. It returns the keyring wrapped under the root key, and the canary
 // wrapped under the keyring. It first proves that the root key can unwrap the keyring again.
-func (u *Keeper) Generate(
+func (u *Unsealer) Generate(
 	ctx context.Context, clusterID []byte,
 ) (wrapped seal.Wrapped, wrappedCanary []byte, err error) {
 	if u.cfg.Seal == nil {

@@ -16,7 +16,7 @@ type Ring interface {
 }
 
 // CABinding returns the binding under which the private key of the CA with this certificate chain is wrapped.
-func AuthorityBinding(region string, chain []byte) crypto.Binding {
+func CABinding(region string, chain []byte) crypto.Binding {
 	sum := sha256.Sum256(chain)
-	return crypto.Binding{Region: region, Purpose: crypto.PurposeAuthority, Name: hex.EncodeToString(sum[:])}
+	return crypto.Binding{Region: region, Purpose: crypto.PurposeCA, Name: hex.EncodeToString(sum[:])}
 }

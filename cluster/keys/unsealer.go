@@ -29,7 +29,7 @@ type Config struct {
 // Unsealer unwraps the region's keyring with the root key as soon as the region exists, and again whenever the keyring
 // is replaced. It retries while the root key's provider is down. Meanwhile the node replicates but rejects
 // cryptographic operations.
-type Keeper struct {
+type Unsealer struct {
 	Material
 	cfg           Config
 	sealedReason  atomic.Pointer[string] // the last error of unsealing
@@ -39,12 +39,12 @@ type Keeper struct {
 }
 
 // New returns a sealed Unsealer.
-func New(cfg Config) (*Keeper, error) {
+func New(cfg Config) (*Unsealer, error) {
 	ciphers, err := newCipherCache(cfg.Region)
 	if err != nil {
 		return nil, err
 	}
-	return &Keeper{
+	return &Unsealer{
 		Material:      Material{region: cfg.Region, ciphers: ciphers},
 		cfg:           cfg,
 		regionChanged: make(chan struct{}, 1),
@@ -54,7 +54,7 @@ func New(cfg Config) (*Keeper, error) {
 }
 
 // Close empties the cache and wipes the keyring.
-func (u *Keeper) Close() {
+func (u *Unsealer) Close() {
 	u.ciphers.close()
 	if ring := u.ring.Swap(nil); ring != nil {
 		ring.Close()
@@ -62,25 +62,25 @@ func (u *Keeper) Close() {
 }
 
 // Unsealed returns a channel that is signaled each time a keyring has been unwrapped.
-func (u *Keeper) Opened() <-chan struct{} { return u.unsealed }
+func (u *Unsealer) Unsealed() <-chan struct{} { return u.unsealed }
 
 // CheckRegion makes Run reread the region's record, which may have been created or changed.
-func (u *Keeper) Look() { wait.Signal(u.regionChanged) }
+func (u *Unsealer) CheckRegion() { wait.Signal(u.regionChanged) }
 
 // Invalidate evicts the cached material of keys that a command has changed. Without ids, as after the state was
 // replaced, it evicts all keys and calls CheckRegion.
-func (u *Keeper) Changed(ids ...crypto.KeyID) {
+func (u *Unsealer) Invalidate(ids ...crypto.KeyID) {
 	index, _ := u.cfg.State().Applied()
 	u.ciphers.invalidate(index, ids...)
 	if len(ids) == 0 {
-		u.Look()
+		u.CheckRegion()
 	}
 }
 
 // Run unseals the node after each CheckRegion that finds a new keyring, and retries with backoff. It returns nil when
 // ctx is cancelled, or ErrForeign.
-func (u *Keeper) Run(ctx context.Context) error {
-	retry := wait.Backoff{Least: 500 * time.Millisecond, Most: 30 * time.Second}
+func (u *Unsealer) Run(ctx context.Context) error {
+	retry := wait.Backoff{Min: 500 * time.Millisecond, Max: 30 * time.Second}
 	var unsealedFrom []byte // the ciphertext of the keyring in use
 	for {
 		select {
@@ -121,7 +121,7 @@ func (u *Keeper) Run(ctx context.Context) error {
 }
 
 // SealedReason returns why the last attempt to unseal failed, or "" if there was none or it succeeded.
-func (u *Keeper) Why() string {
+func (u *Unsealer) SealedReason() string {
 	if text := u.sealedReason.Load(); text != nil {
 		return *text
 	}
@@ -129,11 +129,11 @@ func (u *Keeper) Why() string {
 }
 
 // Check returns nil if the node is unsealed and its keyring is the given region's.
-func (u *Keeper) Check(region store.Region) error {
+func (u *Unsealer) Check(region store.Region) error {
 	if ring := u.ring.Load(); ring != nil {
 		return checkCanary(ring, region)
 	}
-	if reason := u.Why(); reason != "" {
+	if reason := u.SealedReason(); reason != "" {
 		return fmt.Errorf("%w: %s", ErrSealed, reason)
 	}
 	return ErrSealed
@@ -141,7 +141,7 @@ func (u *Keeper) Check(region store.Region) error {
 
 // TryRootKey tests whether the root key, which may have been replaced, unwraps the region's keyring. On success it
 // makes a sealed node retry immediately. A failure does not seal a node that is unsealed.
-func (u *Keeper) Try(ctx context.Context) error {
+func (u *Unsealer) TryRootKey(ctx context.Context) error {
 	region, ok, err := u.cfg.State().Region()
 	if err != nil || !ok {
 		return err
@@ -156,7 +156,7 @@ func (u *Keeper) Try(ctx context.Context) error {
 }
 
 // unseal unwraps the region's keyring, puts it in place of the current one, and empties the cache.
-func (u *Keeper) unseal(ctx context.Context, region store.Region) error {
+func (u *Unsealer) unseal(ctx context.Context, region store.Region) error {
 	ring, w, err := u.unwrap(ctx, region)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (u *Keeper) unseal(ctx context.Context, region store.Region) error {
 }
 
 // unwrap checks that region is the configured one, and unwraps its keyring with the configured root key.
-func (u *Keeper) unwrap(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
+func (u *Unsealer) unwrap(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
 	if region.Region != u.cfg.Region || region.Account != u.cfg.Account {
 		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: the region is %q of account %q, configured are %q and %q",
 			ErrForeign, region.Region, region.Account, u.cfg.Region, u.cfg.Account)
@@ -181,12 +181,12 @@ func (u *Keeper) unwrap(ctx context.Context, region store.Region) (*crypto.Keyri
 	if u.cfg.Seal == nil {
 		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: no root key is configured", ErrSealed)
 	}
-	return OpenKeyring(ctx, u.cfg.Seal, region)
+	return UnwrapKeyring(ctx, u.cfg.Seal, region)
 }
 
 // UnwrapKeyring tries root on each wrapped copy of a region's keyring. It returns the keyring, which the caller must
 // close, and the copy that it came from. If all fail, the error wraps ErrSealed.
-func OpenKeyring(
+func UnwrapKeyring(
 	ctx context.Context, root seal.Provider, region store.Region,
 ) (*crypto.Keyring, store.WrappedKeyring, error) {
 	var errs []error

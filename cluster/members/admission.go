@@ -30,7 +30,7 @@ const (
 // Raft can start. While it waits, it calls onWait with the reason each time the reason changes.
 //
 // It returns ErrDuplicateNode, ErrRemoved, a context error or a storage error.
-func (a *Gate) Enter(ctx context.Context, onWait func(why string)) error {
+func (a *Admitter) WaitForAdmission(ctx context.Context, onWait func(why string)) error {
 	a.admissionStarted.Store(true)
 	attempt, err := a.newAttempt()
 	if err != nil {
@@ -44,7 +44,7 @@ func (a *Gate) Enter(ctx context.Context, onWait func(why string)) error {
 		return err
 	}
 	a.notReady.Store(nil)
-	a.cfg.Logger.Info("the node is let in", "by", basis.String(), "start", a.Start())
+	a.cfg.Logger.Info("the node is let in", "by", basis.String(), "start", a.StartCount())
 	if attempt.rolledBack {
 		a.rolledBackAt.Store(time.Now().Unix())
 		a.cfg.Logger.Warn("the disk of this node had gone back to an earlier state: it catches up with the others",
@@ -52,7 +52,7 @@ func (a *Gate) Enter(ctx context.Context, onWait func(why string)) error {
 	}
 	// Have the members that responded record this run before Raft votes or acknowledges anything. Maintain notifies the
 	// rest.
-	responders := slices.DeleteFunc(a.cfg.Book.Others(a.cfg.Self), func(m protocol.Peer) bool {
+	responders := slices.DeleteFunc(a.cfg.Peers.Others(a.cfg.Self), func(m protocol.Peer) bool {
 		return attempt.replies[m.ID].EnterResponse == nil
 	})
 	_, err = a.handshakeAll(ctx, responders)
@@ -60,20 +60,20 @@ func (a *Gate) Enter(ctx context.Context, onWait func(why string)) error {
 }
 
 // newAttempt starts an admission attempt from the log position, term and run history on disk.
-func (a *Gate) newAttempt() (*admissionAttempt, error) {
+func (a *Admitter) newAttempt() (*admissionAttempt, error) {
 	attempt := &admissionAttempt{cfg: &a.cfg, started: time.Now(), replies: make(map[string]handshakeReply)}
 	var errEnd, errTerm error
 	attempt.logEnd, errEnd = a.cfg.Log.End()
 	attempt.term, errTerm = a.values.Term()
 	err := errors.Join(errEnd, errTerm, a.values.Load(keyHistory, &attempt.history))
 	attempt.rolledBack = attempt.logEnd.Before(attempt.history.RequiredLog)
-	attempt.setMembers(a.cfg.Book.All())
+	attempt.setMembers(a.cfg.Peers.All())
 	return attempt, err
 }
 
 // collectReplies handshakes with all members concurrently and repeatedly until their replies admit the node, and
 // returns the basis of the admission. A slow member does not delay the handshakes with the others.
-func (a *Gate) collectReplies(
+func (a *Admitter) collectReplies(
 	ctx context.Context, attempt *admissionAttempt, onWait func(why string),
 ) (admissionBasis, error) {
 	replies := make(chan handshakeReply)
@@ -122,7 +122,7 @@ func (a *Gate) collectReplies(
 				return notAdmitted, err
 			}
 			attempt.addReply(r)
-			attempt.setMembers(a.cfg.Book.All())
+			attempt.setMembers(a.cfg.Peers.All())
 		}
 		basis, notReady := attempt.decide(time.Now())
 		if basis != notAdmitted {
@@ -136,7 +136,7 @@ func (a *Gate) collectReplies(
 
 // setNotReady publishes why the node cannot take part, or clears the reason if it is nil. It logs a reason that differs
 // from the previous one, and reports whether it did.
-func (a *Gate) setNotReady(reason *Obstacle) bool {
+func (a *Admitter) setNotReady(reason *NotReady) bool {
 	old := a.notReady.Swap(reason)
 	if reason == nil || old != nil && *old == *reason {
 		return false
@@ -148,7 +148,7 @@ func (a *Gate) setNotReady(reason *Obstacle) bool {
 // handshake performs one handshake with member m, merges its peer list and records its run. If m is unreachable and has
 // a pending address, that address is tried too. If m is this node, handshake only checks which process listens at its
 // address.
-func (a *Gate) handshake(ctx context.Context, m protocol.Peer) handshakeReply {
+func (a *Admitter) handshake(ctx context.Context, m protocol.Peer) handshakeReply {
 	current := *a.run.Load()
 	if m.ID == a.cfg.Self {
 		return handshakeReply{m.ID, a.callBack(ctx, m, current), nil}
@@ -179,7 +179,7 @@ func (a *Gate) handshake(ctx context.Context, m protocol.Peer) handshakeReply {
 }
 
 // handshakeAt calls Enter on node id at address, or at its usual address if address is empty.
-func (a *Gate) handshakeAt(ctx context.Context, id, address string) (*clusterpb.EnterResponse, error) {
+func (a *Admitter) handshakeAt(ctx context.Context, id, address string) (*clusterpb.EnterResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := a.cfg.Connect(id, address)
@@ -187,24 +187,24 @@ func (a *Gate) handshakeAt(ctx context.Context, id, address string) (*clusterpb.
 		return nil, err
 	}
 	defer conn.Close()
-	req := &clusterpb.EnterRequest{Run: a.Identify(), Address: a.cfg.Address, Book: a.cfg.Book.Tell()}
+	req := &clusterpb.EnterRequest{Run: a.Identify(), Address: a.cfg.Address, Book: a.cfg.Peers.Marshal()}
 	return clusterpb.NewInternodeClient(conn).Enter(ctx, req)
 }
 
 // fatalError returns ErrRemoved or ErrDuplicateNode if the node must exit after reply r, and otherwise nil.
-func (a *Gate) fatalError(r handshakeReply) error {
+func (a *Admitter) fatalError(r handshakeReply) error {
 	switch {
-	case a.cfg.Book.Removed(a.cfg.Self):
+	case a.cfg.Peers.IsRemoved(a.cfg.Self):
 		return ErrRemoved
 	case r.GetCopy():
-		return fmt.Errorf("%w: %s", ErrCopy, r.asDuplicate(&a.cfg))
+		return fmt.Errorf("%w: %s", ErrDuplicateNode, r.asDuplicate(&a.cfg))
 	}
 	return nil
 }
 
 // prepareForRaft does what must precede the start of Raft once the node is admitted: it gives up the vote in the
 // highest known term, sets the vote floor, and records the run.
-func (a *Gate) prepareForRaft(attempt *admissionAttempt, basis admissionBasis) error {
+func (a *Admitter) prepareForRaft(attempt *admissionAttempt, basis admissionBasis) error {
 	term := attempt.term
 	// An older build does not report its leader, and a jump in the term would depose that leader.
 	_, hasOlderBuild := attempt.findReply(func(r handshakeReply) bool { return isHandshakeUnsupported(r.err) })
@@ -231,12 +231,12 @@ func (a *Gate) prepareForRaft(attempt *admissionAttempt, basis admissionBasis) e
 	}
 	// This node has no other voter, so it records its address itself. Otherwise the members do that once they have
 	// reached it there.
-	return a.cfg.Book.announceAddress(a.cfg.Self, a.cfg.Address, a.Start())
+	return a.cfg.Peers.announceAddress(a.cfg.Self, a.cfg.Address, a.StartCount())
 }
 
 // recordRun gives this run a number above the stored counter and all runs in h, adds it to h, and persists both.
-func (a *Gate) recordRun(h *runHistory) error {
-	last, err := a.values.Number(keyStart)
+func (a *Admitter) recordRun(h *runHistory) error {
+	last, err := a.values.Uint64(keyStart)
 	if err != nil {
 		return err
 	}
@@ -264,12 +264,12 @@ type voteFloor struct {
 }
 
 // preferLog sets a temporary vote floor at end, which expires after preferNewestHeartbeats.
-func (a *Gate) preferLog(end protocol.LogPosition) {
+func (a *Admitter) preferLog(end protocol.LogPosition) {
 	a.voteFloor.Store(&voteFloor{end: end, until: time.Now().Add(preferNewestHeartbeats * a.cfg.Heartbeat)})
 }
 
 // Electable reports whether this node may vote for a log whose last entry has the given term and index.
-func (a *Gate) Electable(term, index uint64) bool {
+func (a *Admitter) Electable(term, index uint64) bool {
 	f := a.voteFloor.Load()
 	lapsed := !f.until.IsZero() && time.Now().After(f.until)
 	return lapsed || !protocol.LogPosition{Term: term, Index: index}.Before(f.end)

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrDuplicateNode means that another process is already running with this node's id.
-var ErrCopy = errors.New("cluster: this node runs twice")
+var ErrDuplicateNode = errors.New("cluster: this node runs twice")
 
 // ErrRemoved means that this node has been removed from the region.
 var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id is never used again. " +
@@ -24,13 +24,13 @@ var ErrRemoved = errors.New("cluster: this node was removed from its region, and
 
 // Config connects an Admitter to its node.
 type Config struct {
-	Self      string            // this node's id
-	Address   string            // the configured address, which may differ from the one in the peer list
-	Via       map[string]string // by node id: addresses to dial instead of the members' own
-	Restored  bool              // the operator allows a start from a rolled-back disk (--restored)
-	Heartbeat time.Duration     // Raft's heartbeat timeout; the waits in this package are multiples of it
+	Self          string            // this node's id
+	Address       string            // the configured address, which may differ from the one in the peer list
+	DialOverrides map[string]string // by node id: addresses to dial instead of the members' own
+	Restored      bool              // the operator allows a start from a rolled-back disk (--restored)
+	Heartbeat     time.Duration     // Raft's heartbeat timeout; the waits in this package are multiples of it
 
-	Book   *Book
+	Peers  *PeerList
 	Log    *raftlog.Log
 	Logger *slog.Logger
 
@@ -47,7 +47,7 @@ type Config struct {
 
 // Admitter obtains admission to the region for its own node, and responds to the handshakes of other nodes. The package
 // documentation lists the rules.
-type Gate struct {
+type Admitter struct {
 	cfg      Config
 	values   raftlog.Values
 	peerRuns peerRuns
@@ -57,7 +57,7 @@ type Gate struct {
 	// WaitForAdmission was called; until then the node is still rebuilding its state
 	admissionStarted  atomic.Bool
 	voteFloor         atomic.Pointer[voteFloor]
-	notReady          atomic.Pointer[Obstacle]
+	notReady          atomic.Pointer[NotReady]
 	notified          sync.Map      // ids of the members that have recorded this run
 	renewed           sync.Map      // ids of the members that have renewed a lease since Maintain last checked
 	pendingAddresses  sync.Map      // id -> new address at which that member waits for admission
@@ -70,8 +70,8 @@ type Gate struct {
 const tokenBytes = 16
 
 // NewAdmitter returns an Admitter for a new run. It can respond to handshakes immediately.
-func NewGate(cfg Config) *Gate {
-	a := &Gate{cfg: cfg, values: raftlog.Values{StableStore: cfg.Log}, handshakeReceived: make(chan struct{}, 1)}
+func NewAdmitter(cfg Config) *Admitter {
+	a := &Admitter{cfg: cfg, values: raftlog.Values{StableStore: cfg.Log}, handshakeReceived: make(chan struct{}, 1)}
 	a.peerRuns.values = a.values
 	current := &processRun{Token: make([]byte, tokenBytes)}
 	rand.Read(current.Token)
@@ -82,33 +82,33 @@ func NewGate(cfg Config) *Gate {
 
 // StartCount returns the number of the current run, which is higher than any that a responding member remembers for
 // this node. It is 0 until the node is admitted.
-func (a *Gate) Start() uint64 { return a.run.Load().Start }
+func (a *Admitter) StartCount() uint64 { return a.run.Load().Start }
 
 // RolledBackAt returns the Unix time at which the node was admitted with a rolled-back disk, or 0 if it was not.
-func (a *Gate) RolledBack() int64 { return a.rolledBackAt.Load() }
+func (a *Admitter) RolledBackAt() int64 { return a.rolledBackAt.Load() }
 
 // RecordApplied records the applied index that a member reported in a lease renewal. If the member later starts with a
 // shorter log, its disk was rolled back, even if the disk still has its last run.
-func (a *Gate) Applied(id string, index uint64) {
+func (a *Admitter) RecordApplied(id string, index uint64) {
 	a.peerRuns.applied.Store(id, index)
 	a.renewed.Store(id, true)
 }
 
 // NotReady explains why a node cannot take part in the region yet.
-type Obstacle struct {
+type NotReady struct {
 	Reason string // Waiting, OldDisk or Unreachable
 	Text   string // a message for the operator, including what to do
 }
 
 // Values of NotReady.Reason.
 const (
-	Waiting     = protocol.RefusesWaiting     // waiting for a leader or a majority to admit it
-	OldDisk     = protocol.RefusesOldDisk     // rolled back; only a missing voter may have the lost data
-	Unreachable = protocol.RefusesUnreachable // its peers cannot reach it at the address they dial
+	Waiting     = protocol.NotReadyWaiting     // waiting for a leader or a majority to admit it
+	OldDisk     = protocol.NotReadyOldDisk     // rolled back; only a missing voter may have the lost data
+	Unreachable = protocol.NotReadyUnreachable // its peers cannot reach it at the address they dial
 )
 
 // NotReady returns why the node cannot take part. It returns nil if the node knows a leader or no reason is known.
-func (a *Gate) Obstacle() *Obstacle {
+func (a *Admitter) NotReady() *NotReady {
 	if a.cfg.Leader().ID != "" {
 		return nil
 	}

@@ -113,7 +113,7 @@ func (a *admissionAttempt) findReply(matches func(handshakeReply) bool) (handsha
 }
 
 // decide returns the basis on which the node is admitted at time now, or notAdmitted and the reason.
-func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *Obstacle) {
+func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *NotReady) {
 	// A leader that runs an older build cannot admit a node explicitly, so it counts as having done so.
 	_, leaderAdmits := a.findReply(func(r handshakeReply) bool {
 		return r.GetLetIn() || isHandshakeUnsupported(a.replies[r.GetLeaderId()].err)
@@ -131,7 +131,7 @@ func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *Obstacle) {
 		return notAdmitted, a.notReady(Waiting, a.describeLeaderWait(withLeader))
 	case len(missing) == 0 && a.hasPendingHandshake() && now.Sub(a.started) < majorityWaitHeartbeats*a.cfg.Heartbeat:
 		const text = "for the non-voters, who may have become voters since this disk was written"
-		return notAdmitted, &Obstacle{Waiting, text}
+		return notAdmitted, &NotReady{Waiting, text}
 	case len(missing) == 0:
 		return byAll, nil
 	case a.rolledBack && !a.cfg.Restored:
@@ -182,11 +182,11 @@ func (a *admissionAttempt) describeLeaderWait(withLeader handshakeReply) string 
 }
 
 // notReady returns the given reason, unless a member has rejected this node's address, which must be fixed first.
-func (a *admissionAttempt) notReady(reason, text string) *Obstacle {
+func (a *admissionAttempt) notReady(reason, text string) *NotReady {
 	if r, ok := a.findReply(handshakeReply.GetMoved); ok {
-		return &Obstacle{Unreachable, r.asDuplicate(a.cfg).String()}
+		return &NotReady{Unreachable, r.asDuplicate(a.cfg).String()}
 	}
-	return &Obstacle{reason, text}
+	return &NotReady{reason, text}
 }
 
 // asDuplicate describes this node from the point of view of the member that rejected it.

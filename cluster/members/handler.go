@@ -18,19 +18,19 @@ import (
 const callbackTimeout = time.Second
 
 // Identify returns the run of this process, by which a caller can tell it from another process with the same node id.
-func (a *Gate) Identify() *clusterpb.Run { return a.run.Load().toProto() }
+func (a *Admitter) Identify() *clusterpb.Run { return a.run.Load().toProto() }
 
 // HandleHandshake serves the Enter RPC, the handshake that the node sender makes at start-up and repeats later.
 //
 // It merges the sender's peer list and calls the sender back to detect a duplicate process or a changed address. If the
 // sender still waits for admission and this node is the leader, it commits a barrier and admits the sender. A node that
 // was removed, or that belongs to another region, receives only a minimal rejection.
-func (a *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+func (a *Admitter) HandleHandshake(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
 	if transport.IsForeign(ctx) {
-		a.Foreigner(sender, r.Address)
+		a.ReportForeignNode(sender, r.Address)
 		return a.rejection(), nil
 	}
-	if a.cfg.Book.Removed(sender) {
+	if a.cfg.Peers.IsRemoved(sender) {
 		return a.rejection(sender), nil
 	}
 	senderRun := runFromProto(r.Run)
@@ -45,7 +45,7 @@ func (a *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	}
 	defer wait.Signal(a.handshakeReceived)
 	// An unknown sender may have joined while this node was down, and may need this response to reach a quorum.
-	if !a.cfg.Book.Has(sender) {
+	if !a.cfg.Peers.Has(sender) {
 		return a.completeResponse(sender, new(clusterpb.EnterResponse))
 	}
 	resp := a.verifyAddress(ctx, protocol.Peer{ID: sender, Address: r.Address}, senderRun)
@@ -76,28 +76,28 @@ func (a *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 }
 
 // rejection builds a response that reveals only the region's identity and the given ids of removed nodes.
-func (a *Gate) rejection(removed ...string) *clusterpb.EnterResponse {
-	p := &peerData{Identity: a.cfg.Book.current.Load().Identity, Removed: removed}
+func (a *Admitter) rejection(removed ...string) *clusterpb.EnterResponse {
+	p := &peerData{Identity: a.cfg.Peers.current.Load().Identity, Removed: removed}
 	return &clusterpb.EnterResponse{Book: p.marshal()}
 }
 
 // mergePeerList merges the encoded peer list of another node into the local one. If that node turns out to belong to
 // another region, it is also reported as foreign.
-func (a *Gate) mergePeerList(id, address string, encoded []byte) error {
-	err := a.cfg.Book.Merge(encoded)
+func (a *Admitter) mergePeerList(id, address string, encoded []byte) error {
+	err := a.cfg.Peers.Merge(encoded)
 	if errors.Is(err, errForeign) {
-		a.Foreigner(id, address)
+		a.ReportForeignNode(id, address)
 	}
 	return err
 }
 
 // ReportForeignNode lists a node of another region with the same name in RejectedNodes for a few seconds.
-func (a *Gate) Foreigner(id, address string) {
+func (a *Admitter) ReportForeignNode(id, address string) {
 	a.recordRejection(protocol.DuplicateNode{ID: id, Address: address, Foreign: true})
 }
 
 // recordRejection adds a process to RejectedNodes, and logs it unless it is already listed.
-func (a *Gate) recordRejection(node protocol.DuplicateNode) {
+func (a *Admitter) recordRejection(node protocol.DuplicateNode) {
 	if a.rejected.add(node) {
 		a.cfg.Logger.Error("a node is not let in", "peer", node.ID, "why", node.String())
 	}
@@ -109,12 +109,12 @@ func (a *Gate) recordRejection(node protocol.DuplicateNode) {
 // duplicate (Copy). If the sender claims a different address, that one is called next. NewAddress means that the sender
 // was reached under its new address, and Moved that it was reached at neither. Expected means that it was reached
 // through a dial override that the operator configured.
-func (a *Gate) verifyAddress(
+func (a *Admitter) verifyAddress(
 	ctx context.Context, claimed protocol.Peer, senderRun processRun,
 ) *clusterpb.EnterResponse {
 	resp := a.callBack(ctx, protocol.Peer{ID: claimed.ID}, senderRun)
-	resp.Called = a.cfg.Book.AddressOf(claimed.ID)
-	_, overridden := a.cfg.Via[claimed.ID]
+	resp.Called = a.cfg.Peers.AddressOf(claimed.ID)
+	_, overridden := a.cfg.DialOverrides[claimed.ID]
 	switch {
 	case resp.Copy, claimed.Address == resp.Called:
 	case overridden && resp.Unreached == "":
@@ -134,7 +134,7 @@ func (a *Gate) verifyAddress(
 // acceptNewAddress stores a node's verified new address in the peer list once the node has been admitted. Until then
 // the node may be a duplicate that another member rejects, so the address is only kept as pending and used for
 // handshakes.
-func (a *Gate) acceptNewAddress(m protocol.Peer, senderRun processRun, resp *clusterpb.EnterResponse) error {
+func (a *Admitter) acceptNewAddress(m protocol.Peer, senderRun processRun, resp *clusterpb.EnterResponse) error {
 	switch {
 	case !resp.NewAddress:
 		return nil
@@ -144,13 +144,13 @@ func (a *Gate) acceptNewAddress(m protocol.Peer, senderRun processRun, resp *clu
 	}
 	a.pendingAddresses.Delete(m.ID)
 	a.cfg.Logger.Info("a node has moved", "peer", m.ID, "address", m.Address, "before", resp.Called)
-	return a.cfg.Book.announceAddress(m.ID, m.Address, senderRun.Start)
+	return a.cfg.Peers.announceAddress(m.ID, m.Address, senderRun.Start)
 }
 
 // callBack checks whether the process that responds as member m is the expected run. It sets Copy if another process
 // responds, and Unreached if none does. With an empty m.Address, it calls the address at which the member is normally
 // dialed.
-func (a *Gate) callBack(ctx context.Context, m protocol.Peer, expected processRun) *clusterpb.EnterResponse {
+func (a *Admitter) callBack(ctx context.Context, m protocol.Peer, expected processRun) *clusterpb.EnterResponse {
 	resp := &clusterpb.EnterResponse{Called: m.Address}
 	found, err := a.identifyAt(ctx, m.ID, m.Address)
 	if err == nil || isHandshakeUnsupported(err) {
@@ -162,7 +162,7 @@ func (a *Gate) callBack(ctx context.Context, m protocol.Peer, expected processRu
 }
 
 // identifyAt asks the process that listens as node id at address for its run.
-func (a *Gate) identifyAt(ctx context.Context, id, address string) (processRun, error) {
+func (a *Admitter) identifyAt(ctx context.Context, id, address string) (processRun, error) {
 	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
 	defer cancel()
 	conn, err := a.cfg.Connect(id, address)
@@ -179,7 +179,7 @@ func isHandshakeUnsupported(err error) bool { return status.Code(err) == codes.U
 
 // completeResponse adds to resp this node's term, log position, leader and peer list, and the last run and applied
 // index that it remembers for the sender. The sender compares these with its own disk to detect a rollback.
-func (a *Gate) completeResponse(sender string, resp *clusterpb.EnterResponse) (*clusterpb.EnterResponse, error) {
+func (a *Admitter) completeResponse(sender string, resp *clusterpb.EnterResponse) (*clusterpb.EnterResponse, error) {
 	last, applied, errRun := a.peerRuns.lookup(sender)
 	end, errEnd := a.cfg.Log.End()
 	term, errTerm := a.values.Term()
@@ -196,7 +196,7 @@ func (a *Gate) completeResponse(sender string, resp *clusterpb.EnterResponse) (*
 	resp.LeaderId = leader.ID
 	resp.LeaderAddress = leader.Address
 	resp.Healing = !a.admissionStarted.Load()
-	resp.Book = a.cfg.Book.Tell()
+	resp.Book = a.cfg.Peers.Marshal()
 	resp.Arriving = make(map[string]string)
 	for id, address := range a.pendingAddresses.Range {
 		resp.Arriving[id.(string)] = address.(string)

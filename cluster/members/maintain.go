@@ -21,7 +21,7 @@ const handshakeIntervalHeartbeats = 4
 //   - on the leader, the members that renew no lease, because their disks may not know this node.
 //
 // It returns ErrDuplicateNode or ErrRemoved if the node must exit.
-func (a *Gate) Stay(ctx context.Context) error {
+func (a *Admitter) Maintain(ctx context.Context) error {
 	for leaderless := false; ; leaderless = a.cfg.Leader().ID == "" {
 		canSkip := func(m protocol.Peer) bool {
 			_, notified := a.notified.Load(m.ID)
@@ -29,9 +29,9 @@ func (a *Gate) Stay(ctx context.Context) error {
 			if !renewed && a.cfg.Leader().ID == a.cfg.Self {
 				return false
 			}
-			return notified && !leaderless && !a.cfg.Book.Removed(a.cfg.Self)
+			return notified && !leaderless && !a.cfg.Peers.IsRemoved(a.cfg.Self)
 		}
-		replies, err := a.handshakeAll(ctx, slices.DeleteFunc(a.cfg.Book.Others(a.cfg.Self), canSkip))
+		replies, err := a.handshakeAll(ctx, slices.DeleteFunc(a.cfg.Peers.Others(a.cfg.Self), canSkip))
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (a *Gate) Stay(ctx context.Context) error {
 
 // handshakeAll handshakes with the given members concurrently, and remembers which of them have recorded this run. It
 // returns ErrDuplicateNode or ErrRemoved if a reply requires the node to exit.
-func (a *Gate) handshakeAll(ctx context.Context, members []protocol.Peer) ([]handshakeReply, error) {
+func (a *Admitter) handshakeAll(ctx context.Context, members []protocol.Peer) ([]handshakeReply, error) {
 	replies := make([]handshakeReply, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -68,13 +68,13 @@ func (a *Gate) handshakeAll(ctx context.Context, members []protocol.Peer) ([]han
 }
 
 // checkReachable returns a reason if some member has reported that it cannot reach this node, and otherwise nil.
-func (a *Gate) checkReachable(replies []handshakeReply) *Obstacle {
+func (a *Admitter) checkReachable(replies []handshakeReply) *NotReady {
 	for _, r := range replies {
 		switch {
 		case r.GetMoved():
-			return &Obstacle{Unreachable, r.asDuplicate(&a.cfg).String()}
+			return &NotReady{Unreachable, r.asDuplicate(&a.cfg).String()}
 		case r.GetUnreached() != "":
-			return &Obstacle{Unreachable, fmt.Sprintf(
+			return &NotReady{Unreachable, fmt.Sprintf(
 				"%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s",
 				r.from, r.Called, r.Unreached)}
 		}
@@ -84,19 +84,19 @@ func (a *Gate) checkReachable(replies []handshakeReply) *Obstacle {
 
 // checkVoteFloor returns a reason if this node's log is below its vote floor and the node is waiting for a specific
 // member with a newer log. While such a member is rebuilding its state, checkVoteFloor also extends a temporary floor.
-func (a *Gate) checkVoteFloor(replies []handshakeReply) *Obstacle {
+func (a *Admitter) checkVoteFloor(replies []handshakeReply) *NotReady {
 	f := a.voteFloor.Load()
 	// End fails briefly while a leader truncates the log. Any other log error terminates the process anyway.
 	if end, err := a.cfg.Log.End(); err != nil || !end.Before(f.end) {
 		return nil
 	}
 	if f.until.IsZero() {
-		return &Obstacle{OldDisk, rolledBackAdvice(f.nodeID)}
+		return &NotReady{OldDisk, rolledBackAdvice(f.nodeID)}
 	}
 	for _, r := range replies {
 		if r.GetHealing() && !r.logEnd().Before(f.end) {
 			a.preferLog(f.end)
-			return &Obstacle{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. " +
+			return &NotReady{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. " +
 				"To go on without what only it has, stop it"}
 		}
 	}

@@ -26,12 +26,12 @@ import (
 // reported. Before the first configuration they are bootstrap.voters. A configuration that is only in the log does not
 // count, because the next leader may discard it. The list is persisted in Raft's stable store, so a node that has lost
 // its state can still find its peers.
-type Book struct {
+type PeerList struct {
 	// OnAddressInvalid is called for a member that has changed its address or left the configuration. Set it before
 	// sharing the list.
-	Gone func(id string)
+	OnAddressInvalid func(id string)
 	// OnRemoved is called for a node for which IsRemoved has become true. Set it before sharing the list.
-	Barred func(id string)
+	OnRemoved func(id string)
 
 	bootTime func() lease.Instant
 	values   raftlog.Values
@@ -52,7 +52,7 @@ const keyMembers = "meridian.members"
 
 // OpenPeerList loads the peer list from the stable store. If no Raft configuration has been stored yet, the members are
 // bootstrapVoters, if any are given.
-func OpenBook(values raftlog.Values, bootstrapVoters []protocol.Peer, bootTime func() lease.Instant) (*Book, error) {
+func OpenPeerList(values raftlog.Values, bootstrapVoters []protocol.Peer, bootTime func() lease.Instant) (*PeerList, error) {
 	p := new(peerData)
 	if err := values.Load(keyMembers, p); err != nil {
 		return nil, err
@@ -60,12 +60,12 @@ func OpenBook(values raftlog.Values, bootstrapVoters []protocol.Peer, bootTime f
 	if p.Index == 0 && len(bootstrapVoters) > 0 {
 		p.Members = bootstrapVoters
 	}
-	l := &Book{
-		Gone:     func(string) {},
-		Barred:   func(string) {},
-		bootTime: bootTime,
-		values:   values,
-		changed:  make(chan struct{}, 1),
+	l := &PeerList{
+		OnAddressInvalid: func(string) {},
+		OnRemoved:        func(string) {},
+		bootTime:         bootTime,
+		values:           values,
+		changed:          make(chan struct{}, 1),
 	}
 	l.applied.Store(&appliedConfiguration{since: bootTime()})
 	l.current.Store(p.clone())
@@ -73,19 +73,19 @@ func OpenBook(values raftlog.Values, bootstrapVoters []protocol.Peer, bootTime f
 }
 
 // ParsePeerList decodes the output of [PeerList.Marshal] into a read-only list for looking up members.
-func ReadBook(encoded []byte) (*Book, error) {
+func ParsePeerList(encoded []byte) (*PeerList, error) {
 	p := new(peerData)
 	if err := json.Unmarshal(encoded, p); err != nil {
 		return nil, err
 	}
-	l := new(Book)
+	l := new(PeerList)
 	l.current.Store(p)
 	return l, nil
 }
 
 // update applies edit to a copy of the list. If that changed anything, it persists the copy, then publishes it, and
 // then signals Changed and runs the callbacks.
-func (l *Book) update(edit func(*peerData)) error {
+func (l *PeerList) update(edit func(*peerData)) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	old := l.current.Load()
@@ -100,29 +100,29 @@ func (l *Book) update(edit func(*peerData)) error {
 	l.current.Store(p)
 	wait.Signal(l.changed)
 	for _, id := range p.Removed[len(old.Removed):] {
-		l.Barred(id)
+		l.OnRemoved(id)
 	}
 	for _, m := range old.Members {
 		if p.addressOf(m.ID) != old.addressOf(m.ID) || p.find(m.ID).ID == "" {
-			l.Gone(m.ID)
+			l.OnAddressInvalid(m.ID)
 		}
 	}
 	return nil
 }
 
 // Apply records a Raft-encoded configuration that the FSM has applied at index. An older one is ignored.
-func (l *Book) Apply(index uint64, configuration []byte) error {
+func (l *PeerList) Apply(index uint64, configuration []byte) error {
 	servers := raft.DecodeConfiguration(configuration).Servers
 	if l.applied.Load().members.Index < index {
-		l.applied.Store(&appliedConfiguration{BySuffrage(servers, index), l.bootTime()})
+		l.applied.Store(&appliedConfiguration{SplitBySuffrage(servers, index), l.bootTime()})
 	}
-	return l.update(func(p *peerData) { p.applyConfiguration(index, Of(servers)) })
+	return l.update(func(p *peerData) { p.applyConfiguration(index, PeersOf(servers)) })
 }
 
 // ApplyDesiredMembership records the addresses, keys and removals in the desired membership that the FSM has applied.
 // It also records the region's identity (cluster id and data epoch) and the time of the restore that began the epoch,
 // if any.
-func (l *Book) ApplyRoster(identity []byte, restored time.Time, desired *storepb.Roster) error {
+func (l *PeerList) ApplyDesiredMembership(identity []byte, restored time.Time, desired *storepb.Roster) error {
 	return l.update(func(p *peerData) {
 		p.Identity = identity
 		p.Restored = restored
@@ -134,7 +134,7 @@ func (l *Book) ApplyRoster(identity []byte, restored time.Time, desired *storepb
 
 // announceAddress records a new address of node id, announced by its run number start. The entry always gets a higher
 // number than the one it replaces, so that it wins when lists are merged.
-func (l *Book) announceAddress(id, address string, start uint64) error {
+func (l *PeerList) announceAddress(id, address string, start uint64) error {
 	return l.update(func(p *peerData) {
 		if address != p.addressOf(id) {
 			p.mergeNode(id, nodeInfo{Address: address, Start: max(start, p.Nodes[id].Start+1)})
@@ -143,17 +143,17 @@ func (l *Book) announceAddress(id, address string, start uint64) error {
 }
 
 // Changed returns a channel that is signaled after each change. It supports only one receiver.
-func (l *Book) Changed() <-chan struct{} { return l.changed }
+func (l *PeerList) Changed() <-chan struct{} { return l.changed }
 
 // Marshal encodes the list for another node, which passes it to Merge.
-func (l *Book) Tell() []byte { return l.current.Load().marshal() }
+func (l *PeerList) Marshal() []byte { return l.current.Load().marshal() }
 
 // errForeign means that a node has this region's name and CA but different data, for example after a restore.
 var errForeign = errors.New("it belongs to another region of this name")
 
 // Merge adds the contents of another node's encoded list. It returns errForeign if the two lists have different
 // identities or have forked. It ignores empty input, which older builds send.
-func (l *Book) Merge(encoded []byte) error {
+func (l *PeerList) Merge(encoded []byte) error {
 	if len(encoded) == 0 {
 		return nil
 	}
@@ -174,49 +174,49 @@ func (l *Book) Merge(encoded []byte) error {
 }
 
 // Applied returns the configuration that the local FSM has applied, and the time at which this process first saw it.
-func (l *Book) Applied() (lease.Members, lease.Instant) {
+func (l *PeerList) Applied() (lease.Members, lease.Instant) {
 	applied := l.applied.Load()
 	return applied.members, applied.since
 }
 
 // Identity returns the region's cluster id and data epoch, or nil if they are not known yet.
-func (l *Book) Identity() []byte { return l.current.Load().Identity }
+func (l *PeerList) Identity() []byte { return l.current.Load().Identity }
 
 // RestoredAt returns the time of the restore that began the data epoch, or zero if the region was never restored. A
 // joining node learns it before it has received the state.
-func (l *Book) Restored() time.Time { return l.current.Load().Restored }
+func (l *PeerList) RestoredAt() time.Time { return l.current.Load().Restored }
 
 // Index returns the log index of the configuration that the members come from, or 0 before the first one.
-func (l *Book) Index() uint64 { return l.current.Load().Index }
+func (l *PeerList) Index() uint64 { return l.current.Load().Index }
 
 // Has reports whether a node is a member.
-func (l *Book) Has(id string) bool { return l.current.Load().find(id).ID != "" }
+func (l *PeerList) Has(id string) bool { return l.current.Load().find(id).ID != "" }
 
 // IsVoter reports whether a node is a voting member.
-func (l *Book) Votes(id string) bool { return l.current.Load().find(id).Voter }
+func (l *PeerList) IsVoter(id string) bool { return l.current.Load().find(id).Voter }
 
 // IsRemoved reports whether a node was permanently removed. A revoked node counts as removed even while it is still in
 // the Raft configuration.
-func (l *Book) Removed(id string) bool { return slices.Contains(l.current.Load().Removed, id) }
+func (l *PeerList) IsRemoved(id string) bool { return slices.Contains(l.current.Load().Removed, id) }
 
 // Key returns the fingerprint of a node's public key, or nil if the region has none on record.
-func (l *Book) Key(id string) []byte { return l.current.Load().Nodes[id].Key }
+func (l *PeerList) Key(id string) []byte { return l.current.Load().Nodes[id].Key }
 
 // PinnedKey returns the key fingerprint that authenticates a node in place of CA validation, or nil. Only members have
 // one, and removed nodes, which must be able to connect to learn of their removal. Keys of other ids are ignored: any
 // node can gossip a key for an invented id, and could use it to get around its own revocation.
-func (l *Book) Pin(id string) []byte {
-	if !l.Has(id) && !l.Removed(id) {
+func (l *PeerList) PinnedKey(id string) []byte {
+	if !l.Has(id) && !l.IsRemoved(id) {
 		return nil
 	}
 	return l.Key(id)
 }
 
 // AddressOf returns a node's current address, or "" if it is unknown.
-func (l *Book) AddressOf(id string) string { return l.current.Load().addressOf(id) }
+func (l *PeerList) AddressOf(id string) string { return l.current.Load().addressOf(id) }
 
 // Locate is like AddressOf, and also reports whether the node announced the address after it had joined.
-func (l *Book) Locate(id string) (address string, moved bool) {
+func (l *PeerList) Locate(id string) (address string, moved bool) {
 	p := l.current.Load()
 	return p.addressOf(id), p.Nodes[id].Start > 0
 }
@@ -224,10 +224,12 @@ func (l *Book) Locate(id string) (address string, moved bool) {
 // RaftAddress returns a member's address in the Raft configuration. Raft records votes by this address, so it is unique
 // and never changes. It is the node id, except for a bootstrap voter, which keeps its first network address because
 // older builds dial it.
-func (l *Book) Label(id string) string { return cmp.Or(l.current.Load().find(id).Address, id) }
+func (l *PeerList) RaftAddress(id string) string {
+	return cmp.Or(l.current.Load().find(id).Address, id)
+}
 
 // FindByRaftAddress is the inverse of RaftAddress. If no member matches, it returns its argument and false.
-func (l *Book) At(raftAddress string) (id string, ok bool) {
+func (l *PeerList) FindByRaftAddress(raftAddress string) (id string, ok bool) {
 	for _, m := range l.current.Load().Members {
 		if m.Address == raftAddress {
 			return m.ID, true
@@ -237,10 +239,10 @@ func (l *Book) At(raftAddress string) (id string, ok bool) {
 }
 
 // All returns the members with their current addresses.
-func (l *Book) All() []protocol.Peer { return l.Located(l.current.Load().Members) }
+func (l *PeerList) All() []protocol.Peer { return l.WithCurrentAddresses(l.current.Load().Members) }
 
 // WithCurrentAddresses returns a copy of members in which each address is replaced by the current one, if known.
-func (l *Book) Located(members []protocol.Peer) (located []protocol.Peer) {
+func (l *PeerList) WithCurrentAddresses(members []protocol.Peer) (located []protocol.Peer) {
 	for _, m := range members {
 		m.Address = cmp.Or(l.AddressOf(m.ID), m.Address)
 		located = append(located, m)
@@ -249,12 +251,12 @@ func (l *Book) Located(members []protocol.Peer) (located []protocol.Peer) {
 }
 
 // Others is like All, but leaves out self.
-func (l *Book) Others(self string) []protocol.Peer {
+func (l *PeerList) Others(self string) []protocol.Peer {
 	return slices.DeleteFunc(l.All(), func(m protocol.Peer) bool { return m.ID == self })
 }
 
 // PeersOf converts the servers of a Raft configuration to peers.
-func Of(servers []raft.Server) (members []protocol.Peer) {
+func PeersOf(servers []raft.Server) (members []protocol.Peer) {
 	for _, s := range servers {
 		members = append(members, protocol.Peer{
 			ID:      string(s.ID),
@@ -266,7 +268,7 @@ func Of(servers []raft.Server) (members []protocol.Peer) {
 }
 
 // SplitBySuffrage splits the servers of the Raft configuration at index into voters and non-voters.
-func BySuffrage(servers []raft.Server, index uint64) lease.Members {
+func SplitBySuffrage(servers []raft.Server, index uint64) lease.Members {
 	m := lease.Members{Index: index}
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {

@@ -31,13 +31,13 @@ func openLog(t *testing.T) *raftlog.Log {
 	return log
 }
 
-func openPeerList(t *testing.T, log *raftlog.Log, first ...string) *Book {
+func openPeerList(t *testing.T, log *raftlog.Log, first ...string) *PeerList {
 	t.Helper()
 	var members []protocol.Peer
 	for _, id := range first {
 		members = append(members, protocol.Peer{id, id + ":1", true})
 	}
-	b, err := OpenBook(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
+	b, err := OpenPeerList(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
 	must(t, err)
 	return b
 }
@@ -65,13 +65,13 @@ func TestBookIsWhatWasApplied(t *testing.T) {
 			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2")})
 		}
 		must(t, b.Apply(step.index, raft.EncodeConfiguration(c)))
-		for _, b := range []*Book{b, openPeerList(t, log, "a", "edited")} {
+		for _, b := range []*PeerList{b, openPeerList(t, log, "a", "edited")} {
 			for _, id := range (ids{"a", "b", "c", "x", "edited"}) {
-				if b.Has(id) != slices.Contains(step.members, id) || b.Removed(id) != slices.Contains(step.removed, id) {
+				if b.Has(id) != slices.Contains(step.members, id) || b.IsRemoved(id) != slices.Contains(step.removed, id) {
 					t.Errorf("at %d, of %s: %+v", step.index, id, b.current.Load())
 				}
 			}
-			if id, ok := b.At("a:2"); id != "a" || !ok {
+			if id, ok := b.FindByRaftAddress("a:2"); id != "a" || !ok {
 				t.Errorf("at %d: %q is at a:2", step.index, id)
 			}
 		}

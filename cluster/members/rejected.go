@@ -28,7 +28,7 @@ type rejectedNode struct {
 }
 
 // RejectedNodes returns the processes whose handshake this node has recently rejected.
-func (a *Gate) Strays() []protocol.DuplicateNode { return a.rejected.list() }
+func (a *Admitter) RejectedNodes() []protocol.DuplicateNode { return a.rejected.list() }
 
 func (s *rejectedNodes) list() (list []protocol.DuplicateNode) {
 	s.mu.Lock()
@@ -42,14 +42,14 @@ func (s *rejectedNodes) list() (list []protocol.DuplicateNode) {
 }
 
 // DuplicateCount returns how many of RejectedNodes are duplicates of a running member.
-func (a *Gate) Copies() int64 {
-	duplicates := slices.DeleteFunc(a.Strays(), func(node protocol.DuplicateNode) bool { return !node.Copy })
+func (a *Admitter) DuplicateCount() int64 {
+	duplicates := slices.DeleteFunc(a.RejectedNodes(), func(node protocol.DuplicateNode) bool { return !node.Copy })
 	return int64(len(duplicates))
 }
 
 // ForeignNodeCount returns how many of RejectedNodes belong to another region.
-func (a *Gate) Foreigners() int64 {
-	foreign := slices.DeleteFunc(a.Strays(), func(node protocol.DuplicateNode) bool { return !node.Foreign })
+func (a *Admitter) ForeignNodeCount() int64 {
+	foreign := slices.DeleteFunc(a.RejectedNodes(), func(node protocol.DuplicateNode) bool { return !node.Foreign })
 	return int64(len(foreign))
 }
 

@@ -35,9 +35,9 @@ func TestHistoryAtItsBound(t *testing.T) {
 // A node that is not known here is answered, but leaves nothing on the disk.
 func TestGreetingOfAStranger(t *testing.T) {
 	log := openLog(t)
-	a := NewGate(Config{Self: "a", Book: openPeerList(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
+	a := NewAdmitter(Config{Self: "a", Peers: openPeerList(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
 	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
-		resp, err := a.Answer(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
+		resp, err := a.HandleHandshake(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
 		if status.Code(err) != want || resp.GetLetIn() || resp.GetRemembered().GetStart() != 0 {
 			t.Errorf("token of %d bytes: %v, %v", size, resp, err)
 		}

@@ -32,7 +32,7 @@ func ArchiveRun(journalPath, output string) (names []string, err error) {
 	defer func() { err = errors.Join(err, release()) }()
 	for n := 1; ; n++ {
 		archived := fmt.Sprintf("%s.%d", journalPath, n)
-		moves := [][2]string{{journalPath, archived}, {undo.UndoPath(journalPath), undo.UndoPath(archived)}}
+		moves := [][2]string{{journalPath, archived}, {undo.Path(journalPath), undo.Path(archived)}}
 		if output != "" {
 			moves = append(moves, [2]string{output, fmt.Sprintf("%s.%d", output, n)})
 		}
@@ -44,7 +44,7 @@ func ArchiveRun(journalPath, output string) (names []string, err error) {
 		if !free && err == nil {
 			// Reuse this number if an earlier restart was killed after renaming the undo log but not yet the journal.
 			free, err = existenceMatches(map[string]bool{
-				journalPath: true, archived: false, undo.UndoPath(journalPath): false, undo.UndoPath(archived): true,
+				journalPath: true, archived: false, undo.Path(journalPath): false, undo.Path(archived): true,
 			})
 		}
 		if err != nil {

@@ -45,8 +45,8 @@ func BenchmarkFiles(b *testing.B) {
 			for b.Loop() {
 				dir := b.TempDir()
 				last, err := Run(b.Context(), Config{
-					Header: testHeader, Journal: filepath.Join(dir, "journal"), Way: keepAllMethod{},
-					Medium: NewFiles(bytes.NewReader(c.input), filepath.Join(dir, "out"), c.format),
+					Header: testHeader, Journal: filepath.Join(dir, "journal"), Method: keepAllMethod{},
+					Store: NewFiles(bytes.NewReader(c.input), filepath.Join(dir, "out"), c.format),
 				})
 				if err != nil || last.Rows != rows {
 					b.Fatal(last, err)
@@ -84,8 +84,8 @@ func BenchmarkSlowBatches(b *testing.B) {
 					return nil
 				}}
 				last, err := Run(b.Context(), Config{
-					Header: testHeader, Way: method, Parallel: 4, Unordered: unordered,
-					Medium: NewStream(bytes.NewReader(input), io.Discard, jsonLines),
+					Header: testHeader, Method: method, Parallel: 4, Unordered: unordered,
+					Store: NewStream(bytes.NewReader(input), io.Discard, jsonLines),
 				})
 				if err != nil || last.Rows != batches*size {
 					b.Fatal(last, err)

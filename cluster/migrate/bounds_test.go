@@ -37,7 +37,7 @@ func TestTooHighARate(t *testing.T) {
 		{2 * MinRowsForRate, MinRowsForRate, 0, nil, 2 * MinRowsForRate},
 	} {
 		cfg := testConfig(t, t.TempDir(), input(c.rows, c.broken), &migratetest.Mirror{Size: 1})
-		cfg.MaxFailureRate, cfg.Every = c.rate, time.Hour
+		cfg.MaxFailureRate, cfg.CheckpointInterval = c.rate, time.Hour
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, c.err) || last.Rows != c.seen {
 			t.Errorf("%d of %d, at most %g: %+v, %v", c.broken, c.rows, c.rate, last, err)
 		}
@@ -73,7 +73,7 @@ func (r *rowsReader) Read(p []byte) (int, error) {
 // keepAllMethod is a transfer method that reports every row as kept, in large batches.
 type keepAllMethod struct{}
 
-func (keepAllMethod) Batch() int { return 500 }
+func (keepAllMethod) BatchSize() int { return 500 }
 
 func (keepAllMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
@@ -123,7 +123,7 @@ func TestMemoryIsConstant(t *testing.T) {
 				return unique, nil
 			})
 			files.Compression = c.compression
-			cfg.Medium, cfg.Every = files, 100*time.Millisecond
+			cfg.Store, cfg.CheckpointInterval = files, 100*time.Millisecond
 			last, err := Run(t.Context(), cfg)
 			if err != nil || last.Rows != rows {
 				t.Fatalf("%+v, %v", last, err)
@@ -162,7 +162,7 @@ func checkListed(t *testing.T, journalPath string, failed int64) {
 // inFlightMeter is both a transfer method and a row store. It measures the memory of the rows between the two.
 type inFlightMeter struct {
 	Method
-	Medium
+	RowStore
 	mu        sync.Mutex
 	now, most int64 // bytes
 }
@@ -174,7 +174,7 @@ func (w *inFlightMeter) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfil
 
 func (w *inFlightMeter) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	w.weigh(rows, -1)
-	return w.Medium.Write(ctx, rows, outcomes)
+	return w.RowStore.Write(ctx, rows, outcomes)
 }
 
 func (w *inFlightMeter) weigh(rows []*rowfile.Row, side int64) {

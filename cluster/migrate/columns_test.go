@@ -131,8 +131,8 @@ func TestColumnsOfUsersComeOutAsTheyWentIn(t *testing.T) {
 			}
 		}
 		cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 1 + random.IntN(9)})
-		cfg.Every = time.Hour // no checkpoints but the last
-		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), open)
+		cfg.CheckpointInterval = time.Hour // no checkpoints but the last
+		cfg.Store = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), open)
 		last, err := Run(t.Context(), cfg)
 		if err != nil || last.Rows != int64(len(d.rows)) || last.Counts != d.want {
 			t.Fatalf("seed %d: %+v, want %+v, %v\n%s", seed, last, d.want, err, input)

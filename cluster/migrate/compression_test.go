@@ -149,7 +149,7 @@ func packedConfig(t *testing.T, dir string, input []byte, c rowfile.Compression,
 	cfg := testConfig(t, dir, nil, method)
 	files := NewFiles(rowfile.Decompress(bytes.NewReader(input), "-"), filepath.Join(dir, "out"), jsonLines)
 	files.Compression = c
-	cfg.Medium = files
+	cfg.Store = files
 	return cfg
 }
 

@@ -18,7 +18,7 @@ import (
 // it lets the first go, and fails unless every row is moved.
 func standstill(t *testing.T, rows int64, first *blockingMethod, cfg Config, look func()) {
 	t.Helper()
-	cfg.Header, cfg.Every = testHeader, time.Hour
+	cfg.Header, cfg.CheckpointInterval = testHeader, time.Hour
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -45,8 +45,8 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		first := &blockingMethod{Method: &migratetest.Mirror{Size: 50}, release: make(chan struct{})}
-		w := &inFlightMeter{Method: first, Medium: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
-		standstill(t, rows, first, Config{Way: w, Medium: w, Parallel: rows}, func() {
+		w := &inFlightMeter{Method: first, RowStore: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
+		standstill(t, rows, first, Config{Method: w, Store: w, Parallel: rows}, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if w.now > bound || w.now < bound-MaxBatchBytes-1<<20 { // one more batch would be too much
@@ -62,12 +62,12 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 // counting is a way and a medium that count the rows that are read and those that are given to the way.
 type counting struct {
 	Method
-	Medium
+	RowStore
 	read, moved atomic.Int64
 }
 
 func (c *counting) Next(ctx context.Context) (*rowfile.Row, error) {
-	row, err := c.Medium.Next(ctx)
+	row, err := c.RowStore.Next(ctx)
 	if err == nil {
 		c.read.Add(1)
 	}
@@ -86,8 +86,8 @@ func TestBatchesUnderWayAreBounded(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			input := strings.Repeat(`{"ciphertext":"QUFBQQ=="}`+"\n", rows)
 			first := &blockingMethod{Method: &migratetest.Mirror{Size: 1}, release: make(chan struct{})}
-			c := &counting{Method: first, Medium: NewStream(strings.NewReader(input), io.Discard, jsonLines)}
-			standstill(t, rows, first, Config{Way: c, Medium: c, Parallel: int(parallel)}, func() {
+			c := &counting{Method: first, RowStore: NewStream(strings.NewReader(input), io.Discard, jsonLines)}
+			standstill(t, rows, first, Config{Method: c, Store: c, Parallel: int(parallel)}, func() {
 				want := 2*parallel + 2 // the late one, and one that waits for a place behind the others
 				if read, moved := c.read.Load(), c.moved.Load(); read != want || moved != want {
 					t.Errorf("%d at once: %d batches were read and %d moved, want %d", parallel, read, moved, want)

@@ -118,7 +118,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 			return nil
 		}}
 		cfg := testConfig(t, t.TempDir(), testInput(600), method)
-		cfg.Parallel, cfg.Regions, cfg.Every = 16, []TrafficSource{r}, time.Second
+		cfg.Parallel, cfg.Regions, cfg.CheckpointInterval = 16, []TrafficSource{r}, time.Second
 		if last, err := Run(t.Context(), cfg); err != nil || !last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}
@@ -140,7 +140,7 @@ func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 			return nil
 		}}
 		cfg := testConfig(t, t.TempDir(), bytes.Repeat([]byte(`{"ciphertext":"QUFB"}`+"\n"), 6), method)
-		cfg.Parallel, cfg.Every = 1, time.Second
+		cfg.Parallel, cfg.CheckpointInterval = 1, time.Second
 		cfg.Progress = func(c journal.Checkpoint) { seen = append(seen, time.Since(started)) }
 		if last, err := Run(t.Context(), cfg); err != nil || last.Rows != 6 {
 			t.Fatalf("%+v, %v", last, err)

@@ -84,7 +84,7 @@ func (r *runner) fill(ctx, reading, moving context.Context, queue chan<- *batch,
 			defer done()
 			defer close(b.done)
 			if b.err == nil {
-				b.outcomes, b.err = MoveBatch(moving, r.cfg.Way, b.rows)
+				b.outcomes, b.err = MoveBatch(moving, r.cfg.Method, b.rows)
 			}
 		}()
 		select {
@@ -120,9 +120,9 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 			return b
 		}
 	}
-	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) &&
+	for r.readErr == nil && len(b.rows) < max(r.cfg.Method.BatchSize(), 1) &&
 		b.bytes < MaxBatchBytes && b.others < maxPassedRows {
-		row, err := r.cfg.Medium.Next(ctx)
+		row, err := r.cfg.Store.Next(ctx)
 		if err != nil {
 			r.readErr = err
 			break
@@ -140,7 +140,7 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 	b.last = r.readErr == io.EOF
 	switch {
 	case b.last || len(b.rows) > 0 || b.others > 0:
-		b.position = r.cfg.Medium.Position()
+		b.position = r.cfg.Store.Position()
 	case r.read > 0:
 		b.err = fmt.Errorf("reading the input after row %d: %w", r.read, r.readErr)
 	default:

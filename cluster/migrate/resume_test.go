@@ -71,7 +71,7 @@ func TestRefusedStartLeavesTheOutput(t *testing.T) {
 		dir := t.TempDir()
 		cfg := tornRun(t, dir, input, 140)
 		before := migratetest.ReadFiles(t, dir)
-		cfg.Medium = testConfig(t, dir, bytes.Join(now, nil), nil).Medium
+		cfg.Store = testConfig(t, dir, bytes.Join(now, nil), nil).Store
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, journal.ErrInputChanged) {
 			t.Errorf("%s: %v", what, err)
 		}

@@ -57,7 +57,7 @@ func TestMappedContextIsLimited(t *testing.T) {
 		}
 		row := &rowfile.Row{Context: mustContext(t, `{"b":"x"}`)}
 		Rules{Contexts: rules}.Apply(row)
-		if (row.Err != nil) != fails || fails && row.Err.Code != rowfile.FaultContext {
+		if (row.Err != nil) != fails || fails && row.Err.Code != rowfile.CodeContext {
 			t.Errorf("%d bytes too long: %v", extra, row.Err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestNewContextsNeedAPlace(t *testing.T) {
 	if cfg.Rules.Contexts, err = ParseContextRules([]string{"a=b"}); err != nil {
 		t.Fatal(err)
 	}
-	cfg.Medium = struct{ Medium }{cfg.Medium} // one that says nothing of contexts
+	cfg.Store = struct{ RowStore }{cfg.Store} // one that says nothing of contexts
 	if last, err := Run(t.Context(), cfg); !errors.Is(err, ErrNoContexts) || last.Rows != 0 {
 		t.Errorf("%+v, %v", last, err)
 	}

@@ -16,7 +16,7 @@ import (
 // Method transfers the data keys of rows from one region to another. It is safe for concurrent use.
 type Method interface {
 	// BatchSize returns the preferred number of rows for one call of Move.
-	Batch() int
+	BatchSize() int
 	// Move transfers valid rows and returns an outcome for each. It is responsible for waiting for unreachable regions.
 	// An error stops the run, and none of these rows are written.
 	Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error)
@@ -31,9 +31,9 @@ type TrafficSource interface {
 // Config describes a run.
 type Config struct {
 	Header  journal.Header
-	Journal string // path; if empty, the run keeps no journal and cannot be resumed
-	Medium  Medium // not yet begun; Run closes it
-	Way     Method
+	Journal string   // path; if empty, the run keeps no journal and cannot be resumed
+	Store   RowStore // not yet begun; Run closes it
+	Method  Method
 	Tool    string // version of the program, recorded in the journal
 	// Rules are applied to each row before it is moved.
 	Rules Rules
@@ -52,7 +52,7 @@ type Config struct {
 	// read.
 	Stop func()
 	// CheckpointInterval is the longest time between checkpoints. The default is one second.
-	Every time.Duration
+	CheckpointInterval time.Duration
 	// MaxFailures stops the run when more rows than this have failed. Zero means no limit.
 	MaxFailures int64
 	// MaxFailureRate stops the run when more than this fraction of the rows so far has failed. It applies after
@@ -86,15 +86,15 @@ var (
 // Run returns [ErrStopped], [ErrTooManyFailures], [ErrNoContexts], [journal.ErrInputChanged], [journal.ErrOtherRun],
 // [journal.ErrCorrupt], [undo.ErrRolledBack], or an error of the method, the store or the disk.
 func Run(ctx context.Context, cfg Config) (last journal.Checkpoint, err error) {
-	defer func() { err = errors.Join(err, cfg.Medium.Close()) }()
-	if _, keeps := cfg.Medium.(contextKeeper); !keeps && len(cfg.Rules.Contexts) > 0 {
+	defer func() { err = errors.Join(err, cfg.Store.Close()) }()
+	if _, keeps := cfg.Store.(contextKeeper); !keeps && len(cfg.Rules.Contexts) > 0 {
 		return journal.Checkpoint{}, ErrNoContexts
 	}
 	if cfg.Parallel <= 0 {
 		cfg.Parallel = DefaultParallel
 	}
-	if cfg.Every <= 0 {
-		cfg.Every = time.Second
+	if cfg.CheckpointInterval <= 0 {
+		cfg.CheckpointInterval = time.Second
 	}
 	r := &runner{cfg: cfg, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
 	if err := r.open(ctx); err != nil || r.last.Done {
@@ -125,7 +125,7 @@ type runner struct {
 // open prepares the store and the journal for a new run, or resumes those of an earlier start.
 func (r *runner) open(ctx context.Context) (err error) {
 	if r.cfg.Journal == "" {
-		return r.cfg.Medium.Begin(ctx, journal.History{})
+		return r.cfg.Store.Begin(ctx, journal.History{})
 	}
 	var history journal.History
 	r.journal, history, err = journal.Open(r.cfg.Journal, r.cfg.Header)
@@ -139,7 +139,7 @@ func (r *runner) open(ctx context.Context) (err error) {
 	if r.last.Done {
 		return errors.Join(r.checkStillDone(ctx, history), r.journal.Close())
 	}
-	if err := r.cfg.Medium.Begin(ctx, history); err != nil {
+	if err := r.cfg.Store.Begin(ctx, history); err != nil {
 		return errors.Join(err, r.journal.Close())
 	}
 	r.written = r.last
@@ -156,7 +156,7 @@ func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
 	if err != nil {
 		return err
 	}
-	if m, ok := r.cfg.Medium.(unchangedChecker); ok {
+	if m, ok := r.cfg.Store.(unchangedChecker); ok {
 		if err := m.CheckUnchanged(ctx, h); err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
 
 // create starts a new run. The store is begun first, so that a journal never exists without its output.
 func (r *runner) create(ctx context.Context) (err error) {
-	if err := r.cfg.Medium.Begin(ctx, journal.History{}); err != nil {
+	if err := r.cfg.Store.Begin(ctx, journal.History{}); err != nil {
 		return err
 	}
 	r.journal, err = journal.Create(r.cfg.Journal, r.cfg.Header)

@@ -50,8 +50,8 @@ func jsonLines(input io.Reader) (rowfile.Format, error) {
 func testConfig(t *testing.T, dir string, input []byte, method Method) Config {
 	t.Helper()
 	return Config{
-		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Way: method, Every: time.Nanosecond,
-		Medium: NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
+		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Method: method, CheckpointInterval: time.Nanosecond,
+		Store: NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
 	}
 }
 
@@ -180,7 +180,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	if !errors.Is(err, ErrStopped) || last.Done || last.Rows == 0 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	cfg.Medium = testConfig(t, dir, input, method).Medium
+	cfg.Store = testConfig(t, dir, input, method).Store
 	if last, err = Run(t.Context(), cfg); err != nil || !last.Done {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -189,7 +189,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	for name, now := range map[string][]byte{
 		"the same": input, "other": bytes.Replace(input, []byte(`"id":`), []byte(`"ID":`), 1), "cut": testInput(299), "longer": testInput(301), "none": nil,
 	} {
-		cfg.Medium = testConfig(t, dir, now, method).Medium
+		cfg.Store = testConfig(t, dir, now, method).Store
 		again, err := Run(t.Context(), cfg)
 		if name == "the same" && err != nil || name != "the same" && !errors.Is(err, journal.ErrInputChanged) || again != last || method.Calls.Load() != calls {
 			t.Errorf("run again, input %s: %+v, %v", name, again, err)
@@ -218,14 +218,14 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, broken) || last.Rows != 140 {
 			t.Fatalf("%+v, %v", last, err)
 		}
-		cfg.Way = &migratetest.Mirror{Size: 10}
+		cfg.Method = &migratetest.Mirror{Size: 10}
 		return cfg
 	}
 	lines := bytes.SplitAfter(input, []byte("\n"))
 	changed := slices.Clone(lines)
 	changed[55] = []byte(`{"id":55,"ciphertext":"QUFB"}` + "\n")
 	reads := func(lines [][]byte) func(*Config, string) {
-		return func(c *Config, dir string) { c.Medium = testConfig(t, dir, bytes.Join(lines, nil), nil).Medium }
+		return func(c *Config, dir string) { c.Store = testConfig(t, dir, bytes.Join(lines, nil), nil).Store }
 	}
 	for what, c := range map[string]struct {
 		edit func(c *Config, dir string)
@@ -241,7 +241,7 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		cfg := begin(dir)
-		cfg.Medium = testConfig(t, dir, input, nil).Medium
+		cfg.Store = testConfig(t, dir, input, nil).Store
 		c.edit(&cfg, dir)
 		before, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil {
@@ -267,7 +267,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 	}
 	config := func(dir string, input []byte, method Method) Config {
 		cfg := testConfig(t, dir, nil, method)
-		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
+		cfg.Store = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
 			return rowfile.NewCSV(input, ',', rowfile.DefaultColumns)
 		})
 		return cfg
@@ -335,7 +335,7 @@ func TestRunToAStream(t *testing.T) {
 	var out bytes.Buffer
 	failed := int64(0)
 	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 7})
-	cfg.Journal, cfg.Medium = "", NewStream(bytes.NewReader(input), &out, jsonLines)
+	cfg.Journal, cfg.Store = "", NewStream(bytes.NewReader(input), &out, jsonLines)
 	cfg.Failed = func(failures []journal.Failure) {
 		for _, f := range failures {
 			if failed++; f.Row == 0 || f.Line == 0 || f.Code == "" || f.Reason == "" {
@@ -377,7 +377,7 @@ func TestStoppedRunThatWaits(t *testing.T) {
 		}
 		return nil
 	}})
-	cfg.Medium = NewFiles(&endless{bytes.NewReader(testInput(120)), ctx.Done()}, filepath.Join(dir, "out"), jsonLines)
+	cfg.Store = NewFiles(&endless{bytes.NewReader(testInput(120)), ctx.Done()}, filepath.Join(dir, "out"), jsonLines)
 	if last, err := Run(ctx, cfg); !errors.Is(err, ErrStopped) || last.Rows < 100 {
 		t.Errorf("%+v, %v", last, err)
 	}
@@ -408,4 +408,4 @@ func TestOutputIsOneRuns(t *testing.T) {
 	}
 }
 
-var testHeader = journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+var testHeader = journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}

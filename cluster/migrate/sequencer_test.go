@@ -28,7 +28,7 @@ func unorderedConfig(t *testing.T, dir string, input []byte, method Method) Conf
 	t.Helper()
 	cfg := testConfig(t, dir, input, method)
 	cfg.Unordered = true
-	cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(r io.Reader) (rowfile.Format, error) { return rowfile.NewJSONLines(r, numbered), nil })
+	cfg.Store = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(r io.Reader) (rowfile.Format, error) { return rowfile.NewJSONLines(r, numbered), nil })
 	return cfg
 }
 
@@ -89,7 +89,7 @@ func TestUnorderedRun(t *testing.T) {
 			method.Size = 1 + random.IntN(9)
 			cfg := unorderedConfig(t, dir, input, &pairUp{method, make(chan chan struct{})})
 			cfg.Parallel = 2 + random.IntN(4)
-			cfg.Every = time.Duration(random.IntN(3)) * 100 * time.Microsecond
+			cfg.CheckpointInterval = time.Duration(random.IntN(3)) * 100 * time.Microsecond
 			return cfg
 		})
 		output, err := os.ReadFile(filepath.Join(dir, "out"))
@@ -135,7 +135,7 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 			method := &blockingMethod{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
 			cfg := unorderedConfig(t, dir, input, method)
 			written := int64(0)
-			cfg.Medium = &watched{Medium: cfg.Medium, wrote: func(rows []*rowfile.Row) {
+			cfg.Store = &watched{RowStore: cfg.Store, wrote: func(rows []*rowfile.Row) {
 				if written == 0 && rows[0].Number > 1 {
 					close(method.release) // the others did not wait for the first
 				}
@@ -167,7 +167,7 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 
 // watched is a medium that tells what is written.
 type watched struct {
-	Medium
+	RowStore
 	wrote func(rows []*rowfile.Row)
 }
 
@@ -175,7 +175,7 @@ func (w *watched) Write(ctx context.Context, rows []*rowfile.Row, outcomes []row
 	if len(rows) > 0 {
 		w.wrote(rows)
 	}
-	return w.Medium.Write(ctx, rows, outcomes)
+	return w.RowStore.Write(ctx, rows, outcomes)
 }
 
 // A run that ends because too many rows failed, or because it was asked to, has what it wrote in a checkpoint, and goes on.
@@ -184,7 +184,7 @@ func TestUnorderedRunEndsEarly(t *testing.T) {
 	for name, edit := range map[string]func(*Config, func()){
 		"too many": func(c *Config, _ func()) { c.MaxFailures = 5 },
 		"asked to": func(c *Config, cancel func()) {
-			c.Way.(*migratetest.Mirror).Before = func(call int64) error {
+			c.Method.(*migratetest.Mirror).Before = func(call int64) error {
 				if call == 10 {
 					cancel()
 				}
@@ -302,7 +302,7 @@ func TestOrderJoinsBatches(t *testing.T) {
 }
 
 // gathering is a medium that wants many rows at once.
-type gathering struct{ Medium }
+type gathering struct{ RowStore }
 
 func (gathering) WriteBatchSize() int { return 50 }
 
@@ -317,7 +317,7 @@ func TestGatheringRun(t *testing.T) {
 		runWithKills(t, random, dir, 6, 150, func(method *migratetest.Mirror) Config {
 			method.Size = 1
 			cfg := testConfig(t, dir, input, method)
-			cfg.Medium = gathering{cfg.Medium}
+			cfg.Store = gathering{cfg.Store}
 			return cfg
 		})
 		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
@@ -333,7 +333,7 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 		go func() { _, _ = writer.Write(bytes.Repeat([]byte("broken\n"), 30)) }() // and then nothing; an error is the end of the test
 		cfg := unorderedConfig(t, t.TempDir(), nil, &migratetest.Mirror{Size: 5})
 		cfg.Unordered, cfg.MaxFailures = unordered, 3
-		cfg.Medium = NewStream(reader, io.Discard, jsonLines)
+		cfg.Store = NewStream(reader, io.Discard, jsonLines)
 		cfg.Journal = ""
 		cfg.Stop = func() { _ = reader.CloseWithError(io.ErrClosedPipe) }
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, ErrTooManyFailures) || last.Counts.Failed < 4 {
@@ -354,9 +354,9 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 func TestUnorderedStreamCountsWhatItWrote(t *testing.T) {
 	var out bytes.Buffer
 	method := &blockingMethod{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: errors.New("no node answers")}
-	cfg := Config{Header: testHeader, Way: method, Unordered: true}
+	cfg := Config{Header: testHeader, Method: method, Unordered: true}
 	written := 0
-	cfg.Medium = &watched{Medium: NewStream(bytes.NewReader(testInput(100)), &out, jsonLines), wrote: func(rows []*rowfile.Row) {
+	cfg.Store = &watched{RowStore: NewStream(bytes.NewReader(testInput(100)), &out, jsonLines), wrote: func(rows []*rowfile.Row) {
 		if written += len(rows); written == 90 {
 			close(method.release)
 		}

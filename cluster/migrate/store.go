@@ -12,7 +12,7 @@ import (
 
 // RowStore is the source of a run's rows and the sink for their new blobs: a pair of files, a directory, a database
 // table. A RowStore serves a single run. [Run] calls Begin and Close.
-type Medium interface {
+type RowStore interface {
 	// Begin prepares to read and write after the last checkpoint of h, or from the start if h has none. It returns
 	// [journal.ErrInputChanged] if the input differs from the one that earlier starts read.
 	Begin(ctx context.Context, h journal.History) error
@@ -55,7 +55,7 @@ var ErrNoContexts = errors.New(
 
 // SkipRows reads past the rows that earlier starts have processed, and checks at each checkpoint that the input is
 // unchanged.
-func SkipRows(ctx context.Context, m Medium, h journal.History) error {
+func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 	begin := journal.Checkpoint{}
 	rows := int64(0)
 	for _, c := range h.Checkpoints {

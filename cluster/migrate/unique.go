@@ -44,7 +44,7 @@ func (u *Unique) Next() (*rowfile.Row, error) {
 	case err != nil:
 		return nil, err
 	case result == idDuplicate:
-		row.Reject(rowfile.FaultDuplicate, "an earlier row has the same id")
+		row.Reject(rowfile.CodeDuplicate, "an earlier row has the same id")
 	case result == idUntracked:
 		u.Untracked++
 	}

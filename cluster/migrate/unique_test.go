@@ -57,7 +57,7 @@ func TestDuplicatesAreFound(t *testing.T) {
 				}
 				return nil
 			}})
-			cfg.Medium = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(dir, "out"), uniqueLines(1000))
+			cfg.Store = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(dir, "out"), uniqueLines(1000))
 			last, err := Run(t.Context(), cfg)
 			if err == nil {
 				_, history, err := journal.Read(cfg.Journal)
@@ -65,7 +65,7 @@ func TestDuplicatesAreFound(t *testing.T) {
 					t.Fatalf("seed %d: %+v, want %d failed; %v", seed, last, want, err)
 				}
 				for _, f := range history.Failures {
-					if f.Code != rowfile.FaultDuplicate || f.Line != f.Row || f.ID == "" {
+					if f.Code != rowfile.CodeDuplicate || f.Line != f.Row || f.ID == "" {
 						t.Errorf("%+v", f)
 					}
 				}
@@ -142,7 +142,7 @@ func TestHashSet(t *testing.T) {
 func TestUniqueCSV(t *testing.T) {
 	dir := t.TempDir()
 	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 7})
-	cfg.Medium = NewFiles(strings.NewReader("id,ciphertext\n1,QUFB\n1,QUFB\n"), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
+	cfg.Store = NewFiles(strings.NewReader("id,ciphertext\n1,QUFB\n1,QUFB\n"), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
 		rows, err := rowfile.NewCSV(input, ',', rowfile.DefaultColumns)
 		if err != nil {
 			return nil, err

@@ -86,7 +86,7 @@ func TestRunInAWindow(t *testing.T) {
 		sleepUntil(0)
 		started := time.Now()
 		cfg := testConfig(t, t.TempDir(), testInput(600), method)
-		cfg.Parallel, cfg.Every = 1, time.Second
+		cfg.Parallel, cfg.CheckpointInterval = 1, time.Second
 		cfg.BeforeBatch = func(ctx context.Context) error {
 			return w.Wait(ctx, func(until time.Time) {
 				waits++

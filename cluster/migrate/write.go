@@ -13,7 +13,7 @@ import (
 // write writes finished batches in the order that the sequencer allows, and takes a checkpoint periodically and at the
 // end. It calls stop as soon as it knows that the run will end before the input does.
 func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
-	next := time.Now().Add(r.cfg.Every)
+	next := time.Now().Add(r.cfg.CheckpointInterval)
 	var end error // why the run ends early
 	for !o.isFinished() {
 		b := r.nextBatch(o, next)
@@ -24,7 +24,7 @@ func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 			o.stopBefore(b)
 			stop()
 		default:
-			if m, ok := r.cfg.Medium.(writeBatcher); ok {
+			if m, ok := r.cfg.Store.(writeBatcher); ok {
 				o.mergeFinished(b, m.WriteBatchSize())
 			}
 			if err := r.writeBatch(ctx, o, b); err != nil {
@@ -48,7 +48,7 @@ func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 		if err := r.checkpoint(o); err != nil {
 			return errors.Join(end, err)
 		}
-		next = time.Now().Add(r.cfg.Every)
+		next = time.Now().Add(r.cfg.CheckpointInterval)
 	}
 	if r.canCheckpoint(o) { // otherwise there is a gap, and the rows after it are moved again on resume
 		if err := r.checkpoint(o); err != nil {
@@ -89,7 +89,7 @@ func (r *runner) hasTooManyFailures() bool {
 // writeBatch writes a batch to the store and counts its outcomes. It writes even if ctx is canceled, because
 // cancellation only stops new rows from being read.
 func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
-	if err := r.cfg.Medium.Write(context.WithoutCancel(ctx), b.rows, b.outcomes); err != nil {
+	if err := r.cfg.Store.Write(context.WithoutCancel(ctx), b.rows, b.outcomes); err != nil {
 		return err
 	}
 	r.inFlight.Release(b.bytes)
@@ -117,7 +117,7 @@ func (r *runner) checkpoint(o *sequencer) (err error) {
 	if r.written == r.last {
 		return nil
 	}
-	r.written.Output, err = r.cfg.Medium.Sync()
+	r.written.Output, err = r.cfg.Store.Sync()
 	if err != nil {
 		return err
 	}

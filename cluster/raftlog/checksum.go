@@ -11,7 +11,7 @@ import (
 )
 
 // ErrLogCorrupt means that an entry or value read from the Raft log differs from the one that was written.
-var ErrLogDamaged = errors.New("cluster: the Raft log is damaged")
+var ErrLogCorrupt = errors.New("cluster: the Raft log is damaged")
 
 // checksumBytes is the length of the checksum, a truncated SHA-256, that follows each value and each entry's data.
 const checksumBytes = 8
@@ -66,7 +66,7 @@ func (c checksumLog) GetLog(index uint64, entry *raft.Log) error {
 	dataLen := len(entry.Data) - checksumBytes
 	if dataLen < 0 || entry.Index != index ||
 		!bytes.Equal(entry.Data[dataLen:], entryChecksum(entry, entry.Data[:dataLen])) {
-		return fmt.Errorf("%w: entry %d; %s", ErrLogDamaged, index, StaysAway)
+		return fmt.Errorf("%w: entry %d; %s", ErrLogCorrupt, index, RecoveryAdvice)
 	}
 	entry.Data = entry.Data[:dataLen:dataLen]
 	return nil
@@ -83,7 +83,7 @@ func (c checksumLog) Get(key []byte) ([]byte, error) {
 	}
 	dataLen := len(stored) - checksumBytes
 	if dataLen < 0 || !bytes.Equal(stored[dataLen:], valueChecksum(key, stored[:dataLen])) {
-		return nil, fmt.Errorf("%w: value %q; %s", ErrLogDamaged, key, StaysAway)
+		return nil, fmt.Errorf("%w: value %q; %s", ErrLogCorrupt, key, RecoveryAdvice)
 	}
 	return stored[:dataLen:dataLen], nil
 }
@@ -98,7 +98,7 @@ func (c checksumLog) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("%w: value %q of %d bytes, want 8", ErrLogDamaged, key, len(value))
+		return 0, fmt.Errorf("%w: value %q of %d bytes, want 8", ErrLogCorrupt, key, len(value))
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

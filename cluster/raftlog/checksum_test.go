@@ -107,7 +107,7 @@ func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 		change(&bad)
 		must(t, d.StoreLog(&bad))
 		var got raft.Log
-		if err := c.GetLog(5, &got); !errors.Is(err, ErrLogDamaged) {
+		if err := c.GetLog(5, &got); !errors.Is(err, ErrLogCorrupt) {
 			t.Errorf("%s: %v, %+v", name, err, got)
 		}
 	}
@@ -118,12 +118,12 @@ func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 		bad := append([]byte(nil), good...)
 		bad[i] ^= 1
 		d.values["CurrentTerm"] = bad
-		if v, err := c.GetUint64([]byte("CurrentTerm")); !errors.Is(err, ErrLogDamaged) {
+		if v, err := c.GetUint64([]byte("CurrentTerm")); !errors.Is(err, ErrLogCorrupt) {
 			t.Errorf("byte %d of a value damaged: %d, %v", i, v, err)
 		}
 	}
 	d.values["LastVoteTerm"] = good // a value under another key
-	if _, err := c.GetUint64([]byte("LastVoteTerm")); !errors.Is(err, ErrLogDamaged) {
+	if _, err := c.GetUint64([]byte("LastVoteTerm")); !errors.Is(err, ErrLogCorrupt) {
 		t.Errorf("value of another key: %v", err)
 	}
 	if reflect.DeepEqual(good, d.values["CurrentTerm"]) {

@@ -24,7 +24,7 @@ func (l *Log) End() (protocol.LogPosition, error) {
 // IsSuperseded reports whether the log has an entry at the newest snapshot's index, but with a different term. Such a
 // log came from a deposed leader. It is left behind if the process exits while installing the snapshot, or if the
 // snapshot was fetched to rebuild a lost state.
-func (l *Log) Replaced() (bool, error) {
+func (l *Log) IsSuperseded() (bool, error) {
 	snapshot, err := l.Snapshots.newestPosition()
 	if err != nil {
 		return false, err
@@ -37,8 +37,8 @@ func (l *Log) Replaced() (bool, error) {
 }
 
 // DropIfSuperseded deletes all entries if IsSuperseded is true. Call it before Raft starts.
-func (l *Log) DropIfReplaced() error {
-	if superseded, err := l.Replaced(); err != nil || !superseded {
+func (l *Log) DropIfSuperseded() error {
+	if superseded, err := l.IsSuperseded(); err != nil || !superseded {
 		return err
 	}
 	last, err := l.LastIndex()

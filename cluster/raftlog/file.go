@@ -44,7 +44,7 @@ func openFile(dir string, initialize func(raft.StableStore) error) (db *raftbolt
 	}
 	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) ||
 		errors.Is(err, bolterrors.ErrVersionMismatch) {
-		return nil, fmt.Errorf("%w: %s cannot be read: %w; %s", ErrNoLog, path, err, StaysAway)
+		return nil, fmt.Errorf("%w: %s cannot be read: %w; %s", ErrNoLog, path, err, RecoveryAdvice)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("opening %s: %w", path, err)
@@ -88,7 +88,7 @@ func boltOptions(path string) raftboltdb.Options {
 }
 
 // Create creates the log of a node that has never started. initialize sets its first stable values.
-func Make(dir string, initialize func(raft.StableStore) error) error {
+func Create(dir string, initialize func(raft.StableStore) error) error {
 	return createFile(filepath.Join(dir, File), initialize)
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // RecoveryAdvice is appended to errors about a data directory that can no longer be used under its node id.
-const StaysAway = "this node stays away and the others go on while they are a majority; " +
+const RecoveryAdvice = "this node stays away and the others go on while they are a majority; " +
 	"to bring this host back under a new id: meridian join TOKEN --rejoin, " +
 	"with a token of `meridian cluster token` on another node. " +
 	"If the region has no other node: meridian recover --without-log, " +

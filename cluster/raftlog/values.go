@@ -28,7 +28,7 @@ func (v Values) Bytes(key string) ([]byte, error) {
 }
 
 // Uint64 returns the numeric value of key, or 0 if it is not set.
-func (v Values) Number(key string) (uint64, error) {
+func (v Values) Uint64(key string) (uint64, error) {
 	value, err := v.GetUint64([]byte(key))
 	if IsMissing(err) {
 		return 0, nil
@@ -38,7 +38,7 @@ func (v Values) Number(key string) (uint64, error) {
 
 // Raise sets the numeric value of key to the given value, unless it is already at least that high.
 func (v Values) Raise(key string, to uint64) error {
-	known, err := v.Number(key)
+	known, err := v.Uint64(key)
 	if err != nil || known >= to {
 		return err
 	}
@@ -52,7 +52,7 @@ func (v Values) Load(key string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("%w: value %q: %w", ErrLogDamaged, key, err)
+		return fmt.Errorf("%w: value %q: %w", ErrLogCorrupt, key, err)
 	}
 	return nil
 }
@@ -67,13 +67,13 @@ func (v Values) Save(key string, value any) error {
 }
 
 // Term returns Raft's current term.
-func (v Values) Term() (uint64, error) { return v.Number(keyTerm) }
+func (v Values) Term() (uint64, error) { return v.Uint64(keyTerm) }
 
 // Abstain ensures that the node cannot vote in term or any earlier term. It records a vote for a nonexistent candidate
 // and raises the current term. Call it before Raft starts. The writes are ordered so that a crash between two of them
 // grants no vote.
 func (v Values) Abstain(term uint64) error {
-	voted, err := v.Number(keyVoteTerm)
+	voted, err := v.Uint64(keyVoteTerm)
 	if err != nil {
 		return err
 	}

@@ -33,16 +33,16 @@ func (r *Region) Admit(a Application, key []byte) (string, error) {
 	spec := r.findUnfinishedJoin(key)
 	switch use := findTokenUse(token, key); {
 	case r.isRevokedKey(key):
-		return "", Refuse("the key of this host was revoked: join with a new one")
+		return "", Reject("the key of this host was revoked: join with a new one")
 	case spec == nil && use != nil: // the host may have voted under that id, or was removed
-		return "", Refuse("this host has used the token before, as %s; %s", use.Node, newTokenAdvice)
+		return "", Reject("this host has used the token before, as %s; %s", use.Node, newTokenAdvice)
 	case spec == nil:
 		spec, err = r.addSpec(a, key)
 		if err != nil {
 			return "", err
 		}
 	case spec.Address != a.Address || !a.AnyName && spec.Id != a.Name:
-		return "", Refuse("this host began to join as %s at %s: go on with that name and address, "+
+		return "", Reject("this host began to join as %s at %s: go on with that name and address, "+
 			"or first, on a member: meridian cluster remove %[1]s", spec.Id, spec.Address)
 	}
 	if findTokenUse(token, key) == nil {
@@ -90,22 +90,22 @@ func (r *Region) checkReplaceable(a Application) error {
 	}
 	for _, s := range r.Seats {
 		if s.Replaces == a.Replaces {
-			return Refuse("%s is being replaced by %s already: wait for that, or first meridian cluster remove %[2]s",
+			return Reject("%s is being replaced by %s already: wait for that, or first meridian cluster remove %[2]s",
 				a.Replaces, s.Id)
 		}
 	}
 	if a.NonVoter && r.staysVoter(r.Member(a.Replaces)) {
-		return Refuse("%s is a voter, which a non-voter can't replace: "+
+		return Reject("%s is a voter, which a non-voter can't replace: "+
 			"leave --non-voter out, or first meridian cluster demote %[1]s", a.Replaces)
 	}
-	return r.Known(a.Replaces)
+	return r.CheckKnown(a.Replaces)
 }
 
 // FreeName returns an unused node id for an applicant: the requested name or, if that is taken and AnyName is set, the
 // name with a numeric suffix.
 func (r *Region) FreeName(a Application) (string, error) {
 	if r.isIDTaken(a.Name) && !a.AnyName {
-		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. "+
+		return "", Reject("the name %s is taken: a node has or had it, and ids are never used again. "+
 			"Give another with --name, or in a ready certificate", a.Name)
 	}
 	id := a.Name
@@ -130,12 +130,12 @@ func (r *Region) checkAddressAndSize(a Application) error {
 	}
 	for _, n := range staying {
 		if n.Address == a.Address {
-			return Refuse("%s is the address of %s. If this host takes its place, add: --replace %[2]s",
+			return Reject("%s is the address of %s. If this host takes its place, add: --replace %[2]s",
 				a.Address, n.ID)
 		}
 	}
 	if len(staying) >= MaxMembers {
-		return Refuse("the region has %d members, the most there can be: "+
+		return Reject("the region has %d members, the most there can be: "+
 			"first remove one (meridian cluster remove NODE)", MaxMembers)
 	}
 	return nil

@@ -52,7 +52,7 @@ func (r *Region) Update() {
 		if old != "" && (r.isLeaving(old) || r.Member(old).Silent || replacementReady) {
 			s.Replaces = ""
 			if !r.isLeaving(old) {
-				r.Seat(old).Role = Leaving
+				r.EnsureSpec(old).Role = Leaving
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (r *Region) Next() (Step, string) {
 		case n.ID != r.Leader:
 			return Demote, n.ID
 		default:
-			if next, err := r.Successor(""); err == nil {
+			if next, err := r.PickNextLeader(""); err == nil {
 				return HandOver, next
 			}
 		}

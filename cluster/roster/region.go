@@ -46,15 +46,17 @@ type Region struct {
 }
 
 // RejectedError is a rejected membership change. Its text is one line that gives the reason and the remedy.
-type Refusal struct {
+type RejectedError struct {
 	Text    string
 	Unknown bool // the request names a node that does not exist
 }
 
-func (r *Refusal) Error() string { return r.Text }
+func (r *RejectedError) Error() string { return r.Text }
 
 // Reject returns a RejectedError with a formatted text.
-func Refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprintf(format, args...)} }
+func Reject(format string, args ...any) error {
+	return &RejectedError{Text: fmt.Sprintf(format, args...)}
+}
 
 // Member returns the member with the given id, or the zero Node if there is none.
 func (r *Region) Member(id string) Node {
@@ -73,7 +75,7 @@ func (r *Region) findSpec(id string) *storepb.Seat {
 
 // EnsureSpec returns a node's spec for modification, and adds one if there is none. A bootstrap voter has no spec until
 // something about it changes.
-func (r *Region) Seat(id string) *storepb.Seat {
+func (r *Region) EnsureSpec(id string) *storepb.Seat {
 	if r.findSpec(id) == nil {
 		r.Seats = append(r.Seats, &storepb.Seat{Id: id})
 	}
@@ -95,7 +97,7 @@ func (r *Region) staysVoter(n Node) bool {
 func (r *Region) isIDTaken(id string) bool { return r.Member(id).ID != "" || r.findSpec(id) != nil }
 
 // CheckKnown returns an error unless a current or former node has the id.
-func (r *Region) Known(id string) error {
+func (r *Region) CheckKnown(id string) error {
 	if r.isIDTaken(id) {
 		return nil
 	}
@@ -104,7 +106,7 @@ func (r *Region) Known(id string) error {
 		ids = append(ids, n.ID)
 	}
 	text := fmt.Sprintf("the region has no node %q; its members are %s", id, strings.Join(ids, ", "))
-	return &Refusal{Unknown: true, Text: text}
+	return &RejectedError{Unknown: true, Text: text}
 }
 
 // filterMembers returns the members that match, in a new slice.
@@ -117,7 +119,7 @@ func (r *Region) filterMembers(matches func(Node) bool) []Node {
 func checkQuorumWithout(voters []Node, without string) error {
 	voters = slices.DeleteFunc(voters, func(n Node) bool { return n.ID == without })
 	if len(voters) == 0 {
-		return Refuse("%s is the last voter, and a region needs one: "+
+		return Reject("%s is the last voter, and a region needs one: "+
 			"first join another node and promote it (meridian cluster token)", without)
 	}
 	var problems, ids []string
@@ -130,7 +132,7 @@ func checkQuorumWithout(voters []Node, without string) error {
 	up := len(voters) - len(ids)
 	need := len(voters)/2 + 1
 	if up < need {
-		return Refuse("without %s, %d of %d voters would be up, and a majority is %d: %s. "+
+		return Reject("without %s, %d of %d voters would be up, and a majority is %d: %s. "+
 			"First bring %s back, or remove it: meridian cluster remove %[6]s",
 			without, up, len(voters), need, strings.Join(problems, ", "), ids[0])
 	}

@@ -10,14 +10,14 @@ import (
 // ResetToSingleNode rewrites the membership for a restored or recovered region whose only member is the given node, and
 // drops all join tokens. Every other node is marked as removed. Those nodes keep their address for FormerAddresses, and
 // their key so that they can connect and learn why they are rejected.
-func (r *Region) Succeed(id, address string) {
+func (r *Region) ResetToSingleNode(id, address string) {
 	for _, n := range r.Members {
-		r.Seat(n.ID).Address = n.Address
+		r.EnsureSpec(n.ID).Address = n.Address
 	}
 	for _, s := range r.Seats {
 		*s = storepb.Seat{Id: s.Id, Role: Removed, Address: s.Address, Key: s.Key}
 	}
-	spec := r.Seat(id)
+	spec := r.EnsureSpec(id)
 	spec.Role = Voter
 	spec.Address = address
 	r.Revision++
@@ -27,7 +27,7 @@ func (r *Region) Succeed(id, address string) {
 
 // FormerAddresses returns the addresses at which nodes from before a restore or recovery may still be serving. It
 // leaves out addresses that current members use.
-func (r *Region) Watched() (addresses []string) {
+func (r *Region) FormerAddresses() (addresses []string) {
 	for _, s := range r.Seats {
 		taken := slices.ContainsFunc(r.Members, func(n Node) bool { return n.Address == s.Address })
 		if s.Role == Removed && s.Address != "" && !taken && !slices.Contains(addresses, s.Address) {
@@ -38,7 +38,7 @@ func (r *Region) Watched() (addresses []string) {
 }
 
 // HasSpecWithKey reports whether id has a spec that is not removed and that either pins this key or pins none.
-func (r *Region) Seated(id string, key []byte) bool {
+func (r *Region) HasSpecWithKey(id string, key []byte) bool {
 	s := r.findSpec(id)
 	return s != nil && s.Role != Removed && (s.Key == nil || bytes.Equal(s.Key, key))
 }

@@ -34,7 +34,7 @@ func (n *Node) setDead(dead bool) {
 // join applies with a token of its own; the address is the key.
 func (r *Region) join(a Application) (string, error) {
 	a.Secret, a.Address = fmt.Append(nil, len(r.Tokens)), cmp.Or(a.Address, a.Name+":1")
-	if _, err := r.Invite(a.Secret, 1); err != nil {
+	if _, err := r.AddToken(a.Secret, 1); err != nil {
 		return "", err
 	}
 	return r.Admit(a, []byte(a.Address))
@@ -50,7 +50,7 @@ func (r *Region) step() string {
 	case Wait:
 		return ""
 	case Add:
-		r.Members = append(r.Members, Node{ID: id, Address: r.Seat(id).Address, Steady: true})
+		r.Members = append(r.Members, Node{ID: id, Address: r.EnsureSpec(id).Address, Steady: true})
 	case Remove:
 		r.Members = slices.Delete(r.Members, i, i+1)
 	case HandOver:
@@ -146,7 +146,7 @@ func TestWhatOperatorsMayDo(t *testing.T) {
 func TestTokensAtTheirLimits(t *testing.T) {
 	r := regionOf(1)
 	invite := func(secret byte) string {
-		_, err := r.Invite([]byte{secret}, 1)
+		_, err := r.AddToken([]byte{secret}, 1)
 		return r.outcome(err)
 	}
 	use := func(secret byte, key, name string) string {

@@ -22,11 +22,11 @@ const (
 )
 
 // AddToken stores the hash of a join token that is valid for the given number of joins, and returns its expiry.
-func (r *Region) Invite(secret []byte, uses int) (time.Time, error) {
+func (r *Region) AddToken(secret []byte, uses int) (time.Time, error) {
 	if len(r.Tokens) >= MaxTokens {
 		i := slices.IndexFunc(r.Tokens, r.isExpired)
 		if i < 0 {
-			return time.Time{}, Refuse("%d tokens were made within 15 minutes, the most there can be: "+
+			return time.Time{}, Reject("%d tokens were made within 15 minutes, the most there can be: "+
 				"use one of them, or wait until the first has ended", MaxTokens)
 		}
 		r.Tokens = slices.Delete(r.Tokens, i, i+1)
@@ -56,18 +56,18 @@ func (r *Region) Token(secret, key []byte) (*storepb.JoinToken, error) {
 		return subtle.ConstantTimeCompare(t.Hash, hash[:]) == 1
 	})
 	if i < 0 {
-		return nil, Refuse("the region does not know this token, which is old or of another region; %s", newTokenAdvice)
+		return nil, Reject("the region does not know this token, which is old or of another region; %s", newTokenAdvice)
 	}
 	switch t := r.Tokens[i]; {
 	case r.isExpired(t):
-		return nil, Refuse("the token has ended: it was good for the 15 minutes until %s; %s",
+		return nil, Reject("the token has ended: it was good for the 15 minutes until %s; %s",
 			time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339), newTokenAdvice)
 	case findTokenUse(t, key) == nil && len(t.Used) >= int(t.Uses):
 		var ids []string
 		for _, use := range t.Used {
 			ids = append(ids, use.Node)
 		}
-		return nil, Refuse("the token is used up, by %s; %s", strings.Join(ids, " and "), newTokenAdvice)
+		return nil, Reject("the token is used up, by %s; %s", strings.Join(ids, " and "), newTokenAdvice)
 	default:
 		return t, nil
 	}

@@ -15,7 +15,7 @@ type Owner string
 
 // OwnerOfAddress returns the owner for a remote address: the IPv4 address, or the /64 prefix for IPv6, because one host
 // may use any address in it.
-func Address(from net.Addr) Owner {
+func OwnerOfAddress(from net.Addr) Owner {
 	addrPort, _ := netip.ParseAddrPort(from.String()) // all non-IP addresses share one owner
 	ip := addrPort.Addr().Unmap()
 	return Owner(netip.PrefixFrom(ip, min(ip.BitLen(), 64)).Masked().String())
@@ -33,8 +33,8 @@ func Admits(size, used, held, more int) bool {
 // Pool shares a fixed amount among owners. If Admits rejects a request, the pool evicts evictable claims, starting with
 // the oldest claim of the owner that holds the most. It is safe for concurrent use.
 type Pool struct {
-	Size int
-	Each int // zero means no limit per owner
+	Size        int
+	MaxPerOwner int // zero means no limit per owner
 	// Grace is how long a new claim is protected from eviction by its own owner. It shrinks in proportion for a smaller
 	// requester: against an owner that would hold a tenth as much, it is a tenth as long.
 	Grace time.Duration
@@ -68,13 +68,13 @@ type Claim struct {
 //
 // If onEvict is not nil, the claim is evictable and the pool calls onEvict when it evicts it. onEvict must neither
 // block nor use the pool.
-func (p *Pool) Hold(c *Claim, owner Owner, amount int, onEvict func()) bool {
+func (p *Pool) Acquire(c *Claim, owner Owner, amount int, onEvict func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	usage := c.usage
 	more := amount - c.amount
 	sameOwner := usage != nil && usage.owner == owner
-	if sameOwner && (more <= 0 || p.Each == 0 && Admits(p.Size, p.used, usage.held, more)) {
+	if sameOwner && (more <= 0 || p.MaxPerOwner == 0 && Admits(p.Size, p.used, usage.held, more)) {
 		p.resetClaim(c) // the common case, which avoids the map
 	} else {
 		p.remove(c)
@@ -158,7 +158,7 @@ func (p *Pool) evictFor(owner Owner, more int) bool {
 		if usage := p.owners[owner]; usage != nil {
 			held = usage.held
 		}
-		overOwnerLimit := p.Each > 0 && held+more > p.Each
+		overOwnerLimit := p.MaxPerOwner > 0 && held+more > p.MaxPerOwner
 		if !overOwnerLimit && Admits(p.Size, p.used, held, more) {
 			return true
 		}

@@ -17,7 +17,7 @@ func TestAddress(t *testing.T) {
 		"10.0.0.1:1": "10.0.0.1/32", "[::ffff:10.0.0.1]:2": "10.0.0.1/32", "[fe80::1%eth0]:1": "fe80::/64",
 		"[2001:db8:0:1:ffff::9]:1": "2001:db8:0:1::/64", "[2001:db8:0:2::]:1": "2001:db8:0:2::/64",
 	} {
-		if got := Address(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(from))); got != want {
+		if got := OwnerOfAddress(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(from))); got != want {
 			t.Errorf("%s: %s, want %s", from, got, want)
 		}
 	}
@@ -25,7 +25,7 @@ func TestAddress(t *testing.T) {
 
 // fill takes one after the other for an owner, and returns how many it got.
 func fill(p *Pool, owner Owner, onEvict func()) (n int) {
-	for p.Hold(new(Claim), owner, 1, onEvict) {
+	for p.Acquire(new(Claim), owner, 1, onEvict) {
 		n++
 	}
 	return n
@@ -46,25 +46,25 @@ func TestWhoHoldsMostGivesWayFirst(t *testing.T) {
 		var gone []int
 		claims := make([]Claim, 7)
 		for i, owner := range []Owner{"some", "most", "most", "some", "most", "most", "most"} {
-			p.Hold(&claims[i], owner, 100, func() { gone = append(gone, i) })
+			p.Acquire(&claims[i], owner, 100, func() { gone = append(gone, i) })
 		}
-		p.Hold(&claims[1], "most", 100, nil) // is at work
-		if time.Sleep(399 * time.Millisecond); p.Hold(new(Claim), "new", 200, nil) {
+		p.Acquire(&claims[1], "most", 100, nil) // is at work
+		if time.Sleep(399 * time.Millisecond); p.Acquire(new(Claim), "new", 200, nil) {
 			t.Error("admitted before two fifths of the grace")
 		}
-		if time.Sleep(time.Millisecond); !p.Hold(new(Claim), "new", 200, nil) || !slices.Equal(gone, []int{2}) {
+		if time.Sleep(time.Millisecond); !p.Acquire(new(Claim), "new", 200, nil) || !slices.Equal(gone, []int{2}) {
 			t.Errorf("gone are %v", gone)
 		}
-		if time.Sleep(time.Hour); p.Hold(new(Claim), "new", 201, nil) || len(gone) != 1 {
+		if time.Sleep(time.Hour); p.Acquire(new(Claim), "new", 201, nil) || len(gone) != 1 {
 			t.Errorf("for who would hold most, gone are %v", gone)
 		}
-		if !p.Hold(new(Claim), "last", 1, nil) || !slices.Equal(gone, []int{2, 4}) {
+		if !p.Acquire(new(Claim), "last", 1, nil) || !slices.Equal(gone, []int{2, 4}) {
 			t.Errorf("gone are %v", gone)
 		}
-		if p.Hold(&claims[2], "other", 1, nil) {
+		if p.Acquire(&claims[2], "other", 1, nil) {
 			t.Error("a claim that gave way does not hear of it")
 		}
-		if p.Release(&claims[2]); !p.Hold(&claims[2], "other", 1, nil) {
+		if p.Release(&claims[2]); !p.Acquire(&claims[2], "other", 1, nil) {
 			t.Error("it is not as new")
 		}
 	})
@@ -72,7 +72,7 @@ func TestWhoHoldsMostGivesWayFirst(t *testing.T) {
 
 func TestBeyondItsOwnBoundAnOwnerPushesOutOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, gone := &Pool{Size: 800, Each: 3, Grace: time.Second}, 0
+		p, gone := &Pool{Size: 800, MaxPerOwner: 3, Grace: time.Second}, 0
 		fill(p, "other", func() { t.Error("another gave way") })
 		for round := range 3 {
 			if got := fill(p, "a", func() { gone++ }); got != 3 || gone != 3*round {
@@ -85,10 +85,10 @@ func TestBeyondItsOwnBoundAnOwnerPushesOutOnlyItself(t *testing.T) {
 
 func TestWhatIsHeldMayShrinkInAFullPool(t *testing.T) {
 	p, c := &Pool{Size: 800}, new(Claim)
-	p.Hold(c, "a", 100, nil)
+	p.Acquire(c, "a", 100, nil)
 	fill(p, "a", nil)
 	fill(p, "b", nil)
-	if !p.Hold(c, "a", 100, nil) || !p.Hold(c, "a", 99, nil) || p.Hold(c, "a", 100, nil) || p.Used() != 650 {
+	if !p.Acquire(c, "a", 100, nil) || !p.Acquire(c, "a", 99, nil) || p.Acquire(c, "a", 100, nil) || p.Used() != 650 {
 		t.Errorf("used: %d", p.Used())
 	}
 }
@@ -101,7 +101,7 @@ func TestPoolAddsUp(t *testing.T) {
 			random, claims := rand.New(rand.NewPCG(seed, 0)), make([]Claim, 8)
 			for range 2000 {
 				c := &claims[random.IntN(len(claims))]
-				if !p.Hold(c, Owner(strconv.Itoa(random.IntN(5))), 1+random.IntN(300), []func(){nil, func() {}}[random.IntN(2)]) {
+				if !p.Acquire(c, Owner(strconv.Itoa(random.IntN(5))), 1+random.IntN(300), []func(){nil, func() {}}[random.IntN(2)]) {
 					p.Release(c)
 				}
 				if used := p.Used(); used > p.Size {
@@ -123,10 +123,10 @@ func BenchmarkHold(b *testing.B) {
 		b.Run(strconv.Itoa(owners), func(b *testing.B) {
 			p, c := &Pool{Size: 2 * owners}, new(Claim)
 			for i := range owners {
-				p.Hold(new(Claim), Owner(strconv.Itoa(i)), 1, func() {})
+				p.Acquire(new(Claim), Owner(strconv.Itoa(i)), 1, func() {})
 			}
 			for b.Loop() {
-				p.Hold(c, "a", 1, func() {})
+				p.Acquire(c, "a", 1, func() {})
 				p.Release(c)
 			}
 		})

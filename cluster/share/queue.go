@@ -17,12 +17,12 @@ const maxBatchTime = 10 * time.Millisecond
 // Queue bounds the number of tasks that run concurrently. Waiting owners are served round-robin, however many tasks
 // each has queued.
 type Queue struct {
-	Slots    int           // the number of tasks that may run concurrently
-	Places   int           // the capacity for waiting tasks, shared according to Admits
-	Patience time.Duration // a task fails after waiting this long, unless another owner has more waiting
+	Slots      int           // the number of tasks that may run concurrently
+	MaxWaiting int           // the capacity for waiting tasks, shared according to Admits
+	MaxWait    time.Duration // a task fails after waiting this long, unless another owner has more waiting
 	// MaxBatch is how many tasks of one owner may run back to back before their callers are woken. Waking a thread
 	// after each millisecond of RSA would add an eighth to its cost.
-	Group int
+	MaxBatch int
 
 	mu               sync.Mutex
 	running, waiting int
@@ -62,7 +62,7 @@ func (q *Queue) Do(ctx context.Context, owner Owner, work func()) error {
 			if q.withdraw(b, task, true) {
 				return context.Cause(ctx)
 			}
-		case <-time.After(q.Patience):
+		case <-time.After(q.MaxWait):
 			if q.withdraw(b, task, false) {
 				return ErrBusy
 			}
@@ -84,7 +84,7 @@ func (q *Queue) enqueue(owner Owner, work func()) (*backlog, *queuedTask, error)
 	if i := slices.IndexFunc(q.backlogs, func(b *backlog) bool { return b.owner == owner }); i >= 0 {
 		b = q.backlogs[i]
 	}
-	if !Admits(q.Places, q.waiting, len(b.tasks), 1) {
+	if !Admits(q.MaxWaiting, q.waiting, len(b.tasks), 1) {
 		return nil, nil, ErrBusy
 	}
 	b.tasks = append(b.tasks, task)
@@ -150,7 +150,7 @@ func (q *Queue) runBatch(b *backlog, task *queuedTask) {
 		q.mu.Lock()
 		task = nil
 		onlyOwner := len(q.backlogs) == 1
-		if done < q.Group && onlyOwner && len(b.tasks) > done*q.Slots && time.Since(started) < maxBatchTime {
+		if done < q.MaxBatch && onlyOwner && len(b.tasks) > done*q.Slots && time.Since(started) < maxBatchTime {
 			_, task = q.dequeue()
 		}
 		q.mu.Unlock()

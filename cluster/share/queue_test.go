@@ -46,7 +46,7 @@ const ms = time.Millisecond
 // give up while more of the flood waits.
 func TestOwnersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &Queue{Slots: 1, Places: 80, Patience: 7 * ms, Group: 8}
+		q := &Queue{Slots: 1, MaxWaiting: 80, MaxWait: 7 * ms, MaxBatch: 8}
 		running := submitTasks(t.Context(), q, "flood", 1, 2*ms)
 		other := submitTasks(t.Context(), q, "other", 3, 2*ms)
 		time.Sleep(ms / 2)
@@ -59,7 +59,7 @@ func TestOwnersTakeTurns(t *testing.T) {
 
 func TestGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &Queue{Slots: 1, Places: 80, Patience: time.Hour, Group: 4}
+		q := &Queue{Slots: 1, MaxWaiting: 80, MaxWait: time.Hour, MaxBatch: 4}
 		wantOutcomes(t, submitTasks(t.Context(), q, "a", 11, ms), map[outcome]int{{ms, nil}: 1, {5 * ms, nil}: 4, {8 * ms, nil}: 3, {10 * ms, nil}: 2, {11 * ms, nil}: 1})
 		synctest.Wait()
 		wantOutcomes(t, submitTasks(t.Context(), q, "a", 4, maxBatchTime), map[outcome]int{{10 * ms, nil}: 1, {20 * ms, nil}: 1, {30 * ms, nil}: 1, {40 * ms, nil}: 1})
@@ -70,14 +70,14 @@ func TestWorkThatIsBegunIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*ms)
 		defer cancel()
-		q := &Queue{Slots: 2, Places: 80, Patience: time.Hour}
+		q := &Queue{Slots: 2, MaxWaiting: 80, MaxWait: time.Hour}
 		wantOutcomes(t, submitTasks(ctx, q, "a", 7, 2*ms), map[outcome]int{{2 * ms, nil}: 2, {4 * ms, nil}: 2, {3 * ms, context.DeadlineExceeded}: 3})
 	})
 }
 
 func TestQueueAddsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &Queue{Slots: 3, Places: 16, Patience: 4 * ms, Group: 4}
+		q := &Queue{Slots: 3, MaxWaiting: 16, MaxWait: 4 * ms, MaxBatch: 4}
 		var running atomic.Int32
 		var all sync.WaitGroup
 		for caller := range 24 {

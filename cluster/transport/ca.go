@@ -9,7 +9,7 @@ import (
 // CA issues node certificates that are valid for a year. It is meant for development and tests.
 type CA struct {
 	region string
-	issuer *authority.Authority
+	issuer *authority.CA
 }
 
 // NewCA generates a self-signed CA for a region.

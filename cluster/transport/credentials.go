@@ -107,11 +107,11 @@ func (c *credentials) findTrustAnchor(roots []*x509.Certificate) (*x509.Certific
 }
 
 // TrustedCAs returns the CA certificates that the node trusts.
-func (t *Transport) Authorities() []*x509.Certificate { return *t.credentials.roots.Load() }
+func (t *Transport) TrustedCAs() []*x509.Certificate { return *t.credentials.roots.Load() }
 
 // TrustAnchor returns the trusted CA against which this node's own certificate verifies.
-func (t *Transport) Anchor() (*x509.Certificate, error) {
-	return t.credentials.findTrustAnchor(t.Authorities())
+func (t *Transport) TrustAnchor() (*x509.Certificate, error) {
+	return t.credentials.findTrustAnchor(t.TrustedCAs())
 }
 
 // ReloadCA rereads the CA file, which applies to new connections. It also validates the node's certificate files, to
@@ -130,7 +130,7 @@ func CheckCertificate(c Config) error {
 }
 
 // CertificateExpiry returns when the certificate that this node presents expires.
-func (t *Transport) CertificateEnd() time.Time {
+func (t *Transport) CertificateExpiry() time.Time {
 	cert, err := t.credentials.certificate()
 	if err != nil {
 		return time.Time{} // unreachable: the certificate that Open loaded is the fallback

@@ -106,7 +106,7 @@ func (c *Config) Probe(ctx context.Context, region, address string) (id string, 
 
 // VerifyJoinerAddress calls back a joining host and checks that the listener at address has the key with the given
 // fingerprint.
-func (t *Transport) ReachJoiner(ctx context.Context, address string, key []byte) error {
+func (t *Transport) VerifyJoinerAddress(ctx context.Context, address string, key []byte) error {
 	conn, err := t.cfg.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
 		if !bytes.Equal(key, authority.Fingerprint(chain[0])) {
 			return fmt.Errorf("%w: node %q answers there", ErrPeer, chain[0].Subject.CommonName)

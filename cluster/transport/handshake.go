@@ -42,7 +42,7 @@ func (t *Transport) serverCertificate(hello *tls.ClientHelloInfo) (*tls.Certific
 		return cert, err
 	}
 	withRoots := *cert
-	for _, root := range t.Authorities() {
+	for _, root := range t.TrustedCAs() {
 		withRoots.Certificate = append(slices.Clip(withRoots.Certificate), root.Raw)
 	}
 	return &withRoots, nil
@@ -106,7 +106,7 @@ func (t *Transport) Identify(chain []*x509.Certificate, usage x509.ExtKeyUsage) 
 	case region != t.cfg.Region:
 		err = fmt.Errorf("node %q belongs to region %q, this is %q", id, region, t.cfg.Region)
 	case known == nil:
-		_, err = verifyChain(chain, t.Authorities(), usage)
+		_, err = verifyChain(chain, t.TrustedCAs(), usage)
 	case !bytes.Equal(known, authority.Fingerprint(chain[0])):
 		err = fmt.Errorf("node %q shows another key than the region has for it", id)
 	case time.Now().After(chain[0].NotAfter):

@@ -14,8 +14,8 @@ import (
 // LoadPair is like [tls.LoadX509KeyPair], but explains how to fix two kinds of files that other servers accept: an
 // encrypted key, and a chain that does not begin with the leaf.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, certErr := textfile.ReadFile(certFile, bounded.Settings)
-	key, keyErr := textfile.ReadFile(keyFile, bounded.Settings)
+	chain, certErr := textfile.ReadFile(certFile, bounded.MaxConfigBytes)
+	key, keyErr := textfile.ReadFile(keyFile, bounded.MaxConfigBytes)
 	defer clear(key)
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err

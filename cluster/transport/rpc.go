@@ -92,7 +92,7 @@ type SendTracker struct{ sent atomic.Bool }
 type sendTrackerKey struct{}
 
 // TrackSend returns a context for one RPC and the tracker for that RPC.
-func WatchSend(ctx context.Context) (context.Context, *SendTracker) {
+func TrackSend(ctx context.Context) (context.Context, *SendTracker) {
 	s := new(SendTracker)
 	return context.WithValue(ctx, sendTrackerKey{}, s), s
 }

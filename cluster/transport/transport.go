@@ -176,7 +176,7 @@ func newTransport(cfg Config) (*Transport, error) {
 
 // NewConnector returns a function like [Transport.Connect] without opening a listener. It lets a command call peers
 // with the credentials of a stopped node.
-func Caller(cfg Config) (connect func(nodeID, address string) (*grpc.ClientConn, error), err error) {
+func NewConnector(cfg Config) (connect func(nodeID, address string) (*grpc.ClientConn, error), err error) {
 	t, err := newTransport(cfg)
 	return t.Connect, err
 }
@@ -234,7 +234,7 @@ func (t *Transport) acceptLoop() {
 			}
 		}
 		slot := new(share.Claim)
-		if !t.handshakes.Hold(slot, share.Address(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
+		if !t.handshakes.Acquire(slot, share.OwnerOfAddress(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
 			_ = conn.Close()
 			t.logWarning("too many connections wait to authenticate", "remote", conn.RemoteAddr())
 			continue

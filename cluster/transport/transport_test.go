@@ -101,7 +101,7 @@ func TestCallNamesItsSenderByCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, sent := WatchSend(t.Context())
+	ctx, sent := TrackSend(t.Context())
 	answer, err := clusterpb.NewInternodeClient(conn).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil || answer.Index != 7 {
 		t.Fatalf("answer %v, error %v", answer, err)
@@ -318,7 +318,7 @@ func TestCallThatNeverLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, sent := WatchSend(t.Context())
+	ctx, sent := TrackSend(t.Context())
 	_, err = clusterpb.NewInternodeClient(conn).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if status.Code(err) != codes.Unavailable {
 		t.Fatalf("error %v, want Unavailable", err)

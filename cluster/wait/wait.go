@@ -23,8 +23,8 @@ func Sleep(ctx context.Context, d time.Duration, early <-chan struct{}) error {
 // Backoff is an exponential backoff for retry loops. The first wait is Min, and each further wait doubles up to Max.
 // Every wait has a jitter of ±25%. Create it as a struct literal; it is not safe for concurrent use.
 type Backoff struct {
-	Least, Most time.Duration
-	intervals   backoff.ExponentialBackOff
+	Min, Max  time.Duration
+	intervals backoff.ExponentialBackOff
 }
 
 // Wait sleeps for the next interval. It returns false if ctx is cancelled.
@@ -33,8 +33,8 @@ func (b *Backoff) Wait(ctx context.Context) bool { return b.WaitOr(ctx, nil) }
 // WaitOr is like Wait, but also returns when early is signaled.
 func (b *Backoff) WaitOr(ctx context.Context, early <-chan struct{}) bool {
 	// The parameters are set on each call because a Backoff has no constructor.
-	b.intervals.InitialInterval = b.Least
-	b.intervals.MaxInterval = b.Most
+	b.intervals.InitialInterval = b.Min
+	b.intervals.MaxInterval = b.Max
 	b.intervals.Multiplier = 2
 	b.intervals.RandomizationFactor = 0.25
 	return Sleep(ctx, b.intervals.NextBackOff(), early) == nil
@@ -59,7 +59,7 @@ func Signal(c chan<- struct{}) {
 
 // Await runs f in a goroutine and returns its error, or the cause of ctx if ctx is cancelled first. In that case f
 // keeps running. It is for calls that may never return, such as I/O on a hung disk.
-func InTime(ctx context.Context, f func() error) error {
+func Await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
 	select {

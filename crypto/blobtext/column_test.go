@@ -14,7 +14,7 @@ func TestColumnsKeepTheirKind(t *testing.T) {
 		var forms []*Form
 		for i := range 2000 {
 			text := []byte(encoding.EncodeToString(random(20 + i%3))) // short, so that many show nothing
-			_, form, err := Parse(text, make([]byte, Room(len(text))))
+			_, form, err := Parse(text, make([]byte, MaxDecodedLen(len(text))))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -31,7 +31,7 @@ func ParseFile(content []byte) (blob []byte, form *Form, err error) {
 	if !isText(text) {
 		return content, &Form{encoding: binaryData}, nil
 	}
-	blob, form, err = Parse(text, make([]byte, Room(len(text))))
+	blob, form, err = Parse(text, make([]byte, MaxDecodedLen(len(text))))
 	if err != nil || bom == "" {
 		return blob, form, err
 	}

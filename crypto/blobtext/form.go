@@ -43,7 +43,7 @@ var base64Encodings = map[textEncoding]*base64.Encoding{
 var plainBase64 = base64Encodings[stdBase64]
 
 // MaxDecodedLen returns the buffer size that [Parse] needs for a text of n bytes.
-func Room(n int) int { return n/4*3 + 3 }
+func MaxDecodedLen(n int) int { return n/4*3 + 3 }
 
 // Parse decodes the ciphertext in text into buf, which must have [MaxDecodedLen] bytes, and returns the ciphertext and
 // its form. It returns [ErrForm] if text is in no supported form.

@@ -66,7 +66,7 @@ func TestForms(t *testing.T) {
 		for n := 100; n < 300; n++ { // several lines, where there are lines
 			blob, other := random(n), random(n+draw.IntN(7))
 			text := []byte(write(blob))
-			got, form, err := Parse(text, make([]byte, Room(len(text))))
+			got, form, err := Parse(text, make([]byte, MaxDecodedLen(len(text))))
 			if err != nil || !bytes.Equal(got, blob) {
 				t.Fatalf("%s: %q: %v", name, text, err)
 			}
@@ -86,7 +86,7 @@ func TestNoForm(t *testing.T) {
 		"", " ", "\n", "=", "====", `""`, `"`, "A", "AAAAA", "AAAA=", "AAA*", "AA==AAAA", "AA=A", "AB==", "A-A/", "AAAA\nAAAAAAAA", "AAAA\n\nAAAA", "AAAA AAAA",
 		`\x`, `\x1`, `\xzz`, "0x", "X'", "X''", "X'12", "vault:v1:AAAA", "hello, world", strings.Repeat("0g", 40) + "*",
 	} {
-		if blob, _, err := Parse([]byte(text), make([]byte, Room(len(text)))); !errors.Is(err, ErrForm) {
+		if blob, _, err := Parse([]byte(text), make([]byte, MaxDecodedLen(len(text)))); !errors.Is(err, ErrForm) {
 			t.Errorf("%q is %x, %v", text, blob, err)
 		}
 	}

@@ -210,7 +210,7 @@ func checkFile(path string, info fs.FileInfo) error {
 	if !info.Mode().IsRegular() {
 		return &FileError{Path: path, Problem: "not a regular file"}
 	}
-	if !crypto.ClosedToOthers(info) {
+	if !crypto.IsPrivateFile(info) {
 		return &FileError{
 			Path:    path,
 			Problem: fmt.Sprintf("others than its owner may use it (mode %04o)", info.Mode().Perm()),

@@ -11,7 +11,7 @@ import (
 
 // MaxConfigBytes is the limit for configuration files, certificates and their keys. A system's whole CA bundle is about
 // a tenth of that.
-const Settings = 4 << 20
+const MaxConfigBytes = 4 << 20
 
 // ErrTooLong means that the input exceeds the limit. Its text is a fragment of the error that wraps it.
 var ErrTooLong = errors.New("is longer")

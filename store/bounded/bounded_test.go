@@ -11,7 +11,7 @@ import (
 )
 
 func TestAtTheBoundAndPastIt(t *testing.T) {
-	for _, limit := range []int{0, 1, 511, 512, 513, Settings} {
+	for _, limit := range []int{0, 1, 511, 512, 513, MaxConfigBytes} {
 		text := strings.Repeat("x", limit)
 		if got, err := Read(strings.NewReader(text), "it", limit); err != nil || string(got) != text {
 			t.Errorf("%d of %d bytes, %v", len(got), limit, err)

@@ -36,7 +36,7 @@ var tempFileName = regexp.MustCompile(`^\..*[0-9]{15}$`)
 
 // RemoveTempFiles removes the temporary files that an interrupted WriteFile left in a directory. No write to that
 // directory may be in progress.
-func Sweep(dir string) error {
+func RemoveTempFiles(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if e.Type().IsRegular() && tempFileName.MatchString(e.Name()) {

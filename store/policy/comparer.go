@@ -26,7 +26,7 @@ type scope struct {
 }
 
 // Subject is a user whose permissions are compared. Its statements are grouped by how the change affects their policy.
-type Holder struct {
+type Subject struct {
 	user                      Request
 	unchanged, removed, added []scopedStatement
 }
@@ -42,8 +42,8 @@ type scopedStatement struct {
 type Sums struct{ Before, After uint64 }
 
 // AddSubject registers a user with the user's policies before and after the change. Policies are compared by pointer.
-func (c *Comparer) AddHolder(id, name string, before, after []*Policy) *Holder {
-	h := &Holder{user: Request{User: id, UserName: name}}
+func (c *Comparer) AddSubject(id, name string, before, after []*Policy) *Subject {
+	h := &Subject{user: Request{User: id, UserName: name}}
 	for _, p := range before {
 		if slices.Contains(after, p) {
 			h.unchanged = c.appendScoped(h.unchanged, p)
@@ -102,7 +102,7 @@ func (c *Comparer) appendInScope(b StatementSet, key *Policy) StatementSet {
 
 // Sums returns the hashes of a user's statements on the selected resource. changed is false if the change does not
 // affect those statements.
-func (c *Comparer) Sums(h *Holder) (sums Sums, changed bool) {
+func (c *Comparer) Sums(h *Subject) (sums Sums, changed bool) {
 	sums.Before = c.sumUserStatements(h.removed) + h.sumKeyStatements(c.keyBefore)
 	sums.After = c.sumUserStatements(h.added) + h.sumKeyStatements(c.keyAfter)
 	if sums.Before == sums.After {
@@ -123,7 +123,7 @@ func (c *Comparer) sumUserStatements(statements []scopedStatement) (sum uint64) 
 }
 
 // sumKeyStatements adds up the hashes of the key policy statements that apply to the user.
-func (h *Holder) sumKeyStatements(statements StatementSet) (sum uint64) {
+func (h *Subject) sumKeyStatements(statements StatementSet) (sum uint64) {
 	for _, s := range statements {
 		if s.appliesTo(&h.user) {
 			sum += s.sum
@@ -143,7 +143,7 @@ func (c *Comparer) scopeMatches(index int) bool {
 }
 
 // Statements returns the statements that apply to a user on the selected resource, before and after the change.
-func (c *Comparer) Statements(h *Holder) (before, after StatementSet) {
+func (c *Comparer) Statements(h *Subject) (before, after StatementSet) {
 	collect := func(userPolicies []scopedStatement, ofKey StatementSet) (b StatementSet) {
 		for _, s := range slices.Concat(h.unchanged, userPolicies) {
 			if c.scopeMatches(s.scope) {

@@ -194,7 +194,7 @@ func TestPrincipals(t *testing.T) {
 
 func TestOffers(t *testing.T) {
 	p := own(`'Effect':'Allow','Action':'kms:De*','Resource':'`+keyARN+`'`, denyAll)[0]
-	if !p.Offers("kms:Decrypt") || p.Offers("kms:Encrypt") {
+	if !p.AllowsAction("kms:Decrypt") || p.AllowsAction("kms:Encrypt") {
 		t.Error("it offers other actions than it allows")
 	}
 }

@@ -156,7 +156,7 @@ func (p *Policy) Extended() bool {
 }
 
 // AllowsAction reports whether any Allow statement matches the action, regardless of resources and conditions.
-func (p *Policy) Offers(action string) bool {
+func (p *Policy) AllowsAction(action string) bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return !s.Deny && s.actions.match(action) })
 }
 

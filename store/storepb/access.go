@@ -26,7 +26,7 @@ func (u *User) Attachment(policy string, system bool) *Attachment {
 }
 
 // Expired reports whether the access key has expired at now.
-func (k *AccessKey) Ended(now time.Time) bool {
+func (k *AccessKey) Expired(now time.Time) bool {
 	return k.GetExpiresMs() != 0 && now.UnixMilli() >= k.ExpiresMs
 }
 

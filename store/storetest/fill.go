@@ -84,7 +84,7 @@ func (f *filler) writeChunk(tx *bbolt.Tx, from, to int) error {
 		createdMs := f.firstCreatedMs + int64(i)
 		var material [32]byte
 		rand.Read(material[:])
-		wrapped, err := f.wrap(crypto.MaterialOf(f.region, id, version, crypto.AlgorithmXAES256GCM), material[:])
+		wrapped, err := f.wrap(crypto.MaterialBinding(f.region, id, version, crypto.AlgorithmXAES256GCM), material[:])
 		if err != nil {
 			return err
 		}

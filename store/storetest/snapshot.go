@@ -17,7 +17,7 @@ import (
 
 // NewerFormatSnapshot returns a copy of a snapshot with its file format incremented, as a newer build would write it.
 // It creates a scratch file in dir.
-func Later(snapshot []byte, dir string) ([]byte, error) {
+func NewerFormatSnapshot(snapshot []byte, dir string) ([]byte, error) {
 	const headerBytes = 16 // the 8-byte magic and the database length
 	end := headerBytes + int(binary.BigEndian.Uint64(snapshot[8:]))
 	trailer := new(storepb.SnapshotTrailer)

@@ -21,7 +21,7 @@ func SplitList(list string) []string { return strings.Fields(strings.ReplaceAll(
 
 // AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
 func AuditActions(list string) (found []string, _ error) {
-	names := audit.OwnActions()
+	names := audit.InternalActions()
 	for _, a := range protocol.Actions() {
 		names = append(names, a.Name)
 	}
@@ -61,9 +61,9 @@ func AuditOutcome(text string) (string, error) {
 	case "success", "succeeded", "allowed":
 		return audit.OutcomeOK, nil
 	case "denied", "rejected", "failed", "failure", "error":
-		return audit.OutcomeRefused, nil
+		return audit.OutcomeRejected, nil
 	}
-	outcomes := slices.Concat(audit.OwnOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
+	outcomes := slices.Concat(audit.InternalOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
 	if i := slices.IndexFunc(outcomes, func(o string) bool { return strings.EqualFold(o, text) }); i >= 0 {
 		return outcomes[i], nil
 	}

@@ -19,7 +19,7 @@ const maxListBytes = 2048
 // access without the state of that time. Conditions on tags grant access too. The values of tags are the users' data,
 // and are left out.
 func (c *Call) recordGrant(command *storepb.Command) {
-	var m auditlog.Members
+	var m auditlog.Fields
 	switch b := command.Body.(type) {
 	case *storepb.Command_CreateKey:
 		m = appendTagKeys(appendKeyPolicy(m, b.CreateKey.Policy), b.CreateKey.Tags)
@@ -37,15 +37,15 @@ func (c *Call) recordGrant(command *storepb.Command) {
 		}
 	}
 	if len(m) > 0 {
-		c.Record.Grant(m)
+		c.Record.SetGrantParams(m)
 	}
 }
 
-func appendList(m auditlog.Members, name string, items []string) auditlog.Members {
-	return m.Text(name, audit.Shorten(strings.Join(items, ","), maxListBytes))
+func appendList(m auditlog.Fields, name string, items []string) auditlog.Fields {
+	return m.Text(name, audit.Truncate(strings.Join(items, ","), maxListBytes))
 }
 
-func appendPolicyDigest(m auditlog.Members, document string) auditlog.Members {
+func appendPolicyDigest(m auditlog.Fields, document string) auditlog.Fields {
 	if document == "" {
 		return m
 	}
@@ -53,7 +53,7 @@ func appendPolicyDigest(m auditlog.Members, document string) auditlog.Members {
 	return m.Text("PolicySHA256", hex.EncodeToString(sum[:]))
 }
 
-func appendKeyPolicy(m auditlog.Members, document string) auditlog.Members {
+func appendKeyPolicy(m auditlog.Fields, document string) auditlog.Fields {
 	p, err := policy.ParseKey(document)
 	if err != nil { // the key has no policy
 		return m
@@ -67,7 +67,7 @@ func appendKeyPolicy(m auditlog.Members, document string) auditlog.Members {
 }
 
 // appendNamedPolicy records the document of the request, or else the one that is in force afterwards.
-func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy) auditlog.Members {
+func (c *Call) appendNamedPolicy(m auditlog.Fields, set *storepb.SetNamedPolicy) auditlog.Fields {
 	if c.Action.TakesRows {
 		m = m.Text(ParamPolicyName, set.Name)
 	}
@@ -80,7 +80,7 @@ func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy
 
 func isDocumentParam(p ParamSpec) bool { return p.Name == ParamPolicyDocument }
 
-func appendTagKeys(m auditlog.Members, tags []*storepb.Tag) auditlog.Members {
+func appendTagKeys(m auditlog.Fields, tags []*storepb.Tag) auditlog.Fields {
 	var keys []string
 	for _, tag := range tags {
 		keys = append(keys, tag.Key)
@@ -88,7 +88,7 @@ func appendTagKeys(m auditlog.Members, tags []*storepb.Tag) auditlog.Members {
 	return appendList(m, "TagKeys", keys)
 }
 
-func appendImportedUser(m auditlog.Members, u *storepb.User) auditlog.Members {
+func appendImportedUser(m auditlog.Fields, u *storepb.User) auditlog.Fields {
 	var policies, accessKeys []string
 	for _, a := range u.GetPolicies() {
 		policies = append(policies, a.Name)

@@ -44,7 +44,7 @@ func (c *Call) recordParams() {
 			c.recordAlias(value)
 		// anything else may be the access key's secret
 		case name != ParamAccessKeyID || access.IsUserKeyID(value):
-			c.Record.Param(name, Excerpt(value))
+			c.Record.AddParam(name, Excerpt(value))
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	}
 	if a != nil {
 		r.Action = a.Name
-		r.Lasting = a.AuditAsChange || a.Kind == protocol.KindWrite
+		r.IsChange = a.AuditAsChange || a.Kind == protocol.KindWrite
 	}
 }
 
@@ -86,7 +86,7 @@ func (c *Call) IsMinor(failure *wire.Error) bool {
 	case failure != nil || len(c.Action.Permissions) == 0:
 		return true
 	}
-	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.Use) bool { return u.Rows > 0 })
+	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.KeyUse) bool { return u.Rows > 0 })
 }
 
 // recordContexts records the encryption contexts in the form that policies evaluate. A batch has none, because each row

@@ -37,11 +37,11 @@ func (c *Call) RefreshCaller(v *store.View) error {
 	if c.Identity.Root {
 		return nil
 	}
-	id, err := c.Config().Users.As(v, c.Identity)
+	id, err := c.Config().Users.Refresh(v, c.Identity)
 	if err != nil {
 		return err
 	}
-	if rejection := auth.Usable(id, c.Identity.AccessKeyID, c.Arrived); rejection != nil {
+	if rejection := auth.CheckUsable(id, c.Identity.AccessKeyID, c.Arrived); rejection != nil {
 		return rejection
 	}
 	c.Identity = id
@@ -122,7 +122,7 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	if c.Identity.Root {
 		return nil
 	}
-	terms, err := v.Terms(id)
+	terms, err := v.KeyAttributes(id)
 	if err = cmp.Or(err, c.RefreshCaller(v)); err != nil {
 		return err
 	}

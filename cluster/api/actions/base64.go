@@ -46,7 +46,7 @@ func base64Problem(value string, low, high int64) string {
 // DecodeBase64 decodes padded standard Base64 and appends the result to dst. It may write to the spare capacity of dst
 // even if it fails. Line breaks, which encoding/base64 skips, are detected by the result being shorter than expected.
 func DecodeBase64(dst []byte, text string) ([]byte, bool) {
-	out, err := strictBase64.AppendDecode(dst, wire.BytesOf(text))
+	out, err := strictBase64.AppendDecode(dst, wire.UnsafeBytes(text))
 	if err != nil || len(out)-len(dst) != DecodedLen(text) {
 		return dst, false
 	}

@@ -23,10 +23,10 @@ type Call struct {
 	Body        []byte              // the rows of a batch action (see package batch), otherwise nil
 	Index       uint64              // log index for X-Meridian-Index; zero means the node's applied index
 	ReadOptions cluster.ReadOptions // the consistency that the request's headers ask for
-	Response    *wire.Answer
-	Stream      io.ReadCloser  // if set, replaces Response; the sender closes it
-	Denial      *access.Denial // the permission that was denied, if any
-	Record      *audit.Record  // the audit record, which Wipe does not clear
+	Response    *wire.Response
+	Stream      io.ReadCloser        // if set, replaces Response; the sender closes it
+	Denial      *access.Denial       // the permission that was denied, if any
+	Record      *audit.PendingRecord // the audit record, which Wipe does not clear
 
 	Crypto *CryptoCall // the state of an action that uses key material
 
@@ -37,8 +37,8 @@ type Call struct {
 }
 
 // NewCall returns a Call that can serve one request after another, with a call of Wipe in between.
-func (s *Service) NewCall(response *wire.Answer) *Call {
-	c := &Call{Response: response, Record: new(audit.Record), service: s}
+func (s *Service) NewCall(response *wire.Response) *Call {
+	c := &Call{Response: response, Record: new(audit.PendingRecord), service: s}
 	c.Crypto = newCryptoCall(c)
 	return c
 }
@@ -65,7 +65,7 @@ func (c *Call) Scratch(n int) []byte {
 	at := len(c.scratch)
 	if cap(c.scratch)-at < n {
 		c.retired = append(c.retired, c.scratch)
-		c.scratch = make([]byte, 0, max(n, min(2*(at+n), wire.KeptBuffer)))
+		c.scratch = make([]byte, 0, max(n, min(2*(at+n), wire.MaxPooledBuffer)))
 		at = 0
 	}
 	c.scratch = c.scratch[:at+n]

@@ -20,7 +20,7 @@ import (
 // testCall returns a call of a KMS action by the given caller. The action has no parameters and no handler.
 func (s *Service) testCall(action, caller string) *Call {
 	declared, _ := protocol.LookupAction(protocol.KMSVersion, action)
-	c := s.NewCall(new(wire.Answer))
+	c := s.NewCall(new(wire.Response))
 	c.Action = &Action{Name: action, Kind: declared.Kind}
 	c.Identity = &access.Identity{AccessKeyID: caller, Principal: caller, Owner: share.Owner(caller)}
 	return c
@@ -28,7 +28,7 @@ func (s *Service) testCall(action, caller string) *Call {
 
 func TestScratchIsWiped(t *testing.T) {
 	c := new(Service).testCall("Encrypt", "root")
-	outgrown, last := append(c.Scratch(6), "secret"...), append(c.Scratch(wire.KeptBuffer), "secret"...)
+	outgrown, last := append(c.Scratch(6), "secret"...), append(c.Scratch(wire.MaxPooledBuffer), "secret"...)
 	if c.Wipe(); strings.Trim(string(outgrown)+string(last), "\x00") != "" {
 		t.Errorf("left: %q, %q", outgrown, last)
 	}
@@ -40,7 +40,7 @@ func TestPanicInTurn(t *testing.T) {
 		var log bytes.Buffer
 		counted := 0
 		s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Panicked: func() { counted++ }}}
-		one, c := &workQueue{Queue: share.Queue{Slots: 1, Places: 1, Patience: time.Hour}}, s.testCall("AsymmetricSign", "root")
+		one, c := &workQueue{Queue: share.Queue{Slots: 1, MaxWaiting: 1, MaxWait: time.Hour}}, s.testCall("AsymmetricSign", "root")
 		go one.Do(t.Context(), "other", func() { time.Sleep(time.Second) })
 		synctest.Wait()
 		err := c.runQueued(t.Context(), one, c.Owner(), func() error { panic("canary") })

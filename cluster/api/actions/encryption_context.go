@@ -38,7 +38,7 @@ func (g RequestContext) ForEncryption(v *store.View) crypto.Context {
 // plaintexts, and contexts sent as numbered pairs.
 func SupportsNewForms(v *store.View) bool {
 	region, _ := v.Region()
-	return region.FeatureLevel >= store.SealingLevel
+	return region.FeatureLevel >= store.CiphertextLevel
 }
 
 // ParseEncryptionContext parses the encryption context in the parameters that start with prefix. It accepts these
@@ -55,7 +55,7 @@ func (c *Call) ParseEncryptionContext(prefix string) (parsed RequestContext, err
 	flattened := c.Params.Prefix(prefix)
 	switch {
 	case len(flattened) == 0:
-		parsed.Context, err = crypto.ParseContext(wire.BytesOf(text))
+		parsed.Context, err = crypto.ParseContext(wire.UnsafeBytes(text))
 	case text != "":
 		return parsed, wire.Invalid(name, "it is given as one text and as "+prefix+"KEY parameters; send one form")
 	default:

@@ -79,7 +79,7 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	switch {
 	case errors.Is(err, cluster.ErrOutcomeUnknown),
 		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
-		c.Record.Unknown = true
+		c.Record.OutcomeUnknown = true
 		return ErrOutcomeUnknown(c.RequestID)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)

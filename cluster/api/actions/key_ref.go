@@ -119,7 +119,7 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 		if err != nil {
 			return nil, err
 		}
-		c.Record.Named(id)
+		c.Record.AddKey(id)
 		if err := c.AuthorizeKey(v, permission.Action, id, name.Alias); err != nil {
 			return nil, err
 		}
@@ -132,7 +132,7 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 
 // FindKeyByID checks the permission on a key, whether or not it exists, and then reads the key.
 func (c *Call) FindKeyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
-	c.Record.Named(id)
+	c.Record.AddKey(id)
 	if err := c.AuthorizeKey(v, action, id, ""); err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func (c *Call) AuthorizeKeyWrite(
 // AuthorizeKeyRefWrite is like AuthorizeKeyWrite for a reference that is already parsed.
 func (c *Call) AuthorizeKeyRefWrite(ctx context.Context, name KeyRef, param, action string) error {
 	if name.Kind == RefID {
-		c.Record.Named(name.ID)
+		c.Record.AddKey(name.ID)
 	}
 	return c.WithAuthView(ctx, func(v *store.View) error {
 		if name.Kind != RefID {
@@ -245,7 +245,7 @@ func (c *Call) KeyARN(id crypto.KeyID) string {
 	b = append(b, account...)
 	b = append(b, ':')
 	b = append(b, KeyPrefix...)
-	return wire.StringOf(id.AppendTo(b))
+	return wire.UnsafeString(id.AppendTo(b))
 }
 
 // KeyIDChars is the length of a UUID as text.
@@ -265,7 +265,7 @@ func (c *Call) FindVersion(v *store.View, id crypto.KeyID, param string) (*store
 	text := c.Params.Value(param)
 	version, ok := crypto.ParseVersionID(text)
 	if !ok {
-		return nil, errVersionNotFound(id, wire.Shorten(text))
+		return nil, errVersionNotFound(id, wire.Truncate(text))
 	}
 	found, err := v.Version(id, version)
 	if errors.Is(err, store.ErrVersionNotFound) {

@@ -34,19 +34,19 @@ type workQueue struct {
 // faster.
 func newAsymmetricQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: MaxQueuedAsymmetric, Patience: MaxWait, Group: 8},
+		share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), MaxWaiting: MaxQueuedAsymmetric, MaxWait: MaxWait, MaxBatch: 8},
 		"asymmetric operations",
 	}
 }
 
 func newWriteQueue() *workQueue {
-	return &workQueue{share.Queue{Slots: MaxConcurrentWrites, Places: MaxQueuedWrites, Patience: MaxWait}, "writes"}
+	return &workQueue{share.Queue{Slots: MaxConcurrentWrites, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "writes"}
 }
 
 // newSearchQueue returns a separate queue for audit searches, which wait for other nodes and must not delay other work.
 func newSearchQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: MaxConcurrentSearches, Places: MaxQueuedSearches, Patience: MaxWait},
+		share.Queue{Slots: MaxConcurrentSearches, MaxWaiting: MaxQueuedSearches, MaxWait: MaxWait},
 		"searches of the audit trail",
 	}
 }
@@ -92,6 +92,6 @@ const MaxConcurrentBackups = 2
 
 func newChangeQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: 1, Places: MaxQueuedWrites, Patience: MaxWait}, "changes to users and policies",
+		share.Queue{Slots: 1, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "changes to users and policies",
 	}
 }

@@ -27,7 +27,7 @@ func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
 	table := actions.NewTable(crypt.Actions(), key.Actions())
 	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys"} {
 		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
-			c := s.NewCall(new(wire.Answer))
+			c := s.NewCall(new(wire.Response))
 			c.Identity = &access.Identity{AccessKeyID: "root", Principal: "root", Owner: "root"}
 			c.Action, _ = table.Lookup(protocol.MeridianVersion, name)
 			c.ReadOptions.MinIndex = index

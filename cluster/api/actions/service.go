@@ -141,9 +141,9 @@ func (c *Call) handle(ctx context.Context) error {
 func (c *Call) takeRows(x *wire.Request) *wire.Error {
 	switch {
 	case x.Rows && !c.Action.TakesRows:
-		return wire.Unreadable("the body of " + c.Action.Name + " must be of type " + wire.FormType)
+		return wire.Malformed("the body of " + c.Action.Name + " must be of type " + wire.FormType)
 	case !x.Rows && c.Action.TakesRows:
-		return wire.Unreadable(c.Action.Name + " needs a body of type " + batch.ContentType + ", signed with V3")
+		return wire.Malformed(c.Action.Name + " needs a body of type " + batch.ContentType + ", signed with V3")
 	case x.Rows:
 		c.Body = x.Body
 	}

@@ -72,10 +72,10 @@ func (t *Table) Lookup(version, name string) (*Action, *wire.Error) {
 	byName, ok := t.byVersion[version]
 	if !ok {
 		known := protocol.KMSVersion + " (KMS), " + protocol.RAMVersion + " (RAM), " + protocol.STSVersion + " (STS)"
-		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Shorten(version), known)
+		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Truncate(version), known)
 	}
 	if action, ok := byName[name]; ok {
 		return action, nil
 	}
-	return nil, wire.NewError(protocol.CodeInvalidActionNotFound, wire.Shorten(name), version)
+	return nil, wire.NewError(protocol.CodeInvalidActionNotFound, wire.Truncate(name), version)
 }

@@ -19,14 +19,14 @@ var TransportVersionParam = ParamSpec{
 }
 
 // ErrMalformedRows rejects a body that does not have the format that the action expects.
-func ErrMalformedRows() *wire.Error { return wire.Unreadable("the body is cut short or malformed") }
+func ErrMalformedRows() *wire.Error { return wire.Malformed("the body is cut short or malformed") }
 
 // TransportVersion returns the value of the parameter TransportKeyVersion.
 func (c *Call) TransportVersion() uint32 { return uint32(c.IntParam(ParamTransportVersion)) }
 
 // DecryptMessage reads the next message from r and decrypts it with this region's transport key. The message must be
 // bound to the region in From, to this region, and to purpose.
-func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.JourneyPurpose) (crypto.Secret, error) {
+func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.TransferPurpose) (crypto.Secret, error) {
 	message := r.Message()
 	if r.Err() != nil {
 		return nil, ErrMalformedRows()
@@ -40,12 +40,12 @@ func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.Jou
 	if err != nil {
 		return nil, err
 	}
-	transfer := crypto.Journey{
+	transfer := crypto.TransferContext{
 		From: c.Params.Value(ParamFrom), To: c.Config().RegionID, Version: c.TransportVersion(), Purpose: purpose,
 	}
 	plaintext, err := k.Open(transfer, message)
 	if err != nil {
-		return nil, wire.Unreadable(
+		return nil, wire.Malformed(
 			"the message does not open under the transport key: it is damaged, of another region, " +
 				"or for another one or another version",
 		)

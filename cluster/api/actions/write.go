@@ -61,7 +61,7 @@ func (c *Call) ProposeWithoutNonce(
 			return err
 		}
 		c.recordGrant(command)
-		if c.Config().Audit.Begin(c.Record, command) != nil { // the recorder has logged the cause
+		if c.Config().Audit.BeginCommand(c.Record, command) != nil { // the recorder has logged the cause
 			return ErrAuditUnavailable()
 		}
 		result, err = c.Config().Backend.Propose(ctx, command)
@@ -70,7 +70,7 @@ func (c *Call) ProposeWithoutNonce(
 	if err != nil {
 		return nil, err
 	}
-	c.Record.NamedBytes(result.AliasKeyId)
+	c.Record.AddKeyBytes(result.AliasKeyId)
 	if err := c.resultError(ctx, result, subject); err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ const lowDiskWriteRate = 2
 // cannot use the space up. It runs before the audit record is written, which takes space too.
 func (c *Call) checkSpace(command *storepb.Command) error {
 	low, err := c.Config().Backend.CheckSpace(command)
-	if err != nil || !low || c.Identity.Root || c.Record.Begun() {
+	if err != nil || !low || c.Identity.Root || c.Record.HasCommand() {
 		return err
 	}
 	if throttled := c.checkLimit("write (while the disk is nearly full)", lowDiskWriteRate); throttled != nil {

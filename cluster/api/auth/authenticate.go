@@ -14,20 +14,20 @@ const NonceWindow = 15 * time.Minute
 
 // Verifier authenticates requests.
 type Verifier struct {
-	root  *access.Identities
+	root  *access.RootIdentities
 	users *access.Users
 	hosts hostSet
 }
 
 // NewVerifier returns a Verifier for a node. hosts lists the node's names and addresses, without ports.
-func NewVerifier(root *access.Identities, users *access.Users, hosts []string) (*Verifier, error) {
+func NewVerifier(root *access.RootIdentities, users *access.Users, hosts []string) (*Verifier, error) {
 	set, err := newHostSet(hosts)
 	return &Verifier{root, users, set}, err
 }
 
 // Caller describes who signed a request, and when and from where the request came.
 type Caller struct {
-	Identity *access.Identity // a user's identity may be stale; confirm it with access.Users.As
+	Identity *access.Identity // a user's identity may be stale; confirm it with access.Users.Refresh
 	Nonce    string
 	Time     time.Time // the request's timestamp
 	Arrived  time.Time // the node's clock when the request arrived
@@ -72,7 +72,7 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 	if id, ok := v.root.Lookup(x.Claim.AccessKeyID); ok {
 		return id, v.checkSignature(x, id, now)
 	}
-	cached, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
+	cached, err := v.users.FindStale(x.HTTP.Context(), x.Claim.AccessKeyID)
 	if err != nil {
 		return nil, err
 	}
@@ -91,15 +91,15 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 }
 
 // CheckUsable returns an error if an access key is unknown (id is nil), inactive or expired.
-func Usable(id *access.Identity, accessKeyID string, now time.Time) error {
+func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 	switch {
 	case id == nil:
-		return wire.NewError(protocol.CodeInvalidAccessKeyIdNotFound, wire.Shorten(accessKeyID))
+		return wire.NewError(protocol.CodeInvalidAccessKeyIdNotFound, wire.Truncate(accessKeyID))
 	case !id.Active:
 		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID)
-	case !id.Ends.IsZero() && !now.Before(id.Ends):
+	case !id.Expires.IsZero() && !now.Before(id.Expires):
 		return wire.NewError(protocol.CodeForbiddenAccessKey,
-			id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
+			id.AccessKeyID+", which ended at "+id.Expires.UTC().Format(wire.TimeLayout)+",")
 	}
 	return nil
 }

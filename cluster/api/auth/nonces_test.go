@@ -342,7 +342,7 @@ func BenchmarkNonce(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		nonce = strconv.AppendInt(nonce[:0], int64(i), 10)
 		now := nonceStart.Add(time.Duration(i) * 50 * time.Microsecond)
-		if got := g.record("key", "key", wire.StringOf(nonce), now, now, false); got != nonceFresh {
+		if got := g.record("key", "key", wire.UnsafeString(nonce), now, now, false); got != nonceFresh {
 			b.Fatal(got)
 		}
 	}

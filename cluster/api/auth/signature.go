@@ -27,8 +27,8 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 	defer signers.Put(e)
 	defer e.wipe()
 	signed := e.verify(x, cmp.Or(id, v.root.Dummy()))
-	if !signed && id != nil && id.Before != nil {
-		id = id.Before
+	if !signed && id != nil && id.Previous != nil {
+		id = id.Previous
 		signed = e.verify(x, id)
 	}
 	switch {
@@ -41,7 +41,7 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 		return wire.NewError(protocol.CodeInvalidSignatureMethod,
 			"of V1 with access key "+id.AccessKeyID, "those of V3")
 	}
-	return Usable(id, x.Claim.AccessKeyID, now)
+	return CheckUsable(id, x.Claim.AccessKeyID, now)
 }
 
 // verify reports whether the request's signature equals its MAC under the secret of id.
@@ -86,7 +86,7 @@ func (e *signer) errSignature(x *wire.Request) *wire.Error {
 	e.writeStringToSign(x, nil)
 	defer clear(e.text)
 	// The string must be the end of the message, because clients split the message there.
-	return wire.NewError(protocol.CodeSignatureDoesNotMatch, wire.StringOf(e.text))
+	return wire.NewError(protocol.CodeSignatureDoesNotMatch, wire.UnsafeString(e.text))
 }
 
 // errBodyMismatch returns the error for a V3 body that does not match its signed hash. If the header is malformed or is

@@ -35,6 +35,6 @@ func equalBase64(mac []byte, text string) bool {
 	if len(text) != base64.StdEncoding.EncodedLen(len(mac)) {
 		return false
 	}
-	n, err := strictBase64.Decode(given[:], wire.BytesOf(text))
+	n, err := strictBase64.Decode(given[:], wire.UnsafeBytes(text))
 	return err == nil && subtle.ConstantTimeCompare(mac, given[:n]) == 1
 }

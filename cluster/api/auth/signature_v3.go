@@ -76,6 +76,6 @@ func equalHex(mac []byte, text string) bool {
 	if len(text) != 2*len(mac) {
 		return false
 	}
-	n, err := hex.Decode(given[:], wire.BytesOf(text))
+	n, err := hex.Decode(given[:], wire.UnsafeBytes(text))
 	return err == nil && subtle.ConstantTimeCompare(mac, given[:n]) == 1
 }

@@ -111,10 +111,10 @@ func AppendMessage(dst, message []byte) []byte {
 }
 
 // AppendSuccess starts the outcome of a successful row. The caller appends the tag next.
-func AppendDone(dst []byte) []byte { return append(dst, outcomeOK) }
+func AppendSuccess(dst []byte) []byte { return append(dst, outcomeOK) }
 
 // AppendRowError appends the outcome of a rejected row.
-func AppendRefusal(dst []byte, code, message string) []byte {
+func AppendRowError(dst []byte, code, message string) []byte {
 	dst = append(dst, outcomeRejected)
 	dst = AppendBytes(dst, code)
 	return AppendBytes(dst, message)

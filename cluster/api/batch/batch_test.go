@@ -14,8 +14,8 @@ func TestForms(t *testing.T) {
 	b = AppendMessage(b, []byte("message"))
 	b = append(b, id[:]...)
 	b = AppendBytes(b, "context")
-	b = append(AppendDone(b), tag...)
-	b = AppendRefusal(b, "Code", "why")
+	b = append(AppendSuccess(b), tag...)
+	b = AppendRowError(b, "Code", "why")
 
 	r := NewReader(b)
 	if got := r.Message(); string(got) != "message" {
@@ -40,7 +40,7 @@ func TestForms(t *testing.T) {
 
 // A body that is cut anywhere is malformed, and stays so.
 func TestCutBodies(t *testing.T) {
-	whole := append(AppendDone(AppendMessage(nil, []byte("message"))), bytes.Repeat([]byte{7}, crypto.DataKeyTagBytes)...)
+	whole := append(AppendSuccess(AppendMessage(nil, []byte("message"))), bytes.Repeat([]byte{7}, crypto.DataKeyTagBytes)...)
 	for n := range whole {
 		r := NewReader(whole[:n])
 		r.Message()
@@ -57,7 +57,7 @@ func TestCutBodies(t *testing.T) {
 
 func FuzzReader(f *testing.F) {
 	f.Add(AppendMessage(nil, []byte("message")))
-	f.Add(AppendRefusal(nil, "Code", "why"))
+	f.Add(AppendRowError(nil, "Code", "why"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := NewReader(b)
 		read := len(r.Message())

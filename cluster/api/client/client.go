@@ -236,7 +236,7 @@ func (c *Client) Call(ctx context.Context, action string, params map[string]stri
 }
 
 // CallMeridian is like Call for an action of [MeridianVersion].
-func (c *Client) CallOwn(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
+func (c *Client) CallMeridian(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params}, out)
 }
 
@@ -305,11 +305,11 @@ func shouldFailOver(ctx context.Context, action string, err error) bool {
 // wasNotSent reports whether an attempt failed while connecting or in the TLS handshake, so that no server can have
 // acted on the request.
 func wasNotSent(err error) bool {
-	return errors.Is(err, errNotConnected) || WrongProtocol(err)
+	return errors.Is(err, errNotConnected) || IsTLSMismatch(err)
 }
 
 // IsTLSMismatch reports whether err shows that one side of a connection speaks TLS and the other does not.
-func WrongProtocol(err error) bool {
+func IsTLSMismatch(err error) bool {
 	return errors.As(err, new(tls.RecordHeaderError)) || // net/http has no error values for the other two cases
 		strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") ||
 		strings.Contains(err.Error(), `malformed HTTP response "\x15\x03`) // a TLS alert

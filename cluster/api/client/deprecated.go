@@ -18,3 +18,22 @@ func (c *Client) Do(
 	resp, err := c.Call(ctx, action, params, out)
 	return resp.RequestID, err
 }
+
+// CallOwn is the former name of [Client.CallMeridian].
+//
+// Deprecated: Use [Client.CallMeridian].
+func (c *Client) CallOwn(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
+	return c.CallMeridian(ctx, action, params, out)
+}
+
+// WrongProtocol is the former name of [IsTLSMismatch].
+//
+// Deprecated: Use [IsTLSMismatch].
+func WrongProtocol(err error) bool {
+	return IsTLSMismatch(err)
+}
+
+// ErrBrokenOff is the former name of [ErrDownloadInterrupted].
+//
+// Deprecated: Use [ErrDownloadInterrupted].
+var ErrBrokenOff = ErrDownloadInterrupted

@@ -30,7 +30,7 @@ func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, call *api
 }
 
 // ErrDownloadInterrupted matches the error of a download whose connection broke or stalled before the end.
-var ErrBrokenOff = errors.New("has stopped sending")
+var ErrDownloadInterrupted = errors.New("has stopped sending")
 
 // downloadStream is a response body that cancels its request if a single read takes longer than the timeout.
 type downloadStream struct {
@@ -46,7 +46,7 @@ func (s *downloadStream) Read(b []byte) (int, error) {
 	defer s.stallTimer.Stop()
 	n, err := s.body.Read(b)
 	if err != nil && err != io.EOF {
-		err = fmt.Errorf("%s %w (%v)", s.endpoint, ErrBrokenOff, err)
+		err = fmt.Errorf("%s %w (%v)", s.endpoint, ErrDownloadInterrupted, err)
 	}
 	return n, err
 }

@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 // endpoint returns the URL of the real API server of a one-node region, which it starts on first use.
 var endpoint = sync.OnceValue(func() string {
 	region := clustertest.New(&shared, clustertest.Options{Nodes: 1, Region: regionID})
-	root, err := access.NewRoot(clustertest.Account, access.Key{ID: accessKeyID, Secret: []byte(accessKeySecret)})
+	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: accessKeyID, Secret: []byte(accessKeySecret)})
 	if err != nil {
 		shared.Fatal(err)
 	}

@@ -61,9 +61,9 @@ func (c *Conn) admit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.guard.wakeListener() // a proxied connection has now released or reassigned its spare slot
-	c.owner = share.Address(c.remoteAddr)
+	c.owner = share.OwnerOfAddress(c.remoteAddr)
 	c.payer = c.owner
-	admitted := c.acquireSlot() || !c.closed && c.guard.spare.Hold(&c.spareSlot, c.owner, 1, c.abort)
+	admitted := c.acquireSlot() || !c.closed && c.guard.spare.Acquire(&c.spareSlot, c.owner, 1, c.abort)
 	if !admitted {
 		c.drop(c.errTooMany())
 	}
@@ -78,7 +78,7 @@ func (c *Conn) acquireSlot() bool {
 	if c.active {
 		evict = nil
 	}
-	c.served = !c.closed && c.guard.open.Hold(&c.slot, c.owner, 1, evict)
+	c.served = !c.closed && c.guard.open.Acquire(&c.slot, c.owner, 1, evict)
 	if c.served && !wasServed {
 		c.guard.spare.Release(&c.spareSlot)
 		c.guard.wakeListener()
@@ -88,7 +88,7 @@ func (c *Conn) acquireSlot() bool {
 
 func (c *Conn) errTooMany() error {
 	return fmt.Errorf("%s has as many connections as it may (connections_per_address is %d, of %d for all)",
-		c.owner, c.guard.open.Each, c.guard.open.Size)
+		c.owner, c.guard.open.MaxPerOwner, c.guard.open.Size)
 }
 
 // setActive records whether a request is in flight, and updates the connection's claims accordingly.
@@ -118,7 +118,7 @@ func (c *Conn) setCharge(bytes int) {
 	c.charged = bytes
 	if bytes == 0 || c.closed {
 		c.guard.memory.Release(&c.memory)
-	} else if !c.guard.memory.Hold(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
+	} else if !c.guard.memory.Acquire(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
 		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.payer))
 	}
 }
@@ -155,7 +155,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 // BeginRequest is called when a handler receives r. It returns the owner that pays for the request until it is
 // authenticated, and an error if the connection is over the connection limit.
-func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
+func (c *Conn) BeginRequest(r *http.Request) (share.Owner, error) {
 	if c == nil {
 		return "", nil
 	}
@@ -176,7 +176,7 @@ func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 // MarkAuthenticated records that signer has authenticated a request, and releases the connection's memory charge,
 // because the handler now charges signer. Later requests on the connection are accounted separately from
 // unauthenticated clients and from other signers at the same address.
-func (c *Conn) Vouch(signer share.Owner) {
+func (c *Conn) MarkAuthenticated(signer share.Owner) {
 	if c == nil {
 		return
 	}
@@ -196,7 +196,7 @@ func (c *Conn) Vouch(signer share.Owner) {
 // RequestRead attributes received bytes to a request, so that they are no longer charged as partial headers. A signed
 // request also gets an allowance for framing. An unsigned HTTP/2 request gets no credit, because header compression can
 // make its size exceed the bytes received.
-func (c *Conn) End(bytes int, signed bool) {
+func (c *Conn) RequestRead(bytes int, signed bool) {
 	if c == nil {
 		return
 	}

@@ -19,7 +19,7 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := NewGuard(8, 8, &share.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
 			for range g.unauthenticated.Slots {
-				go g.unauthenticated.Do(t.Context(), "others", func() { time.Sleep(3 * HeadTimeout) })
+				go g.unauthenticated.Do(t.Context(), "others", func() { time.Sleep(3 * HeaderTimeout) })
 			}
 			synctest.Wait()
 			ours, theirs := net.Pipe()
@@ -31,7 +31,7 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 			go theirs.Write([]byte("hello"))
 			c.setActive(asked)
 
-			limit := time.Now().Add(HeadTimeout)
+			limit := time.Now().Add(HeaderTimeout)
 			if err := errors.Join(c.SetReadDeadline(limit), c.SetWriteDeadline(limit)); err != nil {
 				t.Fatal(err)
 			}
@@ -43,7 +43,7 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 				t.Errorf("after a request: %v; writing: %v", asked, err)
 			}
 			began := time.Now()
-			if _, err := c.Read(make([]byte, 16)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != HeadTimeout {
+			if _, err := c.Read(make([]byte, 16)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != HeaderTimeout {
 				t.Errorf("a caller that says no more: %v after %v", err, time.Since(began))
 			}
 		})

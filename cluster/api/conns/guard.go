@@ -25,7 +25,7 @@ import (
 
 // HeaderTimeout is the time allowed for a PROXY header, for a TLS handshake, and for the headers of a request. An idle
 // connection is also protected for this long from eviction by newer connections from the same address.
-const HeadTimeout = 5 * time.Second
+const HeaderTimeout = 5 * time.Second
 
 // Guard enforces shared limits on the connections of one or more listeners.
 type Guard struct {
@@ -43,9 +43,9 @@ type Guard struct {
 // quarter more open in spare slots.
 func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guard {
 	return &Guard{
-		open:            share.Pool{Size: total, Each: perAddress, Grace: HeadTimeout},
-		spare:           share.Pool{Size: max(1, total/4), Grace: HeadTimeout},
-		unauthenticated: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
+		open:            share.Pool{Size: total, MaxPerOwner: perAddress, Grace: HeaderTimeout},
+		spare:           share.Pool{Size: max(1, total/4), Grace: HeaderTimeout},
+		unauthenticated: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), MaxWaiting: 2 * total, MaxWait: time.Minute},
 		spareFreed:      make(chan struct{}, 1),
 		memory:          memory,
 		log:             log,
@@ -55,13 +55,13 @@ func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guar
 
 // MaxForFileLimit returns the largest total for NewGuard that fits into the given number of file descriptors, including
 // the spare slots.
-func Within(files int) int { return files / 5 * 4 }
+func MaxForFileLimit(files int) int { return files / 5 * 4 }
 
 // Open returns the number of connections that are being served.
 func (g *Guard) Open() int { return g.open.Used() }
 
 // Rejected returns the number of rejections since the guard was created.
-func (g *Guard) Refused() int64 { return g.rejected.Load() }
+func (g *Guard) Rejected() int64 { return g.rejected.Load() }
 
 // reject counts a rejection, logs at most one rejection a minute, and returns reason.
 func (g *Guard) reject(reason error) error {
@@ -114,7 +114,7 @@ type contextKey struct{}
 
 // Instrument installs the hooks through which s tells each Conn whether it is active or idle, and through which
 // FromRequest finds it. It returns s.
-func Watch(s *http.Server) *http.Server {
+func Instrument(s *http.Server) *http.Server {
 	s.ConnContext = func(ctx context.Context, outer net.Conn) context.Context {
 		c := unwrapConn(outer)
 		if c != nil {
@@ -141,7 +141,7 @@ func unwrapConn(outer net.Conn) *Conn {
 
 // FromRequest returns the connection on which r arrived. It returns nil, which accounts for nothing, if the server does
 // not use a guard's Listener.
-func Of(r *http.Request) *Conn {
+func FromRequest(r *http.Request) *Conn {
 	c, _ := r.Context().Value(contextKey{}).(*Conn)
 	return c
 }

@@ -25,8 +25,8 @@ func isProxy(from net.Addr, proxies []netip.Prefix) bool {
 // not known yet, so rejecting the connection could hit any client. The connections ahead of it have HeaderTimeout to
 // send their PROXY headers.
 func (c *Conn) awaitSpare() {
-	c.owner = share.Address(c.remoteAddr)
-	for !c.guard.spare.Hold(&c.spareSlot, c.owner, 1, nil) {
+	c.owner = share.OwnerOfAddress(c.remoteAddr)
+	for !c.guard.spare.Acquire(&c.spareSlot, c.owner, 1, nil) {
 		<-c.guard.spareFreed
 	}
 }
@@ -48,7 +48,7 @@ func (c *Conn) initReader() {
 	if !c.proxied {
 		return
 	}
-	defer time.AfterFunc(HeadTimeout, c.abort).Stop()
+	defer time.AfterFunc(HeaderTimeout, c.abort).Stop()
 	reader := bufio.NewReaderSize(c.Conn, 256)
 	if _, err := reader.Peek(1); err != nil {
 		return // probably a load balancer's TCP health check

@@ -6,19 +6,19 @@ import "time"
 // GenerateDataKey and encrypt the data locally (envelope encryption).
 const (
 	// DefaultMaxPlaintextBytes is the 4 KB plaintext limit. It applies unless the setting limits.plaintext changes it.
-	DefaultPlaintext = 4096
+	DefaultMaxPlaintextBytes = 4096
 	// MaxPlaintextBytes is the highest value that limits.plaintext may have, 6 KB.
-	MaxPlaintext = 6144
+	MaxPlaintextBytes = 6144
 )
 
 // Defaults of a region's quotas. The limits section of the server's configuration overrides them.
 const (
 	// DefaultMaxKeys limits the number of keys in a region.
-	DefaultKeys = 10_000
+	DefaultMaxKeys = 10_000
 	// DefaultMaxAliases limits the number of aliases in a region.
-	DefaultAliases = 20_000
+	DefaultMaxAliases = 20_000
 	// DefaultMaxKeyVersions limits the total number of key versions in a region.
-	DefaultKeyVersions = 50_000
+	DefaultMaxKeyVersions = 50_000
 	// DefaultVersionInterval is the minimum age of a key's newest version before CreateKeyVersion may add another.
 	DefaultVersionInterval = 7 * 24 * time.Hour
 )
@@ -29,7 +29,7 @@ const (
 	MaxAccessKeys = 2
 	// MaxExpiringAccessKeys limits the access keys of one user that have an expiry. They do not count toward
 	// MaxAccessKeys.
-	MaxEndingAccessKeys = 200
+	MaxExpiringAccessKeys = 200
 	// MaxAccessKeyDays limits the lifetime of an access key that has an expiry.
 	MaxAccessKeyDays = 90
 	// MaxUserPolicies limits the custom policies attached to one user. System policies do not count.
@@ -38,9 +38,9 @@ const (
 	MaxPolicyBytes = 6144
 	// MaxPolicyDifferences limits the permission differences, and the keys whose key policies await review, that one
 	// CheckPolicy response lists.
-	MaxDifferences = 1000
+	MaxPolicyDifferences = 1000
 )
 
 // LocalUserSuffix ends the description of a change by ImportUser that grants something to a user who was created in
 // this region rather than imported. Exports are not authenticated, so such a change deserves a warning.
-const ToLocalUser = " TO A USER THAT WAS MADE HERE"
+const LocalUserSuffix = " TO A USER THAT WAS MADE HERE"

@@ -4,13 +4,13 @@ import "time"
 
 // CertificateStatus is the result of a node's latest check of its certificates.
 type CertificateStatus struct {
-	Node  CertificateEnd `json:"node"`            // the certificate for traffic between nodes
-	API   CertificateEnd `json:"api,omitzero"`    // the certificate of the API listener
-	Error string         `json:"error,omitempty"` // why a certificate was not renewed
+	Node  CertificateExpiry `json:"node"`            // the certificate for traffic between nodes
+	API   CertificateExpiry `json:"api,omitzero"`    // the certificate of the API listener
+	Error string            `json:"error,omitempty"` // why a certificate was not renewed
 }
 
 // CertificateExpiry says when a certificate expires and who renews it.
-type CertificateEnd struct {
+type CertificateExpiry struct {
 	End    time.Time `json:"end"`
 	Renews bool      `json:"renews"` // true if the node renews it, false if the operator must
 }
@@ -28,20 +28,20 @@ type MemberStatus struct {
 // Reasons why a node rejects reads and cryptographic requests. They appear in NodeStatus.Refuses and as labels of the
 // metric meridian_node_refuses.
 const (
-	RefusesStarting = "starting"  // the node is opening or rebuilding its state, or waiting for other voters
-	RefusesStopping = "stopping"  // the node is shutting down
-	RefusesFault    = "fault"     // a fatal storage or state error; the process exits
-	RefusesRemoved  = "removed"   // the node was removed from the region
-	RefusesNoLease  = "no_lease"  // the read lease expired without contact with a leader
-	RefusesBehind   = "behind"    // the read lease requires a newer state than the node has applied
-	RefusesNoRegion = "no_region" // the region has not been bootstrapped yet
-	RefusesSealed   = "sealed"    // the keyring has not been unwrapped with the root key
-	RefusesAPI      = "api"       // the API server has a reason of its own; see NodeStatus.APIError
+	NotReadyStarting   = "starting"  // the node is opening or rebuilding its state, or waiting for other voters
+	NotReadyStopping   = "stopping"  // the node is shutting down
+	NotReadyFatalError = "fault"     // a fatal storage or state error; the process exits
+	NotReadyRemoved    = "removed"   // the node was removed from the region
+	NotReadyNoLease    = "no_lease"  // the read lease expired without contact with a leader
+	NotReadyBehind     = "behind"    // the read lease requires a newer state than the node has applied
+	NotReadyNoRegion   = "no_region" // the region has not been bootstrapped yet
+	NotReadySealed     = "sealed"    // the keyring has not been unwrapped with the root key
+	NotReadyAPI        = "api"       // the API server has a reason of its own; see NodeStatus.APIError
 
 	// With the following reasons, the node has not been admitted to Raft. NodeStatus.Obstacle has the details.
-	RefusesWaiting     = "waiting"     // the node is waiting for a leader or a quorum to admit it
-	RefusesOldDisk     = "old_disk"    // the data directory was rolled back to an earlier state
-	RefusesUnreachable = "unreachable" // the other members cannot reach the node at its address
+	NotReadyWaiting     = "waiting"     // the node is waiting for a leader or a quorum to admit it
+	NotReadyOldDisk     = "old_disk"    // the data directory was rolled back to an earlier state
+	NotReadyUnreachable = "unreachable" // the other members cannot reach the node at its address
 )
 
 // NodeStatus is a node's own view of its state. The node reports it without contacting other members.
@@ -71,7 +71,7 @@ type NodeStatus struct {
 	Refuses  []string        `json:"refuses"`
 	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
 	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
-	Leading  *LeadingStatus  `json:"leading,omitempty"`  // set only on the leader
+	Leading  *LeaderStatus   `json:"leading,omitempty"`  // set only on the leader
 	Healthy  bool            `json:"healthy"`
 	Fault    string          `json:"fault,omitempty"` // why the node is not healthy
 	Disk     DiskStatus      `json:"disk"`
@@ -95,7 +95,7 @@ type NodeStatus struct {
 }
 
 // LeaderStatus says whether the region accepts writes, which only the leader knows.
-type LeadingStatus struct {
+type LeaderStatus struct {
 	// Commits is true if the leader is ready and a quorum has confirmed it within the last lease duration.
 	Commits bool `json:"commits"`
 	// NoRoom names the node whose lack of free disk space causes writes to be rejected.

@@ -21,13 +21,13 @@ const (
 
 // readBody reads the request body into x.Body. The body must be a form or, in a V3 request, the rows of a batch action.
 // An empty body may have any content type.
-func (x *Request) readBody(reserve Room) *Error {
+func (x *Request) readBody(reserve ReserveFunc) *Error {
 	r := x.HTTP
 	limit := MaxBodyBytes
 	if len(r.Header["Content-Encoding"]) > 0 {
-		return Unreadable("Content-Encoding is not served")
+		return Malformed("Content-Encoding is not served")
 	}
-	x.Rows = !x.Whole && x.V3 && Header(r, "Content-Type") == batch.ContentType
+	x.Rows = !x.BodyComplete && x.V3 && Header(r, "Content-Type") == batch.ContentType
 	if x.Rows {
 		limit = batch.MaxBytes
 	}
@@ -35,23 +35,23 @@ func (x *Request) readBody(reserve Room) *Error {
 		return err
 	}
 	fits := func() bool { return r.ContentLength <= int64(limit) && len(x.Body) <= limit }
-	for !x.Whole && fits() {
+	for !x.BodyComplete && fits() {
 		if err := x.growBody(limit, reserve); err != nil {
 			return err
 		}
 		n, err := r.Body.Read(x.Body[len(x.Body):cap(x.Body)])
 		x.Body = x.Body[:len(x.Body)+n]
-		x.Whole = errors.Is(err, io.EOF)
-		if err != nil && !x.Whole {
+		x.BodyComplete = errors.Is(err, io.EOF)
+		if err != nil && !x.BodyComplete {
 			// The read may have failed because the request was evicted to free memory. That error takes precedence.
-			return cmp.Or(reserve(x.Size()), Unreadable("the body did not arrive whole"))
+			return cmp.Or(reserve(x.Size()), Malformed("the body did not arrive whole"))
 		}
 	}
 	switch types := r.Header["Content-Type"]; {
 	case !fits():
 		return errTooLarge("the body is over " + strconv.Itoa(limit>>10) + " KiB")
 	case len(x.Body) > 0 && !x.Rows && (len(types) != 1 || !isForm(types[0])):
-		return Unreadable("the body must be of type " + FormType)
+		return Malformed("the body must be of type " + FormType)
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (x *Request) readBody(reserve Room) *Error {
 // growBody enlarges the body buffer if it is full, and wipes the old one. The buffer doubles as bytes arrive, so a
 // large Content-Length alone allocates nothing. It grows to the body's length plus one byte, which lets the last read
 // see EOF.
-func (x *Request) growBody(limit int, reserve Room) *Error {
+func (x *Request) growBody(limit int, reserve ReserveFunc) *Error {
 	capacity := cap(x.Body)
 	if len(x.Body) < capacity {
 		return nil

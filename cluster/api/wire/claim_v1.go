@@ -65,7 +65,7 @@ func errSignatureMethod(method string) *Error {
 	if fips140.Enforced() {
 		served = "ACS3-HMAC-SHA256 (V3) and HMAC-SHA256 (V1)"
 	}
-	return NewError(protocol.CodeInvalidSignatureMethod, Shorten(method), served)
+	return NewError(protocol.CodeInvalidSignatureMethod, Truncate(method), served)
 }
 
 // validateNonce rejects a nonce that is too long or is not UTF-8. name is the parameter or header that carried it.

@@ -128,7 +128,7 @@ func (x *Request) checkSignedHeaders(r *http.Request) string {
 			return "SignedHeaders has a name that is not a header in lower case"
 		}
 		if len(r.Header[key]) != 1 {
-			return "header " + Shorten(name) + " is signed and must be there exactly once"
+			return "header " + Truncate(name) + " is signed and must be there exactly once"
 		}
 		if strings.HasPrefix(key, "X-Acs-") {
 			acsHeaders++

@@ -76,13 +76,13 @@ func Invalid(name, reason string) *Error {
 }
 
 // Malformed returns the error for a request that cannot be parsed.
-func Unreadable(reason string) *Error {
+func Malformed(reason string) *Error {
 	return NewError(protocol.CodeParseRequestParameterException, reason)
 }
 
 // errTooLarge returns the error, with status 413, for a body that exceeds its limit.
 func errTooLarge(reason string) *Error {
-	e := Unreadable(reason)
+	e := Malformed(reason)
 	e.Status = http.StatusRequestEntityTooLarge
 	return e
 }

@@ -29,7 +29,7 @@ func (x *Request) decodeParams(text []byte, form bool) *Error {
 			continue
 		}
 		if len(x.Params) == MaxParams {
-			return Unreadable("it has more than 256 parameters")
+			return Malformed("it has more than 256 parameters")
 		}
 		name := pair
 		value := pair[len(pair):]
@@ -41,11 +41,11 @@ func (x *Request) decodeParams(text []byte, form bool) *Error {
 		var ok bool
 		p.Name, ok = x.unescape(name)
 		if !ok {
-			return Unreadable("the name of a parameter has a bad escape or is not UTF-8")
+			return Malformed("the name of a parameter has a bad escape or is not UTF-8")
 		}
 		p.Value, ok = x.unescape(value)
 		if !ok {
-			return Unreadable("the value of " + Shorten(p.Name) + " has a bad escape or is not UTF-8")
+			return Malformed("the value of " + Truncate(p.Name) + " has a bad escape or is not UTF-8")
 		}
 		x.Params = append(x.Params, p)
 	}
@@ -82,7 +82,7 @@ func (x *Request) unescape(s []byte) (string, bool) {
 		s = s[3:]
 	}
 	text := out[start:]
-	return StringOf(text), utf8.Valid(text)
+	return UnsafeString(text), utf8.Valid(text)
 }
 
 // unescapedPrefixLen returns the number of bytes before the first % or + in s. It scans eight bytes at a time.
@@ -127,7 +127,7 @@ func (x *Request) sortParams() *Error {
 	slices.SortFunc(x.Params, func(a, b Param) int { return strings.Compare(a.Name, b.Name) })
 	for i := 1; i < len(x.Params); i++ {
 		if x.Params[i].Name == x.Params[i-1].Name {
-			return Unreadable("parameter " + Shorten(x.Params[i].Name) + " is given twice")
+			return Malformed("parameter " + Truncate(x.Params[i].Name) + " is given twice")
 		}
 	}
 	return nil
@@ -137,7 +137,7 @@ func (x *Request) sortParams() *Error {
 const maxEchoedBytes = 64
 
 // Truncate shortens client-supplied text, at a character boundary, to a length that is safe to repeat in a message.
-func Shorten(text string) string {
+func Truncate(text string) string {
 	if len(text) <= maxEchoedBytes {
 		return text
 	}

@@ -226,7 +226,7 @@ func TestBuffersAreWiped(t *testing.T) {
 	if err := x.parse(r); err != nil {
 		t.Fatal(err)
 	}
-	var a Answer
+	var a Response
 	a.Begin(&x, "KMS")
 	a.Text("Plaintext", canary)
 	a.Reset()

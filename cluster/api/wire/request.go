@@ -12,14 +12,14 @@ import (
 
 // Request is a parsed API request. Parse fills it in, and Wipe prepares it for reuse.
 type Request struct {
-	HTTP   *http.Request
-	V3     bool // the signature scheme is V3 rather than V1
-	Format Format
-	Claim  Claim
-	Params Params
-	Body   []byte
-	Rows   bool // the body holds the rows of a batch action rather than a form
-	Whole  bool // the body was read to its end
+	HTTP         *http.Request
+	V3           bool // the signature scheme is V3 rather than V1
+	Format       Format
+	Claim        Claim
+	Params       Params
+	Body         []byte
+	Rows         bool // the body holds the rows of a batch action rather than a form
+	BodyComplete bool // the body was read to its end
 
 	decoded []byte // backing memory of the names and values in Params
 }
@@ -44,16 +44,16 @@ type Claim struct {
 }
 
 // ReserveFunc reserves memory before a request's buffers grow to the given total size. An error rejects the request.
-type Room func(bytes int) *Error
+type ReserveFunc func(bytes int) *Error
 
 // Parse reads the parameters, the body and the claim of r. It does not verify the signature. It sets x.Format even on
 // failure, where possible, so that the error can be sent in the requested format.
-func (x *Request) Parse(r *http.Request, reserve Room) *Error {
+func (x *Request) Parse(r *http.Request, reserve ReserveFunc) *Error {
 	x.HTTP = r
 	x.V3 = strings.HasPrefix(Header(r, "Authorization"), v3Prefix)
-	x.Whole = r.ContentLength == 0
+	x.BodyComplete = r.ContentLength == 0
 	if r.Method != http.MethodGet && r.Method != http.MethodPost {
-		return NewError(protocol.CodeUnsupportedHTTPMethod, Shorten(r.Method))
+		return NewError(protocol.CodeUnsupportedHTTPMethod, Truncate(r.Method))
 	}
 	if r.URL.Path != "/" && r.URL.Path != "" {
 		e := NewError(protocol.CodeInvalidActionNotFound)
@@ -73,7 +73,7 @@ func (x *Request) Parse(r *http.Request, reserve Room) *Error {
 
 // readParams decodes the query and the form into sorted parameters. It decodes the query even if the body is rejected,
 // because the query may specify the format of the error.
-func (x *Request) readParams(reserve Room) *Error {
+func (x *Request) readParams(reserve ReserveFunc) *Error {
 	bodyErr := x.readBody(reserve)
 	query := x.HTTP.URL.RawQuery
 	form := x.Body
@@ -81,7 +81,7 @@ func (x *Request) readParams(reserve Room) *Error {
 		form = nil
 	}
 	x.decoded = slices.Grow(x.decoded, len(query)+len(form))
-	if err := cmp.Or(bodyErr, x.decodeParams(BytesOf(query), false)); err != nil {
+	if err := cmp.Or(bodyErr, x.decodeParams(UnsafeBytes(query), false)); err != nil {
 		return err
 	}
 	if err := x.decodeParams(form, true); err != nil {

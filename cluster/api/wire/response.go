@@ -14,7 +14,7 @@ const TimeLayout = "2006-01-02T15:04:05Z"
 
 // Response builds a response body as JSON, XML or batch rows, in a buffer that is wiped after use. Fields appear in the
 // order in which they are written. Call Begin first and Finish last, or call Fail at any time.
-type Answer struct {
+type Response struct {
 	buf          []byte
 	prefixLen    int // length of the document's opening, before the first field
 	highWater    int // the greatest length that buf had before a Reset, for Wipe
@@ -25,17 +25,17 @@ type Answer struct {
 }
 
 // Reset drops the fields written so far. A handler that may run twice calls it first.
-func (r *Answer) Reset() {
+func (r *Response) Reset() {
 	r.highWater = max(r.highWater, len(r.buf))
 	r.buf = r.buf[:r.prefixLen]
 	r.openElements = r.openElements[:0]
 }
 
 // Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead.
-func (r *Answer) Begin(x *Request, xmlRoot string) {
+func (r *Response) Begin(x *Request, xmlRoot string) {
 	// Allocate enough for any plaintext up front, because a buffer that append outgrows is never wiped.
-	if cap(r.buf) < KeptBuffer {
-		r.buf = make([]byte, 0, KeptBuffer)
+	if cap(r.buf) < MaxPooledBuffer {
+		r.buf = make([]byte, 0, MaxPooledBuffer)
 	}
 	r.rows = xmlRoot == ""
 	if !r.rows {
@@ -44,7 +44,7 @@ func (r *Answer) Begin(x *Request, xmlRoot string) {
 }
 
 // beginDocument wipes the buffer and writes the opening of an XML or JSON document.
-func (r *Answer) beginDocument(xml bool, root string) {
+func (r *Response) beginDocument(xml bool, root string) {
 	r.Wipe()
 	r.xml = xml
 	r.root = root
@@ -57,7 +57,7 @@ func (r *Answer) beginDocument(xml bool, root string) {
 }
 
 // Finish adds the request id and closes the document. It does nothing for batch rows.
-func (r *Answer) Finish(requestID string) {
+func (r *Response) Finish(requestID string) {
 	if !r.rows {
 		r.Text("RequestId", requestID)
 		r.endDocument()
@@ -65,7 +65,7 @@ func (r *Answer) Finish(requestID string) {
 }
 
 // Fail replaces everything written so far with a complete error response.
-func (r *Answer) Fail(format Format, e *Error, requestID, host string) {
+func (r *Response) Fail(format Format, e *Error, requestID, host string) {
 	const maxHost = 253 + len(".:65535")
 	r.beginDocument(format == XML, "Error")
 	r.Text("RequestId", requestID)
@@ -81,7 +81,7 @@ func (r *Answer) Fail(format Format, e *Error, requestID, host string) {
 }
 
 // writeErrorDetails adds the object Details with the fields that are set, or nothing if none is.
-func (r *Answer) writeErrorDetails(d protocol.ErrorDetails) {
+func (r *Response) writeErrorDetails(d protocol.ErrorDetails) {
 	if d == (protocol.ErrorDetails{}) {
 		return
 	}
@@ -102,16 +102,16 @@ func (r *Answer) writeErrorDetails(d protocol.ErrorDetails) {
 	r.End()
 }
 
-func (r *Answer) endDocument() {
+func (r *Response) endDocument() {
 	r.writeJSONToken("}")
 	r.endField(r.root)
 }
 
 // Bytes returns the body written so far. The slice is valid until the next write or Wipe.
-func (r *Answer) Bytes() []byte { return r.buf }
+func (r *Response) Bytes() []byte { return r.buf }
 
 // SetRows replaces the body with b, which is the result of appending batch rows to Bytes.
-func (r *Answer) SetRows(b []byte) { r.buf = b }
+func (r *Response) SetRows(b []byte) { r.buf = b }
 
 // Values of the Content-Type header. All responses share them, so they must not be modified.
 var (
@@ -121,7 +121,7 @@ var (
 )
 
 // ContentType returns the value of the Content-Type header, in the form that http.Header stores.
-func (r *Answer) ContentType() []string {
+func (r *Response) ContentType() []string {
 	switch {
 	case r.xml:
 		return typeXML
@@ -132,21 +132,21 @@ func (r *Answer) ContentType() []string {
 }
 
 // Wipe zeroes every byte that the buffer has held and prepares r for reuse.
-func (r *Answer) Wipe() {
+func (r *Response) Wipe() {
 	r.buf = r.buf[:max(r.highWater, len(r.buf))]
 	Wipe(&r.buf)
-	*r = Answer{buf: r.buf, openElements: r.openElements[:0]}
+	*r = Response{buf: r.buf, openElements: r.openElements[:0]}
 }
 
 // Text adds a string field. Invalid UTF-8, and in XML any character that XML cannot represent, becomes U+FFFD.
-func (r *Answer) Text(name, value string) {
+func (r *Response) Text(name, value string) {
 	r.beginField(name)
 	r.writeString(value)
 	r.endField(name)
 }
 
 // Base64 adds a field that holds b in padded standard Base64.
-func (r *Answer) Base64(name string, b []byte) {
+func (r *Response) Base64(name string, b []byte) {
 	r.beginField(name)
 	r.writeJSONToken(`"`)
 	r.buf = base64.StdEncoding.AppendEncode(r.buf, b)
@@ -155,21 +155,21 @@ func (r *Answer) Base64(name string, b []byte) {
 }
 
 // Number adds an integer field.
-func (r *Answer) Number(name string, n int64) {
+func (r *Response) Number(name string, n int64) {
 	r.beginField(name)
 	r.buf = strconv.AppendInt(r.buf, n, 10)
 	r.endField(name)
 }
 
 // Bool adds a boolean field.
-func (r *Answer) Bool(name string, v bool) {
+func (r *Response) Bool(name string, v bool) {
 	r.beginField(name)
 	r.buf = strconv.AppendBool(r.buf, v)
 	r.endField(name)
 }
 
 // Time adds a field in TimeLayout. The zero time becomes an empty string.
-func (r *Answer) Time(name string, t time.Time) {
+func (r *Response) Time(name string, t time.Time) {
 	if t.IsZero() {
 		r.Text(name, "")
 		return
@@ -179,21 +179,21 @@ func (r *Answer) Time(name string, t time.Time) {
 }
 
 // Object opens a nested object. End closes it.
-func (r *Answer) Object(name string) {
+func (r *Response) Object(name string) {
 	r.beginField(name)
 	r.writeJSONToken("{")
 	r.openElements = append(r.openElements, name)
 }
 
 // End closes the innermost object.
-func (r *Answer) End() {
+func (r *Response) End() {
 	r.writeJSONToken("}")
 	r.endField(r.pop())
 }
 
 // List opens a list. In JSON it has the form {"outer":{"inner":[...]}}, and in XML the inner element is repeated for
 // each item. Write object items with Item and EndItem, and string items with ItemText. EndList closes the list.
-func (r *Answer) List(outer, inner string) {
+func (r *Response) List(outer, inner string) {
 	r.Object(outer)
 	if !r.xml {
 		r.beginField(inner)
@@ -203,40 +203,40 @@ func (r *Answer) List(outer, inner string) {
 }
 
 // Item opens an object as the next item of the current list. EndItem closes it.
-func (r *Answer) Item() {
+func (r *Response) Item() {
 	r.beginItem()
 	r.writeJSONToken("{")
 }
 
 // EndItem closes the current item.
-func (r *Answer) EndItem() {
+func (r *Response) EndItem() {
 	r.writeJSONToken("}")
 	r.endField(r.openElements[len(r.openElements)-1])
 }
 
 // ItemText adds a string as the next item of the current list.
-func (r *Answer) ItemText(value string) {
+func (r *Response) ItemText(value string) {
 	r.beginItem()
 	r.writeString(value)
 	r.endField(r.openElements[len(r.openElements)-1])
 }
 
 // EndList closes the current list.
-func (r *Answer) EndList() {
+func (r *Response) EndList() {
 	r.pop()
 	r.writeJSONToken("]")
 	r.End()
 }
 
 // pop removes the innermost open element and returns its name.
-func (r *Answer) pop() string {
+func (r *Response) pop() string {
 	name := r.openElements[len(r.openElements)-1]
 	r.openElements = r.openElements[:len(r.openElements)-1]
 	return name
 }
 
 // beginField writes a field's name. Names come from the server's code and need no escaping.
-func (r *Answer) beginField(name string) {
+func (r *Response) beginField(name string) {
 	if r.xml {
 		r.buf = appendXMLOpen(r.buf, name)
 		return
@@ -248,14 +248,14 @@ func (r *Answer) beginField(name string) {
 }
 
 // endField writes the closing tag of a field or item in XML. JSON needs none.
-func (r *Answer) endField(name string) {
+func (r *Response) endField(name string) {
 	if r.xml {
 		r.buf = appendXMLClose(r.buf, name)
 	}
 }
 
 // beginItem writes the opening tag of a list item in XML, or the separating comma in JSON.
-func (r *Answer) beginItem() {
+func (r *Response) beginItem() {
 	if r.xml {
 		r.buf = appendXMLOpen(r.buf, r.openElements[len(r.openElements)-1])
 	} else {
@@ -264,13 +264,13 @@ func (r *Answer) beginItem() {
 }
 
 // writeComma writes a comma, unless the next JSON value is the first in its object or list.
-func (r *Answer) writeComma() {
+func (r *Response) writeComma() {
 	if last := r.buf[len(r.buf)-1]; last != '{' && last != '[' {
 		r.buf = append(r.buf, ',')
 	}
 }
 
-func (r *Answer) writeString(value string) {
+func (r *Response) writeString(value string) {
 	if r.xml {
 		r.buf = appendXMLText(r.buf, value)
 	} else {
@@ -279,7 +279,7 @@ func (r *Answer) writeString(value string) {
 }
 
 // writeJSONToken writes JSON punctuation. It does nothing in XML.
-func (r *Answer) writeJSONToken(token string) {
+func (r *Response) writeJSONToken(token string) {
 	if !r.xml {
 		r.buf = append(r.buf, token...)
 	}

@@ -39,21 +39,21 @@ func golden(t *testing.T, name string, got []byte) {
 }
 
 // goldenResponses builds responses that cover every kind of field.
-var goldenResponses = map[string]func(a *Answer){
-	"encrypt": func(a *Answer) {
+var goldenResponses = map[string]func(a *Response){
+	"encrypt": func(a *Response) {
 		a.Text("KeyId", "08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73")
 		a.Base64("CiphertextBlob", []byte{0, 0xfb, 0xff, 0xfe})
 		a.Text("KeyVersionId", "2ab1a983-7072-4bbc-a582-584b5bd8a8f6")
 	},
-	"nothing": func(*Answer) {},
-	"empty-list": func(a *Answer) {
+	"nothing": func(*Response) {},
+	"empty-list": func(a *Response) {
 		a.List("Keys", "Key")
 		a.EndList()
 		a.Number("TotalCount", 0)
 		a.Number("PageNumber", 1)
 		a.Number("PageSize", 10)
 	},
-	"list": func(a *Answer) {
+	"list": func(a *Response) {
 		a.List("Keys", "Key")
 		for _, id := range []string{"one", "two"} {
 			a.Item()
@@ -64,13 +64,13 @@ var goldenResponses = map[string]func(a *Answer){
 		a.EndList()
 		a.Number("TotalCount", 1<<40)
 	},
-	"list-of-texts": func(a *Answer) {
+	"list-of-texts": func(a *Response) {
 		a.List("Names", "Name")
 		a.ItemText("a<b")
 		a.ItemText("")
 		a.EndList()
 	},
-	"nested": func(a *Answer) {
+	"nested": func(a *Response) {
 		a.Object("KeyMetadata")
 		a.Time("CreationDate", time.Date(2026, 11, 24, 16, 0, 0, 999, time.FixedZone("", 8*3600)))
 		a.Time("DeleteDate", time.Time{})
@@ -85,11 +85,11 @@ var goldenResponses = map[string]func(a *Answer){
 		a.End()
 		a.Number("Count", -1)
 	},
-	"escaping": func(a *Answer) {
+	"escaping": func(a *Response) {
 		a.Text("Description", "\"quotes\" \\ & <tags> 'x' ]]> 测试 🔑 tab\tline\nreturn\r\u2028 \x7f")
 		a.Text("Bad", "\xff \x01 \ufffe")
 	},
-	"run-twice": func(a *Answer) {
+	"run-twice": func(a *Response) {
 		a.Object("Half")
 		a.Text("Left", "behind")
 		a.Reset()
@@ -101,7 +101,7 @@ func TestGoldenAnswers(t *testing.T) {
 	for name, write := range goldenResponses {
 		for _, form := range []string{"json", "xml"} {
 			t.Run(name+"."+form, func(t *testing.T) {
-				var a Answer
+				var a Response
 				a.beginDocument(form == "xml", "KMS")
 				write(&a)
 				got := finished(&a, "475f1620-b9d3-4d35-b5c6-3fbdd941423d")
@@ -121,7 +121,7 @@ func TestGoldenAnswers(t *testing.T) {
 
 func TestGoldenErrors(t *testing.T) {
 	for _, form := range []string{"json", "xml"} {
-		var a Answer
+		var a Response
 		a.beginDocument(form == "xml", "KMS")
 		a.Text("Half", "an answer")
 		a.Fail(map[string]Format{"xml": XML}[form], NewError(protocol.CodeRejectedDisabled, "08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73"), "475f1620-b9d3-4d35-b5c6-3fbdd941423d", "kms.example.test:7101")
@@ -135,7 +135,7 @@ func FuzzText(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		a := Answer{}
+		a := Response{}
 		a.beginDocument(false, "")
 		a.Text("T", text)
 		var fromJSON struct{ T string }
@@ -163,7 +163,7 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-func finished(a *Answer, requestID string) []byte {
+func finished(a *Response, requestID string) []byte {
 	a.Finish(requestID)
 	return a.Bytes()
 }

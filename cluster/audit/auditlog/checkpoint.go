@@ -32,19 +32,19 @@ import (
 // A removal is a checkpoint which states that all records up to its own were deleted. Its note has the lines
 // "removed REASON" and "until TIME" in place of "news" and "members".
 type Checkpoint struct {
-	Stream Stream
-	Lines  uint64    // number of the last record covered
-	Hash   Hash      // hash of the group that ends with that record
-	Time   time.Time // when the checkpoint was signed
-	Key    string    // public key of the signer; the region's key, unless the checkpoint is forged
+	Stream     Stream
+	LastRecord uint64    // number of the last record covered
+	Hash       Hash      // hash of the group that ends with that record
+	Time       time.Time // when the checkpoint was signed
+	Key        string    // public key of the signer; the region's key, unless the checkpoint is forged
 
 	// LastSubstantive is the number of the last record that is not merely a logged checkpoint. A checkpoint is logged
 	// only if this number has advanced. Otherwise each logged checkpoint would cause another, forever.
-	News    uint64
-	Members []string // ids of the region's members at the time of signing
+	LastSubstantive uint64
+	Members         []string // ids of the region's members at the time of signing
 
-	Removed string    // why the records were deleted; empty unless this is a removal
-	Until   time.Time // for a removal, the time of the last deleted record
+	RemovalReason string    // why the records were deleted; empty unless this is a removal
+	Until         time.Time // for a removal, the time of the last deleted record
 
 	Note string // the complete signed note
 }
@@ -98,11 +98,11 @@ func (k *SigningKey) SignCheckpoint(c Checkpoint) (Checkpoint, error) {
 // noteText returns the part of the note that the signature covers.
 func (c *Checkpoint) noteText() string {
 	text := fmt.Sprintf("%s\n%d\n%s\ntime %s\nkey %s\n",
-		c.Stream, c.Lines, c.Hash, c.Time.UTC().Format(TimeLayout), c.Key)
-	if c.Removed != "" {
-		return text + fmt.Sprintf("removed %s\nuntil %s\n", c.Removed, c.Until.UTC().Format(TimeLayout))
+		c.Stream, c.LastRecord, c.Hash, c.Time.UTC().Format(TimeLayout), c.Key)
+	if c.RemovalReason != "" {
+		return text + fmt.Sprintf("removed %s\nuntil %s\n", c.RemovalReason, c.Until.UTC().Format(TimeLayout))
 	}
-	return text + fmt.Sprintf("news %d\n%s\n", c.News, strings.Join(append([]string{"members"}, c.Members...), " "))
+	return text + fmt.Sprintf("news %d\n%s\n", c.LastSubstantive, strings.Join(append([]string{"members"}, c.Members...), " "))
 }
 
 // ParseCheckpoint parses a signed note and verifies its signature with the public key that the note itself names. The
@@ -119,30 +119,30 @@ func ParseCheckpoint(signed string) (Checkpoint, error) {
 		fields[name] = value
 	}
 	c := Checkpoint{
-		Key:     fields["key"],
-		Members: strings.Fields(fields["members"]),
-		Removed: fields["removed"],
-		Note:    signed,
+		Key:           fields["key"],
+		Members:       strings.Fields(fields["members"]),
+		RemovalReason: fields["removed"],
+		Note:          signed,
 	}
 	var ok bool
 	var errs [5]error
 	c.Stream, ok = ParseStream(lines[0])
-	c.Lines, errs[0] = strconv.ParseUint(lines[1], 10, 63)
+	c.LastRecord, errs[0] = strconv.ParseUint(lines[1], 10, 63)
 	c.Hash, errs[1] = tlog.ParseHash(lines[2])
 	c.Time, errs[2] = time.Parse(TimeLayout, fields["time"])
-	if c.Removed == "" {
-		c.News, errs[3] = strconv.ParseUint(fields["news"], 10, 63)
+	if c.RemovalReason == "" {
+		c.LastSubstantive, errs[3] = strconv.ParseUint(fields["news"], 10, 63)
 	} else {
 		c.Until, errs[3] = time.Parse(TimeLayout, fields["until"])
 	}
 	verifier, err := note.NewVerifier(c.Key)
-	if !ok || c.Lines == 0 || cmp.Or(err, cmp.Or(errs[:]...)) != nil {
+	if !ok || c.LastRecord == 0 || cmp.Or(err, cmp.Or(errs[:]...)) != nil {
 		return Checkpoint{}, ErrInvalidCheckpoint
 	}
 	opened, err := note.Open([]byte(signed), note.VerifierList(verifier))
 	if err != nil || opened.Text != text+"\n" {
 		return Checkpoint{}, fmt.Errorf("%w: the signature of %s does not hold",
-			ErrInvalidCheckpoint, ID(c.Stream, c.Lines))
+			ErrInvalidCheckpoint, RecordID(c.Stream, c.LastRecord))
 	}
 	return c, nil
 }
@@ -188,8 +188,8 @@ func FormatCheckpoints(all []Checkpoint) []byte {
 }
 
 // SignedNote returns the note of the checkpoint or removal that a record body carries. ok is false for other events.
-func (f Members) Note() (signed string, ok bool) {
-	if !f.Is(EventCheckpoint) && !f.Is(EventFollows) && !f.Is(EventRemoved) {
+func (f Fields) SignedNote() (signed string, ok bool) {
+	if !f.IsEvent(EventCheckpoint) && !f.IsEvent(EventFollows) && !f.IsEvent(EventRemoved) {
 		return "", false
 	}
 	var fields struct{ Note string }

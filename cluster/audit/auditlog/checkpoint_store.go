@@ -33,7 +33,7 @@ func (l *Log) loadCheckpoints() {
 			"event", "audit_checkpoints_lost", "error", err.Error())
 	}
 	for _, c := range all {
-		l.checkpoints[checkpointSlot{c.Stream, c.Removed != ""}] = c
+		l.checkpoints[checkpointSlot{c.Stream, c.RemovalReason != ""}] = c
 	}
 }
 
@@ -64,16 +64,16 @@ func (l *Log) Checkpoint() (err error) {
 	defer l.mu.Unlock()
 	var toLog []Checkpoint
 	for i, end := range ends {
-		if key == nil || errs[i] != nil || end.lastRecord <= l.checkpoints[checkpointSlot{streams[i], false}].Lines {
+		if key == nil || errs[i] != nil || end.lastRecord <= l.checkpoints[checkpointSlot{streams[i], false}].LastRecord {
 			continue
 		}
 		c, err := key.SignCheckpoint(Checkpoint{
-			Stream:  streams[i],
-			Lines:   end.lastRecord,
-			Hash:    end.hash,
-			News:    end.lastSubstantive,
-			Time:    l.cfg.Now(),
-			Members: l.cfg.Members(),
+			Stream:          streams[i],
+			LastRecord:      end.lastRecord,
+			Hash:            end.hash,
+			LastSubstantive: end.lastSubstantive,
+			Time:            l.cfg.Now(),
+			Members:         l.cfg.Members(),
 		})
 		errs[i] = err
 		if err == nil && l.storeCheckpoint(c) {
@@ -91,14 +91,14 @@ func (l *Log) Checkpoint() (err error) {
 // storeCheckpoint keeps c in memory if it is later than the checkpoint in its slot. It reports whether c covers new
 // substantive records and so should be logged. The caller holds mu.
 func (l *Log) storeCheckpoint(c Checkpoint) (needsRecord bool) {
-	slot := checkpointSlot{c.Stream, c.Removed != ""}
+	slot := checkpointSlot{c.Stream, c.RemovalReason != ""}
 	before := l.checkpoints[slot]
-	if c.Lines <= before.Lines {
+	if c.LastRecord <= before.LastRecord {
 		return false
 	}
 	l.checkpoints[slot] = c
 	l.checkpointsSaved = false
-	return c.News > before.News
+	return c.LastSubstantive > before.LastSubstantive
 }
 
 // logCheckpoint writes c as a record. The checkpoint of a live chain goes to the stream of its own kind, so that
@@ -106,9 +106,9 @@ func (l *Log) storeCheckpoint(c Checkpoint) (needsRecord bool) {
 // "follows" event. The caller holds mu.
 func (l *Log) logCheckpoint(c Checkpoint) {
 	if l.hasEnded(c.Stream.Chain) {
-		l.writeInternal(Changes, Members{}.Event(EventFollows).Text("note", c.Note), modeQueue)
+		l.writeInternal(Changes, Fields{}.Event(EventFollows).Text("note", c.Note), modeQueue)
 	} else {
-		l.writeInternal(c.Stream.Kind, Members{}.Event(EventCheckpoint).Text("note", c.Note), modeQueueCheckpoint)
+		l.writeInternal(c.Stream.Kind, Fields{}.Event(EventCheckpoint).Text("note", c.Note), modeQueueCheckpoint)
 	}
 }
 
@@ -146,8 +146,8 @@ func (l *Log) AddCheckpoints(all []Checkpoint) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range all {
-		if c.Key != key.Public() || c.Removed != "" {
-			return fmt.Errorf("%w of this region: %s", ErrInvalidCheckpoint, ID(c.Stream, c.Lines))
+		if c.Key != key.Public() || c.RemovalReason != "" {
+			return fmt.Errorf("%w of this region: %s", ErrInvalidCheckpoint, RecordID(c.Stream, c.LastRecord))
 		}
 		if c.Stream.Chain == l.chain {
 			if err := l.checkRollback(c); err != nil {
@@ -165,11 +165,11 @@ func (l *Log) AddCheckpoints(all []Checkpoint) error {
 // caller holds mu.
 func (l *Log) checkRollback(c Checkpoint) error {
 	latest := l.checkpoints[checkpointSlot{c.Stream, false}]
-	lastRemoved := l.checkpoints[checkpointSlot{c.Stream, true}].Lines
-	if c.Hash == latest.Hash || c.Lines <= lastRemoved {
+	lastRemoved := l.checkpoints[checkpointSlot{c.Stream, true}].LastRecord
+	if c.Hash == latest.Hash || c.LastRecord <= lastRemoved {
 		return nil
 	}
-	rec, err := readRecord(filepath.Join(l.cfg.Dir, l.chain), c.Stream.Kind, c.Lines)
+	rec, err := readRecord(filepath.Join(l.cfg.Dir, l.chain), c.Stream.Kind, c.LastRecord)
 	if err != nil || rec.Hash == c.Hash {
 		return err
 	}
@@ -178,25 +178,25 @@ func (l *Log) checkRollback(c Checkpoint) error {
 	}
 	l.cfg.Logger.Error(
 		"Another node holds a checkpoint of lines that this one has lost. A new chain of the audit trail begins.",
-		"event", "audit_behind", "line", ID(c.Stream, c.Lines))
+		"event", "audit_behind", "line", RecordID(c.Stream, c.LastRecord))
 	l.checkpoints[checkpointSlot{c.Stream, false}] = c
 	return l.beginChain(BeganBehind)
 }
 
 // readRecord returns the record with the given number, or the zero Record if the chain's files do not have it.
-func readRecord(chainDir string, kind Kind, number uint64) (Line, error) {
-	files, err := Files(chainDir, kind)
+func readRecord(chainDir string, kind Kind, number uint64) (Record, error) {
+	files, err := ListFiles(chainDir, kind)
 	files = slices.DeleteFunc(files, func(f File) bool { return f.First > number })
 	if err != nil || len(files) == 0 {
-		return Line{}, err
+		return Record{}, err
 	}
 	text, err := files[len(files)-1].Read()
 	for raw := range bytes.Lines(text) {
-		if rec, err := ParseLine(raw); err == nil && rec.Number == number {
+		if rec, err := ParseRecord(raw); err == nil && rec.Number == number {
 			return rec, nil
 		}
 	}
-	return Line{}, err
+	return Record{}, err
 }
 
 // expireCheckpoints drops the checkpoints that are older than KeepChanges and belong to a superseded chain that has no
@@ -217,7 +217,7 @@ func (l *Log) expireCheckpoints(now time.Time, localChains []string) {
 func (l *Log) isSuperseded(chain string) bool {
 	for slot := range l.checkpoints {
 		other := slot.stream.Chain
-		if NodeOf(other) == NodeOf(chain) && Begun(other).After(Begun(chain)) {
+		if NodeOf(other) == NodeOf(chain) && ChainStart(other).After(ChainStart(chain)) {
 			return true
 		}
 	}

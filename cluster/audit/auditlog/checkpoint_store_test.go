@@ -64,9 +64,9 @@ func TestADiskThatWentBackBeginsAChain(t *testing.T) {
 		a.fill(Uses, meanwhile)
 		must(t, errors.Join(a.AddCheckpoints(b.LatestCheckpoints()), a.AddCheckpoints(b.LatestCheckpoints())))
 		a.fill(Uses, 1)
-		chains, _ := Chains(old)
-		if len(chains) != 2 || a.events(Uses, EventBegan)[0].Why != BeganBehind || !slices.Contains(a.follows(), ID(last.Stream, last.Lines)) {
-			t.Errorf("%q follow %q, not line %d", chains, a.follows(), last.Lines)
+		chains, _ := ListChains(old)
+		if len(chains) != 2 || a.events(Uses, EventBegan)[0].Why != BeganBehind || !slices.Contains(a.follows(), RecordID(last.Stream, last.LastRecord)) {
+			t.Errorf("%q follow %q, not line %d", chains, a.follows(), last.LastRecord)
 		}
 	}
 }

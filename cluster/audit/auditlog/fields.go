@@ -11,7 +11,7 @@ import (
 
 // Fields is the encoded fields of a JSON object, without the braces. A record's body is a Fields. Like the built-in
 // append, the methods that add a field return the extended slice.
-type Members []byte
+type Fields []byte
 
 // Events that the log writes about itself. Each comment lists the event's fields.
 const (
@@ -27,21 +27,21 @@ const (
 )
 
 // Event starts a new body with the "event" field. It overwrites f, reusing its capacity.
-func (f Members) Event(name string) Members { return f[:0].Text("event", name) }
+func (f Fields) Event(name string) Fields { return f[:0].Text("event", name) }
 
 // IsEvent reports whether f starts with the given event.
-func (f Members) Is(event string) bool {
+func (f Fields) IsEvent(event string) bool {
 	rest, ok := bytes.CutPrefix(f, []byte(`"event":"`))
 	return ok && len(rest) > len(event) && string(rest[:len(event)]) == event && rest[len(event)] == '"'
 }
 
 // Decode unmarshals the fields into v as a JSON object.
-func (f Members) Decode(v any) error {
+func (f Fields) Decode(v any) error {
 	return json.Unmarshal(slices.Concat([]byte("{"), f, []byte("}")), v)
 }
 
 // Comma appends a comma, unless f is empty or has just opened an object or array.
-func (f Members) Comma() Members {
+func (f Fields) Comma() Fields {
 	if len(f) == 0 || f[len(f)-1] == '{' || f[len(f)-1] == '[' {
 		return f
 	}
@@ -50,12 +50,12 @@ func (f Members) Comma() Members {
 
 // Name appends a field name and its colon; the caller appends the value. The name is not escaped, so it must not come
 // from a user.
-func (f Members) Name(name string) Members {
+func (f Fields) Name(name string) Fields {
 	return append(append(append(f.Comma(), '"'), name...), `":`...)
 }
 
 // Text appends a string field. It omits an empty value.
-func (f Members) Text(name, value string) Members {
+func (f Fields) Text(name, value string) Fields {
 	if value == "" {
 		return f
 	}
@@ -63,12 +63,12 @@ func (f Members) Text(name, value string) Members {
 }
 
 // Number appends an integer field.
-func (f Members) Number(name string, value uint64) Members {
+func (f Fields) Number(name string, value uint64) Fields {
 	return strconv.AppendUint(f.Name(name), value, 10)
 }
 
 // Flag appends a boolean field. It omits a false value.
-func (f Members) Flag(name string, value bool) Members {
+func (f Fields) Flag(name string, value bool) Fields {
 	if !value {
 		return f
 	}
@@ -76,7 +76,7 @@ func (f Members) Flag(name string, value bool) Members {
 }
 
 // Time appends a time field in [TimeLayout]. It omits a zero value.
-func (f Members) Time(name string, value time.Time) Members {
+func (f Fields) Time(name string, value time.Time) Fields {
 	if value.IsZero() {
 		return f
 	}
@@ -85,7 +85,7 @@ func (f Members) Time(name string, value time.Time) Members {
 
 // Quote appends text as a JSON string. It escapes control characters, line separators and bidirectional controls, which
 // a terminal or editor would interpret. Invalid UTF-8 becomes U+FFFD.
-func Quote(f Members, text string) Members {
+func Quote(f Fields, text string) Fields {
 	const digits = "0123456789abcdef"
 	f = append(f, '"')
 	plain := 0 // start of the bytes that need no escaping and are not yet appended

@@ -43,7 +43,7 @@ func NodeOf(chain string) string {
 }
 
 // ChainStart returns the start time that is encoded in a chain's name.
-func Begun(chain string) time.Time {
+func ChainStart(chain string) time.Time {
 	_, _, ms := parseChainName(chain)
 	return time.UnixMilli(ms)
 }
@@ -65,14 +65,14 @@ func isInvalidNameRune(r rune) bool {
 }
 
 // ListChains returns the names of the chains in a node's audit directory, oldest first.
-func Chains(dir string) (chains []string, err error) {
+func ListChains(dir string) (chains []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if e.IsDir() && NodeOf(e.Name()) != "" {
 			chains = append(chains, e.Name())
 		}
 	}
-	slices.SortStableFunc(chains, func(a, b string) int { return Begun(a).Compare(Begun(b)) })
+	slices.SortStableFunc(chains, func(a, b string) int { return ChainStart(a).Compare(ChainStart(b)) })
 	return chains, err
 }
 
@@ -93,7 +93,7 @@ func newFile(chainDir string, kind Kind, first uint64, start time.Time) File {
 
 // ListFiles returns the files of one stream of a chain, in record order. A file that is being compressed may be listed
 // twice, with the compressed copy last; see [DedupFiles].
-func Files(chainDir string, kind Kind) (files []File, err error) {
+func ListFiles(chainDir string, kind Kind) (files []File, err error) {
 	entries, err := os.ReadDir(chainDir)
 	for _, e := range entries {
 		m := fileNamePattern.FindStringSubmatch(e.Name())
@@ -110,7 +110,7 @@ func Files(chainDir string, kind Kind) (files []File, err error) {
 }
 
 // DedupFiles drops each uncompressed file that is directly followed by its compressed copy.
-func Distinct(files []File) (distinct []File) {
+func DedupFiles(files []File) (distinct []File) {
 	for i, f := range files {
 		if i+1 == len(files) || files[i+1].Path != f.Path+compressedSuffix {
 			distinct = append(distinct, f)
@@ -120,7 +120,7 @@ func Distinct(files []File) (distinct []File) {
 }
 
 // IsCompressed reports whether the file's name has the zstd suffix.
-func (f File) Packed() bool { return strings.HasSuffix(f.Path, compressedSuffix) }
+func (f File) IsCompressed() bool { return strings.HasSuffix(f.Path, compressedSuffix) }
 
 var sharedDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxFileBytes))
@@ -137,9 +137,9 @@ func (f File) Read() ([]byte, error) {
 	}
 	text, err := os.ReadFile(f.Path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && !f.Packed():
+	case errors.Is(err, fs.ErrNotExist) && !f.IsCompressed():
 		return File{Path: f.Path + compressedSuffix}.Read()
-	case err != nil || !f.Packed():
+	case err != nil || !f.IsCompressed():
 		return bytes.TrimRight(text, "\x00"), err
 	}
 	zst, err := sharedDecoder()

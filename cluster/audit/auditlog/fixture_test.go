@@ -70,7 +70,7 @@ func (n *node) open() {
 
 func (n *node) chainDir() string { return filepath.Join(n.config.Dir, n.Chain()) }
 
-func useEvent(text string) Members { return Members{}.Event("use").Text("text", text) }
+func useEvent(text string) Fields { return Fields{}.Event("use").Text("text", text) }
 
 // fill writes records of about 300 bytes each.
 func (n *node) fill(kind Kind, lines int) {
@@ -82,22 +82,22 @@ func (n *node) fill(kind Kind, lines int) {
 
 func (n *node) files(kind Kind) []File {
 	n.tb.Helper()
-	files, err := Files(n.chainDir(), kind)
+	files, err := ListFiles(n.chainDir(), kind)
 	must(n.tb, err)
 	return files
 }
 
 // records returns the stored records of a kind. It fails the test unless their numbers and hashes are continuous from
 // record 1 or from the last removal.
-func (n *node) records(kind Kind) (all []Line) {
+func (n *node) records(kind Kind) (all []Record) {
 	n.tb.Helper()
 	held, err := ReadCheckpoints(n.chainDir())
 	must(n.tb, err)
 	var number uint64
 	var hash Hash
 	for _, c := range held {
-		if c.Removed != "" && c.Stream == (Stream{n.Chain(), kind}) {
-			number, hash = c.Lines, c.Hash
+		if c.RemovalReason != "" && c.Stream == (Stream{n.Chain(), kind}) {
+			number, hash = c.LastRecord, c.Hash
 		}
 	}
 	for _, f := range n.files(kind) {
@@ -108,7 +108,7 @@ func (n *node) records(kind Kind) (all []Line) {
 		}
 		group, at := 0, 0
 		for raw := range bytes.Lines(text) {
-			l, err := ParseLine(raw)
+			l, err := ParseRecord(raw)
 			if number++; err != nil || l.Number != number || l.HashedBytes > 0 && l.Hash != GroupHash(hash, text[group:at+l.HashedBytes]) {
 				n.tb.Fatalf("line %d is %q: %v", number, raw, err)
 			}
@@ -134,7 +134,7 @@ type eventFields struct {
 func (n *node) events(kind Kind, event string) (all []eventFields) {
 	n.tb.Helper()
 	for _, l := range n.records(kind) {
-		if l.Body.Is(event) {
+		if l.Body.IsEvent(event) {
 			all = append(all, eventFields{})
 			must(n.tb, l.Body.Decode(&all[len(all)-1]))
 		}

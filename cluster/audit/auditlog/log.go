@@ -131,16 +131,16 @@ func (l *Log) writer(kind Kind) *writer {
 // Write appends a record and returns when it has been written to the file. After an error, the caller must not perform
 // or respond to the request that the record describes. If the error wraps [ErrQueued], the record will still be written
 // once the disk recovers.
-func (l *Log) Write(kind Kind, body Members) error { return l.writer(kind).write(body, modeReject) }
+func (l *Log) Write(kind Kind, body Fields) error { return l.writer(kind).write(body, modeReject) }
 
 // WriteOrQueue is like Write, but for an event that has already happened. While the disk is failing, it still returns
 // an error, but queues the record in memory unless the queue is full.
-func (l *Log) WriteOrQueue(kind Kind, body Members) error {
+func (l *Log) WriteOrQueue(kind Kind, body Fields) error {
 	return l.writer(kind).write(body, modeQueue)
 }
 
 // writeInternal writes a record about the log itself. It drops the error, which the writer logs and Err reports.
-func (l *Log) writeInternal(kind Kind, body Members, mode writeMode) {
+func (l *Log) writeInternal(kind Kind, body Fields, mode writeMode) {
 	_ = l.writer(kind).write(body, mode)
 }
 
@@ -199,7 +199,7 @@ func (l *Log) Stats(kind Kind) Stats {
 
 // Close logs the "stopped" event, signs checkpoints that cover every record, and closes the log.
 func (l *Log) Close() error {
-	err := l.WriteOrQueue(Changes, Members{}.Event(EventStopped))
+	err := l.WriteOrQueue(Changes, Fields{}.Event(EventStopped))
 	for range 2 { // the second round covers the records that log the first round's checkpoints
 		err = cmp.Or(err, l.Checkpoint())
 	}

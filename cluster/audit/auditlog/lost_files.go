@@ -75,12 +75,12 @@ func (w *writer) hasLost() bool {
 }
 
 // takeLostEvents returns a "file_lost" event for each lost file, and clears the list of lost files.
-func (w *writer) takeLostEvents() (events []Members) {
+func (w *writer) takeLostEvents() (events []Fields) {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
 	for _, f := range w.lost {
-		event := Members{}.Event(EventFileLost).Text("file", filepath.Base(f.Path)).Time("since", f.Start)
-		events = append(events, event.Text("first", ID(f.stream, f.First)).Number("last", f.lastRecord))
+		event := Fields{}.Event(EventFileLost).Text("file", filepath.Base(f.Path)).Time("since", f.Start)
+		events = append(events, event.Text("first", RecordID(f.stream, f.First)).Number("last", f.lastRecord))
 	}
 	w.lost = nil
 	return events

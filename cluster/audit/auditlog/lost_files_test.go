@@ -41,7 +41,7 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 				Last  uint64
 			}
 			for _, l := range n.records(Changes) {
-				if l.Body.Is(EventFileLost) {
+				if l.Body.IsEvent(EventFileLost) {
 					must(t, l.Body.Decode(&gap))
 				}
 			}

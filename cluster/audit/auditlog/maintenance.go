@@ -48,7 +48,7 @@ func (l *Log) retryWithEviction(kind Kind, do func() error) error {
 			return errors.Join(err, errList)
 		}
 		dispose := os.Remove
-		if !files[0].Packed() {
+		if !files[0].IsCompressed() {
 			dispose = func(path string) error { return l.prealloc.recycle(kind, path) }
 		}
 		if errRemove := l.removeFiles(files[:1], RemovedDiskFull, dispose); errRemove != nil {
@@ -66,12 +66,12 @@ type closedFile struct {
 // closedFiles returns the closed files of a kind in all local chains, oldest first. It omits the last file of the
 // current stream, because a restart resumes from that file.
 func (l *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
-	chains, err := Chains(l.cfg.Dir)
+	chains, err := ListChains(l.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, chain := range chains {
-		files, err := Files(filepath.Join(l.cfg.Dir, chain), kind)
+		files, err := ListFiles(filepath.Join(l.cfg.Dir, chain), kind)
 		if err != nil {
 			return nil, err
 		}
@@ -95,11 +95,11 @@ func (l *Log) compressClosedFiles(w *writer) error {
 	}
 	files, err := l.closedFiles(w.kind)
 	for _, f := range files {
-		if f.Packed() {
+		if f.IsCompressed() {
 			continue
 		}
 		err := l.compress(f.File)
-		if disk.IsFull(err) && w.kind == Uses && files[0].Packed() {
+		if disk.IsFull(err) && w.kind == Uses && files[0].IsCompressed() {
 			return errors.Join(l.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(l.compress(f.File)))
 		}
 		if err != nil {
@@ -176,7 +176,7 @@ func (l *Log) Trim(now time.Time) error {
 		return nil
 	}
 	err := errors.Join(l.trimChanges(now), l.trimUses(), l.updateOldestAge(l.changes), l.updateOldestAge(l.uses))
-	chains, errList := Chains(l.cfg.Dir)
+	chains, errList := ListChains(l.cfg.Dir)
 	if errList == nil {
 		l.expireCheckpoints(now, chains)
 		errList = l.removeEmptyChains(chains)
@@ -186,12 +186,12 @@ func (l *Log) Trim(now time.Time) error {
 
 // updateOldestAge updates the age of the oldest record of w's kind, for [Log.Stats].
 func (l *Log) updateOldestAge(w *writer) error {
-	chains, err := Chains(l.cfg.Dir)
+	chains, err := ListChains(l.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	for _, chain := range chains {
-		files, err := Files(filepath.Join(l.cfg.Dir, chain), w.kind)
+		files, err := ListFiles(filepath.Join(l.cfg.Dir, chain), w.kind)
 		if err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (l *Log) trimChanges(now time.Time) error {
 	files, _, err := l.measureFiles(l.changes)
 	old := 0
 	for ; err == nil && old < len(files) && now.Sub(files[old].Start) > l.cfg.KeepChanges+maxFileAge; old++ {
-		var last Line
+		var last Record
 		last, err = files[old].lastHashedRecord()
 		// Check the last record too: on a full disk, a file can receive records for longer than maxFileAge.
 		if err != nil || now.Sub(last.Time) <= l.cfg.KeepChanges {
@@ -300,18 +300,18 @@ func (l *Log) logRemoval(f closedFile, reason string) error {
 		return err
 	}
 	c, err := key.SignCheckpoint(Checkpoint{
-		Stream:  f.stream,
-		Lines:   last.Number,
-		Hash:    last.Hash,
-		Time:    l.cfg.Now(),
-		Removed: reason,
-		Until:   last.Time,
+		Stream:        f.stream,
+		LastRecord:    last.Number,
+		Hash:          last.Hash,
+		Time:          l.cfg.Now(),
+		RemovalReason: reason,
+		Until:         last.Time,
 	})
 	if err != nil {
 		return err
 	}
 	kind := f.stream.Kind
-	event := Members{}.Event(EventRemoved).Text("why", reason).Text("up_to", ID(f.stream, c.Lines)).Text("note", c.Note)
+	event := Fields{}.Event(EventRemoved).Text("why", reason).Text("up_to", RecordID(f.stream, c.LastRecord)).Text("note", c.Note)
 	l.writeInternal(kind, event, modeQueue)
 	_, _, err = l.writer(kind).sync()
 	l.mu.Lock()
@@ -323,19 +323,19 @@ func (l *Log) logRemoval(f closedFile, reason string) error {
 // lastHashedRecord returns the file's last record that ends a group. If a corrupt file has none, it returns a
 // placeholder with the file's first number and no hash, so that a verifier still sees the corruption after the file is
 // removed.
-func (f File) lastHashedRecord() (Line, error) {
+func (f File) lastHashedRecord() (Record, error) {
 	text, err := f.Read()
 	if err != nil && !errors.Is(err, ErrUnreadable) {
-		return Line{}, err
+		return Record{}, err
 	}
 	for len(text) > 0 {
 		at := bytes.LastIndexByte(text[:len(text)-1], '\n') + 1
-		if rec, _ := ParseLine(text[at:]); rec.HashedBytes > 0 {
+		if rec, _ := ParseRecord(text[at:]); rec.HashedBytes > 0 {
 			return rec, nil
 		}
 		text = text[:at]
 	}
-	return Line{Number: f.First, Time: f.Start}, nil
+	return Record{Number: f.First, Time: f.Start}, nil
 }
 
 // removeEmptyChains removes the directories of earlier chains that contain nothing but CHECKPOINTS.

@@ -39,11 +39,11 @@ func TestUsesAreKeptBySizeAndPushNoChangeOut(t *testing.T) {
 	n.fill(Changes, 30)
 	n.flood(300)
 	files, removals := n.files(Uses), n.events(Uses, EventRemoved)
-	if size := n.bytesOf(Uses) + n.config.FileBytes; size > keep || size < keep/2 || slices.IndexFunc(files, func(f File) bool { return !f.Packed() }) < len(files)-1 {
+	if size := n.bytesOf(Uses) + n.config.FileBytes; size > keep || size < keep/2 || slices.IndexFunc(files, func(f File) bool { return !f.IsCompressed() }) < len(files)-1 {
 		t.Errorf("%d bytes in %v", size, files)
 	}
 	last, err := ParseCheckpoint(removals[len(removals)-1].Note)
-	if err != nil || last.Removed != RemovedByKeep || last.Lines != files[0].First-1 || len(n.events(Changes, "use")) != 30 {
+	if err != nil || last.RemovalReason != RemovedByKeep || last.LastRecord != files[0].First-1 || len(n.events(Changes, "use")) != 30 {
 		t.Errorf("%+v, %v", last, err)
 	}
 	must(t, n.Abort())
@@ -80,8 +80,8 @@ func TestAFormerChainGoesFirst(t *testing.T) {
 	n.config.Incarnation = []byte("next")
 	n.open()
 	n.flood(200)
-	uses, _ := Files(former, Uses)
-	if changes, _ := Files(former, Changes); len(uses) > 0 || len(changes) == 0 {
+	uses, _ := ListFiles(former, Uses)
+	if changes, _ := ListFiles(former, Changes); len(uses) > 0 || len(changes) == 0 {
 		t.Errorf("it has %v and %v", uses, changes)
 	}
 	must(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))

@@ -46,7 +46,7 @@ func (s *preallocator) ensureLocked(kind Kind) error {
 	if _, err := os.Stat(s.path(kind)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return s.create(kind, func(f *os.File) error { return disk.AllocateAhead(f, s.fileBytes) })
+	return s.create(kind, func(f *os.File) error { return disk.Preallocate(f, s.fileBytes) })
 }
 
 // recycle turns the obsolete file at path into the spare file of a kind, by zeroing it. On a full disk this is safer
@@ -84,5 +84,5 @@ func (s *preallocator) removeTempFiles() (err error) {
 	for _, kind := range Kinds {
 		err = errors.Join(err, os.RemoveAll(s.path(kind)+".new"))
 	}
-	return errors.Join(err, durable.Sweep(s.dir))
+	return errors.Join(err, durable.RemoveTempFiles(s.dir))
 }

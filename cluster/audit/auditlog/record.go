@@ -72,13 +72,13 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Record is a parsed audit record whose CRC is correct. Only a signed checkpoint shows that it is authentic.
-type Line struct {
+type Record struct {
 	Stream      Stream
 	Number      uint64 // position in the stream, starting at 1
 	Time        time.Time
-	Body        Members // the fields from "event" on; aliases the parsed text
-	Hash        Hash    // the group's hash; valid only if HashedBytes > 0
-	HashedBytes int     // length of the prefix that Hash covers; 0 unless this record ends its group
+	Body        Fields // the fields from "event" on; aliases the parsed text
+	Hash        Hash   // the group's hash; valid only if HashedBytes > 0
+	HashedBytes int    // length of the prefix that Hash covers; 0 unless this record ends its group
 }
 
 // Errors of [ParseRecord].
@@ -88,7 +88,7 @@ var (
 )
 
 // ParseRecord parses one record, including its line feed, and checks its CRC.
-func ParseLine(text []byte) (rec Line, err error) {
+func ParseRecord(text []byte) (rec Record, err error) {
 	end := len(text) - crcFieldBytes
 	if end < 0 || !bytes.HasPrefix(text[end:], []byte(crcPrefix)) || !bytes.HasSuffix(text, []byte("}\n")) {
 		// Text that ends like a whole record, but not exactly as the writer ends it, was edited rather than truncated.
@@ -104,20 +104,20 @@ func ParseLine(text []byte) (rec Line, err error) {
 	if at := end - hashFieldBytes; at > 0 && bytes.HasPrefix(text[at:], []byte(hashPrefix)) {
 		rec.Hash, err = tlog.ParseHash(string(text[at+len(hashPrefix) : end-1]))
 		if err != nil {
-			return Line{}, ErrModified
+			return Record{}, ErrModified
 		}
 		rec.HashedBytes = at
 		end = at
 	}
 	if !rec.parseHeader(text[:end]) {
-		return Line{}, ErrModified
+		return Record{}, ErrModified
 	}
 	return rec, nil
 }
 
 // parseHeader parses the id, time and node at the start of text, and sets Body to the rest. It reports whether the
 // header is well formed.
-func (rec *Line) parseHeader(text []byte) bool {
+func (rec *Record) parseHeader(text []byte) bool {
 	rest, hasPrefix := bytes.CutPrefix(text, []byte(idPrefix))
 	id, rest, _ := bytes.Cut(rest, []byte(timePrefix))
 	timestamp, rest, _ := bytes.Cut(rest, []byte(nodePrefix))
@@ -129,7 +129,9 @@ func (rec *Line) parseHeader(text []byte) bool {
 }
 
 // RecordID returns the id of a record, CHAIN/KIND/NUMBER. It is the value of the record's "line" field.
-func ID(s Stream, number uint64) string { return s.String() + "/" + strconv.FormatUint(number, 10) }
+func RecordID(s Stream, number uint64) string {
+	return s.String() + "/" + strconv.FormatUint(number, 10)
+}
 
 // ParseRecordID parses an id that [RecordID] returns.
 func ParseRecordID(id string) (s Stream, number uint64, ok bool) {

@@ -24,17 +24,17 @@ func TestLineIsAsSpecified(t *testing.T) {
 	if text = appendCRC(text, text); string(text) != goldenLine {
 		t.Fatalf("%s", text)
 	}
-	l, err := ParseLine(text)
-	if want := (Line{s, 1, at, useEvent("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
+	l, err := ParseRecord(text)
+	if want := (Record{s, 1, at, useEvent("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
 		t.Errorf("%+v, %v", l, err)
 	}
 	for i := range text {
 		changed := slices.Clone(text)
 		changed[i] ^= 1
-		if _, err := ParseLine(changed); err == nil {
+		if _, err := ParseRecord(changed); err == nil {
 			t.Errorf("byte %d is changed unseen", i)
 		}
-		if _, err := ParseLine(text[:i]); !errors.Is(err, ErrTruncated) {
+		if _, err := ParseRecord(text[:i]); !errors.Is(err, ErrTruncated) {
 			t.Errorf("cut at %d: %v", i, err)
 		}
 	}
@@ -43,8 +43,8 @@ func TestLineIsAsSpecified(t *testing.T) {
 func signedCheckpoints(tb testing.TB) []Checkpoint {
 	at := time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC)
 	all := []Checkpoint{
-		{Stream: Stream{"a.6469736b.abc", Changes}, Lines: 9, Hash: Hash{1}, Time: at, News: 7, Members: []string{"a", "b"}},
-		{Stream: Stream{"a.6469736b.abc", Uses}, Lines: 3, Hash: Hash{2}, Time: at, Removed: RemovedDiskFull, Until: at.Add(-time.Hour), Members: []string{}},
+		{Stream: Stream{"a.6469736b.abc", Changes}, LastRecord: 9, Hash: Hash{1}, Time: at, LastSubstantive: 7, Members: []string{"a", "b"}},
+		{Stream: Stream{"a.6469736b.abc", Uses}, LastRecord: 3, Hash: Hash{2}, Time: at, RemovalReason: RemovedDiskFull, Until: at.Add(-time.Hour), Members: []string{}},
 	}
 	for i := range all {
 		var err error
@@ -78,7 +78,7 @@ func FuzzTrail(f *testing.F) {
 	f.Add(string(FormatCheckpoints(signedCheckpoints(f))))
 	f.Add("\"\\\n\x00\x1b[2J\x7f\u0085\u2028\u202e\xff é 😀")
 	f.Fuzz(func(t *testing.T, text string) {
-		if l, err := ParseLine([]byte(text)); err == nil && (l.Number == 0 || l.HashedBytes > len(text)) {
+		if l, err := ParseRecord([]byte(text)); err == nil && (l.Number == 0 || l.HashedBytes > len(text)) {
 			t.Errorf("%+v", l)
 		}
 		all, _ := ParseCheckpoints([]byte(text))

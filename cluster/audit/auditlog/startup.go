@@ -49,7 +49,7 @@ var errCorrupt = errors.New("lines are damaged that were synced")
 func (l *Log) start() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	chains, err := Chains(l.cfg.Dir)
+	chains, err := ListChains(l.cfg.Dir)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (l *Log) start() error {
 			return err
 		}
 	}
-	l.writeInternal(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), modeQueue)
+	l.writeInternal(Changes, Fields{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), modeQueue)
 	return l.markRunning(markers)
 }
 
@@ -120,7 +120,7 @@ func (l *Log) resumeChain(rebooted bool) (reason string, err error) {
 			return "", err
 		}
 	}
-	return reason, durable.Sweep(filepath.Join(l.cfg.Dir, l.chain))
+	return reason, durable.RemoveTempFiles(filepath.Join(l.cfg.Dir, l.chain))
 }
 
 // resumeStream positions a stream's writer after the last complete group, and logs a "lost" event if later records may
@@ -131,12 +131,12 @@ func (l *Log) resumeStream(s Stream, rebooted bool) error {
 	if err := tail.load(filepath.Join(l.cfg.Dir, s.Chain)); err != nil {
 		return err
 	}
-	if tail.end.lastRecord < signed.Lines {
-		return fmt.Errorf("%w: %s", errCorrupt, ID(s, tail.end.lastRecord+1))
+	if tail.end.lastRecord < signed.LastRecord {
+		return fmt.Errorf("%w: %s", errCorrupt, RecordID(s, tail.end.lastRecord+1))
 	}
 	tail.end.lastSubstantive = tail.end.lastRecord
-	if tail.end.lastRecord == signed.Lines {
-		tail.end.lastSubstantive = signed.News
+	if tail.end.lastRecord == signed.LastRecord {
+		tail.end.lastSubstantive = signed.LastSubstantive
 	}
 	if err := l.writer(s.Kind).resume(&tail); err != nil {
 		return err
@@ -146,7 +146,7 @@ func (l *Log) resumeStream(s Stream, rebooted bool) error {
 		cause = LostPower
 	}
 	if rebooted || tail.torn {
-		lost := Members{}.Event(EventLost).
+		lost := Fields{}.Event(EventLost).
 			Text("cause", cause).Number("after", tail.end.lastRecord).Time("since", tail.lastTime)
 		l.writeInternal(s.Kind, lost.Number("seen", max(tail.maxSeen, tail.end.lastRecord)), modeQueue)
 	}
@@ -172,14 +172,14 @@ type tailFile struct {
 // load reads the stream's files from the last compressed file on. Earlier files were synced, so they cannot be torn.
 // load returns errCorrupt for damage that a crash cannot explain.
 func (t *streamTail) load(dir string) error {
-	files, err := Files(dir, t.stream.Kind)
+	files, err := ListFiles(dir, t.stream.Kind)
 	if err != nil {
 		return err
 	}
-	files = Distinct(files)
+	files = DedupFiles(files)
 	from := 0
 	for i, f := range files {
-		if f.Packed() {
+		if f.IsCompressed() {
 			from = i
 		}
 	}
@@ -196,9 +196,9 @@ func (t *streamTail) load(dir string) error {
 		startsMidStream := i == 0 && f.First > 1
 		validBytes := t.scanGroups(text, startsMidStream)
 		switch {
-		case startsMidStream && validBytes == 0, f.Packed() && t.torn:
+		case startsMidStream && validBytes == 0, f.IsCompressed() && t.torn:
 			return fmt.Errorf("%w: %s", errCorrupt, f.Path)
-		case !f.Packed():
+		case !f.IsCompressed():
 			t.files = append(t.files, tailFile{f, int64(validBytes), int64(len(text))})
 		}
 	}
@@ -212,7 +212,7 @@ func (t *streamTail) scanGroups(text []byte, hashUnknown bool) (validBytes int) 
 	offset := 0
 	number := t.end.lastRecord
 	for raw := range bytes.Lines(text) {
-		rec, err := ParseLine(raw)
+		rec, err := ParseRecord(raw)
 		t.maxSeen = max(t.maxSeen, rec.Number)
 		number++
 		t.torn = t.torn || err != nil || rec.Stream != t.stream || rec.Number != number
@@ -262,7 +262,7 @@ func (w *writer) resume(t *streamTail) error {
 // chain sorts after the current one even if the clock was set back. The caller holds mu.
 func (l *Log) beginChain(reason string) error {
 	start := l.cfg.Now()
-	if last := Begun(l.chain); start.UnixMilli() <= last.UnixMilli() {
+	if last := ChainStart(l.chain); start.UnixMilli() <= last.UnixMilli() {
 		start = last.Add(time.Millisecond)
 	}
 	chain := chainName(l.cfg.Node, l.cfg.Incarnation, start)
@@ -275,7 +275,7 @@ func (l *Log) beginChain(reason string) error {
 		return err
 	}
 	for _, kind := range Kinds {
-		if err := l.writer(kind).beginChain(chain, Members{}.Event(EventBegan).Text("why", reason)); err != nil {
+		if err := l.writer(kind).beginChain(chain, Fields{}.Event(EventBegan).Text("why", reason)); err != nil {
 			return err
 		}
 	}

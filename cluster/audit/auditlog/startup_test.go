@@ -33,8 +33,8 @@ func TestAStopLeavesNoLineWithoutCheckpoint(t *testing.T) {
 	must(t, err)
 	for i, kind := range Kinds {
 		lines := n.records(kind)
-		if last := lines[len(lines)-1]; held[i].Lines != last.Number || held[i].Hash != last.Hash {
-			t.Errorf("%s end at %d, the checkpoint at %d", kind, last.Number, held[i].Lines)
+		if last := lines[len(lines)-1]; held[i].LastRecord != last.Number || held[i].Hash != last.Hash {
+			t.Errorf("%s end at %d, the checkpoint at %d", kind, last.Number, held[i].LastRecord)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func (n *node) follows() (ids []string) {
 	for _, said := range n.events(Changes, EventFollows) {
 		c, err := ParseCheckpoint(said.Note)
 		must(n.tb, err)
-		ids = append(ids, ID(c.Stream, c.Lines))
+		ids = append(ids, RecordID(c.Stream, c.LastRecord))
 	}
 	return ids
 }
@@ -131,7 +131,7 @@ func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
 		change()
 		n.clock.Add(-1e9) // the newest is the last, whatever the clock says
 		n.open()
-		chains, err := Chains(n.config.Dir)
+		chains, err := ListChains(n.config.Dir)
 		if err != nil || n.Chain() == old || chains[len(chains)-1] != n.Chain() || n.events(Changes, EventBegan)[0].Why != BeganNew {
 			t.Errorf("after %s: %s of %q, %v", old, n.Chain(), chains, err)
 		}
@@ -147,7 +147,7 @@ func TestAFormerChainEndsWholeAndTellsItsLoss(t *testing.T) {
 	text, err := files[1].Read()
 	must(t, err)
 	last, err := files[1].lastHashedRecord()
-	if lines := slices.Collect(bytes.Lines(text)); err != nil || last.Number != 25 || !last.Body.Is(EventLost) || !bytes.Contains(lines[len(lines)-1], []byte(`"node":"a"`)) {
+	if lines := slices.Collect(bytes.Lines(text)); err != nil || last.Number != 25 || !last.Body.IsEvent(EventLost) || !bytes.Contains(lines[len(lines)-1], []byte(`"node":"a"`)) {
 		t.Errorf("it ends in %q, %v", lines[len(lines)-1], err)
 	}
 }

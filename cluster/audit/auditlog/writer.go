@@ -113,7 +113,7 @@ const (
 
 // write enqueues a record and returns when it has been written. If the pending group is full, write first flushes that
 // group. If the disk is failing, mode decides whether the record is rejected or queued.
-func (w *writer) write(body Members, mode writeMode) error {
+func (w *writer) write(body Fields, mode writeMode) error {
 	w.mu.Lock()
 	for {
 		full := len(w.pending.text) >= maxGroupBytes
@@ -140,7 +140,7 @@ func (w *writer) write(body Members, mode writeMode) error {
 }
 
 // enqueue adds a record to the pending group and returns its ticket for flushThrough. The caller holds mu.
-func (w *writer) enqueue(body Members, mode writeMode) (ticket uint64) {
+func (w *writer) enqueue(body Fields, mode writeMode) (ticket uint64) {
 	g := &w.pending
 	now := w.log.cfg.Now()
 	if len(g.text) == 0 {

@@ -119,7 +119,7 @@ func (w *writer) repair() error {
 	}
 	w.failure.Store(nil)
 	w.log.cfg.Logger.Info("The audit trail is written again.", "event", "audit_resumed")
-	w.enqueue(Members{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
+	w.enqueue(Fields{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
 		Number("after", f.after).Number("refused", f.rejected.Load()), modeQueue)
 	return w.fail(w.flushAll())
 }
@@ -134,7 +134,7 @@ func (w *writer) flushAll() error {
 }
 
 // beginChain flushes the current stream, switches to another chain, and writes first as record 1.
-func (w *writer) beginChain(chain string, first Members) error {
+func (w *writer) beginChain(chain string, first Fields) error {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
 	w.mu.Lock()

@@ -49,8 +49,8 @@ func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
 // hasRecord reports whether a file contains text. It lists twice, because one listing may miss a file that is being
 // compressed.
 func (n *node) hasRecord(text string) bool {
-	first, _ := Files(n.chainDir(), Uses)
-	second, _ := Files(n.chainDir(), Uses)
+	first, _ := ListFiles(n.chainDir(), Uses)
+	second, _ := ListFiles(n.chainDir(), Uses)
 	for _, f := range append(first, second...) {
 		if lines, _ := f.Read(); bytes.Contains(lines, []byte(text)) {
 			return true

@@ -52,7 +52,7 @@ func (c *Counter) nextSweepBatch() (s sweepBatch, err error) {
 // expired both by now and by the region's last write, so that one clock that jumps ahead cannot delete a month of
 // counts.
 func (s sweepBatch) findExpired(v *store.View, now time.Time) (expired expiredEntries, _ error) {
-	firstKept := dayBucketName(min(oldestKeptDay(now), oldestKeptDay(v.LastStamp())))
+	firstKept := dayBucketName(min(oldestKeptDay(now), oldestKeptDay(v.LastTimestamp())))
 	if s.oldestDay != nil && bytes.Compare(s.oldestDay, firstKept) < 0 {
 		expired.day = s.oldestDay
 	}

@@ -20,12 +20,12 @@ type Region interface {
 
 // Report is the merged usage counts of all nodes.
 type Report struct {
-	Uses      []Use     // most recently used first
-	Truncated bool      // Uses omits some pairs, or undercounts their calls
-	Last      time.Time // last use of any version of the queried key
+	Uses      []KeyUsage // most recently used first
+	Truncated bool       // Uses omits some pairs, or undercounts their calls
+	Last      time.Time  // last use of any version of the queried key
 	// Since is the time from which no use is missing, except for those on the Unreachable nodes.
-	Since  time.Time
-	Silent []string // nodes whose counts are missing
+	Since       time.Time
+	Unreachable []string // nodes whose counts are missing
 
 	versions     statsRows
 	removedNodes uint64 // number of node removals that Since accounts for
@@ -40,10 +40,12 @@ func (r *Report) LastUse(version crypto.VersionID) time.Time {
 }
 
 // IsCompleteSince reports whether the report has every use on every node since the given time.
-func (r *Report) Whole(created time.Time) bool { return len(r.Silent) == 0 && !r.Since.After(created) }
+func (r *Report) IsCompleteSince(created time.Time) bool {
+	return len(r.Unreachable) == 0 && !r.Since.After(created)
+}
 
 // Gather queries all members and merges their counts.
-func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
+func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
 	replies := region.Recall(ctx, Topic, request)
 	r := mergeResponses(replies)
@@ -53,14 +55,14 @@ func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
 		if err != nil {
 			return err
 		}
-		if removed > r.removedNodes && v.LastStamp().After(r.Since) {
-			r.Since = v.LastStamp()
+		if removed > r.removedNodes && v.LastTimestamp().After(r.Since) {
+			r.Since = v.LastTimestamp()
 		}
-		membership, err := v.Roster()
+		membership, err := v.DesiredMembership()
 		for _, s := range membership.GetSeats() {
 			queried := slices.ContainsFunc(replies, func(a cluster.Recalled) bool { return a.Node == s.Id })
-			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Silent, s.Id) {
-				r.Silent = append(r.Silent, s.Id)
+			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Unreachable, s.Id) {
+				r.Unreachable = append(r.Unreachable, s.Id)
 			}
 		}
 		if info, _ := v.Region(); info.Restored.After(r.Since) {
@@ -78,7 +80,7 @@ func mergeResponses(replies []cluster.Recalled) *Report {
 	for _, reply := range replies {
 		var resp queryResponse
 		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil {
-			r.Silent = append(r.Silent, reply.Node)
+			r.Unreachable = append(r.Unreachable, reply.Node)
 			continue
 		}
 		// A node that was down, or joined later, noticed a removal late. Use the earliest time at which any node
@@ -109,7 +111,7 @@ func mergeResponses(replies []cluster.Recalled) *Report {
 }
 
 func countRemovedNodes(v *store.View) (n uint64, _ error) {
-	membership, err := v.Roster()
+	membership, err := v.DesiredMembership()
 	for _, s := range membership.GetSeats() {
 		if s.Role == storepb.Seat_REMOVED {
 			n++

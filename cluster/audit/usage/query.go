@@ -26,13 +26,13 @@ const maxScannedPairs = 10 * MaxRows
 
 // Query asks for the uses of one key or, if Key is nil, for the uses by the principals in Who. It is sent to other
 // nodes as JSON.
-type Question struct {
+type Query struct {
 	Key *crypto.KeyID `json:",omitempty"`
 	Who []string      `json:",omitempty"`
 }
 
 // KeyUsage says how often a principal has used a key in the last [Days] days, and when it last did.
-type Use struct {
+type KeyUsage struct {
 	Who   string
 	Key   crypto.KeyID
 	Calls uint64
@@ -49,7 +49,7 @@ type versionUse struct {
 type queryResponse struct {
 	Since, Left int64  // metadata.since and metadata.removedAt
 	Removed     uint64 // metadata.removedNodes
-	Uses        []Use
+	Uses        []KeyUsage
 	Versions    []versionUse
 	Truncated   bool
 }
@@ -81,19 +81,19 @@ func (s *aggregator) add(p principalKey, t useStats) (added bool) {
 }
 
 // sortedUses returns the totals, most recently used first.
-func (s *aggregator) sortedUses() (all []Use) {
+func (s *aggregator) sortedUses() (all []KeyUsage) {
 	for p, t := range s.pairs {
-		all = append(all, Use{p.who, p.key, t.calls, t.last})
+		all = append(all, KeyUsage{p.who, p.key, t.calls, t.last})
 	}
-	slices.SortFunc(all, func(a, b Use) int {
+	slices.SortFunc(all, func(a, b KeyUsage) int {
 		return cmp.Or(cmp.Compare(b.Last, a.Last), cmp.Compare(a.Who, b.Who), slices.Compare(a.Key[:], b.Key[:]))
 	})
 	return all
 }
 
 // HandleQuery serves a JSON [Query] from this node's saved and unsaved counts.
-func (c *Counter) Answer(ctx context.Context, request []byte) ([]byte, error) {
-	var q Question
+func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, error) {
+	var q Query
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (c *Counter) Answer(ctx context.Context, request []byte) ([]byte, error) {
 }
 
 // addSaved adds the matching uses from the file. Uses by principal count from firstDay on.
-func (s *aggregator) addSaved(tx *bbolt.Tx, q Question, firstDay uint32) error {
+func (s *aggregator) addSaved(tx *bbolt.Tx, q Query, firstDay uint32) error {
 	if q.Key == nil {
 		return forEachDay(tx, firstDay, func(day *bbolt.Bucket) (err error) {
 			for _, who := range q.Who {
@@ -163,7 +163,7 @@ func (s *aggregator) addSaved(tx *bbolt.Tx, q Question, firstDay uint32) error {
 }
 
 // addUnsaved adds the matching uses that are not in the file yet.
-func (s *aggregator) addUnsaved(unsaved statsByCounter, q Question, firstDay uint32) {
+func (s *aggregator) addUnsaved(unsaved statsByCounter, q Query, firstDay uint32) {
 	wanted := map[string]bool{}
 	for _, who := range q.Who {
 		wanted[who] = true

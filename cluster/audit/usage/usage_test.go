@@ -125,7 +125,7 @@ func (r *region) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*stor
 
 func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (all []cluster.Recalled) {
 	for i, n := range r.nodes {
-		answer, err := n.Answer(ctx, question)
+		answer, err := n.HandleQuery(ctx, question)
 		if len(answer) >= 1<<20 {
 			r.tb.Errorf("an answer of %d bytes", len(answer))
 		}
@@ -140,7 +140,7 @@ func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (
 	return all
 }
 
-func (r *region) gather(q Question) *Report {
+func (r *region) gather(q Query) *Report {
 	r.tb.Helper()
 	report, err := Gather(context.Background(), r, q)
 	must(r.tb, err)
@@ -150,7 +150,7 @@ func (r *region) gather(q Question) *Report {
 // want gathers the report for key, checks its callers (such as "app:2") and its Since, and returns it.
 func (r *region) want(callers string, since time.Time) *Report {
 	r.tb.Helper()
-	report := r.gather(Question{Key: &key})
+	report := r.gather(Query{Key: &key})
 	var got []string
 	for _, u := range report.Uses {
 		got = append(got, fmt.Sprint(u.Who, ":", u.Calls))
@@ -175,15 +175,15 @@ func TestSavedAndUnsavedOfAllNodesAddUp(t *testing.T) {
 	b.Count(key, v1, "app", 1, began.Add(-day))
 	b.Count(key, v2, "app2", 1, began.Add(time.Minute))
 	report := r.want("app2:1 app:503", always)
-	if !report.LastUse(v1).Equal(began) || !report.LastUse(v2).Equal(began.Add(time.Minute)) || !report.Last.Equal(report.LastUse(v2)) || !report.Whole(began) {
+	if !report.LastUse(v1).Equal(began) || !report.LastUse(v2).Equal(began.Add(time.Minute)) || !report.Last.Equal(report.LastUse(v2)) || !report.IsCompleteSince(began) {
 		t.Errorf("%+v", report)
 	}
-	want := []Use{{"app", key, 503, began.Unix() + 1}, {"app", other, 14, began.Unix()}}
-	if got := r.gather(Question{Who: []string{"app"}}).Uses; !slices.Equal(got, want) {
+	want := []KeyUsage{{"app", key, 503, began.Unix() + 1}, {"app", other, 14, began.Unix()}}
+	if got := r.gather(Query{Who: []string{"app"}}).Uses; !slices.Equal(got, want) {
 		t.Errorf("by user: %v", got)
 	}
 	b.silent = true
-	if report := r.want("app:502", always); report.Whole(began) || !slices.Equal(report.Silent, []string{"n1"}) {
+	if report := r.want("app:502", always); report.IsCompleteSince(began) || !slices.Equal(report.Unreachable, []string{"n1"}) {
 		t.Errorf("%+v", report)
 	}
 }
@@ -219,7 +219,7 @@ func TestWhatLeavesAGap(t *testing.T) {
 			n.Count(key, v1, "app", 1, began)
 			tt.happens(r, n)
 			since := map[bool]time.Time{true: r.now}[tt.gap]
-			if report := r.want(tt.callers, since); report.Whole(began.Add(-time.Second)) == tt.gap || !report.Whole(r.now) {
+			if report := r.want(tt.callers, since); report.IsCompleteSince(began.Add(-time.Second)) == tt.gap || !report.IsCompleteSince(r.now) {
 				t.Errorf("%+v", report)
 			}
 			n.Close()
@@ -232,7 +232,7 @@ func TestWhatLeavesAGap(t *testing.T) {
 func TestANodeThatLeavesTakesItsCounts(t *testing.T) {
 	r := newRegion(t, 1)
 	r.setMemberRole(1, storepb.Seat_LEAVING)
-	if report := r.want("", always); !slices.Equal(report.Silent, []string{"old"}) {
+	if report := r.want("", always); !slices.Equal(report.Unreachable, []string{"old"}) {
 		t.Errorf("%+v", report)
 	}
 	r.asked = func() { r.asked = nil; r.setMemberRole(2, storepb.Seat_REMOVED) }
@@ -245,7 +245,7 @@ func TestANodeThatLeavesTakesItsCounts(t *testing.T) {
 
 func TestARestoreLeavesAGap(t *testing.T) {
 	r := newRegion(t, 1)
-	must(t, r.store.Succeed(&store.Succession{DataEpoch: other[:], Index: 9, Term: 2, At: began.Add(day), Roster: new(storepb.Roster)}))
+	must(t, r.store.ForceNewCluster(&store.NewClusterConfig{DataEpoch: other[:], Index: 9, Term: 2, At: began.Add(day), Roster: new(storepb.Roster)}))
 	r.want("", began.Add(day))
 }
 
@@ -302,19 +302,19 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	count(key, 0, MaxRows)
-	if report := r.gather(Question{Key: &key}); len(report.Uses) != MaxRows || report.Truncated || !report.Since.IsZero() {
+	if report := r.gather(Query{Key: &key}); len(report.Uses) != MaxRows || report.Truncated || !report.Since.IsZero() {
 		t.Errorf("%d uses, truncated %v, since %v", len(report.Uses), report.Truncated, report.Since)
 	}
 	count(key, MaxRows, MaxRows+1)
-	if report := r.gather(Question{Key: &key}); len(report.Uses) != MaxRows || !report.Truncated || report.Whole(began.Add(-MaxRows*time.Second)) {
+	if report := r.gather(Query{Key: &key}); len(report.Uses) != MaxRows || !report.Truncated || report.IsCompleteSince(began.Add(-MaxRows*time.Second)) {
 		t.Errorf("%d uses, truncated %v, since %v", len(report.Uses), report.Truncated, report.Since)
 	}
 	count(other, MaxRows+1, MaxUnsaved)
-	if since := r.gather(Question{}).Since; !since.IsZero() || len(n.saveEarly) != 1 {
+	if since := r.gather(Query{}).Since; !since.IsZero() || len(n.saveEarly) != 1 {
 		t.Errorf("since %v; saves brought forward: %d", since, len(n.saveEarly))
 	}
 	count(other, MaxUnsaved, MaxUnsaved+1)
-	if since := r.gather(Question{}).Since; !since.Equal(began) || len(n.unsaved) != MaxUnsaved {
+	if since := r.gather(Query{}).Since; !since.Equal(began) || len(n.unsaved) != MaxUnsaved {
 		t.Errorf("since %v, with %d counts", since, len(n.unsaved))
 	}
 }
@@ -336,7 +336,7 @@ func FuzzUsage(f *testing.F) {
 			t.Errorf("%v is written otherwise", got)
 		}
 		mergeResponses([]cluster.Recalled{{Answer: data}})
-		if answer, err := c.Answer(t.Context(), data); err == nil && len(mergeResponses([]cluster.Recalled{{Answer: answer}}).Silent) > 0 {
+		if answer, err := c.HandleQuery(t.Context(), data); err == nil && len(mergeResponses([]cluster.Recalled{{Answer: answer}}).Unreachable) > 0 {
 			t.Errorf("%s is not understood", answer)
 		}
 	})

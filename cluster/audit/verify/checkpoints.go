@@ -120,13 +120,13 @@ func (s *checkpointIndex) add(source checkpointSource, c auditlog.Checkpoint) {
 		c.Stream.Chain = unique.Make(c.Stream.Chain).Value()
 		m := &knownCheckpoint{
 			stream: c.Stream,
-			record: c.Lines,
+			record: c.LastRecord,
 			hash:   c.Hash,
 			time:   c.Time,
 			key:    unique.Make(c.Key).Value(),
 		}
-		if c.Removed != "" {
-			m.removal = &Removal{Last: c.Lines, Until: c.Until, Time: c.Time, Why: c.Removed}
+		if c.RemovalReason != "" {
+			m.removal = &Removal{Last: c.LastRecord, Until: c.Until, Time: c.Time, Why: c.RemovalReason}
 		} else if !c.Time.Before(s.newest[c.Key].Time) {
 			s.newest[m.key] = c
 		}
@@ -134,7 +134,7 @@ func (s *checkpointIndex) add(source checkpointSource, c auditlog.Checkpoint) {
 			s.streams[c.Stream] = streamCheckpoints{}
 		}
 		s.notes[id] = m
-		s.streams[c.Stream][c.Lines] = append(s.streams[c.Stream][c.Lines], m)
+		s.streams[c.Stream][c.LastRecord] = append(s.streams[c.Stream][c.LastRecord], m)
 	}
 	s.notes[id].addSource(source)
 }
@@ -200,7 +200,7 @@ func (v *verifier) collectCheckpoints(ctx context.Context, c *chainDir) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range auditlog.Distinct(files) {
+	for _, f := range auditlog.DedupFiles(files) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -209,8 +209,8 @@ func (v *verifier) collectCheckpoints(ctx context.Context, c *chainDir) error {
 			if !bytes.Contains(raw, []byte(`"note":"`)) {
 				continue
 			}
-			rec, _ := auditlog.ParseLine(raw)
-			if note, ok := rec.Body.Note(); ok && rec.Stream.Chain == c.name {
+			rec, _ := auditlog.ParseRecord(raw)
+			if note, ok := rec.Body.SignedNote(); ok && rec.Stream.Chain == c.name {
 				err := v.index.addNote(checkpointSource{chain: c.name}, note)
 				if err != nil && len(c.forged) < maxBreaks {
 					c.forged = append(c.forged, Finding{
@@ -268,7 +268,7 @@ func (v *verifier) collectNewRemovals(s auditlog.Stream) {
 		}
 		all, _ := auditlog.ReadCheckpoints(c.dir) // collectFromFile has reported any error
 		for _, held := range all {
-			if held.Removed != "" && held.Stream == s && held.Key == v.result.Key {
+			if held.RemovalReason != "" && held.Stream == s && held.Key == v.result.Key {
 				v.index.add(checkpointSource{c.name, true}, held)
 			}
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 // finish runs the checks that need the whole stream, after all files have been read, and returns the stream's summary.
-func (r *streamVerifier) finish() Stream {
-	s := Stream{Name: r.stream.String(), Dir: r.chain.dir, First: 1, Lost: r.lost}
+func (r *streamVerifier) finish() StreamResult {
+	s := StreamResult{Name: r.stream.String(), Dir: r.chain.dir, First: 1, Lost: r.lost}
 	if r.groupStart > r.requiredLast {
 		r.markTorn()
 	}
@@ -46,12 +46,12 @@ func (r *streamVerifier) finish() Stream {
 }
 
 // summarize fills in the counts of s, and how far checkpoints cover and prove the stream.
-func (r *streamVerifier) summarize(s *Stream) {
+func (r *streamVerifier) summarize(s *StreamResult) {
 	if s.Last < s.First {
 		s.First = 0
 		s.Last = 0
 	} else {
-		s.Lines = recordRange{s.First, s.Last}.count()
+		s.Records = recordRange{s.First, s.Last}.count()
 		s.Since = r.times[s.First]
 	}
 	lastValid := s.Last
@@ -127,7 +127,7 @@ func (r *streamVerifier) checkCorruption(missing *missingRanges) {
 
 // checkGaps reports the ranges that are still missing, except for those that a signed removal explains. It sets s.First
 // to the record after the removal, because no later checkpoint proves the records before it.
-func (r *streamVerifier) checkGaps(missing missingRanges, s *Stream) {
+func (r *streamVerifier) checkGaps(missing missingRanges, s *StreamResult) {
 	end := &missing[len(missing)-1]
 	last := r.checkpoints.lastRecord(anyCheckpoint)
 	if last > r.requiredLast && last > s.Last && s.Last >= r.requiredLast {

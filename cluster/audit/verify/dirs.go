@@ -39,19 +39,19 @@ func findChains(roots []string) (chains []*chainDir, err error) {
 			return nil, err
 		}
 		if len(chains) == before {
-			return nil, fmt.Errorf("%s: %w", root, ErrNoTrail)
+			return nil, fmt.Errorf("%s: %w", root, ErrNoAuditLog)
 		}
 	}
 	slices.SortStableFunc(chains, func(a, b *chainDir) int {
 		return cmp.Or(
 			cmp.Compare(auditlog.NodeOf(a.name), auditlog.NodeOf(b.name)),
-			auditlog.Begun(a.name).Compare(auditlog.Begun(b.name)),
+			auditlog.ChainStart(a.name).Compare(auditlog.ChainStart(b.name)),
 			cmp.Compare(a.name, b.name),
 		)
 	})
 	for i := 1; i < len(chains); i++ {
 		if a, b := chains[i-1], chains[i]; a.name == b.name {
-			return nil, fmt.Errorf("%w: in %s and in %s", ErrTwice, printable(a.dir), printable(b.dir))
+			return nil, fmt.Errorf("%w: in %s and in %s", ErrDuplicateChain, printable(a.dir), printable(b.dir))
 		}
 	}
 	return chains, nil
@@ -72,7 +72,7 @@ func chainNameIn(dir string) (string, error) {
 	for _, f := range files {
 		text, _ := f.Read() // on an error, try the next file
 		for raw := range bytes.Lines(text) {
-			if rec, err := auditlog.ParseLine(raw); err == nil {
+			if rec, err := auditlog.ParseRecord(raw); err == nil {
 				return rec.Stream.Chain, nil
 			}
 		}
@@ -82,7 +82,7 @@ func chainNameIn(dir string) (string, error) {
 
 func allFiles(dir string) (all []auditlog.File, err error) {
 	for _, kind := range auditlog.Kinds {
-		files, err := auditlog.Files(dir, kind)
+		files, err := auditlog.ListFiles(dir, kind)
 		if err != nil {
 			return nil, err
 		}

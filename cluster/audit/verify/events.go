@@ -11,7 +11,7 @@ import (
 
 // readEvent adds notes for the log's own events, and collects the records of the reports in Options.Reports. It ignores
 // a record that does not decode: no node wrote it, and the hash check reveals that.
-func (r *streamVerifier) readEvent(rec auditlog.Line) {
+func (r *streamVerifier) readEvent(rec auditlog.Record) {
 	var e struct {
 		Cause, Why, Error    string
 		After, Seen, Refused uint64
@@ -20,14 +20,14 @@ func (r *streamVerifier) readEvent(rec auditlog.Line) {
 	at := recordRange{rec.Number, rec.Number}
 	isChange := rec.Stream.Kind == auditlog.Changes
 	switch {
-	case rec.Body.Is(auditlog.EventLost) && rec.Body.Decode(&e) == nil:
+	case rec.Body.IsEvent(auditlog.EventLost) && rec.Body.Decode(&e) == nil:
 		loss := Loss{Cause: e.Cause, After: e.After, Seen: e.Seen, Since: e.Since, Until: rec.Time}
 		r.lost = append(r.lost, loss)
 		r.addNote(Lost, at, "%s", loss.describe())
-	case rec.Body.Is(auditlog.EventResumed) && rec.Body.Decode(&e) == nil:
+	case rec.Body.IsEvent(auditlog.EventResumed) && rec.Body.Decode(&e) == nil:
 		r.addNote(Resumed, at, "the disk took no lines from %s to %s, and %d were refused: %s",
 			formatTime(e.Since), formatTime(rec.Time), e.Refused, e.Error)
-	case rec.Body.Is(auditlog.EventBegan) && isChange && rec.Body.Decode(&e) == nil && e.Why != auditlog.BeganNew:
+	case rec.Body.IsEvent(auditlog.EventBegan) && isChange && rec.Body.Decode(&e) == nil && e.Why != auditlog.BeganNew:
 		r.addNote(Began, at, "the node began this chain at %s, for its last one lacked lines that it had signed (%s)",
 			formatTime(rec.Time), e.Why)
 	case len(r.Reports) > 0 && isChange:
@@ -52,20 +52,20 @@ func (l Loss) describe() string {
 }
 
 // ParseReportRecord extracts the details of a successful RecordReport request. ok is false for any other record.
-func ParseReportRecord(rec auditlog.Line) (_ Record, ok bool) {
+func ParseReportRecord(rec auditlog.Record) (_ ReportRecord, ok bool) {
 	var e struct {
 		Action, Who, Outcome string
 		Params               struct{ Digest string }
 	}
 	const action = "RecordReport"
 	// The byte search avoids decoding most records.
-	ok = rec.Body.Is("ended") && bytes.Contains(rec.Body, []byte(action)) &&
+	ok = rec.Body.IsEvent("ended") && bytes.Contains(rec.Body, []byte(action)) &&
 		rec.Body.Decode(&e) == nil && e.Action == action && e.Outcome == "OK"
-	return Record{
-		Digest: e.Params.Digest,
-		Line:   auditlog.ID(rec.Stream, rec.Number),
-		Time:   rec.Time,
-		Who:    e.Who,
-		number: rec.Number,
+	return ReportRecord{
+		Digest:   e.Params.Digest,
+		RecordID: auditlog.RecordID(rec.Stream, rec.Number),
+		Time:     rec.Time,
+		Who:      e.Who,
+		number:   rec.Number,
 	}, ok
 }

@@ -60,8 +60,8 @@ func (r *region) open(node string, disk byte) {
 	}))
 }
 
-func request(who string) auditlog.Members {
-	return auditlog.Members{}.Event("request").Text("who", who)
+func request(who string) auditlog.Fields {
+	return auditlog.Fields{}.Event("request").Text("who", who)
 }
 
 // round makes each node write a record of each kind, sign checkpoints, and share them with the others.
@@ -116,7 +116,7 @@ func writeSampleRegion(t testing.TB, dir string, seed byte, who string) *region 
 	r.round("alice")
 	r.now = r.now.Add(72 * time.Hour)
 	r.writeGroup("n2")
-	ended := auditlog.Members{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
+	ended := auditlog.Fields{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
 	ended = append(append(ended.Name("params"), '{').Text("Digest", reportDigest), '}')
 	check(r.logs["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
 	check(r.logs["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
@@ -135,7 +135,7 @@ func (r *region) stream(node string, kind auditlog.Kind) string {
 }
 
 func (r *region) files(node string, kind auditlog.Kind) []auditlog.File {
-	return must(auditlog.Files(r.chainDir(node), kind))
+	return must(auditlog.ListFiles(r.chainDir(node), kind))
 }
 
 // verify verifies the region with the checkpoints of the given rounds, counted from 0, as the auditor's.
@@ -161,7 +161,7 @@ var encoder = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
 
 func writeRecords(f auditlog.File, lines ...[]byte) {
 	text := slices.Concat(lines...)
-	if f.Packed() {
+	if f.IsCompressed() {
 		text = encoder.EncodeAll(text, nil)
 	}
 	check(os.WriteFile(f.Path, text, 0o600))
@@ -181,7 +181,7 @@ func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte)
 		lines := recordsOf(f)
 		for i := range lines {
 			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
-			l := must(auditlog.ParseLine(lines[i]))
+			l := must(auditlog.ParseRecord(lines[i]))
 			if l.HashedBytes == 0 {
 				group = append(group, lines[i]...)
 				continue

@@ -44,7 +44,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 			t.Errorf("%+v", got.stream(changes))
 		}
 		wantNote(t, got, brief(Leftover, changes, left[0].First, removed), "nothing is proved")
-		wantFaults(t, c.verify(1, 4), brief(Unproved, changes, 1, r.kept[1][0].Lines))
+		wantFaults(t, c.verify(1, 4), brief(Unproved, changes, 1, r.kept[1][0].LastRecord))
 	}
 }
 
@@ -77,12 +77,12 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 		all := slices.Clone(honest)
 		for _, last := range held {
 			if last.Stream.Chain == filepath.Base(dropped) {
-				last.Removed = c.why
+				last.RemovalReason = c.why
 				all = append(all, must(r.key.SignCheckpoint(last)))
 			}
 		}
 		check(os.WriteFile(path, auditlog.FormatCheckpoints(all), 0o600))
-		got := must(Folders(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept...), Now: r.now.Add(c.later)}))
+		got := must(Dirs(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept...), Now: r.now.Add(c.later)}))
 		var faults []Kind
 		for _, f := range got.Findings[:got.Faults] {
 			faults = append(faults, f.Kind)

@@ -16,24 +16,24 @@ const MaxFindings = 200
 
 // Result is the outcome of a verification. The logs are intact if Faults is zero.
 type Result struct {
-	Key        string    `json:"key"`        // the checkpoints' public key; empty if there are none
-	Checkpoint bool      `json:"checkpoint"` // the auditor gave checkpoints; otherwise the logs vouch for themselves
-	Streams    []Stream  `json:"streams"`
-	Trimmed    bool      `json:"trimmed"` // some changes were removed
-	Faults     int       `json:"faults"`
-	Findings   []Finding `json:"findings"` // faults first
-	Omitted    int       `json:"omitted"`  // number of findings beyond MaxFindings
-	Records    []Record  `json:"records,omitempty"`
+	Key        string         `json:"key"`        // the checkpoints' public key; empty if there are none
+	Checkpoint bool           `json:"checkpoint"` // the auditor gave checkpoints; otherwise the logs vouch for themselves
+	Streams    []StreamResult `json:"streams"`
+	Trimmed    bool           `json:"trimmed"` // some changes were removed
+	Faults     int            `json:"faults"`
+	Findings   []Finding      `json:"findings"` // faults first
+	Omitted    int            `json:"omitted"`  // number of findings beyond MaxFindings
+	Records    []ReportRecord `json:"records,omitempty"`
 }
 
 // StreamResult summarizes one stream. First, Last, Covered and Proved are record numbers, or 0 if there is no such
 // record.
-type Stream struct {
+type StreamResult struct {
 	Name    string    `json:"name"` // CHAIN/KIND
 	Dir     string    `json:"folder"`
 	First   uint64    `json:"first"` // the first record after any removal
 	Last    uint64    `json:"last"`
-	Lines   uint64    `json:"lines"`          // number of records from First to Last
+	Records uint64    `json:"lines"`          // number of records from First to Last
 	Since   time.Time `json:"since,omitzero"` // time of record First
 	Covered uint64    `json:"covered"`        // the last record that matches a checkpoint
 	Proved  uint64    `json:"proved"`         // the last to match the auditor's checkpoint, with no fault before it
@@ -43,7 +43,7 @@ type Stream struct {
 }
 
 // Uncovered returns the number of records at the end of the stream that no checkpoint covers.
-func (s *Stream) Uncovered() uint64 { return min(s.Last-min(s.Covered, s.Last), s.Lines) }
+func (s *StreamResult) Uncovered() uint64 { return min(s.Last-min(s.Covered, s.Last), s.Records) }
 
 // Removal is a signed statement that a stream's records up to Last were deleted.
 type Removal struct {
@@ -64,13 +64,13 @@ type Loss struct {
 }
 
 // ReportRecord is the audit record of a successful RecordReport request, which logs a report's digest.
-type Record struct {
-	Digest  string    `json:"digest"`
-	Line    string    `json:"line"` // the record's id
-	Time    time.Time `json:"time"`
-	Who     string    `json:"who"`
-	Covered bool      `json:"covered"` // a checkpoint covers it, and its stream has no fault
-	Proved  bool      `json:"proved"`  // the same, with the auditor's checkpoint
+type ReportRecord struct {
+	Digest   string    `json:"digest"`
+	RecordID string    `json:"line"` // the record's id
+	Time     time.Time `json:"time"`
+	Who      string    `json:"who"`
+	Covered  bool      `json:"covered"` // a checkpoint covers it, and its stream has no fault
+	Proved   bool      `json:"proved"`  // the same, with the auditor's checkpoint
 
 	number uint64
 }

@@ -36,7 +36,7 @@ type streamVerifier struct {
 	findings      []Finding
 	brokenGroups  int // groups with a wrong hash
 	lost          []Loss
-	reportRecords []Record
+	reportRecords []ReportRecord
 
 	lastNumber uint64          // number of the previous valid record
 	prevHashes []auditlog.Hash // candidates for the hash before the current group; empty if unknown
@@ -71,7 +71,7 @@ type corruptRange struct {
 func (v *verifier) readStream(ctx context.Context, c *chainDir, kind auditlog.Kind) (*streamVerifier, error) {
 	s := auditlog.Stream{Chain: c.name, Kind: kind}
 	for n := 1; ; n++ {
-		files, err := auditlog.Files(c.dir, kind)
+		files, err := auditlog.ListFiles(c.dir, kind)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (r *streamVerifier) lastRequiredRecord() uint64 {
 // readFiles reads the stream's files in order. If canRetry is set, a file that has disappeared is an error; otherwise
 // it counts as unreadable.
 func (r *streamVerifier) readFiles(ctx context.Context, listed []auditlog.File, canRetry bool) error {
-	files := auditlog.Distinct(listed)
+	files := auditlog.DedupFiles(listed)
 	for i, f := range files {
 		if ctx.Err() != nil || r.hasTooManyBreaks() {
 			return ctx.Err()
@@ -142,8 +142,8 @@ func (r *streamVerifier) readFiles(ctx context.Context, listed []auditlog.File, 
 			r.compareWithCompressed(listed[at-1], text)
 		}
 		// A node compresses a file only after a sync, so only the files after the last compressed one can be torn.
-		unsynced := !slices.ContainsFunc(files[i:], auditlog.File.Packed)
-		if unsynced && i > 0 && !files[i-1].Packed() && f.First > r.lastNumber+1 && r.lastNumber >= r.requiredLast {
+		unsynced := !slices.ContainsFunc(files[i:], auditlog.File.IsCompressed)
+		if unsynced && i > 0 && !files[i-1].IsCompressed() && f.First > r.lastNumber+1 && r.lastNumber >= r.requiredLast {
 			r.markTorn() // a power loss kept this file, but lost the end of the previous one
 		}
 		r.readRecords(&r.files[i], text, unsynced)
@@ -187,7 +187,7 @@ func (r *streamVerifier) readRecords(f *scannedFile, text []byte, unsynced bool)
 		if end == start {
 			end = len(text)
 		}
-		rec, err := auditlog.ParseLine(text[start:end])
+		rec, err := auditlog.ParseRecord(text[start:end])
 		if err != nil {
 			// A record that has lost its line feed runs into the next record.
 			if next := bytes.LastIndex(text[start:end], recordPrefix); next > 0 {
@@ -238,7 +238,7 @@ func (r *streamVerifier) markTorn() {
 
 // addCorruption notes a record that does not parse or, if err is nil, belongs to another stream. Consecutive corrupt
 // records form one range.
-func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec auditlog.Line, err error) {
+func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec auditlog.Record, err error) {
 	r.prevHashes = nil
 	r.groupStart = 0
 	if extendsPrevious {
@@ -257,7 +257,7 @@ func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec
 	}
 	if err == nil {
 		d.kind = Foreign
-		d.text = "there stands " + auditlog.ID(rec.Stream, rec.Number)
+		d.text = "there stands " + auditlog.RecordID(rec.Stream, rec.Number)
 	} else if errors.Is(err, auditlog.ErrTruncated) {
 		d.kind = Truncated
 		d.text = "its end is missing"
@@ -267,7 +267,7 @@ func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec
 
 // trackRecord adds a valid record to the current run, or starts a new run if its number does not follow. At the start
 // of a run, the previous hash is known only for record 1 or after a removal.
-func (r *streamVerifier) trackRecord(f *scannedFile, rec auditlog.Line, afterCorrupt bool) {
+func (r *streamVerifier) trackRecord(f *scannedFile, rec auditlog.Record, afterCorrupt bool) {
 	follows := len(r.runs) > 0 && rec.Number == r.lastNumber+1
 	if f.records.first == 0 {
 		f.records.first = rec.Number
@@ -316,7 +316,7 @@ func (r *streamVerifier) startHashesAfter(number uint64) (hashes []auditlog.Hash
 
 // verifyGroup checks the hash of the group that rec ends. After a mismatch, the next group may follow from either the
 // stored hash or the computed one, because the stored hash itself may be what was modified.
-func (r *streamVerifier) verifyGroup(f *scannedFile, rec auditlog.Line, group []byte) {
+func (r *streamVerifier) verifyGroup(f *scannedFile, rec auditlog.Record, group []byte) {
 	valid := len(r.prevHashes) == 0 || slices.ContainsFunc(r.prevHashes, func(h auditlog.Hash) bool {
 		return auditlog.GroupHash(h, group) == rec.Hash
 	})

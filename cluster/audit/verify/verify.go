@@ -21,23 +21,23 @@ type Options struct {
 
 // Errors that prevent a verification.
 var (
-	ErrNoTrail = errors.New("no audit trail is in it or below it")
-	ErrTwice   = errors.New("a chain is given twice")
-	ErrKeys    = errors.New("the checkpoints that are given are signed by different keys")
+	ErrNoAuditLog     = errors.New("no audit trail is in it or below it")
+	ErrDuplicateChain = errors.New("a chain is given twice")
+	ErrMixedKeys      = errors.New("the checkpoints that are given are signed by different keys")
 )
 
 // Dirs verifies the audit logs of one region. Each directory may be a chain's directory or any ancestor of it. Problems
 // with the logs are returned as findings in the result, not as an error.
-func Folders(ctx context.Context, dirs []string, o Options) (*Result, error) {
+func Dirs(ctx context.Context, dirs []string, o Options) (*Result, error) {
 	chains, err := findChains(dirs)
 	if err != nil {
 		return nil, err
 	}
 	v := &verifier{Options: o, chains: chains, index: newCheckpointIndex()}
-	v.result = Result{Checkpoint: len(o.Checkpoints) > 0, Streams: []Stream{}, Findings: []Finding{}}
+	v.result = Result{Checkpoint: len(o.Checkpoints) > 0, Streams: []StreamResult{}, Findings: []Finding{}}
 	for _, c := range o.Checkpoints {
 		if c.Key != o.Checkpoints[0].Key {
-			return nil, ErrKeys
+			return nil, ErrMixedKeys
 		}
 		v.index.add(auditor, c)
 		v.result.Key = c.Key
@@ -138,7 +138,7 @@ func (v *verifier) checkAbsentChains() {
 func isSuperseded(chain string, among []auditlog.Stream) bool {
 	return slices.ContainsFunc(among, func(s auditlog.Stream) bool {
 		return auditlog.NodeOf(s.Chain) == auditlog.NodeOf(chain) &&
-			auditlog.Begun(s.Chain).After(auditlog.Begun(chain))
+			auditlog.ChainStart(s.Chain).After(auditlog.ChainStart(chain))
 	})
 }
 
@@ -150,11 +150,11 @@ func isSuperseded(chain string, among []auditlog.Stream) bool {
 func (v *verifier) checkUnproved(s auditlog.Stream, removed uint64) (findings []Finding) {
 	var last auditlog.Checkpoint
 	for _, c := range v.Checkpoints {
-		if c.Stream == s && c.Removed == "" && c.Lines <= removed && c.Lines > last.Lines {
+		if c.Stream == s && c.RemovalReason == "" && c.LastRecord <= removed && c.LastRecord > last.LastRecord {
 			last = c
 		}
 	}
-	if last.Lines == 0 {
+	if last.LastRecord == 0 {
 		return nil
 	}
 	expired := v.index.streams[s].lastRecord(anyCheckpoint) <= removed &&
@@ -164,7 +164,7 @@ func (v *verifier) checkUnproved(s auditlog.Stream, removed uint64) (findings []
 		Fault:  s.Kind == auditlog.Changes && !expired,
 		Stream: s.String(),
 		First:  1,
-		Last:   last.Lines,
+		Last:   last.LastRecord,
 		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d",
 			removed),
 	}}

@@ -18,13 +18,13 @@ import (
 )
 
 func verifyDirs(o Options, folders ...string) *Result {
-	return must(Folders(context.Background(), folders, o))
+	return must(Dirs(context.Background(), folders, o))
 }
 
 func (r *Result) faults() []Finding { return r.Findings[:min(r.Faults, len(r.Findings))] }
 
-func (r *Result) stream(name string) Stream {
-	return r.Streams[slices.IndexFunc(r.Streams, func(s Stream) bool { return s.Name == name })]
+func (r *Result) stream(name string) StreamResult {
+	return r.Streams[slices.IndexFunc(r.Streams, func(s StreamResult) bool { return s.Name == name })]
 }
 
 // brief formats the kind, stream and record range of a finding for comparison.
@@ -95,7 +95,7 @@ func TestEveryLineIsNamed(t *testing.T) {
 			try("doubled", instead(line, line), brief(Repeated, stream, n, n))
 			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Truncated, stream, n+1, n+1))
 			for j := i; group.last < n; j++ {
-				if must(auditlog.ParseLine(lines[j])).HashedBytes > 0 {
+				if must(auditlog.ParseRecord(lines[j])).HashedBytes > 0 {
 					group = recordRange{n, f.First + uint64(j)}
 				}
 			}
@@ -148,7 +148,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 			t.Errorf("%s is there twice: faults %q", f.Path, got)
 		}
 		check(os.Remove(redated))
-		if writeRecords(f); !f.Packed() {
+		if writeRecords(f); !f.IsCompressed() {
 			want(Missing)
 		} else {
 			packed++
@@ -182,7 +182,7 @@ func TestActs(t *testing.T) {
 	honest := writeSampleRegion(t, dir, 1, "alice")
 	changes, uses, trimmed := honest.stream("n1", auditlog.Changes), honest.stream("n1", auditlog.Uses), honest.stream("n3", auditlog.Changes)
 	lineIn := func(round int, stream string) uint64 {
-		return honest.kept[round][slices.IndexFunc(honest.kept[round], func(c auditlog.Checkpoint) bool { return c.Stream.String() == stream })].Lines
+		return honest.kept[round][slices.IndexFunc(honest.kept[round], func(c auditlog.Checkpoint) bool { return c.Stream.String() == stream })].LastRecord
 	}
 	whole := honest.verify(2)
 	end, removed := whole.stream(uses).Last, whole.stream(trimmed).Removed.Last
@@ -246,15 +246,15 @@ func TestActs(t *testing.T) {
 			if !slices.Contains(briefs(got.faults()), brief(OtherKey, r.logs["n1"].Chain(), 0, 0)) || got.Key != r.key.Public() {
 				t.Errorf("%+v", got)
 			}
-			if _, err := Folders(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept[2], other.kept[2])}); !errors.Is(err, ErrKeys) {
+			if _, err := Dirs(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept[2], other.kept[2])}); !errors.Is(err, ErrMixedKeys) {
 				t.Error(err)
 			}
 		},
 		"a removal signed by another key": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
 			lines := recordsOf(f)
-			l := must(auditlog.ParseLine(lines[len(lines)-1]))
-			removal := must(must(auditlog.NewSigningKey("cn-test", make([]byte, 32))).SignCheckpoint(auditlog.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
+			l := must(auditlog.ParseRecord(lines[len(lines)-1]))
+			removal := must(must(auditlog.NewSigningKey("cn-test", make([]byte, 32))).SignCheckpoint(auditlog.Checkpoint{Stream: l.Stream, LastRecord: l.Number, Hash: l.Hash, RemovalReason: "keep"}))
 			check(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(append(must(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)), 0o600))
 			check(os.Remove(f.Path))
 			wantFaults(t, r.verify(), brief(OtherKey, l.Stream.Chain, 0, 0), brief(Missing, uses, 1, l.Number))
@@ -262,7 +262,7 @@ func TestActs(t *testing.T) {
 		"a hash alone": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
 			lines := recordsOf(f)
-			lines[1] = withCRC(bytes.Replace(lines[1], []byte(must(auditlog.ParseLine(lines[1])).Hash.String()), []byte(auditlog.Hash{}.String()), 1))
+			lines[1] = withCRC(bytes.Replace(lines[1], []byte(must(auditlog.ParseRecord(lines[1])).Hash.String()), []byte(auditlog.Hash{}.String()), 1))
 			writeRecords(f, lines...)
 			wantFaults(t, r.verify(2), brief(Changed, uses, 2, 2))
 		},
@@ -322,10 +322,10 @@ func TestActs(t *testing.T) {
 			}
 		},
 		"folders": func(t *testing.T, r *region) {
-			if _, err := Folders(t.Context(), []string{r.dir, t.TempDir()}, Options{}); !errors.Is(err, ErrNoTrail) {
+			if _, err := Dirs(t.Context(), []string{r.dir, t.TempDir()}, Options{}); !errors.Is(err, ErrNoAuditLog) {
 				t.Error(err)
 			}
-			if _, err := Folders(t.Context(), []string{r.dir, r.chainDir("n2")}, Options{}); !errors.Is(err, ErrTwice) {
+			if _, err := Dirs(t.Context(), []string{r.dir, r.chainDir("n2")}, Options{}); !errors.Is(err, ErrDuplicateChain) {
 				t.Error(err)
 			}
 			check(os.Rename(r.chainDir("n2"), filepath.Join(r.dir, "copy")))
@@ -431,7 +431,7 @@ func TestGoldenTrail(t *testing.T) {
 		check(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
 	}
 	got := verifyDirs(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
-	if wantFaults(t, got); len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, func(s Stream) bool { return s.Proved == 0 || s.Uncovered() > 0 }) {
+	if wantFaults(t, got); len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, func(s StreamResult) bool { return s.Proved == 0 || s.Uncovered() > 0 }) {
 		t.Errorf("%+v", got.Streams)
 	}
 }
@@ -440,7 +440,7 @@ func TestGoldenTrail(t *testing.T) {
 func FuzzFile(f *testing.F) {
 	dir := f.TempDir()
 	check(os.CopyFS(dir, os.DirFS(must(filepath.Glob("testdata/golden/n2.*"))[0])))
-	files := must(auditlog.Files(dir, auditlog.Uses))
+	files := must(auditlog.ListFiles(dir, auditlog.Uses))
 	file := files[len(files)-1]
 	written := must(file.Read())
 	f.Add(written, false)

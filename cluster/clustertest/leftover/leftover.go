@@ -45,7 +45,7 @@ func (s Secret) In(heap []byte) bool {
 
 // HeapAfter runs work with garbage collection disabled and returns a heap dump, which thus includes the garbage that
 // work produced. It fails the test if a control secret cannot be found in the dump.
-func After(t testing.TB, work func()) []byte {
+func HeapAfter(t testing.TB, work func()) []byte {
 	t.Helper()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	control := New(48)

@@ -47,27 +47,27 @@ func (c CAs) Issue(desired *storepb.Roster, use authority.Use, s authority.Subje
 }
 
 // NewCA generates a CA that is named after the region and its use.
-func NewCA(cfg *Config, use authority.Use) (*authority.Authority, error) {
+func NewCA(cfg *Config, use authority.Use) (*authority.CA, error) {
 	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.CertNow())
 }
 
 // Wrap returns a CA as a record for the replicated state, with its key wrapped by the keyring.
-func (c CAs) Wrap(a *authority.Authority) (*storepb.Authority, error) {
+func (c CAs) Wrap(a *authority.CA) (*storepb.Authority, error) {
 	key, err := a.Key()
 	if err != nil {
 		return nil, err
 	}
 	defer clear(key)
 	record := &storepb.Authority{Chain: a.Chain(), Bridge: a.Bridge(), SinceMs: c.cfg.Now().UnixMilli()}
-	record.Wrapped, err = c.ring.Wrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), key)
+	record.Wrapped, err = c.ring.Wrap(keys.CABinding(c.cfg.Region, record.Chain), key)
 	return record, err
 }
 
 // Unwrap returns the region's CA for a use, which must exist, and the encoded certificates that peers should trust for
 // it. Nodes trust the CA's own certificate and not its root, because a company may have other CAs under the same root.
-func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
+func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.CA, trusted []byte, err error) {
 	record := caRecord(r, use)
-	key, err := c.ring.Unwrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), record.Wrapped)
+	key, err := c.ring.Unwrap(keys.CABinding(c.cfg.Region, record.Chain), record.Wrapped)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,10 +85,10 @@ func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.Authorit
 }
 
 // IssueWith issues a certificate from a, and returns it together with the certificates to trust.
-func IssueWith(a *authority.Authority, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
+func IssueWith(a *authority.CA, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
 	certs, err := a.Issue(s, now, authority.Lifetime)
 	if err != nil {
-		return join.Issued{}, roster.Refuse(
+		return join.Issued{}, roster.Reject(
 			"the authority can't make a certificate for %s %v: %v. Give other names, or import another authority",
 			s.Node, s.Hosts, err,
 		)

@@ -57,7 +57,7 @@ type Env struct {
 	ReloadCA      func() error // makes the cluster transport read its CA file again
 	OnAPIRenewed  func()       // called after the API certificate has changed; may be nil
 	Life          *lifecycle.State
-	Members       *members.Book
+	Members       *members.PeerList
 	Logger        *slog.Logger
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
@@ -151,14 +151,14 @@ func checkWritable(r, other *authority.Renewer) error {
 			"listen.api.tls and listen.cluster.tls name the same file: give each its own copy, and restart",
 		)
 	}
-	return r.Writable()
+	return r.CheckWritable()
 }
 
 // checkOne renews one certificate if the region has its CA and it is due. It returns the certificate that is in the
 // file afterwards.
 func (c *Rotator) checkOne(
 	r *authority.Renewer, desired *storepb.Roster, force bool,
-) (der []byte, status protocol.CertificateEnd, err error) {
+) (der []byte, status protocol.CertificateExpiry, err error) {
 	if caRecord(desired, r.Use) != nil {
 		var outcome authority.Outcome
 		outcome, err = c.renew(r, desired, force)

@@ -43,7 +43,7 @@ type GuardConfig struct {
 	Now           func() time.Time
 	Life          *lifecycle.State
 	Store         *store.Store
-	Members       *members.Book
+	Members       *members.PeerList
 	Peers         *peers.Clients
 	LimitedLogger *slog.Logger // for messages that may repeat
 }
@@ -157,4 +157,4 @@ func (g *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 }
 
 // LastTimestamp returns the timestamp of the last applied command, in the form that store.FromView takes.
-func LastTimestamp(v *store.View) (time.Time, error) { return v.LastStamp(), nil }
+func LastTimestamp(v *store.View) (time.Time, error) { return v.LastTimestamp(), nil }

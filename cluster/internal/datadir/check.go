@@ -12,12 +12,12 @@ import (
 // CheckAfterCrash creates the marker of a running node. If the marker still exists, the last run did not stop cleanly,
 // and the whole state is checked in the background. The check starts after delay, so that serving requests comes first.
 func (d *Dir) CheckAfterCrash(delay time.Duration) error {
-	crashed, err := d.env.Disk.Marked(RunningMarker)
+	crashed, err := d.env.Disk.HasMarker(RunningMarker)
 	if err != nil {
 		return err
 	}
 	if !crashed {
-		return d.env.Disk.Mark(RunningMarker)
+		return d.env.Disk.CreateMarker(RunningMarker)
 	}
 	d.env.Life.Go(func() {
 		if wait.Sleep(d.env.Life.Ctx, delay, nil) != nil {
@@ -26,7 +26,7 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 		started := time.Now()
 		switch err := d.checkWithMarker(d.env.Life.Ctx); {
 		case d.env.Life.Ctx.Err() != nil:
-		case errors.Is(err, store.ErrDamaged):
+		case errors.Is(err, store.ErrCorrupt):
 			d.env.Fail(err)
 		case err != nil:
 			d.cfg.Logger.Warn("the state was not checked after an unclean stop", "error", err)
@@ -41,7 +41,7 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 // check.
 func (d *Dir) checkWithMarker(ctx context.Context) error {
 	call := d.env.Disk.Enter("marker: state is read")
-	_, err := d.env.Disk.CountUp(readingMarker)
+	_, err := d.env.Disk.IncrementMarker(readingMarker)
 	d.env.Disk.Leave(call)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (d *Dir) checkWithMarker(ctx context.Context) error {
 	err = d.checkState(ctx)
 	call = d.env.Disk.Enter("marker: state was read")
 	defer d.env.Disk.Leave(call)
-	return errors.Join(err, d.env.Disk.Unmark(readingMarker))
+	return errors.Join(err, d.env.Disk.RemoveMarker(readingMarker))
 }
 
 // checkState verifies the whole state. It skips the structure of the file if the disk has no space for the copy that

@@ -48,7 +48,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	defer d.Fetching.Store(false)
 	d.env.Life.SetPhase("rebuilding: asks the other nodes for the state")
 	defer d.env.Life.SetPhase("")
-	retry := wait.Backoff{Least: 200 * time.Millisecond, Most: 5 * time.Second}
+	retry := wait.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	var reported time.Time
 	for {
 		reasons := make(map[string]error) // by node id

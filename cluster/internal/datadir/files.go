@@ -55,6 +55,6 @@ func RequireLog(dir string) error {
 	}
 	return fmt.Errorf(
 		"%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s",
-		raftlog.ErrNoLog, dir, raftlog.StaysAway,
+		raftlog.ErrNoLog, dir, raftlog.RecoveryAdvice,
 	)
 }

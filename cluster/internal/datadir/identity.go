@@ -80,7 +80,7 @@ func loadIdentity(stable raft.StableStore, node, region string) (*Identity, erro
 		return nil, err
 	}
 	if name == nil {
-		return nil, fmt.Errorf("%w: %s is empty or new; %s", raftlog.ErrNoLog, raftlog.File, raftlog.StaysAway)
+		return nil, fmt.Errorf("%w: %s is empty or new; %s", raftlog.ErrNoLog, raftlog.File, raftlog.RecoveryAdvice)
 	}
 	if want := region + "/" + node; string(name) != want {
 		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", keys.ErrForeign, name, want)

@@ -13,21 +13,21 @@ import (
 
 // LoadDesiredMembers copies the region's identity and desired membership from the state to the member store. It does
 // nothing before the region exists.
-func LoadDesiredMembers(memberStore *members.Book, s *store.Store) error {
+func LoadDesiredMembers(memberStore *members.PeerList, s *store.Store) error {
 	region, ok, err := s.Region()
 	if err != nil || !ok {
 		return err
 	}
-	desired, err := store.FromView(s, (*store.View).Roster)
+	desired, err := store.FromView(s, (*store.View).DesiredMembership)
 	if err != nil {
 		return err
 	}
-	return memberStore.ApplyRoster(region.Identity(), region.Restored, desired)
+	return memberStore.ApplyDesiredMembership(region.Identity(), region.Restored, desired)
 }
 
 // LoadMembers copies the desired membership and the Raft configuration to the member store, from a state that was just
 // opened or replaced.
-func LoadMembers(memberStore *members.Book, s *store.Store) error {
+func LoadMembers(memberStore *members.PeerList, s *store.Store) error {
 	if err := LoadDesiredMembers(memberStore, s); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ const membersFile = "members.json"
 func (d *Dir) MaintainMembersFile() {
 	var written []byte
 	for {
-		text := d.Members.Tell()
+		text := d.Members.Marshal()
 		if !bytes.Equal(text, written) {
 			if err := durable.WriteFile(filepath.Join(d.cfg.DataDir, membersFile), text, 0o600); err != nil {
 				d.cfg.Logger.Warn("the list of members for meridian status is not written", "error", err)
@@ -67,16 +67,16 @@ func (d *Dir) MaintainMembersFile() {
 }
 
 // ReadMembersFile reads the copy of the member store that a node has left in dir.
-func ReadMembersFile(dir string) (*members.Book, error) {
-	text, err := bounded.ReadFile(filepath.Join(dir, membersFile), bounded.Settings)
+func ReadMembersFile(dir string) (*members.PeerList, error) {
+	text, err := bounded.ReadFile(filepath.Join(dir, membersFile), bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}
-	return members.ReadBook(text)
+	return members.ParsePeerList(text)
 }
 
 // DataEpoch returns the region's data epoch in hex. It is the second half of the identity in the member store.
-func DataEpoch(memberStore *members.Book) string {
+func DataEpoch(memberStore *members.PeerList) string {
 	identity := memberStore.Identity()
 	return hex.EncodeToString(identity[len(identity)/2:])
 }

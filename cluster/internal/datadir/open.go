@@ -36,7 +36,7 @@ import (
 type Dir struct {
 	Log      *raftlog.Log
 	Identity *Identity
-	Members  *members.Book
+	Members  *members.PeerList
 	Store    *store.Store
 	Fetching atomic.Bool // true while Repair waits for a snapshot from another node
 
@@ -62,7 +62,7 @@ type Config struct {
 
 // Env holds the parts of a starting node that a Dir uses.
 type Env struct {
-	Disk           *disk.Folder
+	Disk           *disk.Dir
 	Life           *lifecycle.State
 	Fail           func(error) // stops the node after a fatal error
 	Metrics        *Metrics
@@ -113,7 +113,7 @@ func (d *Dir) loadAndCheckMembers() error {
 	switch err := LoadMembers(d.Members, d.Store); {
 	case err != nil:
 		return err
-	case d.Members.Removed(d.cfg.NodeID):
+	case d.Members.IsRemoved(d.cfg.NodeID):
 		return members.ErrRemoved
 	case len(d.Members.All()) == 0:
 		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", nodeerr.ErrNotMember)
@@ -148,7 +148,7 @@ func (d *Dir) openLog() error {
 	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, StateFile) {
 		return fmt.Errorf(
 			"%w: %s holds %s but no %s; %s",
-			raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.StaysAway,
+			raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.RecoveryAdvice,
 		)
 	}
 	if err := RequireLog(d.cfg.DataDir); err != nil && len(d.cfg.FirstMembers) == 0 {
@@ -168,7 +168,7 @@ func (d *Dir) openLog() error {
 	if err != nil {
 		return err
 	}
-	d.Members, err = members.OpenBook(d.Identity.Stable, d.cfg.FirstMembers, d.cfg.BootTime)
+	d.Members, err = members.OpenPeerList(d.Identity.Stable, d.cfg.FirstMembers, d.cfg.BootTime)
 	return err
 }
 
@@ -184,21 +184,21 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err := d.applyMarkers(path); err != nil {
 		return err
 	}
-	suspect, err := d.env.Disk.Marked(SuspectMarker)
+	suspect, err := d.env.Disk.HasMarker(SuspectMarker)
 	if err != nil {
 		return err
 	}
-	interrupted, err := d.env.Disk.CountUp(readingMarker)
+	interrupted, err := d.env.Disk.IncrementMarker(readingMarker)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, d.env.Disk.Unmark(readingMarker)) }()
+	defer func() { err = errors.Join(err, d.env.Disk.RemoveMarker(readingMarker)) }()
 	switch {
 	case interrupted >= maxInterruptedReads:
 		d.cfg.Logger.Error(
 			"the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted,
 		)
-		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
 	case interrupted > 0:
@@ -212,12 +212,12 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err == nil {
 		err = d.verifyState(ctx, suspect)
 	}
-	if errors.Is(err, store.ErrDamaged) {
+	if errors.Is(err, store.ErrCorrupt) {
 		d.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
 		if d.Store != nil {
 			_ = d.Store.Close() // its content is discarded
 		}
-		if err := d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
 		d.stateLost = true
@@ -226,13 +226,13 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return d.env.Disk.Unmark(SuspectMarker)
+	return d.env.Disk.RemoveMarker(SuspectMarker)
 }
 
 // applyMarkers quarantines the state if an earlier run marked it as corrupt or as different from the majority's. In the
 // second case it quarantines the snapshots too.
 func (d *Dir) applyMarkers(path string) error {
-	differs, err := d.env.Disk.Marked(DiffersMarker)
+	differs, err := d.env.Disk.HasMarker(DiffersMarker)
 	if err != nil {
 		return err
 	}
@@ -240,18 +240,18 @@ func (d *Dir) applyMarkers(path string) error {
 		d.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
 		d.distrusted = true
 		d.stateLost = true
-		if err := d.env.Disk.SetAside(path, StateFile, "differing", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, StateFile, "differing", d.cfg.Now()); err != nil {
 			return err
 		}
 		return d.quarantineAllSnapshots()
 	}
-	corrupt, err := d.env.Disk.Marked(CorruptMarker)
+	corrupt, err := d.env.Disk.HasMarker(CorruptMarker)
 	if err != nil || !corrupt {
 		return err
 	}
 	d.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
 	d.stateLost = true
-	return errors.Join(d.env.Disk.SetAside(path, StateFile, "damaged", d.cfg.Now()), d.env.Disk.Unmark(CorruptMarker))
+	return errors.Join(d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()), d.env.Disk.RemoveMarker(CorruptMarker))
 }
 
 // verifyState reads the records that the start needs. If suspect is set, it first checks the whole state: the last run
@@ -278,7 +278,7 @@ func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 // findSnapshot finds the newest snapshot whose beginning and end are readable, and quarantines newer ones that are not.
 func (d *Dir) findSnapshot() error {
 	var err error
-	d.snapshotFloor, err = d.Identity.Stable.Number(KeySnapshotFloor)
+	d.snapshotFloor, err = d.Identity.Stable.Uint64(KeySnapshotFloor)
 	if err != nil {
 		return err
 	}
@@ -313,7 +313,7 @@ func (d *Dir) quarantineSnapshot(id string, snapshotIndex uint64, why string, ca
 		return err
 	}
 	// The snapshot must leave Raft's snapshot directory, where Raft would still find it.
-	return d.env.Disk.SetAside(d.Log.Snapshots.Path(id), "snapshot", why, d.cfg.Now())
+	return d.env.Disk.Quarantine(d.Log.Snapshots.Path(id), "snapshot", why, d.cfg.Now())
 }
 
 // quarantineAllSnapshots quarantines every snapshot, because they may stem from a state that differed.

@@ -24,7 +24,7 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 		}
 		switch step {
 		case keepState:
-			return errors.Join(d.Log.DropIfReplaced(), d.inspectLog(), d.loadAndCheckMembers(), d.finishRepair(last))
+			return errors.Join(d.Log.DropIfSuperseded(), d.inspectLog(), d.loadAndCheckMembers(), d.finishRepair(last))
 		case restoreSnapshot:
 			err = d.restoreNewest()
 		case snapshotState:
@@ -62,7 +62,7 @@ func (d *Dir) finishRepair(last repairStep) error {
 		d.env.Metrics.recordRebuild(source, d.cfg.Now())
 		d.cfg.Logger.Info("the state is rebuilt", "from", source, "applied", d.applied)
 	}
-	return d.env.Disk.Unmark(DiffersMarker)
+	return d.env.Disk.RemoveMarker(DiffersMarker)
 }
 
 // String returns the source of the state, as shown in logs and metrics.
@@ -87,8 +87,8 @@ func (d *Dir) restoreNewest() error {
 			d.stateLost = false
 			return nil
 		case errors.Is(err, store.ErrForeignSnapshot):
-			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.StaysAway)
-		case !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, store.ErrDamaged):
+			return fmt.Errorf("%w: %w; %s", keys.ErrForeign, err, raftlog.RecoveryAdvice)
+		case !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, store.ErrCorrupt):
 			return fmt.Errorf("restoring snapshot %s: %w", meta.ID, err)
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	listTimeout = 5 * time.Second
 )
 
-func (c *Config) listPath() string { return backup.Folder(c.BackupDir).Lists(c.Region) }
+func (c *Config) listPath() string { return backup.Dir(c.BackupDir).ListPath(c.Region) }
 
 func (c *Config) errRolledBack() error {
 	return fmt.Errorf(
@@ -78,24 +78,24 @@ func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd
 		return false, err
 	}
 	origin.Index = max(origin.Index, logEnd)
-	read := make(chan *backup.Lists, 1)
-	err = wait.InTime(ctx, func() error {
-		lists, err := backup.ReadLists(c.listPath())
+	read := make(chan *backup.RevocationFile, 1)
+	err = wait.Await(ctx, func() error {
+		lists, err := backup.ReadRevocationFile(c.listPath())
 		read <- lists
 		return err
 	})
 	if err != nil {
 		return false, err
 	}
-	ring, _, err := keys.OpenKeyring(ctx, c.Seal, region)
+	ring, _, err := keys.UnwrapKeyring(ctx, c.Seal, region)
 	if err != nil {
 		return false, err
 	}
 	defer ring.Close()
-	return (<-read).AheadOf(origin, ring), nil
+	return (<-read).IsAheadOf(origin, ring), nil
 }
 
 // MarkRolledBack leaves a marker that blocks the next start, and returns the error with which the node must stop.
 func (d *Dir) MarkRolledBack() error {
-	return errors.Join(d.cfg.errRolledBack(), d.env.Disk.MarkInTime(RolledBackMarker))
+	return errors.Join(d.cfg.errRolledBack(), d.env.Disk.CreateMarkerWithTimeout(RolledBackMarker))
 }

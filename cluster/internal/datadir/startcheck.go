@@ -71,21 +71,21 @@ func (d *contents) checkLog() error {
 	case d.logCluster != nil && d.stateCluster != nil && !bytes.Equal(d.logCluster, d.stateCluster):
 		return fmt.Errorf(
 			"%w: the log is of cluster %x, the state of cluster %x; %s",
-			keys.ErrForeign, d.logCluster, d.stateCluster, raftlog.StaysAway,
+			keys.ErrForeign, d.logCluster, d.stateCluster, raftlog.RecoveryAdvice,
 		)
 	case d.applied > end:
 		return fmt.Errorf(
 			"%w: the state has applied %d, log and snapshot end at %d; %s",
-			nodeerr.ErrLogTail, d.applied, end, raftlog.StaysAway,
+			nodeerr.ErrLogTail, d.applied, end, raftlog.RecoveryAdvice,
 		)
 	case d.appliedTerm > max(d.term, d.floorTerm):
 		return fmt.Errorf(
 			"%w: the state has applied an entry of term %d, log and snapshot know of term %d only; %s",
-			nodeerr.ErrLogTail, d.appliedTerm, max(d.term, d.floorTerm), raftlog.StaysAway,
+			nodeerr.ErrLogTail, d.appliedTerm, max(d.term, d.floorTerm), raftlog.RecoveryAdvice,
 		)
 	case d.logCluster != nil && end == 0:
 		return fmt.Errorf(
-			"%w: it is empty, yet the node has taken part in a region; %s", nodeerr.ErrLogTail, raftlog.StaysAway,
+			"%w: it is empty, yet the node has taken part in a region; %s", nodeerr.ErrLogTail, raftlog.RecoveryAdvice,
 		)
 	}
 	return nil

@@ -57,7 +57,7 @@ const PendingFile = "unrecorded-events.json"
 // next start, because a full disk must not stop a node.
 func (l Log) RecordPending(dataDir string) {
 	path := filepath.Join(dataDir, PendingFile)
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := bounded.ReadFile(path, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}

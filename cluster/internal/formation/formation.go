@@ -54,9 +54,9 @@ type Config struct {
 	Identity *datadir.Identity
 	Log      *raftlog.Log
 	Store    *store.Store
-	Members  *members.Book
+	Members  *members.PeerList
 	Peers    *peers.Clients
-	Keys     *keys.Keeper
+	Keys     *keys.Unsealer
 	Logger   *slog.Logger
 }
 
@@ -132,7 +132,7 @@ func (f *Formation) initialServers() (servers []raft.Server) {
 		servers = append(servers, raft.Server{
 			Suffrage: raft.Voter,
 			ID:       raft.ServerID(m.ID),
-			Address:  raft.ServerAddress(f.cfg.Members.Label(m.ID)),
+			Address:  raft.ServerAddress(f.cfg.Members.RaftAddress(m.ID)),
 		})
 	}
 	return servers
@@ -161,7 +161,7 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 			if errors.Is(err, nodeerr.ErrReplaced) {
 				return fmt.Errorf(
 					"%w: node %q knows node %q with another data folder; %s",
-					nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.StaysAway,
+					nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.RecoveryAdvice,
 				)
 			}
 			if status.Code(err) == codes.FailedPrecondition {

@@ -17,7 +17,7 @@ import (
 // EnsureRegion creates the region on the leader unless it exists, and retries until ctx is done. It reports whether the
 // region exists.
 func (f *Formation) EnsureRegion(ctx context.Context) bool {
-	retry := wait.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
+	retry := wait.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 	defer f.cfg.Life.SetPhase("")
 	for {
 		err := f.createRegion(ctx)
@@ -75,7 +75,7 @@ func (f *Formation) createRegion(ctx context.Context) error {
 // EnsureRegistered registers this node's incarnation in the replicated state once the region exists. It retries until
 // that is done or the node closes. It stops the node if its id is registered with a different incarnation.
 func (f *Formation) EnsureRegistered() {
-	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
+	retry := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for f.cfg.Life.Ctx.Err() == nil {
 		done, err := f.register()
 		switch {

@@ -60,7 +60,7 @@ func (j *Jobs) purgeDue(now time.Time) error {
 func (j *Jobs) refreshTimestamp(now time.Time) error {
 	stale, err := store.FromView(j.Store, func(v *store.View) (bool, error) {
 		region, _ := v.Region()
-		return region.FeatureLevel >= store.GuardLevel && now.Sub(v.LastStamp()) > time.Hour, nil
+		return region.FeatureLevel >= store.GuardLevel && now.Sub(v.LastTimestamp()) > time.Hour, nil
 	})
 	if stale {
 		_, err = j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}})
@@ -94,7 +94,7 @@ func (j *Jobs) expireDue(now time.Time) error {
 func (j *Jobs) findDue(
 	now time.Time, find func(v *store.View, now time.Time, limit int) ([]crypto.KeyID, error),
 ) (ids [][]byte, err error) {
-	found, err := store.FromView(j.Store, func(v *store.View) ([]crypto.KeyID, error) { return find(v, now, Batch) })
+	found, err := store.FromView(j.Store, func(v *store.View) ([]crypto.KeyID, error) { return find(v, now, BatchSize) })
 	for _, id := range found {
 		ids = append(ids, id[:])
 	}

@@ -21,22 +21,22 @@ import (
 )
 
 // BatchSize bounds the keys that one job handles in one pass.
-const Batch = 64
+const BatchSize = 64
 
 // Config connects the jobs to the leader's node.
 type Config struct {
-	Region      string
-	KeyVersions int           // the maximum number of key versions in the region; 0 for no limit
-	KeyLimit    int           // the maximum number of keys in the region; 0 for no limit
-	Hold        time.Duration // how long a write may be pending before its caller gives up
-	BootTime    func() time.Duration
-	Logger      *slog.Logger
-	Metrics     *Metrics
-	Store       *store.Store
-	Keys        *keys.Material
-	Propose     func(context.Context, *storepb.Command) (*storepb.Result, error)
+	Region       string
+	KeyVersions  int           // the maximum number of key versions in the region; 0 for no limit
+	KeyLimit     int           // the maximum number of keys in the region; 0 for no limit
+	WriteTimeout time.Duration // how long a write may be pending before its caller gives up
+	BootTime     func() time.Duration
+	Logger       *slog.Logger
+	Metrics      *Metrics
+	Store        *store.Store
+	Keys         *keys.Material
+	Propose      func(context.Context, *storepb.Command) (*storepb.Result, error)
 	// WaitReleased waits until no node can serve a state older than index, which this node has applied.
-	Released func(ctx context.Context, index uint64) error
+	WaitReleased func(ctx context.Context, index uint64) error
 	// DiskLow reports whether this node's disk is nearly full.
 	DiskLow func() bool
 }
@@ -54,7 +54,7 @@ func New(ctx context.Context, cfg Config) *Jobs { return &Jobs{Config: cfg, ctx:
 
 // RunDue runs one pass of all jobs. timeConfirmed says whether a quorum of voters has just agreed with now. If not, the
 // jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material.
-func (j *Jobs) Do(now time.Time, timeConfirmed bool) error {
+func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) error {
 	var errs []error
 	if timeConfirmed {
 		errs = append(errs, j.expireDue(now))

@@ -39,7 +39,7 @@ func (m *Metrics) setRotationsBlocked(blocked bool) {
 }
 
 // ResetLeaderGauges zeroes the gauges when this node stops leading, because the next leader reports them.
-func (m *Metrics) NotLeading() {
+func (m *Metrics) ResetLeaderGauges() {
 	m.rotationsHeld.Set(0)
 	m.versionsWaiting.Set(0)
 }

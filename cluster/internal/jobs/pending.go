@@ -60,7 +60,7 @@ func (j *Jobs) finishAbandonedRotations() error {
 	if len(abandoned) == 0 {
 		return nil
 	}
-	if err := j.Released(j.ctx, index); err != nil {
+	if err := j.WaitReleased(j.ctx, index); err != nil {
 		return err
 	}
 	var errs []error
@@ -86,7 +86,7 @@ func (j *Jobs) findAbandoned(pending []*pendingVersion) (abandoned []*pendingVer
 			v.bad = before.bad
 		}
 		seen[v.version.ID] = v
-		if j.BootTime()-v.since >= j.Hold {
+		if j.BootTime()-v.since >= j.WriteTimeout {
 			abandoned = append(abandoned, v)
 		}
 	}
@@ -97,7 +97,7 @@ func (j *Jobs) findAbandoned(pending []*pendingVersion) (abandoned []*pendingVer
 // finishRotation makes a pending version primary. If the version fails its self-check, it is replaced with a new one,
 // which is safe because nothing has been encrypted under it. The replacement waits until the key is enabled.
 func (j *Jobs) finishRotation(v *pendingVersion) error {
-	binding := crypto.MaterialOf(j.Region, v.key.ID, v.version.ID, v.version.Algorithm)
+	binding := crypto.MaterialBinding(j.Region, v.key.ID, v.version.ID, v.version.Algorithm)
 	err := j.makePrimary(binding, v.version.Wrapped)
 	if !errors.Is(err, crypto.ErrSelfCheck) && !errors.Is(err, crypto.ErrUnwrap) {
 		return err

@@ -78,7 +78,7 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 	if err != nil {
 		return due, err
 	}
-	capacity := Batch
+	capacity := BatchSize
 	if j.KeyVersions > 0 {
 		capacity = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
 	}
@@ -96,7 +96,7 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 		default:
 			due.keys = append(due.keys, k)
 		}
-		if len(due.keys) == Batch {
+		if len(due.keys) == BatchSize {
 			break
 		}
 	}
@@ -106,7 +106,7 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 // rotate adds a new version to a symmetric key and makes it primary. replaces is a pending version that failed its
 // self-check, or zero. It returns errVersionLimit if the region cannot hold another version.
 func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
-	binding := crypto.MaterialOf(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
+	binding := crypto.MaterialBinding(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
 	wrapped, err := j.newMaterial(binding)
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func (n *Node) MayAnswer(view uint64) bool {
 
 // CoversView reports whether some grant allows serving from a view at this index. It does not read the clock, so that
 // grant may have expired.
-func (n *Node) Promising(view uint64) bool {
+func (n *Node) CoversView(view uint64) bool {
 	for _, g := range *n.grants.Load() {
 		if view >= g.minView {
 			return true
@@ -53,10 +53,10 @@ func (n *Node) Promising(view uint64) bool {
 }
 
 // Live reports whether some grant has not expired. If MayAnswer is false and Live is true, a newer view may be served.
-func (n *Node) Live() bool { return n.Until() > n.cfg.Clock.Boot() }
+func (n *Node) Live() bool { return n.Expiry() > n.cfg.Clock.Boot() }
 
 // Expiry returns when the last grant expires, or Never if there is none.
-func (n *Node) Until() Instant {
+func (n *Node) Expiry() Instant {
 	end := Never
 	for _, g := range *n.grants.Load() {
 		end = max(end, g.end)
@@ -65,7 +65,7 @@ func (n *Node) Until() Instant {
 }
 
 // MinView returns the lowest index of a view that may be served now. ok is false if no grant is live.
-func (n *Node) Floor() (view uint64, ok bool) {
+func (n *Node) MinView() (view uint64, ok bool) {
 	now := n.cfg.Clock.Boot()
 	for _, g := range *n.grants.Load() {
 		if now < g.end && (!ok || g.minView < view) {

@@ -142,7 +142,7 @@ func TestRule3LeaseCountsFromTheSending(t *testing.T) {
 	s.must(ok && g.Length > 0, "no grant")
 	s.tick(50)
 	s.servers[1].lease.OnGrant(g)
-	if end := s.servers[1].lease.Until(); end > sent+simLength {
+	if end := s.servers[1].lease.Expiry(); end > sent+simLength {
 		t.Errorf("the lease ends %v after the renewal was sent, %v is allowed", end-sent, time.Duration(simLength))
 	}
 }

@@ -29,7 +29,7 @@ func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) er
 	if err := json.Unmarshal(plain, &f); err != nil {
 		return err
 	}
-	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(store.RosterLevel)}); err != nil {
+	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(store.MembershipLevel)}); err != nil {
 		return err
 	}
 	if err := m.edit(ctx, false, func(s *Survey) error { return m.addBootstrapCAs(s, &f) }); err != nil {
@@ -44,7 +44,7 @@ func (m *Membership) addBootstrapCAs(s *Survey, f *certs.BootstrapCAs) error {
 	if s.Nodes != nil {
 		return nil
 	}
-	spec := s.Seat(m.cfg.NodeID)
+	spec := s.EnsureSpec(m.cfg.NodeID)
 	spec.Address = m.cfg.Members.AddressOf(spec.Id)
 	spec.Key = m.cfg.Members.Key(spec.Id)
 	var errNodes, errAPI error

@@ -27,7 +27,7 @@ type Certified struct {
 
 // Import describes the import of a CA.
 type Import struct {
-	Authority      *authority.Authority
+	Authority      *authority.CA
 	Nodes, API     bool // which certificates the CA is to issue
 	ClientsTrustIt bool // clients already trust the CA, so the current API CA need not cross-sign it
 	DryRun         bool
@@ -39,13 +39,13 @@ type Import struct {
 func (c *Certified) checkImportable(first bool, problem string) error {
 	switch {
 	case first && c.Node == nil:
-		return roster.Refuse(
+		return roster.Reject(
 			"the first authority comes in while all members serve, and %s does not (%s): "+
 				"start it, or meridian cluster remove %[1]s",
 			c.ID, c.Error,
 		)
 	case problem != "":
-		return roster.Refuse("%s could not renew its certificate: %s", c.ID, problem)
+		return roster.Reject("%s could not renew its certificate: %s", c.ID, problem)
 	}
 	return nil
 }
@@ -90,22 +90,22 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 	case err != nil:
 		return nil, err
 	case s.Nodes == nil && s.Api == nil:
-		return nil, roster.Refuse(
+		return nil, roster.Reject(
 			"the region was formed by hand and issues no certificates: put new ones in place of the files, %s",
 			ImportCAHint,
 		)
 	case id == "":
 		return m.certify(ctx, s.Members, !dryRun), nil
 	case s.Member(id).ID == "":
-		return nil, cmp.Or(s.Known(id), roster.Refuse("%s is not a member now: name another, or none", id))
+		return nil, cmp.Or(s.CheckKnown(id), roster.Reject("%s is not a member now: name another, or none", id))
 	}
 	return m.certify(ctx, []roster.Node{s.Member(id)}, !dryRun), nil
 }
 
 // ImportAuthority makes a CA the region's, and has all members renew their certificates from it.
 func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified, error) {
-	if err := i.Authority.Usable(m.cfg.Now()); err != nil {
-		return nil, roster.Refuse("the authority will not do: %v", err)
+	if err := i.Authority.CheckUsable(m.cfg.Now()); err != nil {
+		return nil, roster.Reject("the authority will not do: %v", err)
 	}
 	var all []roster.Node
 	for again := true; again; {
@@ -151,21 +151,21 @@ func (m *Membership) applyImport(s *Survey, i Import, results []Certified) (agai
 
 // prepareNodeCA checks that a can issue node certificates and that every member can renew, and returns its record. On
 // the first import it also pins the members' keys in s.
-func (m *Membership) prepareNodeCA(s *Survey, a *authority.Authority, results []Certified) (*storepb.Authority, error) {
+func (m *Membership) prepareNodeCA(s *Survey, a *authority.CA, results []Certified) (*storepb.Authority, error) {
 	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(spec *storepb.Seat) bool { return spec.ArriveByMs != 0 }) {
-		return nil, roster.Refuse("a node is joining: wait until it serves, or remove it (meridian cluster status)")
+		return nil, roster.Reject("a node is joining: wait until it serves, or remove it (meridian cluster status)")
 	}
 	for _, c := range results {
 		if err := c.checkImportable(s.Nodes == nil, c.response.GetNodeObstacle()); err != nil {
 			return nil, err
 		}
 		if s.Nodes == nil {
-			s.Seat(c.ID).Key = authority.Fingerprint(c.Node)
+			s.EnsureSpec(c.ID).Key = authority.Fingerprint(c.Node)
 		}
 	}
 	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: m.cfg.NodeID, Region: m.cfg.Region}
 	if _, err := a.Issue(probe, s.Now, authority.Lifetime); err != nil {
-		return nil, roster.Refuse(
+		return nil, roster.Reject(
 			"the authority can't vouch for nodes (%v): import it for the API alone, with --for api", err,
 		)
 	}
@@ -195,7 +195,7 @@ func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*st
 	}
 	if !i.ClientsTrustIt &&
 		slices.ContainsFunc(results, func(c Certified) bool { return c.API != nil && !staysTrusted(c.API) }) {
-		return nil, roster.Refuse(
+		return nil, roster.Reject(
 			"clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
 				"give them the new root first and add --clients-trust-it, " +
 				"or import it for the nodes alone, with --for nodes",
@@ -211,7 +211,7 @@ func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*st
 // crossSign has the current API CA cross-sign the next one, if it can. staysTrusted reports whether clients that trust
 // a given certificate will also trust those from next. previous is the encoded root of the current CA.
 func (m *Membership) crossSign(
-	s *Survey, next *authority.Authority, probe authority.Subject,
+	s *Survey, next *authority.CA, probe authority.Subject,
 ) (staysTrusted func(*x509.Certificate) bool, previous []byte, err error) {
 	if s.Api == nil {
 		return next.Signed, nil, nil
@@ -220,7 +220,7 @@ func (m *Membership) crossSign(
 	if err != nil {
 		return nil, nil, err
 	}
-	crossSigned, err := next.Succeed(old, probe, s.Now)
+	crossSigned, err := next.CrossSignWith(old, probe, s.Now)
 	return func(c *x509.Certificate) bool {
 		return next.Signed(c) || crossSigned && old.Signed(c)
 	}, authority.Encode(old.Root()), err

@@ -15,14 +15,14 @@ const formerNodeInterval = 4 * time.Second
 // that still responds. Such nodes cannot disturb this region, but clients may still use them and create keys that this
 // region will never have. It returns when the node closes, or immediately if the region was never restored.
 func WatchFormerNodes(m *Membership, d *peers.Dialer, report func(id, address string)) {
-	for !m.cfg.Members.Restored().IsZero() && wait.Sleep(m.cfg.Life.Ctx, formerNodeInterval, nil) == nil {
+	for !m.cfg.Members.RestoredAt().IsZero() && wait.Sleep(m.cfg.Life.Ctx, formerNodeInterval, nil) == nil {
 		s, err := store.FromView(m.cfg.Store, m.surveyFromView)
 		if err != nil {
 			continue // a node that has just joined has no state yet
 		}
-		for _, seen := range d.Probe(m.cfg.Life.Ctx, s.Watched()) {
+		for _, seen := range d.Probe(m.cfg.Life.Ctx, s.FormerAddresses()) {
 			// The membership is read again, because a new member may have just taken over the address.
-			if now, err := m.readSurvey(m.cfg.Life.Ctx); err == nil && !now.Seated(seen.ID, seen.Key) {
+			if now, err := m.readSurvey(m.cfg.Life.Ctx); err == nil && !now.HasSpecWithKey(seen.ID, seen.Key) {
 				report(seen.ID, seen.Address)
 			}
 		}

@@ -56,13 +56,13 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 		return err
 	}
 	a.skew = a.Time.Sub(j.cfg.Now())
-	ctx, cancel := context.WithTimeout(ctx, join.Limit)
+	ctx, cancel := context.WithTimeout(ctx, join.ResponseTimeout)
 	defer cancel()
 	response, err := j.admit(ctx, a)
-	if rejection, ok := errors.AsType[*roster.Refusal](err); ok {
-		response = &join.Answer{Refusal: rejection.Text}
+	if rejection, ok := errors.AsType[*roster.RejectedError](err); ok {
+		response = &join.Response{Refusal: rejection.Text}
 	} else if err != nil {
-		response = &join.Answer{
+		response = &join.Response{
 			Passing: true,
 			Refusal: fmt.Sprintf(
 				"%s can't take a join now (%v): look at `meridian status` there; then the same command goes on",
@@ -74,12 +74,12 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 			"a node joins", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
 		)
 	}
-	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.Limit)), json.NewEncoder(conn).Encode(response), err)
+	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.ResponseTimeout)), json.NewEncoder(conn).Encode(response), err)
 }
 
 // admit validates a request, adds the host to the desired membership, and waits until the leader has added it to Raft's
 // configuration.
-func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Answer, err error) {
+func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Response, err error) {
 	if !j.cfg.Life.Running.Load() {
 		return nil, errors.New("it is starting")
 	}
@@ -114,7 +114,7 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 	if err != nil {
 		return nil, err
 	}
-	response.Book = j.cfg.Members.Tell()
+	response.Book = j.cfg.Members.Marshal()
 	return response, nil
 }
 
@@ -128,29 +128,29 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	_, _, malformed := net.SplitHostPort(a.Address)
 	switch {
 	case malformed != nil || !peers.ValidNodeID(a.Name):
-		return roster.Refuse("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
+		return roster.Reject("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
 	case a.skew.Abs() > clockguard.Tolerance:
-		return roster.Refuse(
+		return roster.Reject(
 			"the clock of this host is off by %v from that of %s, and may be by %v: "+
 				"set the one that is wrong (timedatectl set-ntp true)",
 			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.Tolerance,
 		)
 	case a.Level < region.FeatureLevel:
-		return roster.Refuse(
+		return roster.Reject(
 			"this build knows feature level %d, the region has %d: install the build of %s, %s",
 			a.Level, region.FeatureLevel, j.cfg.NodeID, j.build,
 		)
 	case a.RootKey != "" &&
 		!slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
-		return roster.Refuse("--root-key is not the root key of %s: copy root.key from a member", j.cfg.Region)
+		return roster.Reject("--root-key is not the root key of %s: copy root.key from a member", j.cfg.Region)
 	}
 	// A host without a root key receives this node's key file, which must therefore still hold the right key.
-	if err := j.cfg.Keys.Try(ctx); err != nil && a.RootKey == "" {
+	if err := j.cfg.Keys.TryRootKey(ctx); err != nil && a.RootKey == "" {
 		return err
 	}
-	if err := j.cfg.Transport.ReachJoiner(ctx, a.Address, a.key()); err != nil {
+	if err := j.cfg.Transport.VerifyJoinerAddress(ctx, a.Address, a.key()); err != nil {
 		reason, _ := transport.Explain(err)
-		return roster.Refuse(
+		return roster.Reject(
 			"this host reaches %s, but %[1]s does not reach it at %s (%s): "+
 				"open that port for the other nodes, or give the right --address",
 			j.cfg.NodeID, a.Address, reason,
@@ -160,8 +160,8 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 }
 
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
-func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.Answer, error) {
-	response := &join.Answer{Node: id}
+func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.Response, error) {
+	response := &join.Response{Node: id}
 	var errNode, errAPI, errSettings error
 	response.Nodes, errNode = j.nodeCertificate(s, a, id)
 	response.API, errAPI = j.apiCertificate(s, a, id)
@@ -185,7 +185,7 @@ func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join
 		})
 	}
 	if len(a.certificates[0].URIs) == 0 {
-		return join.Issued{}, roster.Refuse(
+		return join.Issued{}, roster.Reject(
 			"%s was formed by hand and issues no certificates: "+
 				"give --node-cert, --node-key, --api-cert and --api-key, %s",
 			j.cfg.Region, ImportCAHint,
@@ -193,13 +193,13 @@ func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		if named, err := j.cfg.Transport.Identify(a.certificates, usage); named != id {
-			return join.Issued{}, roster.Refuse(
+			return join.Issued{}, roster.Reject(
 				"--node-cert does not make this host node %s of %s (%v): have it signed as those of the members are",
 				id, j.cfg.Region, cmp.Or(err, errors.New("it names "+named)),
 			)
 		}
 	}
-	return join.Issued{Trusted: authority.Encode(j.cfg.Transport.Authorities()...)}, nil
+	return join.Issued{Trusted: authority.Encode(j.cfg.Transport.TrustedCAs()...)}, nil
 }
 
 // apiCertificate issues the new node's API certificate, unless the host brings its own.
@@ -208,13 +208,13 @@ func (j *JoinServer) apiCertificate(s *Survey, a *joinRequest, id string) (join.
 	case a.APIKey == nil:
 		return certs.ForExternalCert(s.Api)
 	case s.Api == nil:
-		return join.Issued{}, roster.Refuse(
+		return join.Issued{}, roster.Reject(
 			"%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint,
 		)
 	}
 	key, err := x509.ParsePKIXPublicKey(a.APIKey)
 	if err != nil {
-		return join.Issued{}, roster.Refuse("the key for the API can't be read: %v", err)
+		return join.Issued{}, roster.Reject("the key for the API can't be read: %v", err)
 	}
 	return j.cfg.Certificates.Issue(s.Roster, authority.API, authority.Subject{Key: key, Node: id, Hosts: a.Hosts})
 }

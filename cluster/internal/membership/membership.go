@@ -39,7 +39,7 @@ import (
 )
 
 // Membership offers the operations with which operators inspect and change the members. They work on any node. An
-// operation that the rules forbid returns a *roster.Refusal; other errors are those of a read or a write. With dryRun,
+// operation that the rules forbid returns a *roster.RejectedError; other errors are those of a read or a write. With dryRun,
 // an operation only checks whether it would succeed.
 type Membership struct {
 	cfg Config
@@ -62,10 +62,10 @@ type Config struct {
 	Life         *lifecycle.State
 	Raft         *raftnode.Replica
 	Store        *store.Store
-	Members      *members.Book
+	Members      *members.PeerList
 	Transport    *transport.Transport
 	Peers        *peers.Clients
-	Keys         *keys.Keeper
+	Keys         *keys.Unsealer
 	Certificates *certs.Rotator
 	Levels       *featurelevel.Checker
 	Logger       *slog.Logger
@@ -86,7 +86,7 @@ type Survey struct {
 
 // surveyFromView builds a Survey without the members' statuses.
 func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
-	committed, errDesired := v.Roster()
+	committed, errDesired := v.DesiredMembership()
 	index, configuration, errConfiguration := v.Configuration()
 	if err := errors.Join(errDesired, errConfiguration); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
 	s.Roster = proto.CloneOf(committed)
 	s.Leader = m.cfg.Raft.CurrentLeader().ID
 	s.Now = m.cfg.Now()
-	for _, node := range m.cfg.Members.Located(members.Of(raft.DecodeConfiguration(configuration).Servers)) {
+	for _, node := range m.cfg.Members.WithCurrentAddresses(members.PeersOf(raft.DecodeConfiguration(configuration).Servers)) {
 		s.Members = append(s.Members, roster.Node{ID: node.ID, Address: node.Address, Voter: node.Voter})
 	}
 	return s, nil
@@ -170,7 +170,7 @@ func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*Survey)
 	for {
 		s, err := m.readSurvey(ctx)
 		if err == nil {
-			err = m.cfg.Levels.Require(ctx, store.RosterLevel)
+			err = m.cfg.Levels.Require(ctx, store.MembershipLevel)
 		}
 		if err == nil {
 			err = change(s)
@@ -186,9 +186,9 @@ func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*Survey)
 
 // Invite creates a join token that is valid for a number of uses, and returns it with its expiry.
 func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token join.Token, end time.Time, err error) {
-	anchor, err := m.cfg.Transport.Anchor()
+	anchor, err := m.cfg.Transport.TrustAnchor()
 	if err != nil {
-		return token, end, roster.Refuse(
+		return token, end, roster.Reject(
 			"%s can't prove itself to a joiner: %v. Renew its certificate, or ask another node", m.cfg.NodeID, err,
 		)
 	}
@@ -198,7 +198,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 	err = m.edit(ctx, dryRun, func(s *Survey) error {
 		secret, err := m.tokenDigest(token.Secret[:])
 		if err == nil {
-			end, err = s.Invite(secret, uses)
+			end, err = s.AddToken(secret, uses)
 		}
 		return err
 	})
@@ -223,7 +223,7 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 	if err != nil {
 		return "", err
 	}
-	to, err = s.Successor(to)
+	to, err = s.PickNextLeader(to)
 	if err != nil || dryRun {
 		return to, err
 	}

@@ -113,7 +113,7 @@ func (r *Reconciler) applyStep(step roster.Step, member string, configuration ui
 		}
 	}
 	id := raft.ServerID(member)
-	label := raft.ServerAddress(r.cfg.Members.Label(member))
+	label := raft.ServerAddress(r.cfg.Members.RaftAddress(member))
 	limit := r.cfg.Hold
 	return r.cfg.Raft.InFlight.Do(ctx, func() raft.Future {
 		switch step {

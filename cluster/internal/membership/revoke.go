@@ -24,13 +24,13 @@ func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun
 		err = m.cfg.Levels.Require(ctx, store.GuardLevel)
 	}
 	if err == nil && !(allowUnknown && peers.ValidNodeID(id)) {
-		err = s.Known(id)
+		err = s.CheckKnown(id)
 	}
 	if err != nil {
 		return err
 	}
 	m.addStatuses(ctx, s)
-	if err := s.Revocable(id); err != nil || dryRun {
+	if err := s.CheckRevocable(id); err != nil || dryRun {
 		return err
 	}
 	if id == m.cfg.NodeID {
@@ -40,7 +40,7 @@ func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun
 		Body: &storepb.Command_RevokeNode{RevokeNode: &storepb.RevokeNode{Id: id}},
 	})
 	if err == nil && result.Code != storepb.Code_OK {
-		return roster.Refuse("%s is not revoked: %s %s", id, result.Code, result.What)
+		return roster.Reject("%s is not revoked: %s %s", id, result.Code, result.What)
 	}
 	return err
 }

@@ -61,7 +61,7 @@ type Config struct {
 
 	// These are functions because the Service is created before the node opens its files.
 	Store      func() *store.Store
-	Members    func() *members.Book
+	Members    func() *members.PeerList
 	Peers      func() *peers.Clients
 	StartIndex func() uint64 // the last index of the Raft log at start
 
@@ -84,10 +84,10 @@ func New(cfg Config) *Service {
 		Ring:         cfg.Material,
 		Logger:       cfg.Logger,
 		Now:          cfg.Now,
-		Room:         b.checkFreeSpace,
+		CheckSpace:   b.checkFreeSpace,
 		Origin:       b.origin,
 		List:         b.listRevocations,
-		Others:       b.peerStatuses,
+		PeerStatuses: b.peerStatuses,
 		State:        cfg.Store,
 		StartIndex:   b.startIndex,
 		CatchUp:      b.catchUpIndex,
@@ -95,7 +95,7 @@ func New(cfg Config) *Service {
 		Reconfigured: func() uint64 { return cfg.Members().Index() },
 		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})
-	b.Scheduler.Set(cfg.Schedule)
+	b.Scheduler.SetSchedule(cfg.Schedule)
 	return b
 }
 
@@ -174,7 +174,7 @@ func (b *Service) Suspend() (resume func()) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.suspended = false
-		b.Scheduler.Withdrawn()
+		b.Scheduler.NotifyRevocation()
 	}
 }
 
@@ -185,7 +185,7 @@ func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.
 	m.Build = b.cfg.Build
 	m.Members = b.cfg.Members().All()
 	if stale {
-		m.StaleSince = v.LastStamp()
+		m.StaleSince = v.LastTimestamp()
 	}
 	var settings join.Settings
 	if b.cfg.Settings != nil {
@@ -196,13 +196,13 @@ func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.
 
 // write streams a backup to w, throttled while the node serves requests, and closes w with the result.
 func (b *Service) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
-	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.Burst, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
+	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.ThrottleBytes, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
 	w.CloseWithError(b.failIfCorrupt(err))
 }
 
 // failIfCorrupt stops the node if err shows that the state is corrupt. It returns the error for the caller.
 func (b *Service) failIfCorrupt(err error) error {
-	if errors.Is(err, store.ErrDamaged) {
+	if errors.Is(err, store.ErrCorrupt) {
 		return b.cfg.FailRead(err)
 	}
 	return err
@@ -222,13 +222,13 @@ func (b *Service) origin(ctx context.Context) (o backup.Origin, err error) {
 
 // listRevocations builds the list of destroyed keys. Only the time comes from a read under a lease: building the list
 // takes so long that concurrent writes would outdate such a read.
-func (b *Service) listRevocations(ctx context.Context) (*backup.List, error) {
+func (b *Service) listRevocations(ctx context.Context) (*backup.RevocationList, error) {
 	fresh, err := b.origin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return store.FromView(b.cfg.Store(), func(v *store.View) (*backup.List, error) {
-		l, err := backup.ListOf(v, fresh.Time)
+	return store.FromView(b.cfg.Store(), func(v *store.View) (*backup.RevocationList, error) {
+		l, err := backup.NewRevocationList(v, fresh.Time)
 		l.Members = b.cfg.Members().All()
 		return l, b.failIfCorrupt(err)
 	})

@@ -23,7 +23,7 @@ type Service struct {
 // Config holds the settings and dependencies of a Service.
 type Config struct {
 	NodeID  string
-	Members *members.Book
+	Members *members.PeerList
 	Peers   *peers.Clients
 }
 

@@ -103,7 +103,7 @@ func UnhealthyReason(s *protocol.NodeStatus) string {
 	case s == nil:
 		return "does not answer"
 	case slices.ContainsFunc(s.Refuses, func(why string) bool {
-		return why != protocol.RefusesAPI && why != protocol.RefusesBehind && why != protocol.RefusesSealed
+		return why != protocol.NotReadyAPI && why != protocol.NotReadyBehind && why != protocol.NotReadySealed
 	}):
 		return "does not keep up"
 	case s.Sealed:

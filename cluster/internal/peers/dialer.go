@@ -22,13 +22,13 @@ type Dialer struct {
 
 // TransportConfig returns the transport settings, completed with the addresses, pinned keys and identity from a member
 // store.
-func (c *Dialer) TransportConfig(book *members.Book) transport.Config {
+func (c *Dialer) TransportConfig(book *members.PeerList) transport.Config {
 	t := c.Transport
 	t.Region = c.Region
 	t.NodeID = c.NodeID
-	t.Label = book.Label(c.NodeID)
+	t.Label = book.RaftAddress(c.NodeID)
 	t.Locate = book.Locate
-	t.Key = book.Pin
+	t.Key = book.PinnedKey
 	t.Identity = book.Identity
 	return t
 }
@@ -56,9 +56,9 @@ func (c *Dialer) Probe(ctx context.Context, addresses []string) []Sighting {
 // Statuses asks the given members for their status concurrently. The Dialer's own node is not running, and appears in
 // the result with an error.
 func (c *Dialer) Statuses(
-	ctx context.Context, book *members.Book, all []protocol.Peer,
+	ctx context.Context, book *members.PeerList, all []protocol.Peer,
 ) ([]protocol.MemberStatus, error) {
-	connect, err := transport.Caller(c.TransportConfig(book))
+	connect, err := transport.NewConnector(c.TransportConfig(book))
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 type Policy struct {
 	NodeID     string
 	Region     string
-	Members    *members.Book
+	Members    *members.PeerList
 	Life       *lifecycle.State
 	IsServer   func(id string) bool              // checks Raft's latest configuration; called only while Raft runs
 	ExtraCheck func(sender, method string) error // can reject further calls; may be nil
@@ -62,7 +62,7 @@ func (p *Policy) Authorize(sender, method string) error {
 // region was formed without the sender, the error code is FailedPrecondition, so that the sender stops waiting.
 func allowInitialVoter(p *Policy, sender string) error {
 	switch {
-	case p.Members.Removed(sender), p.Life.Running.Load() && !p.IsServer(sender):
+	case p.Members.IsRemoved(sender), p.Life.Running.Load() && !p.IsServer(sender):
 		return status.Errorf(
 			codes.FailedPrecondition, "region %s is already formed, %s is not a member", p.Region, sender,
 		)
@@ -78,7 +78,7 @@ func allowAll(*Policy, string) error { return nil }
 // that is catching up has an outdated configuration for a while.
 func allowMember(p *Policy, sender string) error {
 	isKnown := func() bool { return p.Members.Has(sender) || p.Life.Running.Load() && p.IsServer(sender) }
-	if p.Members.Removed(sender) || !isKnown() {
+	if p.Members.IsRemoved(sender) || !isKnown() {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, p.Region)
 	}
 	return nil
@@ -86,7 +86,7 @@ func allowMember(p *Policy, sender string) error {
 
 // allowUnlessRemoved also allows unknown nodes, which may have joined while this node was down.
 func allowUnlessRemoved(p *Policy, sender string) error {
-	if p.Members.Removed(sender) {
+	if p.Members.IsRemoved(sender) {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, p.Region)
 	}
 	return nil

@@ -50,7 +50,7 @@ func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	book, err := members.OpenBook(raftlog.Values{StableStore: log}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	book, err := members.OpenPeerList(raftlog.Values{StableStore: log}, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,30 +54,30 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) 
 	}
 	spec := &storepb.Seat{Id: cfg.NodeID, Address: cfg.Address, Key: authority.Fingerprint(chain[0])}
 	cfg.FirstMembers = []protocol.Peer{{ID: cfg.NodeID, Address: cfg.NodeID, Voter: true}}
-	return prepareNode(&cfg, nodeCert, apiCert, func(values raftlog.Values, memberStore *members.Book) error {
+	return prepareNode(&cfg, nodeCert, apiCert, func(values raftlog.Values, memberStore *members.PeerList) error {
 		return errors.Join(
 			values.Save(datadir.KeyBootstrapCAs, wrapped),
-			memberStore.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}),
+			memberStore.ApplyDesiredMembership(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}),
 		)
 	})
 }
 
 // Join prepares a node that a member has admitted with the given response.
-func Join(cfg Host, response *join.Answer) error {
-	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.Book) error {
+func Join(cfg Host, response *join.Response) error {
+	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.PeerList) error {
 		return memberStore.Merge(response.Book)
 	})
 }
 
 // prepareNode installs the certificates and creates the Raft log with the node's identity. initialize adds further
 // initial values. It may be repeated until the node has started.
-func prepareNode(cfg *Host, nodeCert, apiCert join.Issued, initialize func(raftlog.Values, *members.Book) error) error {
+func prepareNode(cfg *Host, nodeCert, apiCert join.Issued, initialize func(raftlog.Values, *members.PeerList) error) error {
 	if err := PrepareHost(cfg, nodeCert, apiCert); err != nil {
 		return err
 	}
-	return raftlog.Make(cfg.DataDir, func(stable raft.StableStore) error {
+	return raftlog.Create(cfg.DataDir, func(stable raft.StableStore) error {
 		values := raftlog.Values{StableStore: stable}
-		memberStore, err := members.OpenBook(values, cfg.FirstMembers, cfg.BootTime)
+		memberStore, err := members.OpenPeerList(values, cfg.FirstMembers, cfg.BootTime)
 		if err != nil {
 			return err
 		}
@@ -110,5 +110,5 @@ func installCert(r *authority.Renewer, issued join.Issued) (err error) {
 	if err != nil || issued.Authority == nil {
 		return err
 	}
-	return r.Note(issued.Authority)
+	return r.RecordIssuer(issued.Authority)
 }

@@ -25,7 +25,7 @@ type Config struct {
 	Heartbeat   time.Duration        // timeout of one Confirm RPC
 	Now         func() time.Time
 	Life        *lifecycle.State
-	Members     *members.Book
+	Members     *members.PeerList
 	Peers       *peers.Clients
 }
 
@@ -178,10 +178,10 @@ func (c *Confirmer) record(id raft.ServerID, round uint64, clock clockReading) {
 // flight, and it covers all rounds that started before it.
 func (p *poller) poll(ctx context.Context, id raft.ServerID) {
 	var lastRound uint64
-	retry := wait.Backoff{Least: 2 * time.Millisecond, Most: 50 * time.Millisecond}
+	retry := wait.Backoff{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 	for {
 		round, ok := p.confirmer.nextRound(ctx, lastRound)
-		if !ok || p.cfg.Members.Removed(string(id)) {
+		if !ok || p.cfg.Members.IsRemoved(string(id)) {
 			return
 		}
 		voterTerm, clock, err := p.fetchTerm(ctx, id)

@@ -36,7 +36,7 @@ func (t *Transport) Run(ctx context.Context) error {
 		case rpc := <-t.NetworkTransport.Consumer():
 			switch m := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
-				if err := t.cfg.Judge(ctx, m.Entries); err != nil {
+				if err := t.cfg.Validate(ctx, m.Entries); err != nil {
 					rpc.Respond(nil, err)
 					continue
 				}
@@ -85,7 +85,7 @@ func (t *Transport) handleVote(
 		return nil, errOldLog
 	}
 	voters, _ := t.cfg.Voters()
-	if len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.Member(string(from.ID)) {
+	if len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.IsMember(string(from.ID)) {
 		from.ID = []byte(voters[0])
 	}
 	return t.callRaft(ctx, request, nil)

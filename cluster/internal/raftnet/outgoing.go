@@ -99,14 +99,14 @@ func (t *Transport) RequestVote(
 }
 
 // MaxIdleStreams is how many idle streams Raft pools for each peer.
-const KeptStreams = 3
+const MaxIdleStreams = 3
 
 // retryStaleStreams repeats send after a quick failure, once for each stream that may be pooled. Followers do not talk
 // to each other, so they discover only during an election that a peer has restarted or moved, and each stale stream
 // would cost an election round. Repeating a vote request is harmless.
 func retryStaleStreams(send func() error) error {
 	started := time.Now()
-	for retries := KeptStreams; ; retries-- {
+	for retries := MaxIdleStreams; ; retries-- {
 		err := send()
 		if err == nil || retries == 0 || errors.Is(err, transport.ErrUnreachable) || time.Since(started) > time.Second {
 			return err

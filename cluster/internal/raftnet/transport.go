@@ -21,9 +21,9 @@ type Config struct {
 	// Voters returns the voters of the node's latest configuration, and the node's commit index.
 	Voters func() (ids []raft.ServerID, committed uint64)
 	// IsMember reports whether a node is in the peer list, which may be newer than the local Raft configuration.
-	Member func(id string) bool
+	IsMember func(id string) bool
 	// Validate returns an error if received entries must not be appended to the log.
-	Judge func(context.Context, []*raft.Log) error
+	Validate func(context.Context, []*raft.Log) error
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }

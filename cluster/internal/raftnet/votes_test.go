@@ -43,12 +43,12 @@ func TestVotesGetPastDeadStreams(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pipes{make(chan net.Conn), make(chan net.Conn, KeptStreams+1)}
-			network := raft.NewNetworkTransport(p, KeptStreams, time.Minute, io.Discard) // it answers itself
+			p := pipes{make(chan net.Conn), make(chan net.Conn, MaxIdleStreams+1)}
+			network := raft.NewNetworkTransport(p, MaxIdleStreams, time.Minute, io.Discard) // it answers itself
 			defer network.Close()
 			defer network.CloseStreams()
 			candidate := &Transport{NetworkTransport: network, cfg: Config{Electable: func(_, _ uint64) bool { return true }}}
-			for _, atOnce := range []int{KeptStreams, 1} {
+			for _, atOnce := range []int{MaxIdleStreams, 1} {
 				errs := make(chan error, atOnce)
 				for range atOnce {
 					go func() { errs <- ask(candidate) }()

@@ -68,7 +68,7 @@ func (f *InFlight) Do(ctx context.Context, start func() raft.Future) error {
 	if !f.Begin() {
 		return raft.ErrRaftShutdown
 	}
-	return wait.InTime(ctx, func() error {
+	return wait.Await(ctx, func() error {
 		defer f.End()
 		return start().Error()
 	})

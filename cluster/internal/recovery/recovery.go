@@ -95,8 +95,8 @@ func RemoveReport(dir string) error { return os.RemoveAll(filepath.Join(dir, rep
 type newRegion struct {
 	cfg *Config
 	Succession
-	desired     *roster.Region // the membership of the new region
-	revocations backup.Sequel  // those that happened after the source data
+	desired     *roster.Region     // the membership of the new region
+	revocations backup.Revocations // those that happened after the source data
 
 	action                string // the action of the audit record
 	resetTime, rolledBack bool
@@ -114,10 +114,10 @@ func formerMembership(desired *storepb.Roster, all []protocol.Peer) *roster.Regi
 }
 
 // recordSource records in the report how far the source data goes, and the revocations known to have happened later.
-func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
+func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, later backup.Revocations) {
 	s.Index = m.Index
-	s.Complete = m.Complete()
-	s.Keys = changes.KeysOf(m.Keys)
+	s.Complete = m.CompleteUntil()
+	s.Keys = changes.KeyCountAfter(m.Keys)
 	s.Changes = changes
 	s.revocations = later
 	s.Known = s.Complete
@@ -163,7 +163,7 @@ func (s *newRegion) makeSoleMember(r *roster.Region) {
 			s.Former = append(s.Former, m.ID)
 		}
 	}
-	r.Succeed(s.cfg.NodeID, s.cfg.Address)
+	r.ResetToSingleNode(s.cfg.NodeID, s.cfg.Address)
 }
 
 // build writes the node's state, Raft log, report and audit events into an empty directory. fill loads the source data
@@ -213,14 +213,14 @@ func (s *newRegion) startEpoch(state *store.Store) error {
 	alone := raft.Configuration{
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}},
 	}
-	return state.Succeed(&store.Succession{
+	return state.ForceNewCluster(&store.NewClusterConfig{
 		DataEpoch:     epoch,
 		Index:         max(s.Index, s.revocations.Index) + indexGap,
 		Term:          term + 1,
 		At:            s.At,
 		Configuration: raft.EncodeConfiguration(alone),
 		Roster:        s.desired.Roster,
-		Withdrawals:   s.revocations.Withdrawals(),
+		Withdrawals:   s.revocations.Keys(),
 		Cancelled:     s.Cancelled,
 		Lockouts:      s.Lockouts,
 		ResetTime:     s.resetTime,
@@ -239,7 +239,7 @@ func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Stor
 		return err
 	}
 	defer func() { err = cmp.Or(err, log.Close()) }()
-	memberStore, err := members.OpenBook(id.Stable, nil, s.cfg.BootTime)
+	memberStore, err := members.OpenPeerList(id.Stable, nil, s.cfg.BootTime)
 	if err != nil {
 		return err
 	}

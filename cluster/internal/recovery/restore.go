@@ -69,8 +69,8 @@ func planRestore(
 	r := &Restore{backup: b, newRegion: newRegion{cfg: cfg, action: events.ActionRestore}}
 	r.recordSource(&b.Manifest, b.Changes, b.Sequel)
 	r.recordDifferences(b.Inventory)
-	if err := b.Unopened(); err != nil {
-		r.Warnings = append(r.Warnings, backup.Named("The backup", err).Error())
+	if err := b.UnwrapError(); err != nil {
+		r.Warnings = append(r.Warnings, backup.WithFileName("The backup", err).Error())
 	}
 	r.setTime()
 	r.makeSoleMember(former)
@@ -86,7 +86,7 @@ func (r *Restore) certifyNode(key crypto.PublicKey) (err error) {
 	}
 	chain, err := authority.Decode(r.nodeCert.Certificate)
 	if err == nil {
-		r.desired.Seat(r.cfg.NodeID).Key = authority.Fingerprint(chain[0])
+		r.desired.EnsureSpec(r.cfg.NodeID).Key = authority.Fingerprint(chain[0])
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func (r *Restore) certify(
 	if !fresh {
 		// planRestore has already warned of such an error
 		a, _, err := cas.Unwrap(r.desired.Roster, renewer.Use)
-		fresh = err != nil || !r.cfg.Certs.CertNow().Before(a.End())
+		fresh = err != nil || !r.cfg.Certs.CertNow().Before(a.NotAfter())
 	}
 	if fresh {
 		a, err := certs.NewCA(r.cfg.Certs, renewer.Use)

@@ -27,7 +27,7 @@ type Source struct {
 	cfg         Config
 	lock        datadir.Lock
 	log         *raftlog.Log
-	memberStore *members.Book
+	memberStore *members.PeerList
 	members     []protocol.Peer      // of the latest Raft configuration
 	end         protocol.LogPosition // the last entry that this node has
 	withoutLog  bool
@@ -71,7 +71,7 @@ func (s *Source) open() (err error) {
 	switch {
 	case err != nil:
 		return err
-	case s.memberStore.Removed(s.cfg.NodeID):
+	case s.memberStore.IsRemoved(s.cfg.NodeID):
 		return members.ErrRemoved
 	case s.end.Index == 0:
 		return fmt.Errorf("%s has none of the region's data: %s", s.cfg.NodeID, otherOptionsHint)
@@ -87,7 +87,7 @@ func (s *Source) openLog(dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	s.memberStore, err = members.OpenBook(id.Stable, s.cfg.FirstMembers, s.cfg.BootTime)
+	s.memberStore, err = members.OpenPeerList(id.Stable, s.cfg.FirstMembers, s.cfg.BootTime)
 	if err == nil {
 		s.end, err = s.log.End()
 	}
@@ -117,7 +117,7 @@ func (s *Source) explainLogError(err error) error {
 		return err
 	}
 	return fmt.Errorf("%s. Recover on another node, or give up the last writes that %s has not applied: --without-log",
-		strings.TrimSuffix(err.Error(), "; "+raftlog.StaysAway), s.cfg.NodeID)
+		strings.TrimSuffix(err.Error(), "; "+raftlog.RecoveryAdvice), s.cfg.NodeID)
 }
 
 // findMembers takes the members from the latest configuration in the log, committed or not, as an election does.
@@ -129,7 +129,7 @@ func (s *Source) findMembers() error {
 	}
 	return s.eachEntry(max(first, s.memberStore.Index()+1), func(entry *raft.Log, errRead error) error {
 		if errRead == nil && entry.Type == raft.LogConfiguration { // replay reports read errors that matter
-			s.members = s.memberStore.Located(members.Of(raft.DecodeConfiguration(entry.Data).Servers))
+			s.members = s.memberStore.WithCurrentAddresses(members.PeersOf(raft.DecodeConfiguration(entry.Data).Servers))
 		}
 		return nil
 	})
@@ -181,7 +181,7 @@ func (s *Source) ResetTime() { s.resetTime = true }
 // Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. The staged
 // files take effect when they are installed, explicitly or by the node's start. lost names the nodes that are
 // permanently lost. lists holds the lists of destroyed keys; it may be nil, and otherwise Config.Seal must be set.
-func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.Lists) error {
+func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.RevocationFile) error {
 	// Wait until all leases have expired. A leader may have counted this node towards its quorum until the node
 	// stopped, and may have granted leases for one more lease period.
 	if err := wait.Sleep(ctx, 2*(s.cfg.Lease+s.cfg.LeaseMargin), nil); err != nil {

@@ -21,10 +21,10 @@ import (
 
 // fill loads all data of this node into an empty state, from its state file, its snapshot and its log, and fills in the
 // report of next.
-func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, lists *backup.Lists) error {
+func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, lists *backup.RevocationFile) error {
 	// Either the state file or the snapshot may be corrupt. replay detects whether anything is missing in the end.
 	errCorrupt := s.copyState(ctx, state)
-	if errCorrupt != nil && !errors.Is(errCorrupt, store.ErrDamaged) {
+	if errCorrupt != nil && !errors.Is(errCorrupt, store.ErrCorrupt) {
 		return errCorrupt
 	}
 	covered, err := s.copySnapshot(state)
@@ -92,8 +92,8 @@ func (s *Source) copySnapshot(into *store.Store) (covered protocol.LogPosition, 
 // leader may have acknowledged them.
 func (s *Source) replay(into *store.Store, covered protocol.LogPosition) error {
 	first, errFirst := s.log.FirstIndex()
-	floor, errFloor := raftlog.Values{StableStore: s.log}.Number(datadir.KeySnapshotFloor)
-	replaced, errReplaced := s.log.Replaced()
+	floor, errFloor := raftlog.Values{StableStore: s.log}.Uint64(datadir.KeySnapshotFloor)
+	replaced, errReplaced := s.log.IsSuperseded()
 	hasGap := first > covered.Index+1
 	isBelowFloor := max(s.end.Index, covered.Index) < floor
 	needsLostSnapshot := (first == 0 || replaced) && covered.Before(s.end)
@@ -134,39 +134,39 @@ func (s *Source) checkState(v *store.View) error {
 	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
 		return fmt.Errorf("%w: its state is not of the region of its log; %s", keys.ErrForeign, otherOptionsHint)
 	}
-	if behind := checkClock(s.cfg.Now(), v.LastStamp()); behind != nil && !s.resetTime {
+	if behind := checkClock(s.cfg.Now(), v.LastTimestamp()); behind != nil && !s.resetTime {
 		return fmt.Errorf("%w. If the clock is right now and was ahead before, add --reset-time", behind)
 	}
 	return err
 }
 
 // laterRevocations returns the revocations that other nodes listed after this node's state.
-func (s *Source) laterRevocations(ctx context.Context, v *store.View, lists *backup.Lists) (backup.Sequel, error) {
+func (s *Source) laterRevocations(ctx context.Context, v *store.View, lists *backup.RevocationFile) (backup.Revocations, error) {
 	if lists == nil {
-		return backup.Sequel{}, nil
+		return backup.Revocations{}, nil
 	}
 	region, _ := v.Region()
-	ring, _, err := keys.OpenKeyring(ctx, s.cfg.Seal, region)
+	ring, _, err := keys.UnwrapKeyring(ctx, s.cfg.Seal, region)
 	if err != nil {
-		return backup.Sequel{}, err
+		return backup.Revocations{}, err
 	}
 	defer ring.Close()
-	state := backup.OriginOf(v, v.LastStamp())
+	state := backup.OriginOf(v, v.LastTimestamp())
 	// Writes to the rolled-back copy may have raised its index above that of the list, so the index is ignored.
 	if datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker) {
 		state.Index = 0
 	}
-	return lists.After(state, ring)
+	return lists.RevocationsSince(state, ring)
 }
 
 // fillReport fills in the report and the desired membership of next from the rebuilt state.
-func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Sequel) error {
-	desired, errDesired := v.Roster()
+func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Revocations) error {
+	desired, errDesired := v.DesiredMembership()
 	changes, err := backup.ChangesOf(v, &later)
 	if err := cmp.Or(errDesired, err); err != nil {
 		return err
 	}
-	m := backup.ManifestOf(v, v.LastStamp())
+	m := backup.ManifestOf(v, v.LastTimestamp())
 	m.Index = max(m.Index, s.end.Index)
 	inventory, err := backup.InventoryOf(v)
 	if err != nil {
@@ -183,7 +183,7 @@ func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Sequel)
 		)
 	}
 	// A node that had just joined may not have applied the entry that pins its own key.
-	if spec := next.desired.Seat(s.cfg.NodeID); spec.Key == nil {
+	if spec := next.desired.EnsureSpec(s.cfg.NodeID); spec.Key == nil {
 		spec.Key = s.memberStore.Key(spec.Id)
 	}
 	return nil

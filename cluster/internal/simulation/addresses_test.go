@@ -70,7 +70,7 @@ func TestCopyThatWasLetInEnds(t *testing.T) {
 		r.kill(original)
 		r.start(twin)
 		defer r.kill(twin)
-		r.awaitNotReady(twin, protocol.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
+		r.awaitNotReady(twin, protocol.NotReadyUnreachable, "does not reach it at "+original.address+" (connection refused)")
 		r.start(original)
 		r.awaitDuplicateExit(twin)
 		if strings.Contains(r.log(), "gone back") {
@@ -91,7 +91,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 		if r.write(second); moved.isAdmitted() {
 			r.Fatal("a node takes part at an address that nobody calls")
 		}
-		r.awaitNotReady(moved, protocol.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
+		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
 			r.Errorf("%s has turned away %v", third.id, s)
 		}
@@ -105,7 +105,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 
 		r.block(second, moved)
 		r.block(third, moved)
-		r.awaitNotReady(moved, protocol.RefusesUnreachable, "does not reach it at elsewhere:1")
+		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "does not reach it at elsewhere:1")
 	})
 }
 
@@ -202,7 +202,7 @@ func TestUnreachableLeaderHandsOverAndItsSuccessorDies(t *testing.T) {
 			r.Errorf("the hand-over took %v, more than a lease and five seconds", took)
 		}
 		r.write(successor)
-		r.awaitNotReady(deaf, protocol.RefusesUnreachable, "does not reach it at "+deaf.address)
+		r.awaitNotReady(deaf, protocol.NotReadyUnreachable, "does not reach it at "+deaf.address)
 		if !strings.Contains(r.log(), "address="+deaf.address) {
 			r.Error("no log names the address")
 		}

@@ -40,7 +40,7 @@ func (r *region) backUp(n *node, mayBeStale bool) savedBackup {
 	return r.check(file, nil)
 }
 
-func (r *region) check(file []byte, list *backup.Lists) savedBackup {
+func (r *region) check(file []byte, list *backup.RevocationFile) savedBackup {
 	r.Helper()
 	c, err := backup.Check(r.Context(), bytes.NewReader(file), r.seal, list)
 	r.must(err)
@@ -48,9 +48,9 @@ func (r *region) check(file []byte, list *backup.Lists) savedBackup {
 	return savedBackup{c, file}
 }
 
-func (r *region) lists() *backup.Lists {
+func (r *region) lists() *backup.RevocationFile {
 	r.Helper()
-	lists, err := backup.ReadLists(backup.Folder(r.file("backups")).Lists(regionName))
+	lists, err := backup.ReadRevocationFile(backup.Dir(r.file("backups")).ListPath(regionName))
 	if !errors.Is(err, fs.ErrNotExist) {
 		r.must(err)
 	}
@@ -82,7 +82,7 @@ func (r *region) restoreOn(id string, b savedBackup) (*node, *cluster.Succession
 
 func (r *region) propose(n *node, c *storepb.Command) {
 	r.Helper()
-	r.must(clustertest.Settle(r.Context(), n.open.Load(), c))
+	r.must(clustertest.ProposeWithRetry(r.Context(), n.open.Load(), c))
 }
 
 func deletion(key crypto.KeyID, days uint32) *storepb.Command {
@@ -231,7 +231,7 @@ func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 			r.Fatalf("with a lease, but without a leader: %v", err)
 		}
 		r.write(leader)
-		if b := r.backUp(third, true); b.Keys != 1 || b.Complete().After(cut) {
+		if b := r.backUp(third, true); b.Keys != 1 || b.CompleteUntil().After(cut) {
 			r.Errorf("cut off at %v: %+v", cut, b.Manifest)
 		}
 		r.unblock(third, leader, second)

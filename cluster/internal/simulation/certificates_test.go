@@ -17,13 +17,13 @@ import (
 
 const day = 24 * time.Hour
 
-func (r *region) externalCA() *authority.Authority {
+func (r *region) externalCA() *authority.CA {
 	a, err := authority.New("company", time.Now())
 	r.must(err)
 	return a
 }
 
-func (r *region) importCA(at *node, a *authority.Authority) error {
+func (r *region) importCA(at *node, a *authority.CA) error {
 	_, err := at.members().ImportAuthority(r.Context(), cluster.Import{Authority: a, Nodes: true, API: r.voters == nil})
 	return err
 }

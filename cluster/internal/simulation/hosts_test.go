@@ -42,7 +42,7 @@ func (r *region) token(at *node) join.Token {
 }
 
 // requestJoin sends a join request from host n.
-func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Request)) (*join.Answer, error) {
+func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Request)) (*join.Response, error) {
 	own, errOwn := join.SelfSigned(n.key)
 	listener, errListener := r.listen("", n.address)
 	request := join.Request{Application: roster.Application{Name: n.id, Address: n.address}, Time: time.Now(), Level: store.FeatureLevel}
@@ -54,7 +54,7 @@ func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Requ
 	for _, edit := range edits {
 		edit(&request)
 	}
-	return join.Host{Certificate: own, Listener: listener, Dial: n.transport().Dial}.Ask(r.Context(), token, request)
+	return join.Host{Certificate: own, Listener: listener, Dial: n.transport().Dial}.Send(r.Context(), token, request)
 }
 
 func replacing(n *node) func(*join.Request) { return func(r *join.Request) { r.Replaces = n.id } }

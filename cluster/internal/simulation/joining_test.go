@@ -201,7 +201,7 @@ func TestReplacements(t *testing.T) {
 		r.checkLastSteps("demote n3, remove n3, add n4, promote n4")
 
 		r.joinAndStart(r.newHost("n5"), r.token(n4), replacing(n1)) // which leads
-		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.RefusesRemoved) })
+		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.NotReadyRemoved) })
 		if err := r.tryWrite(n1, awaitTimeout); !errors.Is(err, cluster.ErrStopped) {
 			r.Errorf("a write at a node that leaves: %v", err)
 		}

@@ -47,7 +47,7 @@ func TestWitnessStartsLast(t *testing.T) {
 		witness, away, old := r.forgetAWrite()
 		r.start(away, old)
 		r.advance(severalElections)
-		r.awaitNotReady(old, protocol.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
+		r.awaitNotReady(old, protocol.NotReadyOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
 		r.start(witness)
 		r.checkRollbackReported(old)
 	})
@@ -59,7 +59,7 @@ func TestWitnessAnswersLate(t *testing.T) {
 		r.cut(witness, away, old)
 		r.start(witness, away, old)
 		r.advance(severalElections)
-		r.awaitNotReady(witness, protocol.RefusesWaiting, "too few voters answer")
+		r.awaitNotReady(witness, protocol.NotReadyWaiting, "too few voters answer")
 	})
 }
 
@@ -73,7 +73,7 @@ func TestWitnessAnswersAndGoes(t *testing.T) {
 		r.await("the old disk is let in", old.isAdmitted)
 		r.kill(witness)
 		r.advance(severalElections)
-		r.awaitNotReady(old, protocol.RefusesOldDisk, "Start "+witness.id)
+		r.awaitNotReady(old, protocol.NotReadyOldDisk, "Start "+witness.id)
 		r.restart(old) // nobody remembers a run that it lacks now
 		r.advance(severalElections)
 	})
@@ -178,7 +178,7 @@ func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 		}
 		r.start(r.nodes...)
 		r.advance(severalElections - time.Second)
-		r.awaitNotReady(old, protocol.RefusesWaiting, witness.id+" has the newest log")
+		r.awaitNotReady(old, protocol.NotReadyWaiting, witness.id+" has the newest log")
 	})
 }
 

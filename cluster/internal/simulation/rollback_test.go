@@ -37,7 +37,7 @@ func (r *region) disableAndList(n *node, key crypto.KeyID) {
 }
 
 func (r *region) listNames(suffix string, key crypto.KeyID) bool {
-	text, _ := os.ReadFile(backup.Folder(r.file("backups")).Lists(regionName) + suffix) // a missing list names nothing
+	text, _ := os.ReadFile(backup.Dir(r.file("backups")).ListPath(regionName) + suffix) // a missing list names nothing
 	return strings.Contains(string(text), key.String())
 }
 

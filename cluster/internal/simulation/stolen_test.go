@@ -78,7 +78,7 @@ func (r *region) view(n *node, look func(*store.View)) {
 }
 
 func (r *region) stampAhead(n *node) (d time.Duration) {
-	r.view(n, func(v *store.View) { d = time.Until(v.LastStamp()) })
+	r.view(n, func(v *store.View) { d = time.Until(v.LastTimestamp()) })
 	return d
 }
 

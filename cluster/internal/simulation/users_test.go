@@ -18,7 +18,7 @@ func (r *region) setUser(n *node, accessKeys ...string) {
 	r.Helper()
 	c := &storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1}
 	for _, id := range accessKeys {
-		wrapped, err := n.open.Load().Wrap(crypto.AccessKeyOf(regionName, "1", id), []byte(id))
+		wrapped, err := n.open.Load().Wrap(crypto.AccessKeyBinding(regionName, "1", id), []byte(id))
 		r.must(err)
 		c.User.AccessKeys = append(c.User.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: wrapped})
 	}
@@ -44,7 +44,7 @@ func (r *region) accessKeyWorks(n *node, accessKey string) bool {
 		return false
 	}
 	r.propose(n, write)
-	secret, err := n.open.Load().Unwrap(crypto.AccessKeyOf(regionName, u.Id, accessKey), u.AccessKey(accessKey).Wrapped)
+	secret, err := n.open.Load().Unwrap(crypto.AccessKeyBinding(regionName, u.Id, accessKey), u.AccessKey(accessKey).Wrapped)
 	r.must(err)
 	return string(secret) == accessKey
 }
@@ -104,7 +104,7 @@ func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
 				if len(told.Deletions) != 1 || !told.Deletions[0].Deleted || r.key(n, key) != nil {
 					r.Errorf("told %+v", told)
 				}
-				r.stopAllFor(store.Grace + day)
+				r.stopAllFor(store.UndeleteWindow + day)
 				r.advance(2 * severalElections)
 				r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: key[:]}}})
 				r.propose(n, clustertest.Enable(key))

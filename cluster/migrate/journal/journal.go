@@ -42,15 +42,15 @@ type Journal struct {
 
 // Names of the transfer methods, as a [Header] records them. Package remote implements the methods.
 const (
-	WayNative    = "native"
-	WayStandard  = "standard"
-	WayPlaintext = "plaintext"
+	MethodNative    = "native"
+	MethodStandard  = "standard"
+	MethodPlaintext = "plaintext"
 )
 
 // Header identifies a run. A journal can be resumed only with an equal header.
 type Header struct {
 	Version int    `json:"version"` // of the journal's format: 1 or 2
-	Way     string `json:"way"`
+	Method  string `json:"way"`
 	From    string `json:"from"` // the source region
 	To      string `json:"to"`
 	Input   string `json:"input"` // as the user named it
@@ -315,7 +315,7 @@ func checkSameRun(found, want Header) error {
 		return fmt.Errorf("%s was %q and is %q now", setting, recorded, current)
 	}
 	errs := []error{
-		differs("way", found.Way, want.Way), differs("source region", found.From, want.From),
+		differs("way", found.Method, want.Method), differs("source region", found.From, want.From),
 		differs("destination region", found.To, want.To),
 		differs("input", found.Input, want.Input), differs("output", found.Output, want.Output),
 	}

@@ -13,7 +13,7 @@ import (
 	"meridian/cluster/migrate/runfile"
 )
 
-var testHeader = Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+var testHeader = Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
 
 // writeJournal writes a journal with three checkpoints. It returns the path, the history, and the end offset of each
 // line.
@@ -28,7 +28,7 @@ func writeJournal(t *testing.T) (path string, history History, ends []int64) {
 	ends = append(ends, j.size)
 	for i := int64(1); i <= 3; i++ {
 		c := Checkpoint{Rows: 10 * i, Position: Position{Input: 100 * i, Digest: "00"}, Output: 120 * i, Counts: Counts{Moved: 9 * i, Failed: i}, Done: i == 3}
-		failure := Failure{Row: 10*i - 1, Line: 10 * i, ID: "x", Code: rowfile.FaultSyntax, Reason: "it is\nnot valid JSON"}
+		failure := Failure{Row: 10*i - 1, Line: 10 * i, ID: "x", Code: rowfile.CodeSyntax, Reason: "it is\nnot valid JSON"}
 		if err := j.Checkpoint(c, Delta{Failures: []Failure{failure}}); err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func TestDamagedJournal(t *testing.T) {
 func TestJournalOfAnotherRun(t *testing.T) {
 	path, _, _ := writeJournal(t)
 	for change, edit := range map[string]func(*Header){
-		"way": func(h *Header) { h.Way = "standard" }, "source region": func(h *Header) { h.From = "c" }, "destination region": func(h *Header) { h.To = "c" },
+		"way": func(h *Header) { h.Method = "standard" }, "source region": func(h *Header) { h.From = "c" }, "destination region": func(h *Header) { h.To = "c" },
 		"input": func(h *Header) { h.Input = "c" }, "output": func(h *Header) { h.Output = "c" },
 		"map":   func(h *Header) { h.Options = map[string]string{"map": "a => b"} },
 		"shard": func(h *Header) { h.Options = map[string]string{"map": "* => *", "shard": "1/2"} },
@@ -205,12 +205,12 @@ func FuzzReadJournal(f *testing.F) {
 // What a failure repeats of a row is bounded, and still text.
 func TestFailuresAreShort(t *testing.T) {
 	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
-		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
+		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.CodeSyntax, "%s", strings.Repeat("y", 5000)))
 		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
 			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
 		}
 	}
-	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
+	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.CodeSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
 		t.Errorf("%+v", f)
 	}
 }

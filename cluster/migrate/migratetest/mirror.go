@@ -21,7 +21,7 @@ type Mirror struct {
 }
 
 // BatchSize returns Size.
-func (m *Mirror) Batch() int { return m.Size }
+func (m *Mirror) BatchSize() int { return m.Size }
 
 // Move returns an outcome for each row.
 func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {

@@ -40,7 +40,7 @@ write)
 esac
 `
 
-var testHeader = journal.Header{Way: "mirror", From: "a", To: "b", Input: "in"}
+var testHeader = journal.Header{Method: "mirror", From: "a", To: "b", Input: "in"}
 
 // store is a program with its rows.
 type store struct {
@@ -75,7 +75,7 @@ func (s *store) put(name, text string) {
 func (s *store) config(before func(int64) error) migrate.Config {
 	e := New(filepath.Join(s.folder, "program"), nil, rowfile.DefaultColumns, &s.said)
 	e.grace = time.Second
-	return migrate.Config{Parallel: 4, Header: testHeader, Journal: filepath.Join(s.folder, "journal"), Way: &turnOnce{migratetest.Mirror{Size: 3, Before: before}}, Every: time.Nanosecond, Medium: e}
+	return migrate.Config{Parallel: 4, Header: testHeader, Journal: filepath.Join(s.folder, "journal"), Method: &turnOnce{migratetest.Mirror{Size: 3, Before: before}}, CheckpointInterval: time.Nanosecond, Store: e}
 }
 
 // turnOnce turns blobs round once: it keeps those that it has turned.
@@ -320,7 +320,7 @@ func TestExecDuplicates(t *testing.T) {
 			return nil
 		})
 		cfg.Parallel = 1
-		cfg.Medium.(*Exec).WrapRows = func(rows rowfile.Format) rowfile.Format { return migrate.NewUnique(rows, migrate.Shard{}, 100) }
+		cfg.Store.(*Exec).WrapRows = func(rows rowfile.Format) rowfile.Format { return migrate.NewUnique(rows, migrate.Shard{}, 100) }
 		last, err := migrate.Run(t.Context(), cfg)
 		if starts == 0 {
 			if !errors.Is(err, stop) || last.Rows != 3 {
@@ -329,7 +329,7 @@ func TestExecDuplicates(t *testing.T) {
 			continue
 		}
 		_, h, readErr := journal.Read(cfg.Journal)
-		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.FaultDuplicate || h.Failures[1].ID != "004" {
+		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.CodeDuplicate || h.Failures[1].ID != "004" {
 			t.Fatalf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 		}
 		break
@@ -362,7 +362,7 @@ func TestExecKill(t *testing.T) {
 	s := newStore(t, 12)
 	s.put("bad", `[ "$id" != 005 ] || { trap '' TERM; : >stuck; sleep 1000; }`)
 	cfg := s.config(nil)
-	e := cfg.Medium.(*Exec)
+	e := cfg.Store.(*Exec)
 	e.grace = time.Hour
 	done := make(chan error, 1)
 	go func() { _, err := migrate.Run(t.Context(), cfg); done <- err }()
@@ -416,10 +416,10 @@ func TestExecIDs(t *testing.T) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	_, h, err := journal.Read(filepath.Join(s.folder, "journal"))
-	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.FaultSyntax] != 1 {
+	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.CodeSyntax] != 1 {
 		t.Errorf("%v, %v", h.Codes, err)
 	}
-	if _, err := migrate.Run(t.Context(), migrate.Config{Header: testHeader, Journal: filepath.Join(s.folder, "other"), Way: &migratetest.Mirror{Size: 1}, Medium: New("/none", nil, rowfile.DefaultColumns, &s.said)}); err == nil || !strings.Contains(err.Error(), "exit status 127") {
+	if _, err := migrate.Run(t.Context(), migrate.Config{Header: testHeader, Journal: filepath.Join(s.folder, "other"), Method: &migratetest.Mirror{Size: 1}, Store: New("/none", nil, rowfile.DefaultColumns, &s.said)}); err == nil || !strings.Contains(err.Error(), "exit status 127") {
 		t.Errorf("no program: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ func TestExecSilent(t *testing.T) {
 	s := newStore(t, rows)
 	s.put("bad", `[ "$id" != 000 ] || while [ ! -e go ]; do sleep 0.01; done`)
 	cfg := s.config(nil)
-	e := cfg.Medium.(*Exec)
+	e := cfg.Store.(*Exec)
 	var told []Stall
 	e.stallDelay = 50 * time.Millisecond
 	e.OnStall = func(p Stall) {

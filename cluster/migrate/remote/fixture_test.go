@@ -13,7 +13,7 @@ import (
 	"meridian/crypto"
 )
 
-var testHeader = journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+var testHeader = journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
 
 func jsonLines(input io.Reader) (rowfile.Format, error) {
 	return rowfile.NewJSONLines(input, rowfile.DefaultColumns), nil
@@ -23,8 +23,8 @@ func jsonLines(input io.Reader) (rowfile.Format, error) {
 func testConfig(t *testing.T, dir string, input []byte, method migrate.Method) migrate.Config {
 	t.Helper()
 	return migrate.Config{
-		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Way: method, Every: time.Nanosecond,
-		Medium: migrate.NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
+		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Method: method, CheckpointInterval: time.Nanosecond,
+		Store: migrate.NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
 	}
 }
 

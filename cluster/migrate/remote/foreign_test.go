@@ -207,7 +207,7 @@ func TestToAnotherService(t *testing.T) {
 			}
 			target := "cn-b/" + to.key.String() + "/" + to.version.String()
 			group := journal.GroupCount{Source: "cn-a/" + from.key.String() + "/" + from.version.String(), Target: target, Counts: journal.Counts{Moved: 2}}
-			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.FaultNoBlob || !slices.Contains(history.Groups, group) {
+			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.CodeNoBlob || !slices.Contains(history.Groups, group) {
 				t.Errorf("%s: %+v, %+v", name, history.Failures, history.Groups)
 			}
 			calls := from.calls["ExportDataKey"] + from.calls["Decrypt"]
@@ -290,7 +290,7 @@ func TestNoOtherServiceInTheNativeWay(t *testing.T) {
 	stranger := newFakeRegion(t, "cn-a", 1)
 	stranger.foreign = stranger.key.String()
 	rows, history := moveAll(t, newTestNative(t, from, to), from.row(t, "one", ""), named(`{"ciphertext":"AAAA"}`, "alias/pay"), named(stranger.row(t, "x", ""), "alias/pay"))
-	if rows[0].Status != rowfile.Moved || len(history.Failures) != 2 || history.Failures[0].Code != rowfile.FaultNoBlob || history.Failures[1].Code != rowfile.FaultNoBlob {
+	if rows[0].Status != rowfile.Moved || len(history.Failures) != 2 || history.Failures[0].Code != rowfile.CodeNoBlob || history.Failures[1].Code != rowfile.CodeNoBlob {
 		t.Errorf("%+v, %+v", rows, history.Failures)
 	}
 }

@@ -33,7 +33,7 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 		}
 		named := int64(0)
 		p, err = plan(func(f journal.Failure) error {
-			if named++; f.Line != named+1 || f.Code != rowfile.FaultSyntax {
+			if named++; f.Line != named+1 || f.Code != rowfile.CodeSyntax {
 				t.Fatalf("row %d is %+v", named, f)
 			}
 			return nil

@@ -87,7 +87,7 @@ func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) 
 }
 
 // BatchSize returns the maximum number of rows in one call.
-func (n *Native) Batch() int { return wire.MaxRows }
+func (n *Native) BatchSize() int { return wire.MaxRows }
 
 // Move transfers the rows in as few calls as their size allows, and returns an outcome for each.
 func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
@@ -313,7 +313,7 @@ func (n *Native) dryRunDestination(ctx context.Context, row *rowfile.Row, rt rou
 	transport := *n.transport.Load()
 	sample := crypto.NewTagKey()
 	inside := wire.AppendBytes(crypto.NewTagKey(), sample)
-	transfer := crypto.Journey{
+	transfer := crypto.TransferContext{
 		From: n.from.ID, To: n.to.ID, Version: transport.version, Purpose: crypto.CarriesDataKeys,
 	}
 	message, err := transport.public.Seal(transfer, inside)

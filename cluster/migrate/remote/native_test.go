@@ -96,7 +96,7 @@ func (n *fakeNative) serve(w http.ResponseWriter, r *http.Request, action string
 func (n *fakeNative) answer(action string, query url.Values, body []byte) (answer []byte, status int, code string) {
 	r := wire.NewReader(body)
 	version, _ := strconv.Atoi(query.Get("TransportKeyVersion"))
-	journey := crypto.Journey{From: query.Get("From"), To: n.of.id, Version: uint32(version), Purpose: crypto.CarriesDataKeys}
+	journey := crypto.TransferContext{From: query.Get("From"), To: n.of.id, Version: uint32(version), Purpose: crypto.CarriesDataKeys}
 	switch action {
 	case "GetTransportKey":
 		k := n.keys[n.most].Public()
@@ -121,7 +121,7 @@ func (n *fakeNative) answer(action string, query url.Values, body []byte) (answe
 	return nil, 404, "InvalidAction.NotFound"
 }
 
-func (n *fakeNative) open(r *wire.Reader, journey crypto.Journey) (inside crypto.Secret, status int, code string) {
+func (n *fakeNative) open(r *wire.Reader, journey crypto.TransferContext) (inside crypto.Secret, status int, code string) {
 	message := r.Message()
 	k := n.keys[journey.Version]
 	if k == nil {
@@ -143,12 +143,12 @@ func (n *fakeNative) outcome(answer []byte, tags *crypto.DataKeyTags, place int,
 		dataKey, err = blob.Open(nil, n.of.xaes, sealing)
 	}
 	if err != nil || contextErr != nil {
-		return wire.AppendRefusal(answer, "InvalidParameter", "it does not open")
+		return wire.AppendRowError(answer, "InvalidParameter", "it does not open")
 	}
 	if found != nil {
 		found(dataKey)
 	}
-	return tags.Append(wire.AppendDone(answer), place, dataKey)
+	return tags.Append(wire.AppendSuccess(answer), place, dataKey)
 }
 
 func (n *fakeNative) export(r *wire.Reader, query url.Values) (answer []byte, status int, code string) {
@@ -159,7 +159,7 @@ func (n *fakeNative) export(r *wire.Reader, query url.Values) (answer []byte, st
 	key := crypto.NewTagKey()
 	tags, inside := crypto.NewDataKeyTags(key), []byte(key)
 	version, _ := strconv.Atoi(query.Get("TransportKeyVersion"))
-	journey := crypto.Journey{From: n.of.id, To: query.Get("To"), Version: uint32(version), Purpose: crypto.CarriesDataKeys}
+	journey := crypto.TransferContext{From: n.of.id, To: query.Get("To"), Version: uint32(version), Purpose: crypto.CarriesDataKeys}
 	if query.Get("Carries") == "tags" {
 		journey.Purpose = crypto.CarriesTagKey
 	}
@@ -183,7 +183,7 @@ func (n *fakeNative) export(r *wire.Reader, query url.Values) (answer []byte, st
 	return append(wire.AppendMessage(nil, message), outcomes...), 200, ""
 }
 
-func (n *fakeNative) importRows(r *wire.Reader, journey crypto.Journey) (answer []byte, status int, code string) {
+func (n *fakeNative) importRows(r *wire.Reader, journey crypto.TransferContext) (answer []byte, status int, code string) {
 	inside, status, code := n.open(r, journey)
 	if code != "" {
 		return nil, status, code
@@ -194,7 +194,7 @@ func (n *fakeNative) importRows(r *wire.Reader, journey crypto.Journey) (answer 
 		id, canonical, dataKey := r.KeyID(), r.Bytes(), carried.Bytes()
 		sealing, err := crypto.ParseCanonicalContext(canonical)
 		if id != n.of.key || err != nil {
-			answer = wire.AppendRefusal(answer, "Forbidden.KeyNotFound", "no such key")
+			answer = wire.AppendRowError(answer, "Forbidden.KeyNotFound", "no such key")
 			continue
 		}
 		header := crypto.Header{Algorithm: crypto.AlgorithmXAES256GCM, Region: n.of.id, KeyID: id, VersionID: n.of.version}
@@ -208,7 +208,7 @@ func (n *fakeNative) importRows(r *wire.Reader, journey crypto.Journey) (answer 
 		if n.changeBlobs != nil && place == 1 {
 			blob = n.changeBlobs(blob)
 		}
-		answer = wire.AppendBytes(tags.Append(wire.AppendDone(answer), place, dataKey), blob)
+		answer = wire.AppendBytes(tags.Append(wire.AppendSuccess(answer), place, dataKey), blob)
 	}
 	if r.Err() != nil || carried.More() || carried.Err() != nil {
 		return nil, 400, "ParseRequestParameterException"
@@ -304,7 +304,7 @@ func TestNativeWay(t *testing.T) {
 	for _, f := range v.Failures {
 		codes[f.ID] = f.Code
 	}
-	if v.Moved != 1199 || v.Checked != 1199 || v.Equal != 1196 || !maps.Equal(codes, map[string]string{"300": rowfile.FaultNoBlob, "400": rowfile.FaultNoBlob, "700": CodeDiffers}) {
+	if v.Moved != 1199 || v.Checked != 1199 || v.Equal != 1196 || !maps.Equal(codes, map[string]string{"300": rowfile.CodeNoBlob, "400": rowfile.CodeNoBlob, "700": CodeDiffers}) {
 		t.Errorf("rows that are no blobs any more: moved %d, compared %d, equal %d, %v", v.Moved, v.Checked, v.Equal, codes)
 	}
 }

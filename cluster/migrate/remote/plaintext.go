@@ -27,7 +27,7 @@ func NewPlaintext(from, to *Region, mapping Mapping) *Plaintext {
 }
 
 // BatchSize returns 1: each row needs its own calls.
-func (p *Plaintext) Batch() int { return 1 }
+func (p *Plaintext) BatchSize() int { return 1 }
 
 // Move transfers the rows and returns an outcome for each.
 func (p *Plaintext) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {

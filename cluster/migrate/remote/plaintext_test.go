@@ -48,7 +48,7 @@ func TestPlaintextWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{"3 InvalidParameter", "5 " + rowfile.FaultRegion, "6 InvalidParameter"} {
+	for i, want := range []string{"3 InvalidParameter", "5 " + rowfile.CodeRegion, "6 InvalidParameter"} {
 		if f := history.Failures[i]; fmt.Sprint(f.Row, " ", f.Code) != want {
 			t.Errorf("failure %d: %+v, want %s", i, f, want)
 		}

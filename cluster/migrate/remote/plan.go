@@ -309,7 +309,7 @@ func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(),
+		rowfile.CodeTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(),
 		maxExportedBytes,
 	)
 }

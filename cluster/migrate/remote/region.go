@@ -91,7 +91,7 @@ func (r *Region) Call(ctx context.Context, action string, params map[string]stri
 
 // CallExtension is like Call for an action that only Meridian has.
 func (r *Region) CallExtension(ctx context.Context, action string, params map[string]string, out any) error {
-	return r.retry(ctx, func(c *client.Client) (client.Response, error) { return c.CallOwn(ctx, action, params, out) })
+	return r.retry(ctx, func(c *client.Client) (client.Response, error) { return c.CallMeridian(ctx, action, params, out) })
 }
 
 // CallRows is like Call for a batch action. It sends rows as the request body and returns the response body.
@@ -207,7 +207,7 @@ func classifyAttempt(err error) attemptResult {
 // isMisconfigured reports whether a connection failed for a reason that retrying cannot fix: the wrong protocol or an
 // untrusted certificate.
 func isMisconfigured(err error) bool {
-	return client.WrongProtocol(err) || errors.As(err, new(*tls.CertificateVerificationError))
+	return client.IsTLSMismatch(err) || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 // Key holds the attributes of a key that a migration needs.

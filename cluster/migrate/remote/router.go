@@ -90,7 +90,7 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
 	if a.rowErr == nil && a.value.kept && row.ChangesContext() {
 		return rowfile.RowErrorf(
-			rowfile.FaultContext,
+			rowfile.CodeContext,
 			"it is sealed under the destination's key already, and in another context than it is to have",
 		)
 	}
@@ -162,7 +162,7 @@ func (u keyRef) name() string {
 func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
 	found := route{source: ref.name()}
 	if ref.region != r.from.ID && ref.region != r.to.ID {
-		return found, rowfile.RowErrorf(rowfile.FaultRegion, "it was sealed in region %s", ref.region), nil
+		return found, rowfile.RowErrorf(rowfile.CodeRegion, "it was sealed in region %s", ref.region), nil
 	}
 	name := row.To
 	if name == "" {
@@ -190,7 +190,7 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	found.kept = ref.region == r.to.ID && ref.key == target
 	if ref.region == r.to.ID && !found.kept {
 		return found, rowfile.RowErrorf(
-			rowfile.FaultRegion, "it was sealed in region %s, where it is to go, under another key", ref.region,
+			rowfile.CodeRegion, "it was sealed in region %s, where it is to go, under another key", ref.region,
 		), nil
 	}
 	return found, nil, nil

@@ -105,7 +105,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, plan, err)
 		}
 		for _, failures := range [][]journal.Failure{history.Failures, plan.Failures} {
-			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.FaultContext || !strings.Contains(failures[1].Reason, "sealed under the destination's key already") {
+			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.CodeContext || !strings.Contains(failures[1].Reason, "sealed under the destination's key already") {
 				t.Errorf("%s: %+v", name, failures)
 			}
 		}
@@ -217,7 +217,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", g, found[g], want)
 		}
 	}
-	if want := map[string]int64{rowfile.FaultSyntax: 2, rowfile.FaultRegion: 1}; !reflect.DeepEqual(h.Codes, want) {
+	if want := map[string]int64{rowfile.CodeSyntax: 2, rowfile.CodeRegion: 1}; !reflect.DeepEqual(h.Codes, want) {
 		t.Errorf("codes %v, want %v", h.Codes, want)
 	}
 	if len(h.Starts) != starts+1 {
@@ -246,7 +246,7 @@ func TestReport(t *testing.T) {
 	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method)
 	cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, "1.2.3"
 	output := filepath.Join(folder, "out")
-	cfg.Header.Way, cfg.Header.From, cfg.Header.To, cfg.Header.Output = journal.WayStandard, "cn-a", "cn-b", output
+	cfg.Header.Method, cfg.Header.From, cfg.Header.To, cfg.Header.Output = journal.MethodStandard, "cn-a", "cn-b", output
 	if _, err := migrate.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +271,7 @@ func TestReport(t *testing.T) {
 	if len(r.Targets) != 1 || r.Targets[0].Region != "cn-b" || r.Targets[0].Key != to.key.String() || r.Targets[0].Moved != 3 {
 		t.Errorf("targets %+v", r.Targets)
 	}
-	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{rowfile.FaultSyntax, 2}) || len(r.Failures) != 2 {
+	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{rowfile.CodeSyntax, 2}) || len(r.Failures) != 2 {
 		t.Errorf("failures %+v, %+v", r.Codes, r.Failures)
 	}
 	if r.Output.Problem != "" || len(r.Output.Digest) != 64 || len(r.Input.Digest) != 64 || r.Output.Bytes == 0 {

@@ -79,7 +79,7 @@ func NewStandard(from, to *Region, transport Transport, mapping Mapping) *Standa
 }
 
 // BatchSize returns 1: each row needs its own calls.
-func (s *Standard) Batch() int { return 1 }
+func (s *Standard) BatchSize() int { return 1 }
 
 // Move transfers the rows and returns an outcome for each.
 func (s *Standard) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {

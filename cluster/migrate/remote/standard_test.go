@@ -78,7 +78,7 @@ func TestStandardWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{rowfile.FaultRegion, "Forbidden.KeyNotFound", "InvalidParameter", rowfile.FaultTooLarge, "Forbidden.KeyNotFound", "InvalidParameter", "Forbidden.KeyNotFound", rowfile.CodeNoTarget} {
+	for i, want := range []string{rowfile.CodeRegion, "Forbidden.KeyNotFound", "InvalidParameter", rowfile.CodeTooLarge, "Forbidden.KeyNotFound", "InvalidParameter", "Forbidden.KeyNotFound", rowfile.CodeNoTarget} {
 		if f := history.Failures[i]; f.Code != want || f.Reason == "" {
 			t.Errorf("failure %d: %+v, want %s", i, f, want)
 		}
@@ -180,7 +180,7 @@ func TestPlan(t *testing.T) {
 	if g := p.Groups[0]; g.Rows != 2 || g.State != "Enabled" || g.Problem != "" || g.Target != to.key.String() || g.Source != from.key.String() || len(g.Names) != 1 {
 		t.Errorf("%+v", g)
 	}
-	for i, want := range []string{rowfile.FaultRegion, rowfile.FaultTooLarge, rowfile.FaultSyntax} {
+	for i, want := range []string{rowfile.CodeRegion, rowfile.CodeTooLarge, rowfile.CodeSyntax} {
 		if p.Failures[i].Code != want {
 			t.Errorf("failure %d: %+v, want %s", i, p.Failures[i], want)
 		}

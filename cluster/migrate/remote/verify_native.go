@@ -29,7 +29,7 @@ func (n *Native) Verify(
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		if !isBlob(before) || !isBlob(after) {
 			v.record(before, rowfile.RowErrorf(
-				rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian",
+				rowfile.CodeNoBlob, "before or after the move it is no ciphertext blob of Meridian",
 			))
 			return nil
 		}

@@ -80,7 +80,7 @@ func TestPlaintextIsWiped(t *testing.T) {
 				return 0, ""
 			}
 			method := newTestPlaintext(t, from, to)
-			memory := leftover.After(t, func() {
+			memory := leftover.HeapAfter(t, func() {
 				last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), method))
 				want := journal.Counts{Moved: 1}
 				if status != 0 {
@@ -125,7 +125,7 @@ func TestComparedDataKeysAreWiped(t *testing.T) {
 		})
 	}
 	method := newTestStandard(t, from, to)
-	memory := leftover.After(t, func() {
+	memory := leftover.HeapAfter(t, func() {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(rows[0]), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(rows[1]), rowfile.DefaultColumns))
 		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 1)
 		if err != nil || v.Checked != 1 || v.Equal != 0 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers {

@@ -53,7 +53,7 @@ func (r Report) Markdown(w io.Writer) error {
 // summaryRows returns the rows of the report's first table.
 func (r Report) summaryRows() [][]string {
 	outside := "no: in this run data keys left a region only encrypted for the other one"
-	if r.Method == journal.WayPlaintext {
+	if r.Method == journal.MethodPlaintext {
 		outside = "yes: data keys were in clear in the memory of the mover"
 	}
 	if r.Exposures.Times > 0 {

@@ -87,8 +87,8 @@ func New(
 ) (Report, error) {
 	last := h.Last()
 	r := Report{
-		Journal: journalPath, Method: header.Way, From: header.From, To: header.To, Options: header.Options,
-		Plaintext: header.Way == journal.WayPlaintext || h.Exposures.Times > 0, Exposures: h.Exposures,
+		Journal: journalPath, Method: header.Method, From: header.From, To: header.To, Options: header.Options,
+		Plaintext: header.Method == journal.MethodPlaintext || h.Exposures.Times > 0, Exposures: h.Exposures,
 		Done: last.Done, Rows: last.Rows, Counts: last.Counts, Starts: h.Starts, Traffic: h.Traffic(), Groups: h.Groups,
 		Sources: keyCounts(h.Groups, func(g journal.GroupCount) string { return g.Source }),
 		Targets: keyCounts(
@@ -121,7 +121,7 @@ func New(
 	output := header.Output
 	if output == "" { // an in-place run, whose only output is the undo log
 		r.InPlace = true
-		output = undo.UndoPath(journalPath)
+		output = undo.Path(journalPath)
 	}
 	r.Output, err = digestOutput(ctx, output, last)
 	if r.Begun && r.Output.Bytes > last.Output {

@@ -11,7 +11,7 @@ import (
 
 // A report of the plaintext way says that plaintext was outside, and one of a run without any checkpoint is one.
 func TestReportOfPlaintext(t *testing.T) {
-	r, err := New(t.Context(), "j", journal.Header{Way: journal.WayPlaintext}, journal.History{}, 10)
+	r, err := New(t.Context(), "j", journal.Header{Method: journal.MethodPlaintext}, journal.History{}, 10)
 	if err != nil || !r.Plaintext || r.Done {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -26,7 +26,7 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 	for text, want := range map[string]string{
 		"<b>x</b>": `\<b\>x\</b\>`, "[a](b)": `\[a\](b)`, "a|b": `a\|b`, "&amp;": `\&amp;`, "`a`_b_": "\\`a\\`\\_b\\_", "a\n# b": "a # b",
 	} {
-		r := Report{Codes: []CodeCount{{rowfile.FaultSyntax, 1}}, Failures: []journal.Failure{{ID: text, Reason: text}}}
+		r := Report{Codes: []CodeCount{{rowfile.CodeSyntax, 1}}, Failures: []journal.Failure{{ID: text, Reason: text}}}
 		r.Input.Name, r.Output.Name = text, text
 		var page strings.Builder
 		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {

@@ -75,4 +75,4 @@ func TestPulse(t *testing.T) {
 	}
 }
 
-var testHeader = journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+var testHeader = journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}

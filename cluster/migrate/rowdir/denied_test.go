@@ -131,7 +131,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	}
 	rollBack := func() (*undo.Result, error) {
 		_, f := dirConfig(t, base, nil)
-		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(cfg.Journal), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
 	open := shut(t, dir, map[string]os.FileMode{"closed": 0o500, "hidden": 0, "secret.dek": 0})

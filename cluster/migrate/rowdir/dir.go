@@ -52,7 +52,7 @@ const CodeFile = "File"
 // write between that comparison and the rename goes unnoticed. Other hard links keep the old blob, and extended
 // attributes are not copied. The directory that is written to is locked against other runs and rollbacks on this
 // machine.
-type Folder struct {
+type Dir struct {
 	cfg      Config
 	runID    string // distinguishes this run's temporary files from those of other runs
 	root     *os.Root
@@ -87,16 +87,16 @@ type contextFile struct {
 }
 
 // New returns a Dir without accessing the directory.
-func New(cfg Config) *Folder {
+func New(cfg Config) *Dir {
 	run, err := filepath.Abs(cfg.Journal)
 	if err != nil { // the working directory is unknown
 		run = cfg.Journal
 	}
-	return &Folder{cfg: cfg, runID: run, maxBytes: maxFileBytes, dirty: map[string]bool{}}
+	return &Dir{cfg: cfg, runID: run, maxBytes: maxFileBytes, dirty: map[string]bool{}}
 }
 
 // Open opens the directory for reading without a run. It does nothing if the directory is already open.
-func (f *Folder) Open() (err error) {
+func (f *Dir) Open() (err error) {
 	if f.root != nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (f *Folder) Open() (err error) {
 }
 
 // Begin continues the walk after the last checkpoint's file, and opens the output directory or the undo log.
-func (f *Folder) Begin(_ context.Context, h journal.History) error {
+func (f *Dir) Begin(_ context.Context, h journal.History) error {
 	if err := f.Open(); err != nil {
 		return err
 	}
@@ -129,15 +129,15 @@ func (f *Folder) Begin(_ context.Context, h journal.History) error {
 		return err
 	}
 	if h.Begun {
-		f.undo, err = undo.Open(undo.UndoPath(f.cfg.Journal), f.cfg.Input, last.Output)
+		f.undo, err = undo.Open(undo.Path(f.cfg.Journal), f.cfg.Input, last.Output)
 	} else {
-		f.undo, err = undo.Create(undo.UndoPath(f.cfg.Journal), f.cfg.Input)
+		f.undo, err = undo.Create(undo.Path(f.cfg.Journal), f.cfg.Input)
 	}
 	return err
 }
 
 // lockOutput locks the directory that is written to, until Close.
-func (f *Folder) lockOutput() (err error) {
+func (f *Dir) lockOutput() (err error) {
 	if f.lock != nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (f *Folder) lockOutput() (err error) {
 }
 
 // openOut creates the output directory, or opens that of an earlier start. A new run requires it to be empty.
-func (f *Folder) openOut(h journal.History) (err error) {
+func (f *Dir) openOut(h journal.History) (err error) {
 	if err := checkOutside(f.cfg.Dir, f.cfg.Out); err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func checkOutside(dir, out string) error {
 }
 
 // Next returns the row for the next file. An unreadable subdirectory is returned as an invalid row.
-func (f *Folder) Next(ctx context.Context) (*rowfile.Row, error) {
+func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -245,10 +245,10 @@ func (f *Folder) Next(ctx context.Context) (*rowfile.Row, error) {
 }
 
 // Rows returns the files as a [rowfile.Format] for callers that only read. The directory must be open.
-func (f *Folder) Rows(ctx context.Context) rowfile.Format { return dirRows{f, ctx} }
+func (f *Dir) Rows(ctx context.Context) rowfile.Format { return dirRows{f, ctx} }
 
 type dirRows struct {
-	dir *Folder
+	dir *Dir
 	ctx context.Context
 }
 
@@ -270,7 +270,7 @@ func (f *blobFile) newContent(o *rowfile.Outcome) []byte {
 }
 
 // read reads a file's blob and encryption context into the row.
-func (f *Folder) read(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
+func (f *Dir) read(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
 	file.content, rowErr = readSmall(f.root, row.ID, file.info, f.maxBytes)
 	if rowErr != nil {
 		return rowErr
@@ -278,25 +278,25 @@ func (f *Folder) read(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowErro
 	var err error
 	row.Blob, file.form, err = blobtext.ParseFile(file.content)
 	if err != nil {
-		return rowfile.RowErrorf(rowfile.FaultNoBlob, "%v", err)
+		return rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
 	}
 	f.blobs.Learn(file.content, file.form)
 	return f.readContext(row, file)
 }
 
 // readContext reads the row's context file, if there is one.
-func (f *Folder) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
+func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
 	info, err := f.root.Lstat(row.ID + contextSuffix)
 	// no file can have so long a name
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
 		return nil
 	}
 	if err != nil {
-		return rowfile.RowErrorf(rowfile.FaultContext, "%v", err)
+		return rowfile.RowErrorf(rowfile.CodeContext, "%v", err)
 	}
 	content, rowErr := readSmall(f.root, row.ID+contextSuffix, info, 4*crypto.MaxContextBytes)
 	if rowErr != nil {
-		return rowfile.RowErrorf(rowfile.FaultContext, "the file of its context: %s", rowErr.Reason)
+		return rowfile.RowErrorf(rowfile.CodeContext, "the file of its context: %s", rowErr.Reason)
 	}
 	file.context = &contextFile{info, content}
 	row.ReadContextFile(content)
@@ -324,7 +324,7 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte
 	content, err := bounded.Read(file, "it", maxBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, rowfile.RowErrorf(rowfile.FaultNoBlob, "%v", err)
+		return nil, rowfile.RowErrorf(rowfile.CodeNoBlob, "%v", err)
 	case err != nil:
 		return nil, rowfile.RowErrorf(CodeFile, "%v", err)
 	}
@@ -332,11 +332,11 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte
 }
 
 // Position returns the path of the last file and the number of bytes read.
-func (f *Folder) Position() journal.Position { return journal.Position{Input: f.bytes, Key: f.last} }
+func (f *Dir) Position() journal.Position { return journal.Position{Input: f.bytes, Key: f.last} }
 
 // Sync syncs the directories in which files were renamed; the files' contents are already durable. It returns the size
 // of the undo log.
-func (f *Folder) Sync() (int64, error) {
+func (f *Dir) Sync() (int64, error) {
 	root := f.root
 	if f.out != nil {
 		root = f.out
@@ -358,7 +358,7 @@ func (f *Folder) Sync() (int64, error) {
 }
 
 // Close closes the directories and the undo log, and releases the lock.
-func (f *Folder) Close() error {
+func (f *Dir) Close() error {
 	var errs []error
 	if f.root != nil {
 		errs = append(errs, f.root.Close())

@@ -27,7 +27,7 @@ func TestFolderRefuses(t *testing.T) {
 	} {
 		cfg, _ := dirConfig(t, base, &markingMethod{})
 		c.Journal = cfg.Journal
-		cfg.Medium = New(c)
+		cfg.Store = New(c)
 		if _, err := migrate.Run(t.Context(), cfg); err == nil {
 			t.Errorf("%+v is taken", c)
 		}

@@ -27,16 +27,16 @@ func (m *markingMethod) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfil
 	return outcomes, err
 }
 
-var testHeader = journal.Header{Way: "marker", From: "a", To: "b", Input: "in"}
+var testHeader = journal.Header{Method: "marker", From: "a", To: "b", Input: "in"}
 
 func encoded(blob string) string { return base64.StdEncoding.EncodeToString([]byte(blob)) }
 
 // dirConfig configures a run over a directory named keys.
-func dirConfig(t *testing.T, base string, method migrate.Method) (migrate.Config, *Folder) {
+func dirConfig(t *testing.T, base string, method migrate.Method) (migrate.Config, *Dir) {
 	t.Helper()
 	journalPath := filepath.Join(base, "journal")
 	f := New(Config{Dir: filepath.Join(base, "keys"), Glob: "*.dek", Journal: journalPath, Input: testHeader.Input})
-	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journalPath, Medium: f, Way: method, Every: time.Nanosecond}, f
+	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journalPath, Store: f, Method: method, CheckpointInterval: time.Nanosecond}, f
 }
 
 // watchedMethod is a transfer method that the test can observe.

@@ -109,7 +109,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"raw.dek": "of another writer"})
 	for i, want := range []undo.Result{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
 		_, f := dirConfig(t, base, nil)
-		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalPath), Input: testHeader.Input}, f, i == 0, nil)
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestReportOfARollback(t *testing.T) {
 	}
 	check(false, "done")
 	_, f := dirConfig(t, base, nil)
-	if _, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: cfg.Header.Input}, f, false, nil); err != nil {
+	if _, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(cfg.Journal), Input: cfg.Header.Input}, f, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {

@@ -46,7 +46,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			cutJournal(t, random, filepath.Join(base, "journal"))
-			tearUndo(t, random, undo.UndoPath(filepath.Join(base, "journal")))
+			tearUndo(t, random, undo.Path(filepath.Join(base, "journal")))
 		}
 		after := migratetest.ReadFiles(t, filepath.Join(base, "keys"))
 		for i := range 60 {
@@ -54,9 +54,9 @@ func TestKilledRunOverAFolder(t *testing.T) {
 				t.Fatalf("seed %d: %s is %q, of %d files", seed, name, after[name], len(after))
 			}
 		}
-		checkUndo(t, undo.UndoPath(filepath.Join(base, "journal")), files)
+		checkUndo(t, undo.Path(filepath.Join(base, "journal")), files)
 		_, f := dirConfig(t, base, nil)
-		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, "journal")), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(filepath.Join(base, "journal")), Input: testHeader.Input}, f, false, nil)
 		if err := errors.Join(err, f.Close()); err != nil || r.Restored != 60 || r.Left != 0 {
 			t.Fatalf("seed %d: %+v, %v", seed, r, err)
 		}
@@ -71,7 +71,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 // checkUndo looks for the content that every file had before in an undo file.
 func checkUndo(t *testing.T, path string, files map[string]string) {
 	t.Helper()
-	r, err := undo.OpenReader(undo.UndoFile{Path: path, Input: testHeader.Input})
+	r, err := undo.OpenReader(undo.File{Path: path, Input: testHeader.Input})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func startWaiting(t *testing.T, cfg migrate.Config) waiting {
 	t.Helper()
 	w := waiting{make(chan struct{}), make(chan error, 1)}
 	begun := make(chan struct{}, 100)
-	cfg.Way = &watchedMethod{cfg.Way, func([]*rowfile.Row) {
+	cfg.Method = &watchedMethod{cfg.Method, func([]*rowfile.Row) {
 		begun <- struct{}{}
 		<-w.letGo
 	}}
@@ -62,12 +62,12 @@ func TestFolderOfOneRun(t *testing.T) {
 	config := func(journalPath, out string, shard migrate.Shard) migrate.Config {
 		cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 3}})
 		cfg.Journal, cfg.Shard = filepath.Join(base, journalPath), shard
-		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
+		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
 		return cfg
 	}
 	rollBack := func(journalPath string, shared bool) (*undo.Result, error) {
 		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journalPath, Shared: shared})
-		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
 	rowErr := func(what string, err error) {
@@ -90,7 +90,7 @@ func TestFolderOfOneRun(t *testing.T) {
 	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{Index: 1, Count: 2}))
 	rowErr("a shard beside the whole", err)
 	into := config("other", "", migrate.Shard{})
-	into.Medium = New(Config{Dir: t.TempDir(), Glob: "*.dek", Out: dir, Journal: into.Journal})
+	into.Store = New(Config{Dir: t.TempDir(), Glob: "*.dek", Out: dir, Journal: into.Journal})
 	_, err = migrate.Run(t.Context(), into)
 	rowErr("a run into it", err)
 	_, err = rollBack("first", false)

@@ -16,13 +16,13 @@ import (
 
 // Pair pairs the files of a shard of a directory with those that a run wrote to another directory. Both must be open. A
 // file that the run did not write, because it is irregular or too long, is paired with itself.
-func Pair(before, after *Folder, shard migrate.Shard) migrate.Pairs {
+func Pair(before, after *Dir, shard migrate.Shard) migrate.Pairs {
 	after.maxBytes = maxReplacedBytes
 	return &dirPairs{before, after, shard}
 }
 
 type dirPairs struct {
-	before, after *Folder
+	before, after *Dir
 	shard         migrate.Shard
 }
 
@@ -60,12 +60,12 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 
 // Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
 // unreadable file is an error. A file whose context has become unreadable counts as changed.
-func (f *Folder) Pairs(undoLog undo.UndoFile) (*undo.Pairs, error) {
+func (f *Dir) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 	return undo.OpenPairs(undoLog, f.currentRows)
 }
 
 // currentRows returns the current state of the changed files.
-func (f *Folder) currentRows(ctx context.Context, changes []undo.Change) (found []undo.CurrentRow, err error) {
+func (f *Dir) currentRows(ctx context.Context, changes []undo.Change) (found []undo.CurrentRow, err error) {
 	for _, c := range changes {
 		if err := ctx.Err(); err != nil {
 			return found, err
@@ -90,7 +90,7 @@ func (f *Folder) currentRows(ctx context.Context, changes []undo.Change) (found 
 }
 
 // currentContent returns a file's content, or nil if the path is not a file that a run could have written.
-func (f *Folder) currentContent(at string) ([]byte, error) {
+func (f *Dir) currentContent(at string) ([]byte, error) {
 	info, err := f.root.Lstat(at)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -106,7 +106,7 @@ func (f *Folder) currentContent(at string) ([]byte, error) {
 }
 
 // pair returns the rows before and after a change, or nil if a blob or the context file cannot be read.
-func (f *Folder) pair(c undo.Change) (before, after *rowfile.Row) {
+func (f *Dir) pair(c undo.Change) (before, after *rowfile.Row) {
 	row := rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context}
 	if f.readContext(&row, &blobFile{}) != nil {
 		return nil, nil

@@ -39,7 +39,7 @@ func readPairs(ctx context.Context, t *testing.T, pairs migrate.Pairs) (comparer
 }
 
 // runPairs moves the files of a.dek, b.dek, raw.dek and sub/c.dek in place, and opens the folder to compare them.
-func runPairs(t *testing.T, base string) *Folder {
+func runPairs(t *testing.T, base string) *Dir {
 	t.Helper()
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{
 		"a.dek": encoded("blob a") + "\n", "b.dek": encoded("blob b"), "raw.dek": "blob \x00 raw", "sub/c.dek": encoded("blob c"), "sub/c.dek.context": `{"a":"b"}`,
@@ -58,9 +58,9 @@ func runPairs(t *testing.T, base string) *Folder {
 }
 
 // undoPairs reads what a run in place has changed, and how many files were left out.
-func undoPairs(t *testing.T, base string, f *Folder) (found comparer, changed, notMade int64, err error) {
+func undoPairs(t *testing.T, base string, f *Dir) (found comparer, changed, notMade int64, err error) {
 	t.Helper()
-	pairs, err := f.Pairs(undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, "journal")), Input: testHeader.Input})
+	pairs, err := f.Pairs(undo.File{Path: undo.Path(filepath.Join(base, "journal")), Input: testHeader.Input})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	if err := undoLog.Close(); err != nil {
 		t.Fatal(err)
 	}
-	pairs, err := f.Pairs(undo.UndoFile{Path: path, Input: "table"})
+	pairs, err := f.Pairs(undo.File{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,15 +132,15 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	if err := pairs.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Pairs(undo.UndoFile{Path: path, Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
+	if _, err := f.Pairs(undo.File{Path: path, Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
 		t.Errorf("another run: %v", err)
 	}
-	if _, err := f.Pairs(undo.UndoFile{Path: path + ".none", Input: "table"}); !errors.Is(err, os.ErrNotExist) {
+	if _, err := f.Pairs(undo.File{Path: path + ".none", Input: "table"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no undo file: %v", err)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	pairs, err = f.Pairs(undo.UndoFile{Path: path, Input: "table"})
+	pairs, err = f.Pairs(undo.File{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
-	cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
+	cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 5}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -208,7 +208,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	for i := 1; i <= 2; i++ {
 		cfg.Shard, out = migrate.Shard{Index: i, Count: 2}, filepath.Join(base, fmt.Sprint("half", i))
 		cfg.Journal = out + ".journal"
-		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
+		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 		if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Others == 0 {
 			t.Fatalf("%+v, %v", last, err)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // Reserve locks the directory against runs and other rollbacks until Close.
-func (f *Folder) Reserve() error {
+func (f *Dir) Reserve() error {
 	if err := f.Open(); err != nil {
 		return err
 	}
@@ -18,7 +18,7 @@ func (f *Folder) Reserve() error {
 }
 
 // Restore implements [undo.Restorer].
-func (f *Folder) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
+func (f *Dir) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
 	if err := f.Open(); err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (f *Folder) Restore(ctx context.Context, changes []undo.Change, dry bool) (
 }
 
 // restore restores one file and returns the state in which it found it.
-func (f *Folder) restore(c undo.Change, dry bool) (undo.RowState, error) {
+func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return undo.StateMissing, nil

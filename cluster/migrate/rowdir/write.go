@@ -19,11 +19,11 @@ import (
 )
 
 // WriteBatchSize returns the number of files whose old content is synced to the undo log together.
-func (f *Folder) WriteBatchSize() int { return 100 }
+func (f *Dir) WriteBatchSize() int { return 100 }
 
 // Write replaces the files of the moved rows, after syncing their old content to the undo log. With an output directory
 // it writes all files there instead.
-func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+func (f *Dir) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	if f.out != nil {
 		return f.writeOut(rows, outcomes)
 	}
@@ -76,7 +76,7 @@ func eachFile(files int, do func(i int) error) error {
 }
 
 // markDirty records that the directory containing name must be synced.
-func (f *Folder) markDirty(name string) {
+func (f *Dir) markDirty(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dirty[path.Dir(name)] = true
@@ -84,7 +84,7 @@ func (f *Folder) markDirty(name string) {
 
 // replace gives a file the content c.After if it still has c.Before. info supplies its mode, owner and time. A
 // permission error fails only this row.
-func (f *Folder) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	rowErr, err := f.tryReplace(c, info)
 	if err != nil && isDenied(err) {
 		return rowfile.RowErrorf(CodeFile, "it cannot be replaced: %v", err), nil
@@ -93,7 +93,7 @@ func (f *Folder) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, er
 }
 
 // tryReplace writes a temporary file, checks that the original is unchanged, and renames the temporary file over it.
-func (f *Folder) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	temp, rowErr, err := f.writeTemp(f.root, c.Key, c.After, info, true)
 	if rowErr != nil || err != nil {
 		return rowErr, err
@@ -120,7 +120,7 @@ func (f *Folder) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError,
 
 // writeOut writes the files of all rows, moved or not, and their context files to the output directory. Irregular and
 // oversized files are left out.
-func (f *Folder) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+func (f *Dir) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	for _, row := range rows {
 		if row.Source.(*blobFile).content == nil {
 			continue
@@ -143,7 +143,7 @@ func (f *Folder) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error
 }
 
 // put atomically writes a file in the output directory, with the attributes of like.
-func (f *Folder) put(at string, content []byte, like fs.FileInfo) error {
+func (f *Dir) put(at string, content []byte, like fs.FileInfo) error {
 	temp, _, err := f.writeTemp(f.out, at, content, like, false)
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (f *Folder) put(at string, content []byte, like fs.FileInfo) error {
 }
 
 // makeDir creates a directory and its parents in the output, with the modes and owners that they have in the input.
-func (f *Folder) makeDir(at string) error {
+func (f *Dir) makeDir(at string) error {
 	if at == "." || f.dirty[at] {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (f *Folder) makeDir(at string) error {
 
 // writeTemp writes and syncs a temporary file next to name, with the mode, owner and modification time of like, and
 // returns its path. If keepOwner is true and the owner cannot be set, the row fails.
-func (f *Folder) writeTemp(
+func (f *Dir) writeTemp(
 	root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool,
 ) (temp string, rowErr *rowfile.RowError, err error) {
 	temp = f.tempName(name)
@@ -205,7 +205,7 @@ func (f *Folder) writeTemp(
 
 // tempName returns the temporary name for a file. It is the same on every start of a run, so that kills do not
 // accumulate temporary files, and it differs between runs.
-func (f *Folder) tempName(name string) string {
+func (f *Dir) tempName(name string) string {
 	sum := sha256.Sum256([]byte(f.runID + "\x00" + path.Base(name)))
 	return path.Join(path.Dir(name), tempPrefix+hex.EncodeToString(sum[:8]))
 }

@@ -96,7 +96,7 @@ func (c *CSV) Next() (*Row, error) {
 			return row, nil
 		}
 		if row.Err == nil && !rec.complete {
-			row.Err = RowErrorf(FaultSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
+			row.Err = RowErrorf(CodeSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
 		}
 		if c.guessed && row.Err == nil {
 			if err := c.checkGuess(rec); err != nil {

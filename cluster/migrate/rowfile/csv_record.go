@@ -124,11 +124,11 @@ func (c *CSV) newRecord(s *splitter, text []byte, open bool) *record {
 	c.input.commit()
 	switch {
 	case len(text) > maxLineBytes:
-		r.err = RowErrorf(FaultSyntax, "it is longer than %d bytes", maxLineBytes)
+		r.err = RowErrorf(CodeSyntax, "it is longer than %d bytes", maxLineBytes)
 	case open:
-		r.err = RowErrorf(FaultSyntax, reasonOpenQuote)
+		r.err = RowErrorf(CodeSyntax, reasonOpenQuote)
 	case s.misplacedQuote:
-		r.err = RowErrorf(FaultSyntax, reasonMisplacedQuote)
+		r.err = RowErrorf(CodeSyntax, reasonMisplacedQuote)
 	default:
 		r.fields = s.fields[:len(s.fields):len(s.fields)]
 		if end := len(c.fields) + len(s.fields); end <= cap(c.fields) {

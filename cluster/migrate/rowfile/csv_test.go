@@ -68,15 +68,15 @@ func TestCSVIsCarriedThrough(t *testing.T) {
 func TestFaultsOfCSVRows(t *testing.T) {
 	const good = "9,AAAA\n"
 	for text, code := range map[string]string{
-		"1\n": FaultSyntax, "1,AAAA,x\n": FaultSyntax, "1,A\"A\"AA\n": FaultSyntax, "\"1\"x,AAAA\n": FaultSyntax, "1,\n": FaultNoBlob, "1,AAA=A\n": FaultNoBlob,
-		"1," + strings.Repeat("A", maxLineBytes) + "\n": FaultSyntax,
+		"1\n": CodeSyntax, "1,AAAA,x\n": CodeSyntax, "1,A\"A\"AA\n": CodeSyntax, "\"1\"x,AAAA\n": CodeSyntax, "1,\n": CodeNoBlob, "1,AAA=A\n": CodeNoBlob,
+		"1," + strings.Repeat("A", maxLineBytes) + "\n": CodeSyntax,
 	} {
 		c, rows := csvRows(t, "id,ciphertext\n"+text+good)
 		if len(rows) != 2 || rows[0].Err == nil || rows[0].Err.Code != code || rows[1].Err != nil || rows[1].ID != "9" {
 			t.Errorf("%.40q: %+v, want %s", text, rows, code)
 			continue
 		}
-		if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: rows[0].Err})); code == FaultSyntax && got != text {
+		if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: rows[0].Err})); code == CodeSyntax && got != text {
 			t.Errorf("%.40q comes out as %q", text, got)
 		}
 	}
@@ -94,7 +94,7 @@ func TestCSVOfManyLines(t *testing.T) {
 	if len(rows) != 2 || rows[0].Err != nil || rows[1].Line != maxLineBytes-100+3 {
 		t.Fatalf("%d rows", len(rows))
 	}
-	if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: RowErrorf(FaultRegion, "x")})); got != "1,AAAA,"+value+",,failed\n" {
+	if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: RowErrorf(CodeRegion, "x")})); got != "1,AAAA,"+value+",,failed\n" {
 		t.Errorf("%d bytes", len(got))
 	}
 }
@@ -191,7 +191,7 @@ func FuzzCSV(f *testing.F) {
 
 // opensAs says that a text is a blob.
 func opensAs(text, blob string) bool {
-	got, _, err := blobtext.Parse([]byte(text), make([]byte, blobtext.Room(len(text))))
+	got, _, err := blobtext.Parse([]byte(text), make([]byte, blobtext.MaxDecodedLen(len(text))))
 	return err == nil && string(got) == blob
 }
 

@@ -105,7 +105,7 @@ func (j *JSONLines) Next() (*Row, error) {
 			return &r.row, nil
 		}
 		if len(text) > maxLineBytes {
-			r.row.Err = RowErrorf(FaultSyntax, "it is longer than %d bytes", maxLineBytes)
+			r.row.Err = RowErrorf(CodeSyntax, "it is longer than %d bytes", maxLineBytes)
 		} else {
 			j.parse(r)
 		}
@@ -128,7 +128,7 @@ func TrimLineEnding(text []byte) []byte {
 // parse fills in the row from the JSON fields that have a role.
 func (j *JSONLines) parse(r *jsonRow) {
 	if reason := j.object.split(r.line); reason != "" {
-		r.row.Err = RowErrorf(FaultSyntax, "%s", reason)
+		r.row.Err = RowErrorf(CodeSyntax, "%s", reason)
 		return
 	}
 	r.parsed = len(j.object.fields) > 0
@@ -168,7 +168,7 @@ func (j *JSONLines) parseFields(r *jsonRow) {
 		switch {
 		case role == roleNone || exact[role]: // the application's own field
 		case !inexact[role]:
-			r.row.Reject(FaultSyntax, "%q is there twice, but for letter case", m.name)
+			r.row.Reject(CodeSyntax, "%q is there twice, but for letter case", m.name)
 		default:
 			inexact[role] = false
 			j.parseField(r, m, role)
@@ -241,7 +241,7 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		} else if ok || string(m.value) == "null" {
 			row.rejectMissingBlob(j.columns.Blob)
 		} else {
-			row.Reject(FaultNoBlob, "%q is not a text", j.columns.Blob)
+			row.Reject(CodeNoBlob, "%q is not a text", j.columns.Blob)
 		}
 	case roleID:
 		if text, ok := m.text(); ok {
@@ -259,7 +259,7 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		if text, ok := m.text(); ok {
 			row.To = string(text)
 		} else if string(m.value) != "null" {
-			row.Reject(FaultSyntax, "%q is not a text", j.columns.To)
+			row.Reject(CodeSyntax, "%q is not a text", j.columns.To)
 		}
 	case roleFrom:
 		r.from[0] = at
@@ -277,9 +277,9 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 
 // decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding.
 func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
-	blob, form, err := blobtext.Parse(text, buf.alloc(blobtext.Room(len(text))))
+	blob, form, err := blobtext.Parse(text, buf.alloc(blobtext.MaxDecodedLen(len(text))))
 	if err != nil {
-		r.Reject(FaultNoBlob, "%v", err)
+		r.Reject(CodeNoBlob, "%v", err)
 		return
 	}
 	r.Blob = blob
@@ -313,7 +313,7 @@ func (r *Row) parseContext(text []byte) (crypto.Context, bool) {
 	context, err := crypto.ParseContext(text)
 	if err != nil {
 		ctxErr, _ := errors.AsType[*crypto.ContextError](err) // ParseContext returns no other type
-		r.Reject(FaultContext, "%s", ctxErr.Reason)
+		r.Reject(CodeContext, "%s", ctxErr.Reason)
 		return crypto.Context{}, false
 	}
 	return context, true

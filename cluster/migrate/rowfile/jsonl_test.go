@@ -47,7 +47,7 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 			t.Errorf("row %d: %s, want %s", i+1, got, want)
 		}
 	}
-	failed := &Outcome{Status: Failed, Err: RowErrorf(FaultRegion, "x")}
+	failed := &Outcome{Status: Failed, Err: RowErrorf(CodeRegion, "x")}
 	if got := string(j.AppendRow(nil, rows[1], failed)); got != ` {"status":"old", "n":1.50,"ciphertext" : "AAAA","migrate_from":"","migrate_status":"failed"}`+"\n" {
 		t.Errorf("failed: %s", got)
 	}
@@ -57,10 +57,10 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 func TestFaultsOfJSONRows(t *testing.T) {
 	long := `{"ciphertext":"` + strings.Repeat("A", maxLineBytes) + `"}`
 	for text, code := range map[string]string{
-		`{"ciphertext":"AAAA"`: FaultSyntax, `[]`: FaultSyntax, `{"id":1,"id":2,"ciphertext":"AAAA"}`: FaultSyntax, `{}`: FaultNoBlob,
-		`{"ciphertext":1}`: FaultNoBlob, `{"ciphertext":null}`: FaultNoBlob, `{"ciphertext":"AA=A"}`: FaultNoBlob, `{"ciphertext":"AAA=="}`: FaultNoBlob,
-		`{"ciphertext":"A\n=="}`: FaultNoBlob, `{"ciphertext":"AAAA","context":{"a":1}}`: FaultContext, `{"ciphertext":"AAAA","context":"x"}`: FaultContext,
-		`{"ciphertext":"AAAA","to":7}`: FaultSyntax, long: FaultSyntax, "\xff": FaultSyntax,
+		`{"ciphertext":"AAAA"`: CodeSyntax, `[]`: CodeSyntax, `{"id":1,"id":2,"ciphertext":"AAAA"}`: CodeSyntax, `{}`: CodeNoBlob,
+		`{"ciphertext":1}`: CodeNoBlob, `{"ciphertext":null}`: CodeNoBlob, `{"ciphertext":"AA=A"}`: CodeNoBlob, `{"ciphertext":"AAA=="}`: CodeNoBlob,
+		`{"ciphertext":"A\n=="}`: CodeNoBlob, `{"ciphertext":"AAAA","context":{"a":1}}`: CodeContext, `{"ciphertext":"AAAA","context":"x"}`: CodeContext,
+		`{"ciphertext":"AAAA","to":7}`: CodeSyntax, long: CodeSyntax, "\xff": CodeSyntax,
 	} {
 		j, rows := readAll(t, text+"\n"+`{"ciphertext":"AAAA","context":null}`)
 		if len(rows) != 2 || rows[0].Err == nil || rows[0].Err.Code != code || rows[1].Err != nil || rows[1].Line != 2 {
@@ -68,7 +68,7 @@ func TestFaultsOfJSONRows(t *testing.T) {
 			continue
 		}
 		reason := rows[0].Err
-		if reason.Code == FaultSyntax && !rows[0].Source.(*jsonRow).parsed {
+		if reason.Code == CodeSyntax && !rows[0].Source.(*jsonRow).parsed {
 			if got := string(j.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: reason})); got != text+"\n" {
 				t.Errorf("%.60s comes out as %.60s", text, got)
 			}

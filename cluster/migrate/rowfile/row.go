@@ -68,15 +68,15 @@ type RowError struct {
 
 // Error codes for problems that are detected without calling a region.
 const (
-	FaultSyntax    = "Syntax"      // the row is malformed
-	FaultNoBlob    = "NotABlob"    // the ciphertext is missing or not a blob
-	FaultContext   = "Context"     // the encryption context is invalid
-	FaultDuplicate = "DuplicateID" // an earlier row has the same id
-	FaultRegion    = "OtherRegion" // the blob belongs to neither region
-	CodeNoTarget   = "NoTarget"    // neither the row nor the mapping names a target key
-	CodeChanged    = "Changed"     // another writer changed the row, and its value is kept
-	FaultTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
-	CodeText       = "Text"        // the blob holds a text, which the method cannot transfer
+	CodeSyntax    = "Syntax"      // the row is malformed
+	CodeNoBlob    = "NotABlob"    // the ciphertext is missing or not a blob
+	CodeContext   = "Context"     // the encryption context is invalid
+	CodeDuplicate = "DuplicateID" // an earlier row has the same id
+	CodeRegion    = "OtherRegion" // the blob belongs to neither region
+	CodeNoTarget  = "NoTarget"    // neither the row nor the mapping names a target key
+	CodeChanged   = "Changed"     // another writer changed the row, and its value is kept
+	CodeTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
+	CodeText      = "Text"        // the blob holds a text, which the method cannot transfer
 )
 
 func (e *RowError) Error() string { return e.Code + ": " + e.Reason }

@@ -13,7 +13,7 @@ import (
 // ReadBlob decodes a blob from the text of a table column. It allocates separately for each row, because such rows have
 // different lifetimes.
 func (r *Row) ReadBlob(column *blobtext.Column, text []byte) {
-	r.decodeBlob(&arena{make([]byte, blobtext.Room(len(text)))}, column, text)
+	r.decodeBlob(&arena{make([]byte, blobtext.MaxDecodedLen(len(text)))}, column, text)
 	r.Source = columnText(text)
 }
 
@@ -40,7 +40,7 @@ func (r *Row) ReadContextFile(content []byte) {
 		content, err = io.ReadAll(text)
 	}
 	if err != nil {
-		r.Reject(FaultContext, "%v", err)
+		r.Reject(CodeContext, "%v", err)
 		return
 	}
 	content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte(byteOrderMark)))
@@ -53,7 +53,7 @@ func (r *Row) ReadContextFile(content []byte) {
 // rejectMissingBlob rejects a row that has no ciphertext in the given column.
 func (r *Row) rejectMissingBlob(column string) {
 	r.Empty = r.Err == nil
-	r.Reject(FaultNoBlob, "it has no %q", column)
+	r.Reject(CodeNoBlob, "it has no %q", column)
 }
 
 // Reject sets the row's Err, unless it is already set.

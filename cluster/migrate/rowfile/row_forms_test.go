@@ -77,7 +77,7 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 func TestDamagedBlobsOfRows(t *testing.T) {
 	for _, text := range []string{"AAB=", "AB==", "AP==", "AA\r\n\r\nAA", "\n\n\n\n", "A", "AAA==", "AA=", "AA=A", "AA==AAAA", "====", "AA AA", `\x1`} {
 		var row Row
-		if row.ReadBlob(new(blobtext.Column), []byte(text)); row.Err == nil || row.Err.Code != FaultNoBlob || row.Blob != nil {
+		if row.ReadBlob(new(blobtext.Column), []byte(text)); row.Err == nil || row.Err.Code != CodeNoBlob || row.Blob != nil {
 			t.Errorf("%q is taken for %q, %v", text, row.Blob, row.Err)
 		}
 	}

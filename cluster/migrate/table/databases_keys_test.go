@@ -130,13 +130,13 @@ func TestKeyInOtherLetters(t *testing.T) {
 			journalFile := journalPath(t)
 			table := s.open(t, Spec{Table: "letters", Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: markingMethod{}, Medium: s.open(t, table.spec).NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: markingMethod{}, Store: s.open(t, table.spec).NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.Path(journalFile)),
 			})
 			if err != nil || last.Counts.Moved != 2 {
 				t.Fatalf("%+v, %v", last, err)
 			}
 			s.exec(t, "UPDATE letters SET id = 'TWO' WHERE id = 'two'")
-			pairs, err := table.Pairs(undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()})
+			pairs, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: table.Name()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -146,7 +146,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 					t.Errorf("a pair: %v", err)
 				}
 			}
-			back, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
+			back, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, false, nil)
 			if err != nil || back.Restored != 2 || back.Left != 0 {
 				t.Errorf("%+v, %v", back, err)
 			}

@@ -89,7 +89,7 @@ func (s *server) endLocked(t *testing.T, spec Spec) {
 	}}
 	table, journalFile := s.open(t, spec), journalPath(t)
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Medium: table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, Store: table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile)),
 	})
 	unlock()
 	if !errors.Is(err, context.Canceled) || last.Rows != 0 {

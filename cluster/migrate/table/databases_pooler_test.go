@@ -34,8 +34,8 @@ func TestThroughPooler(t *testing.T) {
 		wait.Go(func() {
 			method := smallBatches{batch: 50}
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method,
-				Medium: table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
+				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method,
+				Store: table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
 			})
 			if err != nil {
 				t.Error(err)

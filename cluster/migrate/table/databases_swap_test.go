@@ -95,7 +95,7 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 			journalFile := journalPath(t)
 			table := servers(t)[name].open(t, Spec{Table: "held_" + name, Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: markingMethod{}, Medium: table.NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: markingMethod{}, Store: table.NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.Path(journalFile)),
 			})
 			if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
 				t.Errorf("%+v, %v", last, err)
@@ -323,7 +323,7 @@ func TestLargeColumns(t *testing.T) {
 			s.create(t, "large", "id int PRIMARY KEY, b "+long+", c "+long+", o "+long)
 			s.exec(t, "INSERT INTO large VALUES (1, 'YWJj', concat('{\"a\":\"', repeat('日', 30000), '\"}'), NULL), (2, 'YWJj', NULL, repeat('日', 30000)), (3, 'YWJj', '{\"a\":\"日\"}', '日')")
 			table := s.open(t, Spec{Table: "large", Key: "id", Blob: "b", Context: "c", To: "o"})
-			for i, want := range []string{rowfile.FaultContext, rowfile.CodeNoTarget, ""} {
+			for i, want := range []string{rowfile.CodeContext, rowfile.CodeNoTarget, ""} {
 				row, err := table.Next(t.Context())
 				if err != nil || (row.Err == nil) != (want == "") || row.Err != nil && row.Err.Code != want {
 					t.Errorf("row %d: %+v, %v, want %q", i+1, row, err, want)

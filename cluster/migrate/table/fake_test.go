@@ -167,11 +167,11 @@ func (f *fake) table(t testing.TB) *Table {
 func (f *fake) run(t testing.TB, journalFile string, method migrate.Method) (journal.Checkpoint, error) {
 	t.Helper()
 	table := f.table(t)
-	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
-	medium.batchRows = method.Batch() // so that a test knows what is written when
+	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile))
+	medium.batchRows = method.BatchSize() // so that a test knows what is written when
 	return migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1,
-		Medium: medium,
+		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1,
+		Store: medium,
 	})
 }
 

@@ -73,8 +73,8 @@ func runMover(text []byte) error {
 		return err
 	}
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: journal.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: markingMethod{},
-		Medium: t.NewStore(markingMethod{}, migrate.Rules{}, t.Name(), undo.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
+		Header: journal.Header{Method: "marker", Input: t.Name()}, Journal: spec.Journal, Method: markingMethod{},
+		Store: t.NewStore(markingMethod{}, migrate.Rules{}, t.Name(), undo.Path(spec.Journal)), CheckpointInterval: 100 * time.Millisecond,
 	})
 	memory, memoryErr := peakMemory()
 	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))
@@ -85,7 +85,7 @@ type markingMethod struct{}
 
 const mark = "moved:"
 
-func (markingMethod) Batch() int { return 200 }
+func (markingMethod) BatchSize() int { return 200 }
 
 func (markingMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))

@@ -8,7 +8,7 @@ import (
 
 // Pairs returns the rows that a run has changed, according to its undo log. The log must belong to a run over this
 // table.
-func (t *Table) Pairs(undoLog undo.UndoFile) (*undo.Pairs, error) {
+func (t *Table) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 	return undo.OpenPairs(undoLog, t.currentRows)
 }
 

@@ -52,10 +52,10 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 	journalFile := journalPath(t)
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{skipped.String(): true}}
 	table := f.table(t)
-	medium := table.NewStore(method, rules, table.Name(), undo.UndoPath(journalFile))
-	medium.batchRows = method.Batch()
+	medium := table.NewStore(method, rules, table.Name(), undo.Path(journalFile))
+	medium.batchRows = method.BatchSize()
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
+		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1, Store: medium, Rules: rules,
 	})
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Skipped: 2}) {
 		t.Errorf("%+v, %v", last, err)

@@ -197,7 +197,7 @@ func parseMySQL(text string) (*Source, error) {
 
 // tlsConfigWithCA returns a TLS configuration that trusts only the CAs in a file.
 func tlsConfigWithCA(file, host string) (*tls.Config, error) {
-	text, err := textfile.ReadFile(file, bounded.Settings)
+	text, err := textfile.ReadFile(file, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, fmt.Errorf("ssl-ca: %w", err)
 	}

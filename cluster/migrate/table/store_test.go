@@ -24,7 +24,7 @@ type smallBatches struct {
 	before func(rows []*rowfile.Row) error
 }
 
-func (f smallBatches) Batch() int { return f.batch }
+func (f smallBatches) BatchSize() int { return f.batch }
 
 func (f smallBatches) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	if f.before != nil {
@@ -138,16 +138,16 @@ func rollBack(t *testing.T, f *fake, journalFile string, want undo.Result, blobs
 	t.Helper()
 	table := f.table(t)
 	calls := f.calls
-	dry, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, true, nil)
+	dry, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, true, nil)
 	if err != nil || dry.Restored < want.Restored || dry.Left != want.Left || f.calls != calls { // a marker, unlike a real way, may write the same change twice
 		t.Errorf("dry: %+v, %v, want %+v", dry, err, want)
 	}
-	back, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
+	back, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, false, nil)
 	if err != nil || back.Restored != want.Restored || back.Left != want.Left || int(back.Left) != len(back.Failures) {
 		t.Errorf("%+v, %v, want %+v", back, err, want)
 	}
 	f.wantBlobs(t, blobs...)
-	if again, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
+	if again, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
 		t.Errorf("again: %+v, %v", again, err)
 	}
 	f.wantBlobs(t, blobs...)
@@ -314,7 +314,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}
 	f.ignored = map[string]bool{"01": true}
-	back, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: f.table(t).Name()}, f.table(t), false, nil)
+	back, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(journalFile), Input: f.table(t).Name()}, f.table(t), false, nil)
 	if err != nil || back.Restored != 1 || back.Left != 1 || back.Failures[0].Code != undo.CodeRejected {
 		t.Errorf("%+v, %v", back, err)
 	}
@@ -449,10 +449,10 @@ func TestPairs(t *testing.T) {
 	f.put("05", "e")
 	delete(f.rows, "06")
 	table := f.table(t)
-	if _, err := table.Pairs(undo.UndoFile{Path: undo.UndoPath(journalFile), Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
+	if _, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
 		t.Errorf("of another table: %v", err)
 	}
-	pairs, err := table.Pairs(undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()})
+	pairs, err := table.Pairs(undo.File{Path: undo.Path(journalFile), Input: table.Name()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -160,9 +160,9 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key}
 	switch {
 	case r.size < 0:
-		row.Reject(rowfile.FaultNoBlob, "the column is NULL; a condition leaves such rows out")
+		row.Reject(rowfile.CodeNoBlob, "the column is NULL; a condition leaves such rows out")
 	case r.size > maxColumnBytes:
-		row.Reject(rowfile.FaultNoBlob, "the column has %d bytes; no blob has more than %d", r.size, maxColumnBytes)
+		row.Reject(rowfile.CodeNoBlob, "the column has %d bytes; no blob has more than %d", r.size, maxColumnBytes)
 	case t.layout.blobKind == kindText:
 		row.ReadBlob(&t.blobs, r.blob)
 	default:
@@ -170,7 +170,7 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	}
 	switch {
 	case r.context.size > maxColumnBytes:
-		row.Reject(rowfile.FaultContext, "it has more than %d bytes", maxColumnBytes)
+		row.Reject(rowfile.CodeContext, "it has more than %d bytes", maxColumnBytes)
 	case r.context.size > 0:
 		row.ReadContext([]byte(*r.context.value))
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // keptChanges are those that an undo file has, by their keys; of two of one row the last.
-func keptChanges(t *testing.T, file undo.UndoFile) map[string]undo.Change {
+func keptChanges(t *testing.T, file undo.File) map[string]undo.Change {
 	t.Helper()
 	r, err := undo.OpenReader(file)
 	if err != nil {
@@ -41,7 +41,7 @@ func TestRowsAreKeptBeforeTheyAreReplaced(t *testing.T) {
 	name := f.table(t).Name()
 	seen := map[string]int{}
 	f.before = func(call int, changes []change) error {
-		kept := keptChanges(t, undo.UndoFile{Path: undo.UndoPath(journalFile), Input: name})
+		kept := keptChanges(t, undo.File{Path: undo.Path(journalFile), Input: name})
 		for _, c := range changes {
 			if k := kept[c.Key]; !bytes.Equal(k.Before, c.Before) || !bytes.Equal(k.After, c.After) {
 				t.Errorf("call %d: %q becomes %q, and what is kept is %+v", call, c.Before, c.After, k)
@@ -68,7 +68,7 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 	journalFile := journalPath(t)
 	table := f.table(t)
 	method := smallBatches{batch: 2}
-	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
+	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile))
 	method.before = func(rows []*rowfile.Row) error {
 		if rows[0].Number == 1 {
 			return medium.undo.Close() // from here on the disk takes no more of it
@@ -76,7 +76,7 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 		return nil
 	}
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1, Medium: medium,
+		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1, Store: medium,
 	})
 	if !errors.Is(err, os.ErrClosed) || last.Rows != 0 || f.calls != 0 {
 		t.Errorf("%+v, %d calls, %v", last, f.calls, err)

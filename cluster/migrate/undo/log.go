@@ -80,19 +80,19 @@ var (
 )
 
 // File locates a run's undo log and holds the journal's facts about it.
-type UndoFile struct {
+type File struct {
 	Path    string
 	Input   string // as the journal's header names it
 	Covered int64  // bytes that the last checkpoint covers
 }
 
 // FileOf returns the undo log that belongs to a journal.
-func FileOf(journalPath string, run journal.Header, h journal.History) UndoFile {
-	return UndoFile{UndoPath(journalPath), run.Input, h.Last().Output}
+func FileOf(journalPath string, run journal.Header, h journal.History) File {
+	return File{Path(journalPath), run.Input, h.Last().Output}
 }
 
 // check returns an error if the header belongs to a different run.
-func (f UndoFile) check(h Header) error {
+func (f File) check(h Header) error {
 	if h.Input == f.Input {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (f UndoFile) check(h Header) error {
 }
 
 // Path returns the path of the undo log for a journal.
-func UndoPath(journalPath string) string { return journalPath + ".undo" }
+func Path(journalPath string) string { return journalPath + ".undo" }
 
 // Create starts an undo log. The file must not exist, unless it holds no change yet because its run was killed before
 // creating a journal. Create returns [os.ErrExist], [runfile.ErrInUse] or an I/O error.
@@ -156,7 +156,7 @@ func (u *Log) resume(path, input string, covered int64) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if err := (UndoFile{Path: path, Input: input}).check(header); err != nil {
+	if err := (File{Path: path, Input: input}).check(header); err != nil {
 		return err
 	}
 	if covered > r.offset { // the covered part was synced, so it need not be read again
@@ -191,7 +191,7 @@ func (u *Log) truncateTornTail(r *Reader) (corrupt, err error) {
 }
 
 // openForRollback opens an undo log to append a rollback marker. Corrupt lines are tolerated and kept.
-func openForRollback(f UndoFile) (*Log, error) {
+func openForRollback(f File) (*Log, error) {
 	file, err := runfile.OpenLocked(f.Path, os.O_RDWR)
 	if err != nil {
 		return nil, err
@@ -336,7 +336,7 @@ type Reader struct {
 }
 
 // OpenReader opens an undo log for reading. It returns [ErrCorrupt], [journal.ErrOtherRun] or an I/O error.
-func OpenReader(f UndoFile) (*Reader, error) {
+func OpenReader(f File) (*Reader, error) {
 	file, err := os.Open(f.Path)
 	if err != nil {
 		return nil, err

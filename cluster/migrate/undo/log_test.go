@@ -22,7 +22,7 @@ func testChange(i int) Change {
 // writeUndo writes groups of two changes each, and returns where each group ends.
 func writeUndo(t testing.TB, groups int) (path string, ends []int64) {
 	t.Helper()
-	path = UndoPath(filepath.Join(t.TempDir(), "journal"))
+	path = Path(filepath.Join(t.TempDir(), "journal"))
 	u, err := Create(path, "table")
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func writeUndo(t testing.TB, groups int) (path string, ends []int64) {
 // readUndo reads all changes, and counts damaged lines.
 func readUndo(t testing.TB, path string) (changes []Change, corrupt int) {
 	t.Helper()
-	r, err := OpenReader(UndoFile{Path: path, Input: "table"})
+	r, err := OpenReader(File{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := OpenReader(UndoFile{Path: path, Input: "table", Covered: covered})
+		r, err := OpenReader(File{Path: path, Input: "table", Covered: covered})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -296,7 +296,7 @@ func TestRolledBack(t *testing.T) {
 		return back.Begun
 	}
 	written, ends := writeUndo(t, 3)
-	path := UndoPath(filepath.Join(t.TempDir(), "journal"))
+	path := Path(filepath.Join(t.TempDir(), "journal"))
 	if is(path, run, ends[3]) {
 		t.Error("a run without an undo file")
 	}
@@ -308,7 +308,7 @@ func TestRolledBack(t *testing.T) {
 			t.Errorf("before it, %d bytes are covered", covered)
 		}
 	}
-	u, err := beginRollback(UndoFile{Path: path})
+	u, err := beginRollback(File{Path: path})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +377,7 @@ func FuzzReadUndo(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := OpenReader(UndoFile{Path: path, Input: "table"})
+		r, err := OpenReader(File{Path: path, Input: "table"})
 		if err != nil {
 			return
 		}
@@ -403,7 +403,7 @@ func FuzzReadUndo(f *testing.F) {
 		if err := errors.Join(u.Append(testChange(0)), u.Sync(), u.Close()); err != nil {
 			t.Fatal(err)
 		}
-		again, err := OpenReader(UndoFile{Path: path, Input: "table"})
+		again, err := OpenReader(File{Path: path, Input: "table"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ type CurrentRow struct {
 
 // OpenPairs opens an undo log for verification. lookup returns the current state of the changed rows in order. If it
 // fails, it returns the states that it found before the error.
-func OpenPairs(file UndoFile, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*Pairs, error) {
+func OpenPairs(file File, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*Pairs, error) {
 	changes, err := OpenReader(file)
 	if err != nil {
 		return nil, err

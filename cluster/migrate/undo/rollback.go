@@ -65,7 +65,7 @@ const restoreBatchSize = 500
 // RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
 // the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], the restorer's errors, and I/O
 // errors.
-func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progress func(Result)) (*Result, error) {
+func RollBack(ctx context.Context, file File, to Restorer, dry bool, progress func(Result)) (*Result, error) {
 	r, err := OpenReader(file)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progres
 }
 
 // beginRollback locks the undo log and appends the marker that prevents the run from ever being resumed.
-func beginRollback(file UndoFile) (*Log, error) {
+func beginRollback(file File) (*Log, error) {
 	u, err := openForRollback(file)
 	if err != nil {
 		return nil, err

@@ -94,7 +94,7 @@ func TestRollBack(t *testing.T) {
 		"moved": "A", "never": "b", "twice": "C2", "chain": "E", "other": "X", "stuck": "H", "stranger": "S"}}
 	before := maps.Clone(s.blobs)
 	want := Result{Changes: 10, Restored: 3, AsBefore: 1, Repeated: 3, Left: 3}
-	dry, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, true, nil)
+	dry, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, true, nil)
 	sameRollback(t, dry, err, want)
 	if !maps.Equal(s.blobs, before) {
 		t.Errorf("looking changed something: %v", s.blobs)
@@ -103,26 +103,26 @@ func TestRollBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, runfile.ErrInUse) {
+	if _, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, runfile.ErrInUse) {
 		t.Errorf("while the run goes on: %v", err)
 	}
 	if err := u.Close(); err != nil {
 		t.Fatal(err)
 	}
 	calls := 0
-	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, func(Result) { calls++ })
+	got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, func(Result) { calls++ })
 	sameRollback(t, got, err, want)
 	after := map[string]string{"moved": "a", "never": "b", "twice": "c", "chain": "e", "other": "X", "stuck": "H", "stranger": "S"}
 	if !maps.Equal(s.blobs, after) || calls == 0 {
 		t.Errorf("%v, want %v; %d calls", s.blobs, after, calls)
 	}
 	s.refused = nil
-	got, err = RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
+	got, err = RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	sameRollback(t, got, err, Result{Changes: 10, Restored: 1, AsBefore: 5, Repeated: 2, Left: 2})
 	if _, err := Open(path, "table", 0); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("the run goes on: %v", err)
 	}
-	if _, err := RollBack(t.Context(), UndoFile{Path: path, Input: "another"}, s, false, nil); !errors.Is(err, journal.ErrOtherRun) {
+	if _, err := RollBack(t.Context(), File{Path: path, Input: "another"}, s, false, nil); !errors.Is(err, journal.ErrOtherRun) {
 		t.Errorf("of another table: %v", err)
 	}
 }
@@ -157,11 +157,11 @@ func TestRollBackGoesOn(t *testing.T) {
 	}
 	path := writeChanges(t, changes...)
 	s := &fakeRestorer{blobs: blobs, most: 700}
-	if got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, errRestorerBroke) || got.Restored != 500 {
+	if got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, errRestorerBroke) || got.Restored != 500 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	s.most = 0
-	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
+	got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	sameRollback(t, got, err, Result{Changes: 1200, Restored: 500, AsBefore: 700})
 	for key, blob := range s.blobs {
 		if blob != "a"+key {
@@ -174,7 +174,7 @@ func TestRollBackGoesOn(t *testing.T) {
 func TestRollBackSaysHowItStands(t *testing.T) {
 	path := writeChanges(t, [3]string{"k1", "a", "A"}, [3]string{"k2", "b", "B"})
 	journalPath, run := filepath.Join(filepath.Dir(path), "journal"), journal.Header{Input: "table"}
-	if err := os.Rename(path, UndoPath(journalPath)); err != nil {
+	if err := os.Rename(path, Path(journalPath)); err != nil {
 		t.Fatal(err)
 	}
 	check := func(when string, want Status) {
@@ -186,7 +186,7 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	}
 	check("before it", Status{})
 	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
-	undoLog := UndoFile{Path: UndoPath(journalPath), Input: "table"}
+	undoLog := File{Path: Path(journalPath), Input: "table"}
 	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errRestorerBroke) {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestRollBackOfACutFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "B"}}
-		undoLog := UndoFile{Path: path, Input: "table", Covered: int64(len(whole))}
+		undoLog := File{Path: path, Input: "table", Covered: int64(len(whole))}
 		for range 2 {
 			got, err := RollBack(t.Context(), undoLog, s, false, nil)
 			if err != nil || got.Left == 0 || got.Failures[0].Code != CodeCorrupt || s.blobs["k2"] != "B" {
@@ -253,14 +253,14 @@ func TestRollBackPastDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "B", "k3": "C", "k9": "B"}}
-	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
+	got, err := RollBack(t.Context(), File{Path: path, Input: "table"}, s, false, nil)
 	if err != nil || got.Restored != 2 || got.Left != 1 || len(got.Failures) != 1 || got.Failures[0].Code != CodeCorrupt {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if want := map[string]string{"k1": "a", "k2": "B", "k3": "c", "k9": "B"}; !maps.Equal(s.blobs, want) {
 		t.Errorf("%v, want %v", s.blobs, want)
 	}
-	r, err := OpenReader(UndoFile{Path: path, Input: "table"})
+	r, err := OpenReader(File{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -59,7 +59,7 @@ var searchAuditTrailAction = actions.Action{
 		{
 			Name: "Outcome",
 			Max:  128,
-			Note: "OK, unknown, the code of an error, or " + audit.OutcomeRefused + ": any error, also of a row",
+			Note: "OK, unknown, the code of an error, or " + audit.OutcomeRejected + ": any error, also of a row",
 		},
 		{Name: "ReportDigest", Max: digestChars, Note: "as RecordReport was given it"},
 		{
@@ -101,7 +101,7 @@ var searchAuditTrailAction = actions.Action{
 		{
 			Path: "Gaps.Gap[].Why",
 			Type: "string",
-			Note: typo.OrList([]string{audit.GapRemoved, audit.GapDamaged, audit.GapGone, audit.GapWentBack}),
+			Note: typo.OrList([]string{audit.GapRemoved, audit.GapCorrupt, audit.GapGone, audit.GapRolledBack}),
 		},
 		{Path: "Gaps.Gap[].Before", Type: "timestamp", Note: "of the next line; empty: not known"},
 		{
@@ -141,7 +141,7 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 	}
 	return c.RunAuditSearch(ctx, func() error {
 		page, err := r.Search(ctx, q)
-		if errors.Is(err, audit.ErrNoMember) {
+		if errors.Is(err, audit.ErrNotMember) {
 			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "member", actions.Quoted(q.Node))
 		}
 		if err != nil {
@@ -191,9 +191,9 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 		return wire.Invalid("ActionName", err.Error())
 	}
 	for i, name := range names {
-		names[i] = audit.Member("action", name)
+		names[i] = audit.EncodeField("action", name)
 	}
-	f.Want(names...)
+	f.RequireAny(names...)
 	f.Outcome, err = actions.AuditOutcome(c.Param("Outcome"))
 	if err != nil {
 		return wire.Invalid("Outcome", err.Error())
@@ -203,14 +203,14 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 		return wire.Invalid("Request", "it must be one whole request id")
 	}
 	f.Requests = actions.IsTrue(c.Param("OnlyRequests"))
-	f.Want(audit.Member("request", request))
-	f.Want(audit.Member("Digest", strings.ToLower(c.Param("ReportDigest"))))
-	f.Want(callerFields(c.Config().Account, actions.SplitList(c.Param("Who")))...)
+	f.RequireAny(audit.EncodeField("request", request))
+	f.RequireAny(audit.EncodeField("Digest", strings.ToLower(c.Param("ReportDigest"))))
+	f.RequireAny(callerFields(c.Config().Account, actions.SplitList(c.Param("Who")))...)
 	parsed, err := c.ParseEncryptionContext(actions.ContextPrefix)
 	if err != nil || parsed.Empty() {
 		return err
 	}
-	if r.WantContext(f, actions.ContextForPolicy(parsed.Context)) != nil {
+	if r.RequireContext(f, actions.ContextForPolicy(parsed.Context)) != nil {
 		return wire.Unavailable("it is sealed", time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
 	}
 	return nil
@@ -284,18 +284,18 @@ func filterByKey(ctx context.Context, c *actions.Call, f *audit.Filter) (id stri
 	default:
 		err = wire.Invalid(actions.ParamKeyID, "it must be a key id, an alias, or the ARN of one in this account")
 	}
-	f.Want(audit.Member("key", id), audit.Member("alias", name.Alias))
+	f.RequireAny(audit.EncodeField("key", id), audit.EncodeField("alias", name.Alias))
 	return id, err
 }
 
-func writeSearchPage(c *actions.Call, p *audit.Page, key string) {
+func writeSearchPage(c *actions.Call, p *audit.SearchPage, key string) {
 	resp := c.Response
-	c.WriteStrings("Lines", "Line", p.Lines)
+	c.WriteStrings("Lines", "Line", p.Records)
 	resp.Bool("More", p.More)
 	resp.Text("Cursor", p.Start.String())
 	resp.Text("NextCursor", p.Next.String())
 	resp.Text(actions.ParamKeyID, key)
-	c.WriteNodeIDs("SilentNodes", p.Silent)
+	c.WriteNodeIDs("SilentNodes", p.Unreachable)
 	c.WriteStrings("SampledCallers", "Who", p.Sampled)
 	resp.List("Gaps", "Gap")
 	for _, g := range p.Gaps {
@@ -368,13 +368,13 @@ func callerFields(account string, callers []string) (fields []string) {
 	for _, who := range callers {
 		switch who {
 		case "root":
-			fields = append(fields, audit.Member("who", policy.RootARN(account)))
+			fields = append(fields, audit.EncodeField("who", policy.RootARN(account)))
 		case cluster.Principal:
-			fields = append(fields, audit.Member("who", who))
+			fields = append(fields, audit.EncodeField("who", who))
 		default:
 			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
 			fields = append(
-				fields, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who),
+				fields, audit.EncodeField("who", who), audit.EncodeField("who", user), audit.EncodeField("access_key", who),
 			)
 		}
 	}

@@ -31,7 +31,7 @@ var saveBackupAction = actions.Action{
 
 func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {
 	b := &backupStream{slots: c.BackupSlots()}
-	if !b.slots.Hold(&b.slot, c.Owner(), 1, nil) {
+	if !b.slots.Acquire(&b.slot, c.Owner(), 1, nil) {
 		return wire.Throttled("this node is sending as many backups as it may", time.Second)
 	}
 	b.ReadCloser, err = c.Config().Backend.Backups().Open(ctx, actions.IsTrue(c.Param("AllowStale")))

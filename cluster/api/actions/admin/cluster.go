@@ -118,7 +118,7 @@ func membershipHandler(
 			err = do(ctx, c, c.Config().Backend.Membership())
 		}
 		c.Index = max(c.Index, c.Config().Backend.Applied())
-		rejection, rejected := errors.AsType[*roster.Refusal](err)
+		rejection, rejected := errors.AsType[*roster.RejectedError](err)
 		switch {
 		case rejected && rejection.Unknown:
 			return withRejectionMessage(wire.NewError(protocol.CodeForbiddenResourceNotFound), rejection)
@@ -132,7 +132,7 @@ func membershipHandler(
 }
 
 // withRejectionMessage sets the message of e to the reason why a membership change was rejected.
-func withRejectionMessage(e *wire.Error, rejection *roster.Refusal) *wire.Error {
+func withRejectionMessage(e *wire.Error, rejection *roster.RejectedError) *wire.Error {
 	e.Message = "Refused: " + rejection.Text + "."
 	return e
 }

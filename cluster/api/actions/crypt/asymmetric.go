@@ -94,7 +94,7 @@ func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) err
 	if err != nil {
 		return err
 	}
-	p.Record.Used(k.ID, p.version)
+	p.Record.AddKeyVersion(k.ID, p.version)
 	return p.CheckKeyState(k)
 }
 

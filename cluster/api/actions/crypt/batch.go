@@ -74,7 +74,7 @@ func runBatch(ctx context.Context, c *actions.Call, work func(*batchCall) error)
 
 func runBatchOnView(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
 	cc := c.Crypto
-	b := &batchCall{CryptoCall: cc, buffer: c.Scratch(protocol.MaxPlaintext)}
+	b := &batchCall{CryptoCall: cc, buffer: c.Scratch(protocol.MaxPlaintextBytes)}
 	defer func() { clear(b.buffer[:cap(b.buffer)]) }()
 	return cc.RunOnView(ctx, func(_ *actions.CryptoCall, v *store.View) error {
 		// Start afresh, because keys may be in other states if the work is repeated on a newer view.
@@ -247,27 +247,27 @@ func (b *batchCall) finish(r *batch.Reader) error {
 func countRow(rows *int) error {
 	*rows++
 	if *rows > batch.MaxRows {
-		return wire.Unreadable("the body has more than " + actions.Decimal(batch.MaxRows) + " rows")
+		return wire.Malformed("the body has more than " + actions.Decimal(batch.MaxRows) + " rows")
 	}
 	return nil
 }
 
 // rowCounts counts the rows of a batch by key, for the audit record.
-type rowCounts map[crypto.KeyID][]audit.Use
+type rowCounts map[crypto.KeyID][]audit.KeyUse
 
 // count counts one row. A successful row is counted for its key version, and a rejected row for the key's first entry.
 func (t rowCounts) count(key crypto.KeyID, version crypto.VersionID, rejection *wire.Error) {
 	uses := t[key]
-	at := slices.IndexFunc(uses, func(u audit.Use) bool {
+	at := slices.IndexFunc(uses, func(u audit.KeyUse) bool {
 		return rejection != nil || u.Version == version || u.Version.IsZero()
 	})
 	if at < 0 {
 		at = len(uses)
-		uses = append(uses, audit.Use{Key: key})
+		uses = append(uses, audit.KeyUse{Key: key})
 		t[key] = uses
 	}
 	if rejection != nil {
-		uses[at].Refused++
+		uses[at].Rejected++
 	} else {
 		uses[at].Version = version
 		uses[at].Rows++
@@ -275,11 +275,11 @@ func (t rowCounts) count(key crypto.KeyID, version crypto.VersionID, rejection *
 }
 
 // record replaces the keys of an audit record with the counts, sorted by key ID.
-func (t rowCounts) record(r *audit.Record) {
+func (t rowCounts) record(r *audit.PendingRecord) {
 	r.Batch = true
 	r.Keys = r.Keys[:0]
 	for _, uses := range t {
 		r.Keys = append(r.Keys, uses...)
 	}
-	slices.SortStableFunc(r.Keys, func(a, b audit.Use) int { return slices.Compare(a.Key[:], b.Key[:]) })
+	slices.SortStableFunc(r.Keys, func(a, b audit.KeyUse) int { return slices.Compare(a.Key[:], b.Key[:]) })
 }

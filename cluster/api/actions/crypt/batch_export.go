@@ -37,7 +37,7 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	transfer := crypto.Journey{
+	transfer := crypto.TransferContext{
 		From:    c.Config().RegionID,
 		To:      c.Params.Value(actions.ParamTo),
 		Version: c.TransportVersion(),
@@ -66,10 +66,10 @@ func handleExportDataKeys(ctx context.Context, c *actions.Call) error {
 		exportsKeys := transfer.Purpose == crypto.CarriesDataKeys
 		err := b.decryptRows(r, exportsKeys, func(_ int, dataKey []byte, rejection *wire.Error) {
 			if rejection != nil {
-				outcomes = batch.AppendRefusal(outcomes, rejection.Code, rejection.Message)
+				outcomes = batch.AppendRowError(outcomes, rejection.Code, rejection.Message)
 				return
 			}
-			outcomes = b.tags.Append(batch.AppendDone(outcomes), index, dataKey)
+			outcomes = b.tags.Append(batch.AppendSuccess(outcomes), index, dataKey)
 			index++
 			if exportsKeys {
 				plaintext = append(binary.BigEndian.AppendUint16(plaintext, uint16(len(dataKey))), dataKey...)
@@ -96,7 +96,7 @@ func readTransportPublic(c *actions.Call) (*crypto.TransportPublic, error) {
 	}
 	public, err := crypto.ParseTransportPublic(b)
 	if err != nil {
-		return nil, wire.Unreadable("the body does not begin with the public half of a transport key")
+		return nil, wire.Malformed("the body does not begin with the public half of a transport key")
 	}
 	return public, nil
 }

@@ -42,7 +42,7 @@ func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
 		dataKeys := batch.NewReader(plaintext)
 		tagKey := dataKeys.TagKey()
 		if dataKeys.Err() != nil {
-			return wire.Unreadable("the message does not begin with a key of tags")
+			return wire.Malformed("the message does not begin with a key of tags")
 		}
 		b.tags = crypto.NewDataKeyTags(tagKey)
 		return b.importRows(r, dataKeys)
@@ -64,7 +64,7 @@ func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
 		case r.Err() != nil:
 			return actions.ErrMalformedRows()
 		case dataKeys.Err() != nil:
-			return wire.Unreadable("the body has more rows than the message has data keys")
+			return wire.Malformed("the body has more rows than the message has data keys")
 		}
 		rejection, err := b.importRow(at, id, canonical, dataKey)
 		if rejection != nil {
@@ -76,11 +76,11 @@ func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
 		case rejection != nil && b.IsDryRun():
 			return rejection
 		case rejection != nil:
-			b.Response.SetRows(batch.AppendRefusal(b.Response.Bytes(), rejection.Code, rejection.Message))
+			b.Response.SetRows(batch.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
 		}
 	}
 	if dataKeys.More() || dataKeys.Err() != nil {
-		return wire.Unreadable("the message has more data keys than the body has rows")
+		return wire.Malformed("the message has more data keys than the body has rows")
 	}
 	return b.finish(r)
 }
@@ -96,8 +96,8 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	switch {
 	case err != nil || found.err != nil:
 		return found.err, err
-	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintext:
-		return wire.Invalid("data key", "it must hold 1 to "+actions.Decimal(protocol.MaxPlaintext)+" bytes"), nil
+	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintextBytes:
+		return wire.Invalid("data key", "it must hold 1 to "+actions.Decimal(protocol.MaxPlaintextBytes)+" bytes"), nil
 	case b.IsDryRun():
 		return nil, nil
 	}
@@ -105,7 +105,7 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	header := crypto.Header{
 		Algorithm: found.cipher.Algorithm(), Region: region, KeyID: id, VersionID: found.key.PrimaryVersion,
 	}
-	out := batch.AppendDone(b.Response.Bytes())
+	out := batch.AppendSuccess(b.Response.Bytes())
 	tagAt := len(out)
 	out = append(out, make([]byte, crypto.DataKeyTagBytes)...)
 	out = binary.BigEndian.AppendUint16(out, uint16(crypto.BlobBytes(region, len(dataKey))))

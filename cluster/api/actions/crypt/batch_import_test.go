@@ -42,11 +42,11 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	key := &store.Key{ID: id, PrimaryVersion: crypto.NewVersionID()}
 	service := actions.NewService(actions.Config{RegionID: "cn-test-1"}, actions.Peers{})
 	service.Drain() // the test needs no key pairs
-	cc := service.NewCall(new(wire.Answer)).Crypto
+	cc := service.NewCall(new(wire.Response)).Crypto
 	cc.Action, _ = actions.NewTable([]actions.Action{importDataKeysAction}).Lookup(protocol.MeridianVersion, protocol.ActionImportDataKeys)
 	cc.Identity = &access.Identity{Root: true} // needs no view
 	b := &batchCall{
-		CryptoCall: cc, counts: rowCounts{}, buffer: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
+		CryptoCall: cc, counts: rowCounts{}, buffer: make([]byte, 0, protocol.MaxPlaintextBytes), tags: crypto.NewDataKeyTags(tagKey),
 		ciphers: map[versionCacheKey]cachedCipher{{key: id}: {key: key, cipher: &faulty{Cipher: cipher, dataKey: dataKey}}},
 	}
 	const place = 3

@@ -41,15 +41,15 @@ func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
 		}
 		defer plaintext.Wipe()
 		if len(plaintext) != crypto.TagKeyBytes {
-			return wire.Unreadable("the message does not hold the key of tags alone")
+			return wire.Malformed("the message does not hold the key of tags alone")
 		}
 		b.tags = crypto.NewDataKeyTags(plaintext)
 		return b.decryptRows(r, false, func(row int, dataKey []byte, rejection *wire.Error) {
 			if rejection != nil {
-				b.Response.SetRows(batch.AppendRefusal(b.Response.Bytes(), rejection.Code, rejection.Message))
+				b.Response.SetRows(batch.AppendRowError(b.Response.Bytes(), rejection.Code, rejection.Message))
 				return
 			}
-			b.Response.SetRows(b.tags.Append(batch.AppendDone(b.Response.Bytes()), row, dataKey))
+			b.Response.SetRows(b.tags.Append(batch.AppendSuccess(b.Response.Bytes()), row, dataKey))
 		})
 	})
 }

@@ -101,7 +101,7 @@ func findDecryptionKey(
 	if version.Algorithm != cc.Blob.Algorithm {
 		return nil, nil, errInvalidBlob()
 	}
-	cc.Record.Used(k.ID, version.ID)
+	cc.Record.AddKeyVersion(k.ID, version.ID)
 	cipher, err := cc.Config().Backend.Cipher(v, k, version.ID)
 	return k, cipher, err
 }

@@ -50,7 +50,7 @@ func handleDecrypt(ctx context.Context, c *actions.Call) (err error) {
 		}
 		writeKeyVersion(cc.Call, k.ID, cc.Blob.VersionID)
 		if cc.Blob.Text {
-			cc.Response.Text("Plaintext", wire.StringOf(plaintext))
+			cc.Response.Text("Plaintext", wire.UnsafeString(plaintext))
 		} else {
 			cc.Response.Base64("Plaintext", plaintext)
 		}

@@ -79,9 +79,9 @@ func readPlaintext(c *actions.Call) (plaintext []byte, isText bool, err error) {
 
 // plaintextParam's Max is the highest limit that a region can configure. The handler applies the configured one.
 var plaintextParam = actions.ParamSpec{
-	Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
+	Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintextBytes,
 	Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " +
-		actions.Decimal(protocol.DefaultPlaintext) +
+		actions.Decimal(protocol.DefaultMaxPlaintextBytes) +
 		" bytes, unless a setting of the region says otherwise; it is at most " +
-		actions.Decimal(protocol.MaxPlaintext),
+		actions.Decimal(protocol.MaxPlaintextBytes),
 }

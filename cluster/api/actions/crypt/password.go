@@ -68,7 +68,7 @@ func handleGetRandomPassword(_ context.Context, c *actions.Call) error {
 			break
 		}
 	}
-	c.Response.Text("RandomPassword", wire.StringOf(password))
+	c.Response.Text("RandomPassword", wire.UnsafeString(password))
 	return nil
 }
 

@@ -63,9 +63,9 @@ func encryptAndRespond(cc *actions.CryptoCall, v *store.View, k *store.Key) erro
 
 // writeKeyVersion writes the key and version that were used to the response and to the audit record.
 func writeKeyVersion(c *actions.Call, id crypto.KeyID, version crypto.VersionID) {
-	c.Record.Used(id, version)
+	c.Record.AddKeyVersion(id, version)
 	text := id.AppendTo(c.Scratch(actions.KeyIDChars))
-	c.Response.Text("KeyId", wire.StringOf(text))
+	c.Response.Text("KeyId", wire.UnsafeString(text))
 	text = version.AppendTo(text[:0])
-	c.Response.Text("KeyVersionId", wire.StringOf(text))
+	c.Response.Text("KeyVersionId", wire.UnsafeString(text))
 }

@@ -184,7 +184,7 @@ func addMaterial(ctx context.Context, c *actions.Call, body *storepb.CreateKey) 
 	body.VersionId = actions.IDBytes(version)
 	body.Algorithm = uint32(algorithm)
 	body.Wrapped, err = newMaterial(
-		ctx, c, crypto.MaterialOf(c.Config().RegionID, crypto.KeyID(body.KeyId), version, algorithm),
+		ctx, c, crypto.MaterialBinding(c.Config().RegionID, crypto.KeyID(body.KeyId), version, algorithm),
 	)
 	return err
 }

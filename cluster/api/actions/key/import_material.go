@@ -247,7 +247,7 @@ func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) 
 	if len(fingerprint) == 0 {
 		version = crypto.NewVersionID()
 	}
-	binding := crypto.MaterialOf(c.Config().RegionID, k.ID, version, algorithm)
+	binding := crypto.MaterialBinding(c.Config().RegionID, k.ID, version, algorithm)
 	if len(fingerprint) == 0 {
 		var err error
 		fingerprint, err = backend.Fingerprint(binding, material)

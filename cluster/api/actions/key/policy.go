@@ -29,7 +29,7 @@ var getKeyPolicyAction = actions.Action{
 func handleGetKeyPolicy(ctx context.Context, c *actions.Call) error {
 	return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
 		if name := c.Param(actions.ParamPolicyName); name != defaultPolicyName {
-			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "policy", actions.Quoted(wire.Shorten(name)))
+			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "policy", actions.Quoted(wire.Truncate(name)))
 		}
 		stored, err := v.Policy(k.ID)
 		if err != nil {

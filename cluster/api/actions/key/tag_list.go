@@ -122,7 +122,7 @@ func authorizeTagQuery(c *actions.Call, v *store.View, named []crypto.KeyID) err
 		}
 	}
 	if len(named) > 0 || slices.ContainsFunc(c.Identity.Policies, func(p *policy.Policy) bool {
-		return p.Offers(action)
+		return p.AllowsAction(action)
 	}) {
 		return nil
 	}

@@ -77,7 +77,7 @@ func tagTokenBinding(c *actions.Call) crypto.Binding {
 		}
 	}
 	return crypto.Binding{
-		Region: c.Config().RegionID, Purpose: crypto.PurposePlace, Name: c.Action.Name + " " + string(query.Sum(nil)),
+		Region: c.Config().RegionID, Purpose: crypto.PurposePageToken, Name: c.Action.Name + " " + string(query.Sum(nil)),
 	}
 }
 

@@ -29,7 +29,7 @@ func newTagCall(tb testing.TB) *actions.Call {
 	tb.Cleanup(keyring.Close)
 	service := actions.NewService(actions.Config{Backend: keyringBackend{Keyring: keyring}, RegionID: "cn-test-1"}, actions.Peers{})
 	service.Drain() // the tests need no key pairs
-	c := service.NewCall(new(wire.Answer))
+	c := service.NewCall(new(wire.Response))
 	c.Action = &listTagResourcesAction
 	c.Identity = &access.Identity{Principal: "root"}
 	return c

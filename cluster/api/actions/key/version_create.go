@@ -45,7 +45,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	version := crypto.NewVersionID()
-	binding := crypto.MaterialOf(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
+	binding := crypto.MaterialBinding(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
 	wrapped, err := newMaterial(ctx, c, binding)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func switchPrimary(ctx context.Context, c *actions.Call, id crypto.KeyID, versio
 			return err
 		}
 		wrapped = record.Wrapped
-		binding = crypto.MaterialOf(c.Config().RegionID, id, version, record.Algorithm)
+		binding = crypto.MaterialBinding(c.Config().RegionID, id, version, record.Algorithm)
 		return nil
 	})
 	if err != nil {

@@ -45,7 +45,7 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	if seconds := c.IntParam(paramDuration); seconds > 0 {
 		k.ExpiresMs = (c.Arrived.Unix() + 1 + seconds) * 1000
 	}
-	callerExpiry := c.Identity.Ends
+	callerExpiry := c.Identity.Expires
 	outlastsCaller := !callerExpiry.IsZero() && (k.ExpiresMs == 0 || k.ExpiresMs > callerExpiry.UnixMilli())
 	if outlastsCaller {
 		return wire.Invalid(paramDuration, "an access key that ends makes none that outlasts it")
@@ -53,11 +53,11 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	if err := addAccessKey(set.User, k); err != nil {
 		return err
 	}
-	k.Wrapped, err = c.Config().Backend.Wrap(crypto.AccessKeyOf(c.Config().RegionID, set.User.Id, id), secret)
-	c.Record.Made = id
+	k.Wrapped, err = c.Config().Backend.Wrap(crypto.AccessKeyBinding(c.Config().RegionID, set.User.Id, id), secret)
+	c.Record.CreatedAccessKeyID = id
 	c.Response.Object("AccessKey")
 	writeAccessKeyFields(c, k)
-	c.Response.Text("AccessKeySecret", wire.StringOf(secret))
+	c.Response.Text("AccessKeySecret", wire.UnsafeString(secret))
 	c.Response.End()
 	return err
 }
@@ -66,7 +66,7 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 func addAccessKey(u *storepb.User, k *storepb.AccessKey) error {
 	limit := protocol.MaxAccessKeys
 	if k.ExpiresMs != 0 {
-		limit = protocol.MaxEndingAccessKeys
+		limit = protocol.MaxExpiringAccessKeys
 	}
 	isSameKind := func(other *storepb.AccessKey) bool { return (other.ExpiresMs == 0) == (k.ExpiresMs == 0) }
 	if countFunc(u.AccessKeys, isSameKind) >= limit {
@@ -215,7 +215,7 @@ func handleGetAccessKeyLastUsed(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	responses, unreachable := queryNodes(ctx, c, access.Question{AccessKeyID: k.Id})
+	responses, unreachable := queryNodes(ctx, c, access.ActivityQuery{AccessKeyID: k.Id})
 	var last, since time.Time
 	for _, a := range responses {
 		last = later(last, a.LastUsed)

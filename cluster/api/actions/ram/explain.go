@@ -15,12 +15,12 @@ import (
 // queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
 // nodes that did not respond.
 func queryNodes(
-	ctx context.Context, c *actions.Call, q access.Question,
-) (responses map[string]access.Answer, unreachable []string) {
+	ctx context.Context, c *actions.Call, q access.ActivityQuery,
+) (responses map[string]access.ActivityResponse, unreachable []string) {
 	question, _ := json.Marshal(q) // cannot fail for strings
-	responses = map[string]access.Answer{}
+	responses = map[string]access.ActivityResponse{}
 	for _, r := range c.Config().Backend.Recall(ctx, access.Topic, question) {
-		var a access.Answer
+		var a access.ActivityResponse
 		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
 			unreachable = append(unreachable, r.Node)
 		} else {
@@ -67,7 +67,7 @@ var explainRefusalAction = actions.Action{
 
 func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 	id := strings.ToLower(c.Param("Request"))
-	responses, unreachable := queryNodes(ctx, c, access.Question{RequestID: id})
+	responses, unreachable := queryNodes(ctx, c, access.ActivityQuery{RequestID: id})
 	for node, a := range responses {
 		if a.Refusal != nil {
 			return writeRejection(ctx, c, node, a.Refusal)
@@ -77,12 +77,12 @@ func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 	if len(unreachable) > 0 {
 		e.Message += " No answer came from " + strings.Join(unreachable, ", ") + "."
 	}
-	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.RefusalsKept) +
+	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.MaxRejections) +
 		" refusals of access keys that it knows."
 	return e
 }
 
-func writeRejection(ctx context.Context, c *actions.Call, node string, r *access.Refusal) error {
+func writeRejection(ctx context.Context, c *actions.Call, node string, r *access.RejectedRequest) error {
 	resp := c.Response
 	resp.Text("NodeId", node)
 	resp.Time("Time", r.Time)

@@ -102,7 +102,7 @@ func handleDescribeKeyUse(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	report, err := usage.Gather(ctx, c.Config().Backend, usage.Question{Key: &id})
+	report, err := usage.Gather(ctx, c.Config().Backend, usage.Query{Key: &id})
 	if err != nil {
 		return err
 	}
@@ -138,13 +138,13 @@ func (u *keyUsageWriter) write() error {
 // gap since its creation.
 func (u *keyUsageWriter) writeLastUse(last, created time.Time) {
 	u.Response.Time("LastUsedDate", last)
-	u.Response.Bool("NeverUsed", last.IsZero() && u.report.Whole(created))
+	u.Response.Bool("NeverUsed", last.IsZero() && u.report.IsCompleteSince(created))
 }
 
 // writeUsageCoverage writes the fields that say how complete a usage report is.
 func writeUsageCoverage(c *actions.Call, r *usage.Report) {
 	c.Response.Time("KnownSince", r.Since)
-	c.WriteNodeIDs("SilentNodes", r.Silent)
+	c.WriteNodeIDs("SilentNodes", r.Unreachable)
 	c.Response.Bool("UsesTruncated", r.Truncated)
 }
 
@@ -168,14 +168,14 @@ func (u *keyUsageWriter) writeCallers() error {
 	if !allowed {
 		uses = nil
 	}
-	actions.WriteList(u.Call, "Callers", "Caller", uses, func(use usage.Use) {
+	actions.WriteList(u.Call, "Callers", "Caller", uses, func(use usage.KeyUsage) {
 		u.Response.Text("Principal", use.Who)
 		writeUse(u.Call, use)
 	})
 	return err
 }
 
-func writeUse(c *actions.Call, use usage.Use) {
+func writeUse(c *actions.Call, use usage.KeyUsage) {
 	c.Response.Number("Calls", int64(use.Calls))
 	c.Response.Time("LastUsedDate", time.Unix(use.Last, 0))
 }
@@ -206,7 +206,7 @@ func (u *keyUsageWriter) writeKeyPolicyUsers() (err error) {
 	if allowed, err := u.isAllowed("kms:GetKeyPolicy", ""); !allowed {
 		return err
 	}
-	terms, err := u.view.Terms(u.key.ID)
+	terms, err := u.view.KeyAttributes(u.key.ID)
 	if terms.Policy != nil {
 		names = terms.Policy.Users(u.Config().Account)
 	}

@@ -129,7 +129,7 @@ var checkPolicyAction = actions.Action{
 		{
 			Path: "IsTruncated",
 			Type: "boolean",
-			Note: "there are more than " + actions.Decimal(protocol.MaxDifferences) + " differences or keys",
+			Note: "there are more than " + actions.Decimal(protocol.MaxPolicyDifferences) + " differences or keys",
 		},
 	}, usageCoverageFields),
 	Errors: []string{
@@ -367,7 +367,7 @@ func addListed[T any](pc *policyCheck, form protocol.Resource, items []T, arn fu
 
 // readKey adds a key, with its policy before and after the change, to the current step.
 func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
-	terms, err := v.Terms(id)
+	terms, err := v.KeyAttributes(id)
 	if err != nil {
 		return err
 	}

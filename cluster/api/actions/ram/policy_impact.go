@@ -36,7 +36,7 @@ type affectedUser struct {
 	user          *storepb.User
 	before, after []*policy.Policy
 
-	statements *policy.Holder
+	statements *policy.Subject
 	principal  string
 	rows       map[comparison][]*impactRow // caches the rows to which a resource with these statements belongs
 }
@@ -45,7 +45,7 @@ type affectedUser struct {
 const maxCachedComparisons = 64
 
 func (im *policyImpact) addUser(user affectedUser) {
-	user.statements = im.comparer.AddHolder(user.user.Id, user.user.Name, user.before, user.after)
+	user.statements = im.comparer.AddSubject(user.user.Id, user.user.Name, user.before, user.after)
 	user.principal = policy.UserARN(im.call.Config().Account, user.user.Name)
 	user.rows = map[comparison][]*impactRow{}
 	im.users = append(im.users, user)
@@ -74,7 +74,7 @@ type impactRow struct {
 	resources  []string // the first few
 	count      int
 	keys, used int // how many resources are existing keys, and how many of those the user has used
-	uses       []usage.Use
+	uses       []usage.KeyUsage
 }
 
 func newPolicyImpact(c *actions.Call) policyImpact {
@@ -89,7 +89,7 @@ func newPolicyImpact(c *actions.Call) policyImpact {
 // compareKeys adds each user's changed permissions on the keys to the result. It stops once the result is truncated.
 func (im *policyImpact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
-		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxDifferences
+		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxPolicyDifferences
 		if im.truncated {
 			return
 		}
@@ -221,7 +221,7 @@ func (im *policyImpact) differences(user *affectedUser, key comparison) []policy
 			Actions: joined, Before: actions.Excerpt(d.Before), After: actions.Excerpt(d.After),
 		}
 	}
-	if len(im.compared) == protocol.MaxDifferences {
+	if len(im.compared) == protocol.MaxPolicyDifferences {
 		clear(im.compared)
 	}
 	im.compared[key] = differences
@@ -231,7 +231,7 @@ func (im *policyImpact) differences(user *affectedUser, key comparison) []policy
 // row finds or adds a row. It returns nil if the result is full.
 func (im *policyImpact) row(name impactRowKey) *impactRow {
 	if im.rows[name] == nil {
-		if len(im.rows) == protocol.MaxDifferences {
+		if len(im.rows) == protocol.MaxPolicyDifferences {
 			im.truncated = true
 			return nil
 		}

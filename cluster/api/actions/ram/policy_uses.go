@@ -14,13 +14,13 @@ import (
 // recentUses holds the recent key usage of the users that a change may affect.
 type recentUses struct {
 	*usage.Report
-	byKey map[crypto.KeyID]map[string]usage.Use // by key, then by principal
+	byKey map[crypto.KeyID]map[string]usage.KeyUsage // by key, then by principal
 }
 
 // gatherUses asks all nodes for recent key usage: of the one key in keys, or else of the affected users. It must run
 // after those users are read and before they are compared.
 func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err error) {
-	var q usage.Question
+	var q usage.Query
 	if len(keys) == 1 {
 		q.Key = &keys[0].id
 	} else {
@@ -32,10 +32,10 @@ func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err 
 	if err != nil {
 		return err
 	}
-	im.recent.byKey = map[crypto.KeyID]map[string]usage.Use{}
+	im.recent.byKey = map[crypto.KeyID]map[string]usage.KeyUsage{}
 	for _, use := range im.recent.Uses {
 		if im.recent.byKey[use.Key] == nil {
-			im.recent.byKey[use.Key] = map[string]usage.Use{}
+			im.recent.byKey[use.Key] = map[string]usage.KeyUsage{}
 		}
 		im.recent.byKey[use.Key][use.Who] = use
 	}
@@ -43,10 +43,10 @@ func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err 
 }
 
 // addUse counts a used key in the row, and keeps the most recent uses.
-func (row *impactRow) addUse(use usage.Use) {
+func (row *impactRow) addUse(use usage.KeyUsage) {
 	row.used++
 	row.uses = append(row.uses, use)
-	slices.SortStableFunc(row.uses, func(a, b usage.Use) int { return cmp.Compare(b.Last, a.Last) })
+	slices.SortStableFunc(row.uses, func(a, b usage.KeyUsage) int { return cmp.Compare(b.Last, a.Last) })
 	row.uses = row.uses[:min(len(row.uses), maxExamples)]
 }
 
@@ -54,7 +54,7 @@ func (im *policyImpact) writeUses(v *store.View, row *impactRow) (err error) {
 	c := im.call
 	c.Response.Number("KeyCount", int64(row.keys))
 	c.Response.Number("UsedKeyCount", int64(row.used))
-	actions.WriteList(c, "Uses", "Use", row.uses, func(use usage.Use) {
+	actions.WriteList(c, "Uses", "Use", row.uses, func(use usage.KeyUsage) {
 		c.Response.Text(actions.ParamKeyID, use.Key.String())
 		err = cmp.Or(err, writeFirstAlias(c, v, c.ARN(actions.KeyPrefix, use.Key.String())))
 		writeUse(c, use)

@@ -33,7 +33,7 @@ func findUser(c *actions.Call, v *store.View) (*storepb.User, error) {
 	if u == nil {
 		return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityNotExistUser, c.UserName()))
 	}
-	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(c.Arrived) })
+	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool { return k.Expired(c.Arrived) })
 	return u, nil
 }
 

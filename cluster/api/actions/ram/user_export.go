@@ -81,7 +81,7 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 			"the keys that the user's policies name have too many aliases to travel with them")
 	}
 	message, err := public.Seal(
-		crypto.Journey{
+		crypto.TransferContext{
 			From:    c.Config().RegionID,
 			To:      c.Param(actions.ParamTo),
 			Version: c.TransportVersion(),
@@ -125,7 +125,7 @@ func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err 
 	}
 	p.Secrets = map[string][]byte{}
 	for i, k := range u.AccessKeys {
-		p.Secrets[k.Id], err = c.Config().Backend.Unwrap(crypto.AccessKeyOf(c.Config().RegionID, u.Id, k.Id), k.Wrapped)
+		p.Secrets[k.Id], err = c.Config().Backend.Unwrap(crypto.AccessKeyBinding(c.Config().RegionID, u.Id, k.Id), k.Wrapped)
 		if err != nil {
 			return err
 		}
@@ -173,9 +173,9 @@ func exportPolicies(v *store.View, p *storepb.Parcel) error {
 // are not exported, so the import warns about them.
 func listKeyPolicies(v *store.View, p *storepb.Parcel) error {
 	const named = 10
-	keys, err := v.KeysWithJudgedPolicy()
+	keys, err := v.KeysWithEnforcedPolicy()
 	for _, id := range keys {
-		terms, err := v.Terms(id)
+		terms, err := v.KeyAttributes(id)
 		if err != nil {
 			return err
 		}

@@ -93,7 +93,7 @@ func planImport(ctx context.Context, c *actions.Call) (commands []*storepb.Comma
 		if err := imp.decryptBundle(); err != nil {
 			return err
 		}
-		c.Record.Param(actions.ParamUserName, imp.bundle.User.Name)
+		c.Record.AddParam(actions.ParamUserName, imp.bundle.User.Name)
 		if err := imp.plan(); err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (imp *importPlan) decryptBundle() error {
 	}
 	defer plaintext.Wipe()
 	if proto.Unmarshal(plaintext, imp.bundle) != nil || !isValidBundle(imp.bundle) {
-		return wire.Unreadable("the message holds no user")
+		return wire.Malformed("the message holds no user")
 	}
 	return protorange.Range(imp.bundle.ProtoReflect(), func(at protopath.Values) error {
 		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
@@ -161,7 +161,7 @@ func isValidBundle(p *storepb.Parcel) bool {
 	}
 	u := p.GetUser()
 	ok := fits(userParam, u.GetName()) && fits(userParam, u.OriginalID()) &&
-		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxEndingAccessKeys &&
+		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxExpiringAccessKeys &&
 		len(u.Policies) <= protocol.MaxUserPolicies+len(access.SystemPolicies)
 	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
 		ok = ok && fits(userProfileParams("")[0], text)
@@ -252,7 +252,7 @@ func (imp *importPlan) planUser() (*storepb.User, error) {
 		)
 	}
 	imp.user.AccessKeys = slices.DeleteFunc(imp.user.AccessKeys, func(k *storepb.AccessKey) bool {
-		return k.Ended(imp.Arrived)
+		return k.Expired(imp.Arrived)
 	})
 	if exported.Disabled && !imp.user.Disabled {
 		imp.user.Disabled = true
@@ -287,7 +287,7 @@ func (imp *importPlan) planRevision() error {
 // because an export is not authenticated.
 func (imp *importPlan) localUserWarning() string {
 	if imp.user.FirstId == "" {
-		return protocol.ToLocalUser
+		return protocol.LocalUserSuffix
 	}
 	return ""
 }
@@ -325,7 +325,7 @@ func (imp *importPlan) planAccessKeys() error {
 		}
 	}
 	for _, exported := range imp.bundle.User.AccessKeys {
-		if imp.user.AccessKey(exported.Id) == nil && !exported.Ended(imp.Arrived) {
+		if imp.user.AccessKey(exported.Id) == nil && !exported.Expired(imp.Arrived) {
 			if err := imp.planAccessKey(exported); err != nil {
 				return err
 			}
@@ -359,7 +359,7 @@ func (imp *importPlan) planAccessKey(exported *storepb.AccessKey) error {
 	default:
 		imp.addChange("access key %s is added (%s)%s", k.Id, activeStatus(k.Inactive), imp.localUserWarning())
 		k.Wrapped, err = imp.Config().Backend.Wrap(
-			crypto.AccessKeyOf(imp.Config().RegionID, imp.user.Id, k.Id), imp.bundle.Secrets[k.Id],
+			crypto.AccessKeyBinding(imp.Config().RegionID, imp.user.Id, k.Id), imp.bundle.Secrets[k.Id],
 		)
 	}
 	return err

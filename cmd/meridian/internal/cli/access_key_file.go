@@ -22,20 +22,20 @@ type AccessKey struct {
 
 // AccessKeyFile is the path of the local file that holds the access key for a trusted region. Such access keys are
 // never stored in the replicated state.
-type KeptKey string
+type AccessKeyFile string
 
 // AccessKeyFileFor returns the file for the access key with which region home calls region other. The file is next to
 // the configuration of this host's node, or in the first of NodeDirs if no configuration is readable.
-func KeptKeyOf(home, other string) KeptKey {
+func AccessKeyFileFor(home, other string) AccessKeyFile {
 	dir := NodeDirs()[0]
 	if path, err := HostConfig(); err == nil {
 		dir = filepath.Dir(path)
 	}
-	return KeptKey(filepath.Join(dir, url.PathEscape(home+"_to_"+other)+".access-key"))
+	return AccessKeyFile(filepath.Join(dir, url.PathEscape(home+"_to_"+other)+".access-key"))
 }
 
 // Write stores an access key atomically, with mode 0600.
-func (k KeptKey) Write(key AccessKey) error {
+func (k AccessKeyFile) Write(key AccessKey) error {
 	text, err := json.Marshal(key)
 	if err != nil {
 		return err
@@ -47,12 +47,12 @@ func (k KeptKey) Write(key AccessKey) error {
 }
 
 // Exists reports whether the file exists. It also returns true if that cannot be determined.
-func (k KeptKey) Exists() bool {
+func (k AccessKeyFile) Exists() bool {
 	_, err := os.Lstat(string(k))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (k KeptKey) read() (key AccessKey, err error) {
+func (k AccessKeyFile) read() (key AccessKey, err error) {
 	text, err := config.SecretRef("file://" + k).Read(nil)
 	if err != nil {
 		return key, err

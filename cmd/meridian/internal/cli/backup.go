@@ -84,7 +84,7 @@ func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
 		return "", BackupError(b.Name, err)
 	}
 	return "", UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s",
-		b.Name, r.Region, Moment(r.Time), r.RootKeys())
+		b.Name, r.Region, FormatTime(r.Time), r.RootKeys())
 }
 
 // Close closes the file and the root key. It ignores errors, because nothing was written.
@@ -96,9 +96,9 @@ func (b *Backup) Close() {
 // Check reads and verifies the whole backup. destroyed is the optional path from --destroyed. The caller must close the
 // result.
 func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked, err error) {
-	var list *backup.Lists
+	var list *backup.RevocationFile
 	if destroyed != "" {
-		list, err = backup.ReadLists(destroyed)
+		list, err = backup.ReadRevocationFile(destroyed)
 	}
 	if err == nil {
 		c, err = backup.Check(ctx, b.File, b.RootKey.Provider, list)
@@ -118,8 +118,8 @@ func (b *Backup) Rewind() error {
 // returns nil if err is nil.
 func BackupError(name string, err error) error {
 	switch {
-	case errors.As(err, new(backup.Flaw)):
-		return Fail(ExitVerification, backup.Named(name, err))
+	case errors.As(err, new(backup.InvalidFileError)):
+		return Fail(ExitVerification, backup.WithFileName(name, err))
 	case errors.Is(err, fs.ErrNotExist):
 		return Fail(ExitNotFound, err)
 	case errors.Is(err, context.Canceled):

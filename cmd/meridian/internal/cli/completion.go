@@ -13,34 +13,34 @@ const completionTimeout = 2 * time.Second
 
 // CompleteKeys completes a command's only argument with the region's aliases and key ids. If the request fails, it
 // offers nothing, because a shell cannot show an error.
-func (v *Verb) CompleteKeys(
+func (v *APICommand) CompleteKeys(
 	c *cobra.Command, args []string, toComplete string,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return v.completeKeys(c, args, toComplete, true)
 }
 
 // RunWithKey sets c up to take a key as its only argument, with completion, and to run do.
-func (v *Verb) OfKey(c *cobra.Command, do func(ctx context.Context, s *Session, key string) error) {
+func (v *APICommand) RunWithKey(c *cobra.Command, do func(ctx context.Context, s *Session, key string) error) {
 	c.Args = cobra.ExactArgs(1)
 	c.ValidArgsFunction = v.CompleteKeys
 	c.RunE = v.Run(func(ctx context.Context, s *Session, args []string) error { return do(ctx, s, args[0]) })
 }
 
 // CompleteAliases is like CompleteKeys, but offers only aliases.
-func (v *Verb) CompleteAliases(
+func (v *APICommand) CompleteAliases(
 	c *cobra.Command, args []string, toComplete string,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return v.completeKeys(c, args, toComplete, false)
 }
 
 // CompleteKeyFlag is like CompleteKeys for the value of a flag.
-func (v *Verb) CompleteKeyFlag(
+func (v *APICommand) CompleteKeyFlag(
 	c *cobra.Command, _ []string, toComplete string,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return v.CompleteKeys(c, nil, toComplete)
 }
 
-func (v *Verb) completeKeys(
+func (v *APICommand) completeKeys(
 	c *cobra.Command, args []string, toComplete string, withIDs bool,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) > 0 {
@@ -53,7 +53,7 @@ func (v *Verb) completeKeys(
 
 // CompleteForKey returns a completion function for a flag whose values depend on a key. list gets the id of the key
 // that --key names or, if the command has no such flag, that its first argument names.
-func (v *Verb) CompleteOfKey(
+func (v *APICommand) CompleteForKey(
 	list func(ctx context.Context, s *Session, id string) ([]cobra.Completion, error),
 ) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -77,14 +77,14 @@ func (v *Verb) CompleteOfKey(
 }
 
 // Complete returns a completion function that offers the results of list.
-func (v *Verb) Complete(list func(ctx context.Context, s *Session) ([]cobra.Completion, error)) cobra.CompletionFunc {
+func (v *APICommand) Complete(list func(ctx context.Context, s *Session) ([]cobra.Completion, error)) cobra.CompletionFunc {
 	return func(c *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return v.runCompletion(c, list)
 	}
 }
 
 // runCompletion opens a session and runs list under completionTimeout. It offers partial results despite an error.
-func (v *Verb) runCompletion(
+func (v *APICommand) runCompletion(
 	c *cobra.Command, list func(ctx context.Context, s *Session) ([]cobra.Completion, error),
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx := c.Context()

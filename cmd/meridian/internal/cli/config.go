@@ -41,7 +41,7 @@ func (f *ConfigFlags) Load() (*config.Loaded, error) {
 }
 
 // SetFileFromArgs accepts the configuration file as a positional argument instead of --config.
-func (f *ConfigFlags) TakeFile(args []string) error {
+func (f *ConfigFlags) SetFileFromArgs(args []string) error {
 	if len(args) == 0 {
 		return nil
 	}

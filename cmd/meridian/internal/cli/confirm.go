@@ -54,7 +54,7 @@ func (f *ConfirmFlags) Check(s *Session) error {
 
 // CheckOptional is like Check for a change that scripts may make without confirmation. The user is prompted only if
 // stdin is a terminal.
-func (f *ConfirmFlags) CheckLeniently(s *Session) error {
+func (f *ConfirmFlags) CheckOptional(s *Session) error {
 	f.skipPrompt = !f.Yes && !IsTerminal(s.In)
 	if f.skipPrompt {
 		return nil
@@ -67,37 +67,39 @@ func (f *ConfirmFlags) shouldPrompt() bool { return !f.Yes && !f.DryRun && !f.sk
 // showsPreview reports whether a preview is printed. It always precedes a prompt. Otherwise it needs table output
 // without --quiet, and either a dry run or a terminal on stderr.
 func (f *ConfirmFlags) showsPreview(s *Session) bool {
-	return f.shouldPrompt() || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err))
+	return f.shouldPrompt() || !s.Quiet && s.IsHuman() && (f.DryRun || IsTerminal(s.Err))
 }
 
 // NeedsPreview reports whether the data for a preview should be fetched. Skipping it also avoids waiting for
 // unreachable nodes.
-func (f *ConfirmFlags) Looks(s *Session) bool { return f.showsPreview(s) || f.DryRun || s.Explain }
+func (f *ConfirmFlags) NeedsPreview(s *Session) bool {
+	return f.showsPreview(s) || f.DryRun || s.Explain
+}
 
 // Confirm previews a change to a key and makes the user type name, unless --yes or --dry-run is given. The preview
 // shows the key, its usage, and lines, which are label and value pairs. action completes the prompt, as in "disable
 // it". Confirm stores the aliases and usage that it fetches in k.
 func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, action string, lines ...string) error {
-	if err := f.LookAt(ctx, s, k); err != nil {
+	if err := f.LoadPreview(ctx, s, k); err != nil {
 		return err
 	}
-	return f.Ask(s, name, action, func(w io.Writer) { k.Preview(w, name, lines...) })
+	return f.Prompt(s, name, action, func(w io.Writer) { k.Preview(w, name, lines...) })
 }
 
 // LoadPreview fetches a key's aliases and usage into k, if a preview is needed.
-func (f *ConfirmFlags) LookAt(ctx context.Context, s *Session, k *Key) (err error) {
-	if !f.Looks(s) {
+func (f *ConfirmFlags) LoadPreview(ctx context.Context, s *Session, k *Key) (err error) {
+	if !f.NeedsPreview(s) {
 		return nil
 	}
-	k.Aliases, err = s.AliasesOf(ctx, k.ID)
+	k.Aliases, err = s.KeyAliases(ctx, k.ID)
 	if err == nil {
-		k.Use, err = s.UseOf(ctx, *k, true)
+		k.Use, err = s.KeyUsage(ctx, *k, true)
 	}
 	return err
 }
 
 // Prompt is like Confirm for a change to something other than a key. preview writes the preview.
-func (f *ConfirmFlags) Ask(s *Session, name, action string, preview func(io.Writer)) error {
+func (f *ConfirmFlags) Prompt(s *Session, name, action string, preview func(io.Writer)) error {
 	if s.Explain {
 		return nil
 	}
@@ -107,11 +109,11 @@ func (f *ConfirmFlags) Ask(s *Session, name, action string, preview func(io.Writ
 	if !f.shouldPrompt() {
 		return nil
 	}
-	return s.WantTyped(name, action)
+	return s.ConfirmByTyping(name, action)
 }
 
 // ConfirmByTyping prompts the user to type name, and returns an error if the input differs.
-func (s *Session) WantTyped(name, action string) error {
+func (s *Session) ConfirmByTyping(name, action string) error {
 	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, action)
 	line, err := ReadLine(s.In)
 	if err != nil {

@@ -20,7 +20,7 @@ func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 	if err := t.readCA(); err != nil {
 		return err
 	}
-	if t.OnHost() && !f.hasExplicitKey() {
+	if t.IsHostNode() && !f.hasExplicitKey() {
 		return t.useHostCredentials(t.host)
 	}
 	err := f.findAccessKey(t, in)
@@ -56,7 +56,7 @@ var secretVariables = []string{
 }
 
 // IsSecretVariable reports whether name is an environment variable for an access key secret.
-func NamesSecret(name string) bool { return slices.Contains(secretVariables, name) }
+func IsSecretVariable(name string) bool { return slices.Contains(secretVariables, name) }
 
 // keySourceFlags is the Target.KeySource of an access key that the flags name.
 const keySourceFlags = "the flags"

@@ -42,7 +42,7 @@ func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Re
 // checkAccessKeyKnown fails if the region does not have the target's access key. It ignores other errors of the call,
 // because the command's own request will report them.
 func (t *Target) checkAccessKeyKnown(ctx context.Context) error {
-	s, err := new(Session).With(t)
+	s, err := new(Session).WithTarget(t)
 	if err != nil {
 		return err
 	}

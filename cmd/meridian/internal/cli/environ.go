@@ -77,17 +77,17 @@ func (s *Session) Account(ctx context.Context) (account, region string, err erro
 }
 
 // ConnectionInfo returns what another host needs in order to call the session's region, except for an access key.
-func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
+func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	account, region, err := s.Account(ctx)
 	if err != nil {
 		return nil, err
 	}
 	t := s.Target
 	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.Endpoints}
-	if t.OnHost() { // the target names only one of the region's nodes
+	if t.IsHostNode() { // the target names only one of the region's nodes
 		if all, err := s.currentEndpoints(ctx); err == nil {
 			r.Endpoints = all
-		} else if !Forbidden(err) {
+		} else if !IsPermissionDenied(err) {
 			return nil, err
 		}
 	}

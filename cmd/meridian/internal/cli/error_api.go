@@ -96,13 +96,13 @@ func apiErrorExitCode(e *client.Error) int {
 }
 
 // IsPermissionDenied reports whether a call failed because the caller lacks a permission.
-func Forbidden(err error) bool {
+func IsPermissionDenied(err error) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
 	return ok && lacksPermission(apiErr)
 }
 
 // ErrorReason returns the reason in the details of an API error, or "" if there is none.
-func ReasonOf(err error) protocol.Reason {
+func ErrorReason(err error) protocol.Reason {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Details.Reason
 	}
@@ -126,7 +126,7 @@ func lacksPermission(e *client.Error) bool {
 func isCiphertextRejected(e *client.Error) bool { return e.Details.Parameter == "CiphertextBlob" }
 
 // IsAsymmetricDecryptFailure reports whether an asymmetric key could not decrypt the ciphertext of a request.
-func PairRefused(e *client.Error) bool {
+func IsAsymmetricDecryptFailure(e *client.Error) bool {
 	return e.Details.Reason == protocol.ReasonInvalidAsymmetricCiphertext
 }
 
@@ -154,7 +154,7 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 	case protocol.CodeLimitExceededUserAccessKey:
 		return PlainMessage(e) + ". Delete one that is used no more: meridian ak list"
 	case protocol.CodeInvalidParameter:
-		if PairRefused(e) || e.Details.Reason == protocol.ReasonInvalidCiphertext {
+		if IsAsymmetricDecryptFailure(e) || e.Details.Reason == protocol.ReasonInvalidCiphertext {
 			return PlainMessage(e)
 		}
 		if isCiphertextRejected(e) {

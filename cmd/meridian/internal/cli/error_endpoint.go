@@ -50,11 +50,11 @@ func wrongPortText(err error) (string, bool) {
 	case isClientCertRequired(err):
 		return fmt.Sprintf("%s wants a certificate of its clients, as listen.cluster does of other nodes. "+
 			"The API wants none: it is on listen.api, port %s unless configured", endpoint, apiPort), true
-	case wasResetByTLSServer(err, endpoint), client.WrongProtocol(err) && strings.HasPrefix(endpoint, "http://"):
+	case wasResetByTLSServer(err, endpoint), client.IsTLSMismatch(err) && strings.HasPrefix(endpoint, "http://"):
 		return fmt.Sprintf("%s speaks TLS. If it is the API (listen.api, port %s unless configured), write https://%s",
 			endpoint, apiPort, strings.TrimPrefix(endpoint, "http://")), true
 	}
-	if !client.WrongProtocol(err) {
+	if !client.IsTLSMismatch(err) {
 		return "", false
 	}
 	return fmt.Sprintf("%s does not speak TLS. The API does on listen.api, port %s unless configured; "+

@@ -105,14 +105,14 @@ func TestRefusals(t *testing.T) {
 		{"no API", client.Error{Code: "HTTP", Status: 502, Message: "https://h:1 answered with status 502 and no error of the API"},
 			ExitUnavailable, "https://h:1 answered with status 502 and no error of the API. Check --endpoint, or the file of regions: the API is on listen.api, port 9410 unless configured"},
 		{"another listener", client.Error{Code: "HTTP", Status: 404, Details: protocol.ErrorDetails{Reason: protocol.ReasonOpsListener},
-			Endpoint: "http://h:2", Message: "http://h:2 answered with status 404 and no error of the API: " + OpsElsewhere},
-			ExitFailed, "http://h:2 answered with status 404 and no error of the API: " + strings.TrimSuffix(OpsElsewhere, ".") + ". That is port 9410 unless configured; this one is for meridian status --ops http://h:2"},
+			Endpoint: "http://h:2", Message: "http://h:2 answered with status 404 and no error of the API: " + OpsNotFoundText},
+			ExitFailed, "http://h:2 answered with status 404 and no error of the API: " + strings.TrimSuffix(OpsNotFoundText, ".") + ". That is port 9410 unless configured; this one is for meridian status --ops http://h:2"},
 		{"several lines", client.Error{Code: "InternalFailure", Status: 500, Message: "An error\n inside."},
 			ExitFailed, "An error inside [InternalFailure]"},
 	} {
 		err := CallError(&tc.refusal, "hz-1", "the environment", now)
-		if err.Error() != tc.text || ExitOf(err) != tc.exit {
-			t.Errorf("%s: exit code %d and\n  %s\nwant %d and\n  %s", tc.name, ExitOf(err), err, tc.exit, tc.text)
+		if err.Error() != tc.text || ExitCode(err) != tc.exit {
+			t.Errorf("%s: exit code %d and\n  %s\nwant %d and\n  %s", tc.name, ExitCode(err), err, tc.exit, tc.text)
 		}
 	}
 }
@@ -138,8 +138,8 @@ func TestSignatureMismatch(t *testing.T) {
 			t.Errorf("%s: from nowhere: %s", tc.name, err)
 		}
 		err := CallError(e, "hz-1", "profile x", time.Now())
-		if err.Error() != tc.text || ExitOf(err) != ExitDenied {
-			t.Errorf("%s: exit code %d and\n  %s\nwant\n  %s", tc.name, ExitOf(err), err, tc.text)
+		if err.Error() != tc.text || ExitCode(err) != ExitDenied {
+			t.Errorf("%s: exit code %d and\n  %s\nwant\n  %s", tc.name, ExitCode(err), err, tc.text)
 		}
 	}
 }
@@ -162,8 +162,8 @@ func TestErrorsWithoutAnAnswer(t *testing.T) {
 		{"usage", UsageError("x"), ExitUsage, "x"},
 	} {
 		err := CallError(tc.err, "", "", time.Now())
-		if !strings.Contains(err.Error(), tc.text) || ExitOf(err) != tc.exit {
-			t.Errorf("%s: exit code %d and %q, want %d and %q", tc.name, ExitOf(err), err, tc.exit, tc.text)
+		if !strings.Contains(err.Error(), tc.text) || ExitCode(err) != tc.exit {
+			t.Errorf("%s: exit code %d and %q, want %d and %q", tc.name, ExitCode(err), err, tc.exit, tc.text)
 		}
 	}
 	if CallError(nil, "", "", time.Now()) != nil {

@@ -7,7 +7,7 @@ import (
 
 // Exit codes, which are the same for every command.
 const (
-	ExitDone         = 0
+	ExitOK           = 0
 	ExitFailed       = 1
 	ExitUsage        = 2
 	ExitNotFound     = 3
@@ -46,7 +46,7 @@ func UsageError(format string, args ...any) error {
 func HasExitCode(err error) bool { return errors.As(err, new(*exitError)) }
 
 // ExitCode returns the exit code of err, or ExitFailed if it has none.
-func ExitOf(err error) int {
+func ExitCode(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		return exit.code
 	}
@@ -55,6 +55,6 @@ func ExitOf(err error) int {
 
 // Wrap prefixes err with a formatted message, such as what was already done, and keeps its exit code. The format must
 // end with its own separator.
-func FailAfter(err error, format string, args ...any) error {
-	return Fail(ExitOf(err), fmt.Errorf(format+"%w", append(args, err)...))
+func Wrap(err error, format string, args ...any) error {
+	return Fail(ExitCode(err), fmt.Errorf(format+"%w", append(args, err)...))
 }

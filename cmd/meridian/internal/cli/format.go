@@ -16,10 +16,10 @@ func ShellQuote(text string) string {
 }
 
 // FormatDate returns the date part of an RFC 3339 time.
-func Day(t string) string { return t[:min(len(time.DateOnly), len(t))] }
+func FormatDate(t string) string { return t[:min(len(time.DateOnly), len(t))] }
 
 // FormatNumber formats n with a space between groups of three digits.
-func Grouped(n uint64) string {
+func FormatNumber(n uint64) string {
 	text := strconv.FormatUint(n, 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + " " + text[i:]
@@ -28,12 +28,12 @@ func Grouped(n uint64) string {
 }
 
 // FormatTime formats a time for messages, such as "2026-01-02 15:04:05 UTC".
-func Moment(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
+func FormatTime(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
 // FormatCount formats a number with the singular or plural of its noun, such as "1 key" or "1 024 keys".
-func Counted(n uint64, singular, plural string) string {
+func FormatCount(n uint64, singular, plural string) string {
 	if n == 1 {
 		return "1 " + singular
 	}
-	return Grouped(n) + " " + plural
+	return FormatNumber(n) + " " + plural
 }

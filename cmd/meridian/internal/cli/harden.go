@@ -16,7 +16,7 @@ func Harden() error {
 }
 
 // HardenPermanently is like Harden, but also sets the hard core limit to zero.
-func HardenForGood() error { return harden(unix.Rlimit{}) }
+func HardenPermanently() error { return harden(unix.Rlimit{}) }
 
 func harden(core unix.Rlimit) error {
 	return errors.Join(os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_CORE, &core)), setNotDumpable())

@@ -20,7 +20,7 @@ import (
 // error matches fs.ErrNotExist if there is none.
 func HostConfig() (path string, err error) {
 	for _, dir := range NodeDirs() {
-		path, err = ConfigIn(dir)
+		path, err = FindConfig(dir)
 		if !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
@@ -63,7 +63,7 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 		return nil, nil
 	}
 	path := cmp.Or(api.TLS.CA, api.TLS.Cert)
-	text, err := textfile.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (t *Target) useHost(h *hostNode) {
 }
 
 // IsHostNode reports whether the target is this host's node and was found through its directory.
-func (t *Target) OnHost() bool { return t.host != nil }
+func (t *Target) IsHostNode() bool { return t.host != nil }
 
 // HostNode returns the configuration of this host's node. IsHostNode must be true.
 func (t *Target) HostNode() *config.Config { return &t.host.Config }
@@ -161,7 +161,7 @@ func (t *Target) useHostCredentials(h *hostNode) error {
 // fallBackToHostKey uses the credentials of this host's node for endpoints that were given without an access key. It
 // returns ErrNoAccessKey if the host has no node, or if the endpoints lack TLS or have a different CA.
 func (t *Target) fallBackToHostKey() error {
-	if slices.ContainsFunc(t.Endpoints, WithoutTLS) {
+	if slices.ContainsFunc(t.Endpoints, LacksTLS) {
 		return ErrNoAccessKey
 	}
 	h, err := loadHostNode()

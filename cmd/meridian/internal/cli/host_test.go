@@ -67,7 +67,7 @@ func TestWhomAHostCalls(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			home, v := clitest.Isolate(t), Verb{Flags: *newClientFlags()}
+			home, v := clitest.Isolate(t), APICommand{Flags: *newClientFlags()}
 			authority := writeHost(t)
 			v.Flags.Endpoints = strings.Fields(tc.endpoint)
 			if tc.setUp != nil {
@@ -92,7 +92,7 @@ func TestWhomAHostCalls(t *testing.T) {
 
 func TestClosedFolderIsNamed(t *testing.T) {
 	err := hostError(&fs.PathError{Op: "open", Path: SystemDir, Err: fs.ErrPermission})
-	if ExitOf(err) != ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
+	if ExitCode(err) != ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
 		t.Error(err)
 	}
 }

@@ -16,28 +16,28 @@ type KeyMetadata client.KeyMetadata
 
 // Key is a key in the form in which commands print it.
 type Key struct {
-	ID                 string   `json:"key_id"`
-	ARN                string   `json:"arn"`
-	State              string   `json:"state"`
-	Spec               string   `json:"spec"`
-	Usage              string   `json:"usage"`
-	Origin             string   `json:"origin"`
-	ProtectionLevel    string   `json:"protection_level"`
-	Description        string   `json:"description"`
-	Creator            string   `json:"creator"`
-	Created            string   `json:"created"`
-	DeleteAt           string   `json:"delete_at,omitempty"`
-	PrimaryVersion     string   `json:"primary_version,omitempty"`
-	Rotation           string   `json:"automatic_rotation,omitempty"`
-	RotationInterval   string   `json:"rotation_interval,omitempty"`
-	LastRotation       string   `json:"last_rotation,omitempty"`
-	NextRotation       string   `json:"next_rotation,omitempty"`
-	DeletionProtection string   `json:"deletion_protection,omitempty"`
-	ProtectionReason   string   `json:"deletion_protection_description,omitempty"`
-	MaterialExpires    string   `json:"material_expires,omitempty"`
-	Aliases            []string `json:"aliases"`
-	Use                *KeyUse  `json:"use,omitempty"` // set only by key describe and by previews
-	Answered
+	ID                 string    `json:"key_id"`
+	ARN                string    `json:"arn"`
+	State              string    `json:"state"`
+	Spec               string    `json:"spec"`
+	Usage              string    `json:"usage"`
+	Origin             string    `json:"origin"`
+	ProtectionLevel    string    `json:"protection_level"`
+	Description        string    `json:"description"`
+	Creator            string    `json:"creator"`
+	Created            string    `json:"created"`
+	DeleteAt           string    `json:"delete_at,omitempty"`
+	PrimaryVersion     string    `json:"primary_version,omitempty"`
+	Rotation           string    `json:"automatic_rotation,omitempty"`
+	RotationInterval   string    `json:"rotation_interval,omitempty"`
+	LastRotation       string    `json:"last_rotation,omitempty"`
+	NextRotation       string    `json:"next_rotation,omitempty"`
+	DeletionProtection string    `json:"deletion_protection,omitempty"`
+	ProtectionReason   string    `json:"deletion_protection_description,omitempty"`
+	MaterialExpires    string    `json:"material_expires,omitempty"`
+	Aliases            []string  `json:"aliases"`
+	Use                *KeyUsage `json:"use,omitempty"` // set only by key describe and by previews
+	ResponseInfo
 }
 
 // View converts the metadata to a Key that also identifies the response r.
@@ -63,7 +63,7 @@ func (m KeyMetadata) View(r client.Response) Key {
 		ProtectionReason:   m.DeletionProtectionDescription,
 		MaterialExpires:    m.MaterialExpireTime,
 		Aliases:            []string{},
-		Answered:           AnsweredBy(r),
+		ResponseInfo:       NewResponseInfo(r),
 	}
 }
 
@@ -151,7 +151,7 @@ const (
 
 // RejectStates returns an error if the key is in one of the states that rule out action. It lets a dry run fail as the
 // real request would.
-func RefuseStates(k Key, action string, states ...string) error {
+func RejectStates(k Key, action string, states ...string) error {
 	if slices.Contains(states, k.State) {
 		return Fail(ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, action))
 	}
@@ -159,7 +159,7 @@ func RefuseStates(k Key, action string, states ...string) error {
 }
 
 // CheckUnprotected returns an error if the key has deletion protection.
-func Unprotected(k Key) error {
+func CheckUnprotected(k Key) error {
 	if k.DeletionProtection == "Enabled" {
 		return Fail(ExitFailed, fmt.Errorf(
 			"key %s is protected from being deleted; take that away first: meridian key protect %s --off", k.ID, k.ID))
@@ -182,7 +182,7 @@ var KeySpecs = []struct {
 }
 
 // SpecAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown.
-func AlgorithmOf(spec string) crypto.Algorithm {
+func SpecAlgorithm(spec string) crypto.Algorithm {
 	for _, s := range KeySpecs {
 		if s.Name == spec {
 			return s.Algorithm

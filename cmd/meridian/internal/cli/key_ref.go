@@ -66,7 +66,7 @@ func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
 	if s.Explain {
 		k.ID = ref
 		if IsAliasRef(ref) {
-			k.ID = Told("KeyId", ref)
+			k.ID = Placeholder("KeyId", ref)
 		}
 	}
 	return k, err
@@ -95,7 +95,7 @@ func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, er
 	case err != nil:
 		return "", err
 	case s.Explain:
-		return Told("KeyId", prefix+"…"), nil
+		return Placeholder("KeyId", prefix+"…"), nil
 	case len(found) == 0:
 		return "", Fail(ExitNotFound,
 			fmt.Errorf("no key id begins with %s; those there are: meridian key list", prefix))

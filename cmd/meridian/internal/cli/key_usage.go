@@ -76,7 +76,7 @@ type LastUse struct {
 }
 
 // KeyUsage says who uses a key and which policies refer to it.
-type KeyUse struct {
+type KeyUsage struct {
 	Unknown string `json:"unknown,omitempty"` // why the usage could not be fetched; the other fields are then empty
 	LastUse
 	Calls          int64          `json:"calls"` // in the last UsageDays days
@@ -105,7 +105,7 @@ type VersionUsage struct {
 
 // KeyUsage fetches a key's usage, which the region collects from all of its nodes. A failed request is reported in the
 // result's Unknown field. The error is non-nil only if ctx is done.
-func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse, error) {
+func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyUsage, error) {
 	var resp struct {
 		LastUsedDate string
 		NeverUsed    bool
@@ -137,10 +137,10 @@ func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse,
 	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
 	params := map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}
-	if _, err := s.CallOwn(previewCtx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
-		return &KeyUse{Unknown: PreviewErrorText(err)}, ctx.Err()
+	if _, err := s.CallMeridian(previewCtx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
+		return &KeyUsage{Unknown: PreviewErrorText(err)}, ctx.Err()
 	}
-	u := &KeyUse{
+	u := &KeyUsage{
 		LastUse:        LastUse{resp.LastUsedDate, resp.NeverUsed},
 		Calls:          resp.Calls,
 		KeyPolicyUsers: resp.KeyPolicyUsers.UserName,
@@ -175,7 +175,7 @@ func PreviewErrorText(err error) string {
 }
 
 // FormatLastUse describes a last use for people, distinguishing "never" from "not known".
-func (u *KeyUse) FormatLastUse(last LastUse) string {
+func (u *KeyUsage) FormatLastUse(last LastUse) string {
 	switch {
 	case u.Unknown != "":
 		return "not known: " + u.Unknown
@@ -190,7 +190,7 @@ func (u *KeyUse) FormatLastUse(last LastUse) string {
 }
 
 // FormatVersionUse describes the last use of a key version, and names the nodes that did not respond.
-func (u *KeyUse) OfVersion(id string) string {
+func (u *KeyUsage) FormatVersionUse(id string) string {
 	at := slices.IndexFunc(u.Versions, func(v VersionUsage) bool { return v.ID == id })
 	switch {
 	case at < 0:
@@ -215,17 +215,17 @@ func formatAgo(at string) string {
 	case d < 48*time.Hour:
 		return fmt.Sprintf("%d h ago", d/time.Hour)
 	default:
-		return fmt.Sprintf("%d d ago (%s)", d/(24*time.Hour), Day(at))
+		return fmt.Sprintf("%d d ago (%s)", d/(24*time.Hour), FormatDate(at))
 	}
 }
 
 // formatCalls describes a number of calls and the time of the last one.
 func formatCalls(n int64, last string) string {
-	return Counted(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
+	return FormatCount(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
 }
 
 // previewFields returns the usage as label and value pairs for a preview.
-func (u *KeyUse) previewFields() []string {
+func (u *KeyUsage) previewFields() []string {
 	pairs := []string{"  last used", u.FormatLastUse(u.LastUse)}
 	if u.Unknown != "" {
 		return pairs
@@ -242,7 +242,7 @@ func (u *KeyUse) previewFields() []string {
 			return c.Principal[strings.LastIndexAny(c.Principal, ":/")+1:] + ": " + formatCalls(c.Calls, c.LastUsedDate)
 		})...)
 	case u.Calls > 0:
-		pairs = append(pairs, label, Counted(uint64(u.Calls), "call", "calls"))
+		pairs = append(pairs, label, FormatCount(uint64(u.Calls), "call", "calls"))
 	case u.IsComplete():
 		pairs = append(pairs, label, "none")
 	default:

@@ -22,7 +22,7 @@ func sessionResponding(t *testing.T, status int, body string) *Session {
 	}))
 	t.Cleanup(node.Close)
 	target := &Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "someone", Secret: crypto.Secret("secret")}}
-	s, err := new(Session).With(target)
+	s, err := new(Session).WithTarget(target)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestAPreviewSaysNoMoreThanIsKnown(t *testing.T) {
 	} {
 		k := Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
 		var err error
-		if k.Use, err = sessionResponding(t, tt.status, tt.answer).UseOf(t.Context(), k, true); err != nil {
+		if k.Use, err = sessionResponding(t, tt.status, tt.answer).KeyUsage(t.Context(), k, true); err != nil {
 			t.Fatal(err)
 		}
 		var shown strings.Builder

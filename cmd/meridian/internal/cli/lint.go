@@ -51,19 +51,19 @@ func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDo
 	for _, finding := range findings {
 		s.WarnAlways("%s", finding)
 	}
-	return f.Verdict(s, len(findings), incomplete)
+	return f.ApplyStrict(s, len(findings), incomplete)
 }
 
 // ApplyStrict applies --strict to the results of [Session.Lint]. With --strict, findings and an incomplete check are
 // errors. Without it, an incomplete check is a warning.
-func (f *LintFlags) Verdict(s *Session, findings int, incomplete error) error {
+func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) error {
 	const notChecked = "the regions, accounts, keys and users that the policy names could not all be checked"
 	switch {
 	case f.Strict && findings > 0:
-		count := Counted(uint64(findings), "finding", "findings")
+		count := FormatCount(uint64(findings), "finding", "findings")
 		return Fail(ExitVerification, fmt.Errorf("--strict: %s; nothing was changed", count))
 	case f.Strict && incomplete != nil:
-		return FailAfter(incomplete, "--strict: %s: ", notChecked)
+		return Wrap(incomplete, "--strict: %s: ", notChecked)
 	case incomplete != nil:
 		s.Warn("Warning: %s: %s", notChecked, PreviewErrorText(incomplete))
 	}
@@ -82,7 +82,7 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 		return func(name string) bool {
 			if _, known := found[name]; !known {
 				err := lookUp(name)
-				found[name] = ExitOf(err) != ExitNotFound && ExitOf(err) != ExitUsage
+				found[name] = ExitCode(err) != ExitNotFound && ExitCode(err) != ExitUsage
 				if found[name] {
 					incomplete = cmp.Or(incomplete, err)
 				}
@@ -127,8 +127,8 @@ func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
 }
 
 // KeyPolicy fetches the policy of a key.
-func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, Answered, error) {
+func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, ResponseInfo, error) {
 	var response struct{ Policy string }
 	resp, err := s.Call(ctx, protocol.ActionGetKeyPolicy, map[string]string{"KeyId": id}, &response)
-	return PolicyDocument{KeyID: id, Text: response.Policy}, AnsweredBy(resp), err
+	return PolicyDocument{KeyID: id, Text: response.Policy}, NewResponseInfo(resp), err
 }

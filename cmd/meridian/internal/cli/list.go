@@ -17,18 +17,18 @@ type Alias struct {
 
 // EachAlias calls f for each of the region's aliases, in order of name, until f returns false.
 func (s *Session) EachAlias(ctx context.Context, f func(Alias) bool) error {
-	return s.EachAliasOf(ctx, protocol.ActionListAliases, nil, f)
+	return s.EachAliasFrom(ctx, protocol.ActionListAliases, nil, f)
 }
 
 // KeyAliases returns the names of a key's aliases, for display. If the caller may not list them, it prints a warning
 // and returns none.
-func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
+func (s *Session) KeyAliases(ctx context.Context, id string) ([]string, error) {
 	names := []string{}
-	err := s.EachAliasOf(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, func(a Alias) bool {
+	err := s.EachAliasFrom(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, func(a Alias) bool {
 		names = append(names, a.Name)
 		return true
 	})
-	if Forbidden(err) {
+	if IsPermissionDenied(err) {
 		s.Warn("Aliases are not shown: you lack kms:ListAliasesByKeyId on the key.")
 		return names, nil
 	}
@@ -36,7 +36,7 @@ func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 }
 
 // EachAliasFrom is like EachAlias for any action that returns pages of aliases.
-func (s *Session) EachAliasOf(ctx context.Context, action string, params map[string]string, f func(Alias) bool) error {
+func (s *Session) EachAliasFrom(ctx context.Context, action string, params map[string]string, f func(Alias) bool) error {
 	for page := 1; ; page++ {
 		all := pageParams(page, maxPageSize)
 		maps.Copy(all, params)
@@ -134,7 +134,7 @@ func (s *Session) DescribeKeys(ctx context.Context) ([]Key, error) {
 			}
 			TotalCount int
 		}
-		resp, err := s.CallOwn(ctx, protocol.ActionDescribeKeys, pageParams(page, maxPageSize), &body)
+		resp, err := s.CallMeridian(ctx, protocol.ActionDescribeKeys, pageParams(page, maxPageSize), &body)
 		if err != nil {
 			return nil, err
 		}

@@ -15,8 +15,8 @@ type Member struct {
 	Role               string `json:"role"` // leader, voter, non-voter
 	Address            string `json:"address"`
 	Endpoint           string `json:"endpoint,omitempty"`
-	Answers            bool   `json:"answers"`
-	Trouble            string `json:"trouble,omitempty"` // why the region cannot rely on the member
+	Reachable          bool   `json:"answers"`
+	Problem            string `json:"trouble,omitempty"` // why the region cannot rely on the member
 	Pending            string `json:"pending,omitempty"` // the membership change that the member is waiting for
 	CertificateEnd     string `json:"certificate_end,omitempty"`
 	APICertificateEnd  string `json:"api_certificate_end,omitempty"`
@@ -28,7 +28,7 @@ type Member struct {
 type Members struct {
 	Nodes   []Member `json:"nodes"`
 	Removed []string `json:"removed"`
-	Answered
+	ResponseInfo
 }
 
 // Find returns the member with this id, or the zero Member if there is none.
@@ -42,16 +42,16 @@ func (m *Members) Find(id string) Member {
 // Members fetches the members of the session's region.
 func (s *Session) Members(ctx context.Context) (*Members, error) {
 	var cluster client.DescribeClusterResponse
-	resp, err := s.CallOwn(ctx, protocol.ActionDescribeCluster, nil, &cluster)
-	all := &Members{Removed: cluster.RemovedNodes, Answered: AnsweredBy(resp)}
+	resp, err := s.CallMeridian(ctx, protocol.ActionDescribeCluster, nil, &cluster)
+	all := &Members{Removed: cluster.RemovedNodes, ResponseInfo: NewResponseInfo(resp)}
 	for _, n := range cluster.Nodes {
 		all.Nodes = append(all.Nodes, Member{
 			ID:                 n.ID,
 			Role:               n.Role,
 			Address:            n.Address,
 			Endpoint:           n.Endpoint,
-			Answers:            n.Reachable,
-			Trouble:            n.Problem,
+			Reachable:          n.Reachable,
+			Problem:            n.Problem,
 			Pending:            n.PendingChange,
 			CertificateEnd:     n.CertificateExpiry,
 			APICertificateEnd:  n.APICertificateExpiry,
@@ -63,8 +63,8 @@ func (s *Session) Members(ctx context.Context) (*Members, error) {
 }
 
 // WithEndpoints returns a copy of s that calls other endpoints of the same region.
-func (s *Session) At(endpoints ...string) (*Session, error) {
+func (s *Session) WithEndpoints(endpoints ...string) (*Session, error) {
 	t := *s.Target
 	t.Endpoints = endpoints
-	return s.With(&t)
+	return s.WithTarget(&t)
 }

@@ -29,13 +29,13 @@ func machineMemory() int64 {
 
 // ReadCgroup returns the trimmed contents of a file in this process's cgroup (version 2), such as memory.max.
 func ReadCgroup(name string) (string, error) {
-	self, err := bounded.ReadFile("/proc/self/cgroup", bounded.Settings)
+	self, err := bounded.ReadFile("/proc/self/cgroup", bounded.MaxConfigBytes)
 	if err != nil {
 		return "", err
 	}
 	for line := range strings.Lines(string(self)) {
 		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			text, err := bounded.ReadFile(filepath.Join("/sys/fs/cgroup", path, name), bounded.Settings)
+			text, err := bounded.ReadFile(filepath.Join("/sys/fs/cgroup", path, name), bounded.MaxConfigBytes)
 			return strings.TrimSpace(string(text)), err
 		}
 	}

@@ -34,7 +34,7 @@ func NodeDirs() []string {
 // FindConfig returns the path of the node configuration in dir. It prefers a file named NODE.yaml after its node id,
 // and otherwise accepts any YAML file that has a node id. The error matches fs.ErrNotExist if there is none. Several
 // candidates are a usage error.
-func ConfigIn(dir string) (string, error) {
+func FindConfig(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
@@ -45,7 +45,7 @@ func ConfigIn(dir string) (string, error) {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		text, err := textfile.ReadFileIndented(path, bounded.Settings)
+		text, err := textfile.ReadFileIndented(path, bounded.MaxConfigBytes)
 		if err != nil {
 			return "", err
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // OpsNotFoundText is the ops listener's response to an unknown path. It helps a client that has the wrong port.
-const OpsElsewhere = "This is the health listener of a Meridian node (listen.ops): " +
+const OpsNotFoundText = "This is the health listener of a Meridian node (listen.ops): " +
 	"/healthz, /readyz, /status, /metrics. The API is on listen.api."
 
 // OpsStatus is the response of /status on a node's ops listener.
@@ -19,19 +19,19 @@ type OpsStatus struct {
 	Status  *protocol.NodeStatus    `json:"status,omitempty"`
 	Members []protocol.MemberStatus `json:"members"`         // each member's own status
 	Error   string                  `json:"error,omitempty"` // why members are missing
-	Root    *RootUse                `json:"root_access_key,omitempty"`
+	Root    *RootKeyUsage           `json:"root_access_key,omitempty"`
 }
 
 // RootKeyUsage says when the root user's access key was last used, as far as the region's members remember.
-type RootUse struct {
-	LastUsed    time.Time `json:"last_used,omitzero"`
-	KnownSince  time.Time `json:"known_since,omitzero"`   // earlier uses may be forgotten
-	SilentNodes []string  `json:"silent_nodes,omitempty"` // these nodes may know of a later use
+type RootKeyUsage struct {
+	LastUsed         time.Time `json:"last_used,omitzero"`
+	KnownSince       time.Time `json:"known_since,omitzero"`   // earlier uses may be forgotten
+	UnreachableNodes []string  `json:"silent_nodes,omitempty"` // these nodes may know of a later use
 }
 
 // NoQuorumText describes how a region behaves without a quorum. lease and hold come from a node's status, and are zero
 // if they are not known.
-func WithoutQuorum(lease, hold time.Duration) string {
+func NoQuorumText(lease, hold time.Duration) string {
 	reads := ""
 	writes := "held"
 	if lease > 0 {

@@ -13,7 +13,7 @@ import (
 )
 
 // PermissionDiff lists the permissions that users gain and lose through a change of policies.
-type Rights struct {
+type PermissionDiff struct {
 	Unknown     string             `json:"unknown,omitempty"` // why the diff could not be computed
 	Differences []PermissionChange `json:"differences"`
 	Truncated   bool               `json:"truncated"` // there are more differences than are listed
@@ -43,7 +43,7 @@ type UsedKey struct {
 }
 
 // CheckPolicyResponse is the response body of CheckPolicy.
-type RightsAnswer struct {
+type CheckPolicyResponse struct {
 	Differences struct {
 		Difference []struct {
 			UserName, Before, After               string
@@ -66,8 +66,8 @@ type RightsAnswer struct {
 }
 
 // Diff converts the response to the form in which commands print it.
-func (a *RightsAnswer) Rights() Rights {
-	r := Rights{
+func (a *CheckPolicyResponse) Diff() PermissionDiff {
+	r := PermissionDiff{
 		Differences:   []PermissionChange{},
 		Truncated:     a.IsTruncated,
 		UsageCoverage: a.View(UsageWindowStart()),
@@ -107,33 +107,33 @@ func (a *RightsAnswer) Rights() Rights {
 // If the request fails, the reason is normally in the result's Unknown field. The failure is an error where this check
 // is the only safeguard: in a dry run, and in a script that has not confirmed the change. Even then, a caller that may
 // not call CheckPolicy continues, as does a caller whose service lacks that action.
-func (f *ConfirmFlags) RightsAfter(ctx context.Context, s *Session, change map[string]string) (*Rights, error) {
+func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, change map[string]string) (*PermissionDiff, error) {
 	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
-	var body RightsAnswer
+	var body CheckPolicyResponse
 	change["WithUses"] = "true"
-	_, err := s.CallOwn(previewCtx, protocol.ActionCheckPolicy, change, &body)
+	_, err := s.CallMeridian(previewCtx, protocol.ActionCheckPolicy, change, &body)
 	if err == nil {
-		return new(body.Rights()), nil
+		return new(body.Diff()), nil
 	}
 	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !IsTerminal(s.In)
-	if onlyGuard && !Forbidden(err) && !isUnknownAction(err) {
-		return nil, FailAfter(err, "nothing was changed, because the check of who loses a permission failed "+
+	if onlyGuard && !IsPermissionDenied(err) && !isUnknownAction(err) {
+		return nil, Wrap(err, "nothing was changed, because the check of who loses a permission failed "+
 			"(--yes --reason TEXT makes the change without it): ")
 	}
-	return &Rights{Unknown: PreviewErrorText(err), Differences: []PermissionChange{}}, ctx.Err()
+	return &PermissionDiff{Unknown: PreviewErrorText(err), Differences: []PermissionChange{}}, ctx.Err()
 }
 
 // MayReduceAccess reports whether some user loses a permission or keeps it under different conditions. It also returns
 // true for a truncated diff, because such a change may be in the missing part.
-func (r *Rights) TakeAway() bool {
+func (r *PermissionDiff) MayReduceAccess() bool {
 	isNotGain := func(d PermissionChange) bool { return d.Effect != "gains" }
 	return r.Truncated || slices.ContainsFunc(r.Differences, isNotGain)
 }
 
 // Preview is like Write, but limited to what fits above a prompt. It lists first the losses and changes that affect
 // keys in use, and gains last.
-func (r *Rights) Preview(w io.Writer) {
+func (r *PermissionDiff) Preview(w io.Writer) {
 	if r.Unknown != "" {
 		fmt.Fprintln(w, Printable("who gains and loses what is not known: "+r.Unknown))
 		return
@@ -155,7 +155,7 @@ func (r *Rights) Preview(w io.Writer) {
 }
 
 // Write prints all differences for people.
-func (r *Rights) Write(w io.Writer) {
+func (r *PermissionDiff) Write(w io.Writer) {
 	counted := false
 	for _, d := range r.Differences {
 		on := strings.Join(d.Resources, ", ")
@@ -179,7 +179,7 @@ func (r *Rights) Write(w io.Writer) {
 }
 
 // usageFields returns label and value pairs that say which of the affected keys the user has used.
-func (r *Rights) usageFields(d PermissionChange) []string {
+func (r *PermissionDiff) usageFields(d PermissionChange) []string {
 	const label = "  used"
 	switch {
 	case len(d.Used) == 0 && r.IsComplete():

@@ -39,11 +39,11 @@ func TestImpactCheckFailsClosed(t *testing.T) {
 		if c.status == 0 {
 			config.Timeout = 20 * time.Millisecond
 		}
-		s, err := (&Session{In: strings.NewReader("")}).With(&Target{Config: config})
+		s, err := (&Session{In: strings.NewReader("")}).WithTarget(&Target{Config: config})
 		if err != nil {
 			t.Fatal(err)
 		}
-		rights, err := c.flags.RightsAfter(t.Context(), s, map[string]string{})
+		rights, err := c.flags.CheckPermissionDiff(t.Context(), s, map[string]string{})
 		if (err == nil) != c.continues || err == nil && rights.Unknown == "" {
 			t.Errorf("%s: got %+v, %v", name, rights, err)
 		}

@@ -17,14 +17,14 @@ import (
 )
 
 // PrinterFlags holds the flags that control how results are printed.
-type OutputFlags struct {
+type PrinterFlags struct {
 	Format     string
 	Quiet      bool
 	NoProgress bool
 }
 
 // AddTo declares the flags on a command and its subcommands.
-func (f *OutputFlags) AddTo(c *cobra.Command) {
+func (f *PrinterFlags) AddTo(c *cobra.Command) {
 	p := c.PersistentFlags()
 	p.StringVarP(&f.Format, "output", "o", "table", "`FORMAT` of the result: table, json, yaml or jsonl")
 	p.BoolVarP(&f.Quiet, "quiet", "q", false, "only the result, without hints; tables shrink to what names a thing")
@@ -35,7 +35,7 @@ func (f *OutputFlags) AddTo(c *cobra.Command) {
 
 // Check returns a usage error for an unknown format. People often mistake --output for a file, so the error says how to
 // write to one.
-func (f *OutputFlags) Check(c *cobra.Command) error {
+func (f *PrinterFlags) Check(c *cobra.Command) error {
 	switch f.Format {
 	case "table", "json", "yaml", "jsonl":
 		return nil
@@ -53,13 +53,13 @@ func (f *OutputFlags) Check(c *cobra.Command) error {
 
 // Printer writes results to stdout, and hints and warnings to stderr.
 type Printer struct {
-	OutputFlags
+	PrinterFlags
 	Out, Err io.Writer
 }
 
 // Printer returns a printer for the output streams of c.
-func (f OutputFlags) Printer(c *cobra.Command) *Printer {
-	return &Printer{OutputFlags: f, Out: c.OutOrStdout(), Err: c.ErrOrStderr()}
+func (f PrinterFlags) Printer(c *cobra.Command) *Printer {
+	return &Printer{PrinterFlags: f, Out: c.OutOrStdout(), Err: c.ErrOrStderr()}
 }
 
 // IsTerminal reports whether a reader or writer is a terminal.
@@ -74,7 +74,7 @@ func supportsColor(stream any) bool {
 }
 
 // IsHuman reports whether the format is the table format for people.
-func (p *Printer) Human() bool { return p.Format == "table" }
+func (p *Printer) IsHuman() bool { return p.Format == "table" }
 
 // Hint writes a line of advice to stderr, but only on a terminal and without --quiet.
 func (p *Printer) Hint(format string, args ...any) {
@@ -249,4 +249,4 @@ func clearYAMLStyle(n *yaml.Node) {
 }
 
 // ProgressRefreshInterval is how often a progress bar is redrawn.
-const BarRefresh = 200 * time.Millisecond
+const ProgressRefreshInterval = 200 * time.Millisecond

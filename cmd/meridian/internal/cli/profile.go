@@ -39,7 +39,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 		}
 		path = filepath.Join(home, ".aliyun", "config.json")
 	}
-	text, err := textfile.ReadFileIndented(path, bounded.Settings)
+	text, err := textfile.ReadFileIndented(path, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) && !explicit {
 		return nil, nil
 	}

@@ -105,7 +105,7 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 			return nil, err
 		}
 	}
-	text, err := textfile.ReadFileIndented(path, bounded.Settings)
+	text, err := textfile.ReadFileIndented(path, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}

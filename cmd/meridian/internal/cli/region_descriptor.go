@@ -13,7 +13,7 @@ import (
 
 // RegionDescriptor holds what one region needs in order to trust and call another. Its field names match those of a
 // regions file.
-type Description struct {
+type RegionDescriptor struct {
 	ID           string   `json:"id"`
 	Endpoints    []string `json:"endpoints"`
 	TransportKey string   `json:"transport_key"` // sha256:HEX
@@ -22,17 +22,17 @@ type Description struct {
 }
 
 // Descriptor returns the region's descriptor, as far as the file has the information.
-func (r *ReadyRegion) Description() (*Description, error) {
+func (r *ReadyRegion) Descriptor() (*RegionDescriptor, error) {
 	var t Target
 	t.useRegion(r, "")
 	ca, err := t.caPEM()
-	return &Description{r.ID, t.Endpoints, r.TransportKey, ca, AccessKey{r.AccessKeyID, r.AccessKeySecret}}, err
+	return &RegionDescriptor{r.ID, t.Endpoints, r.TransportKey, ca, AccessKey{r.AccessKeyID, r.AccessKeySecret}}, err
 }
 
 // RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
-func (s *Session) Description(ctx context.Context) (*Description, error) {
+func (s *Session) RegionDescriptor(ctx context.Context) (*RegionDescriptor, error) {
 	var key client.GetTransportKeyResponse
-	if _, err := s.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
+	if _, err := s.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
 		return nil, err
 	}
 	endpoints, err := s.currentEndpoints(ctx)
@@ -40,16 +40,16 @@ func (s *Session) Description(ctx context.Context) (*Description, error) {
 		return nil, err
 	}
 	ca, err := s.Target.caPEM()
-	return &Description{
+	return &RegionDescriptor{
 		ID:           key.RegionID,
-		Endpoints:    slices.DeleteFunc(endpoints, WithoutTLS),
+		Endpoints:    slices.DeleteFunc(endpoints, LacksTLS),
 		TransportKey: key.Fingerprint,
 		CA:           ca,
 	}, err
 }
 
 // LacksTLS reports whether an endpoint is not an https URL, so that its server cannot be authenticated.
-func WithoutTLS(endpoint string) bool { return !strings.HasPrefix(endpoint, "https://") }
+func LacksTLS(endpoint string) bool { return !strings.HasPrefix(endpoint, "https://") }
 
 // caPEM returns the CA certificates that are trusted for the target. An explicit CA file takes precedence over the
 // host's CA. The receiver is a copy, so the caller's target is not modified.
@@ -77,7 +77,7 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 		endpoints = slices.Clone(s.Target.Endpoints)
 	}
 	for _, m := range members.Nodes {
-		if !WithoutTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {
+		if !LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {
 			endpoints = append(endpoints, m.Endpoint)
 		}
 	}
@@ -85,7 +85,7 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 }
 
 // ForRegion returns a target for the region that d describes, with the same client settings as t.
-func (t *Target) Described(d *Description, keySource string) *Target {
+func (t *Target) ForRegion(d *RegionDescriptor, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
 	other.Endpoints = d.Endpoints
 	other.CA = []byte(d.CA)

@@ -26,7 +26,7 @@ func ReadRegionsFile(path string) (*ReadyFile, error) {
 
 // ReadRegions is like ReadRegionsFile for a stream. path is used in errors and for relative paths.
 func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
-	text, err := textfile.ReadIndented(in, path, bounded.Settings)
+	text, err := textfile.ReadIndented(in, path, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -14,14 +14,14 @@ import (
 )
 
 // APICommand holds the flags that all commands that call the API share, and runs those commands in a Session.
-type Verb struct {
+type APICommand struct {
 	Flags   ClientFlags
-	Output  OutputFlags
+	Output  PrinterFlags
 	Explain bool // --explain-api
 }
 
 // AddTo declares the shared flags on a command and its subcommands.
-func (v *Verb) AddTo(c *cobra.Command) {
+func (v *APICommand) AddTo(c *cobra.Command) {
 	v.Flags.addTo(c)
 	v.Output.AddTo(c)
 	c.PersistentFlags().BoolVar(&v.Explain, "explain-api", false,
@@ -44,11 +44,11 @@ var ErrExplained = errors.New("explained")
 
 // Placeholder returns the text that --explain-api prints in place of a value from an earlier response, such as "{KeyId
 // of CreateKey}". Nothing is sent, so the real value does not exist.
-func Told(field, source string) string { return "{" + field + " of " + source + "}" }
+func Placeholder(field, source string) string { return "{" + field + " of " + source + "}" }
 
 // Run adapts do to cobra's RunE. It opens a session and cancels the context on Ctrl-C. An error after an interrupt gets
 // the exit code ExitInterrupted.
-func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
+func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := Interruptible(c.Context())
 		defer stop()
@@ -62,7 +62,7 @@ func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error
 			return nil
 		}
 		if err != nil && ctx.Err() != nil {
-			if ExitOf(err) != ExitInterrupted {
+			if ExitCode(err) != ExitInterrupted {
 				err = Fail(ExitInterrupted, fmt.Errorf("interrupted: %w", err))
 			}
 		}
@@ -71,7 +71,7 @@ func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error
 }
 
 // newSession validates the flags, resolves the target and creates its client. The caller must close the client.
-func (v *Verb) newSession(ctx context.Context, c *cobra.Command) (*Session, error) {
+func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session, error) {
 	if err := v.Output.Check(c); err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (s *Session) CallError(err error, node string) error {
 }
 
 // WithTarget returns a copy of s with a new client for t.
-func (s *Session) With(t *Target) (*Session, error) {
+func (s *Session) WithTarget(t *Target) (*Session, error) {
 	cl, err := client.New(t.Config)
 	if err != nil {
 		return nil, UsageError("%w", err)
@@ -149,7 +149,7 @@ func (s *Session) With(t *Target) (*Session, error) {
 func (s *Session) isInteractive() bool { return IsTerminal(s.In) || IsTerminal(s.Out) }
 
 // ResponseInfo identifies the response that a printed result came from. Results embed it.
-type Answered struct {
+type ResponseInfo struct {
 	RequestID string `json:"request_id"`
 	Region    string `json:"region,omitempty"`
 	Node      string `json:"node,omitempty"`
@@ -157,12 +157,12 @@ type Answered struct {
 }
 
 // NewResponseInfo returns the ResponseInfo of r.
-func AnsweredBy(r client.Response) Answered {
-	return Answered{RequestID: r.RequestID, Region: r.Region, Node: r.Node, Index: r.Index}
+func NewResponseInfo(r client.Response) ResponseInfo {
+	return ResponseInfo{RequestID: r.RequestID, Region: r.Region, Node: r.Node, Index: r.Index}
 }
 
 // CallMeridian is like Send for an action of Meridian's own API version.
-func (s *Session) CallOwn(
+func (s *Session) CallMeridian(
 	ctx context.Context, action string, params map[string]string, out any,
 ) (client.Response, error) {
 	return s.callVersion(ctx, client.MeridianVersion, action, params, out)

@@ -108,13 +108,13 @@ func (f *ClientFlags) locate() (*Target, error) {
 
 // resolveTarget finds the endpoints and credentials for a command. It may read the secret from in, with a prompt if
 // that is a terminal.
-func (v *Verb) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
+func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
 	f := &v.Flags
 	t, err := f.locate()
 	if err != nil {
 		return nil, err
 	}
-	if t.OnHost() && f.Region != "" && f.Region != t.Known.ID {
+	if t.IsHostNode() && f.Region != "" && f.Region != t.Known.ID {
 		if v.Explain {
 			return nil, errExplainTrusted
 		}
@@ -225,10 +225,10 @@ func redactEndpoint(u *url.URL, typed string) string {
 }
 
 // InRegion returns a copy of s that calls r, which is a region from a ready file or regions file.
-func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
+func (v *APICommand) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
 	t := *s.Target
-	if t.OnHost() && r.ID == t.Known.ID {
-		return s.With(&t)
+	if t.IsHostNode() && r.ID == t.Known.ID {
+		return s.WithTarget(&t)
 	}
 	t.CA = nil
 	t.caFile = v.Flags.ca
@@ -239,7 +239,7 @@ func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Sessi
 	if !v.Explain {
 		v.Flags.preferExplicitKey(ctx, &t, s.In)
 	}
-	return s.With(&t)
+	return s.WithTarget(&t)
 }
 
 // readCA sets t.CA from the target's CA file, if it has one, plus the certificates from caVariable.
@@ -247,7 +247,7 @@ func (t *Target) readCA() error {
 	if t.caFile == "" {
 		return nil
 	}
-	pem, err := textfile.ReadFile(t.caFile, bounded.Settings)
+	pem, err := textfile.ReadFile(t.caFile, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
 		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. `+
 			`If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)

@@ -111,7 +111,7 @@ func TestWhomToCall(t *testing.T) {
 			home := clitest.Isolate(t)
 			f := newClientFlags()
 			tc.setUp(t, home, f)
-			got, err := (&Verb{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("stdinsecret\r\n"))
+			got, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("stdinsecret\r\n"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +138,7 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 	writeDev(t, home)
 	f := newClientFlags()
 	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := (&Verb{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); ExitOf(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
+	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); ExitCode(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
 		t.Errorf("%v", err)
 	}
 }
@@ -153,7 +153,7 @@ func TestBadProfiles(t *testing.T) {
 		{`{"current":"a","profiles":[{"name":"a","mode":"AK","access_key_secret":"geheim"}]}`, "", "has no access key"},
 	} {
 		_, err := parseProfiles([]byte(tc.text), "config.json", tc.name)
-		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "geheim") || ExitOf(err) != ExitUsage {
+		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "geheim") || ExitCode(err) != ExitUsage {
 			t.Errorf("%s: %v, want %q", tc.text, err, tc.want)
 		}
 	}

@@ -15,15 +15,15 @@ import (
 
 // Trust lists the destinations to which a region allows data keys to be exported.
 type Trust struct {
-	Trusted     []Description `json:"trusted"`
-	Peers       []string      `json:"peers"`         // from the configuration of the node that responded
-	ExportToAny bool          `json:"export_to_any"` // from the same configuration
-	Answered
+	Trusted     []RegionDescriptor `json:"trusted"`
+	Peers       []string           `json:"peers"`         // from the configuration of the node that responded
+	ExportToAny bool               `json:"export_to_any"` // from the same configuration
+	ResponseInfo
 }
 
 // Find returns the trusted region with this id, or nil.
-func (t *Trust) Find(id string) *Description {
-	if i := slices.IndexFunc(t.Trusted, func(d Description) bool { return d.ID == id }); i >= 0 {
+func (t *Trust) Find(id string) *RegionDescriptor {
+	if i := slices.IndexFunc(t.Trusted, func(d RegionDescriptor) bool { return d.ID == id }); i >= 0 {
 		return &t.Trusted[i]
 	}
 	return nil
@@ -38,10 +38,10 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 		Peers       struct{ RegionId []string }
 		ExportToAny bool
 	}
-	resp, err := s.CallOwn(ctx, protocol.ActionListTrustedRegions, nil, &body)
-	trust := &Trust{[]Description{}, body.Peers.RegionId, body.ExportToAny, AnsweredBy(resp)}
+	resp, err := s.CallMeridian(ctx, protocol.ActionListTrustedRegions, nil, &body)
+	trust := &Trust{[]RegionDescriptor{}, body.Peers.RegionId, body.ExportToAny, NewResponseInfo(resp)}
 	for _, r := range body.Regions.Region {
-		trust.Trusted = append(trust.Trusted, Description{
+		trust.Trusted = append(trust.Trusted, RegionDescriptor{
 			ID:           r.RegionId,
 			Endpoints:    strings.Split(r.Endpoints, ","),
 			TransportKey: r.Fingerprint,
@@ -52,26 +52,26 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 }
 
 // TrustCommand is the shell command that makes two regions trust each other.
-const TrustLine = "ssh HOST meridian region describe --with-access-key | meridian region trust - --both"
+const TrustCommand = "ssh HOST meridian region describe --with-access-key | meridian region trust - --both"
 
 // resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home
 // itself, or that of a region that home trusts.
 func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
 	// The environment holds only one access key. If another region has no access key file, the environment's key must
 	// be meant for that region, so use the host's own key for the home region.
-	if home.OnHost() && home.KeySource != keySourceFlags && slices.ContainsFunc(ids, home.lacksKeyFileFor) {
+	if home.IsHostNode() && home.KeySource != keySourceFlags && slices.ContainsFunc(ids, home.lacksKeyFileFor) {
 		if err := home.useHostCredentials(home.host); err != nil {
 			return nil, err
 		}
 	}
-	s, err := new(Session).With(&home)
+	s, err := new(Session).WithTarget(&home)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Client.Close()
 	trust, err := s.Trust(ctx)
 	if err != nil {
-		return nil, FailAfter(err, "asking for trusted regions: ")
+		return nil, Wrap(err, "asking for trusted regions: ")
 	}
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
@@ -88,7 +88,7 @@ func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Rea
 
 // lacksKeyFileFor reports whether id is another region than t's, and has no access key file on this host.
 func (t *Target) lacksKeyFileFor(id string) bool {
-	return id != "" && id != t.Known.ID && !KeptKeyOf(t.Known.ID, id).Exists()
+	return id != "" && id != t.Known.ID && !AccessKeyFileFor(t.Known.ID, id).Exists()
 }
 
 // trustedTarget returns the target for a region that home trusts, with the endpoints and CA that home has pinned. The
@@ -98,10 +98,10 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	if pinned == nil {
 		return nil, Fail(ExitNotFound, fmt.Errorf(
 			"region %s trusts no region %q (meridian region list). With a HOST of that one: %s",
-			trust.Region, id, TrustLine))
+			trust.Region, id, TrustCommand))
 	}
 	d := *pinned
-	keyFile := KeptKeyOf(trust.Region, id)
+	keyFile := AccessKeyFileFor(trust.Region, id)
 	var err error
 	if !f.hasKeyFlags() {
 		d.AccessKey, err = keyFile.read()
@@ -109,10 +109,10 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 			return nil, UsageError("the access key of region %s: %w", id, err)
 		}
 	}
-	t := home.Described(&d, string(keyFile))
+	t := home.ForRegion(&d, string(keyFile))
 	if err = f.findAccessKey(t, in); errors.Is(err, ErrNoAccessKey) {
 		return nil, UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
-			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustLine)
+			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustCommand)
 	}
 	return t, err
 }
@@ -138,7 +138,7 @@ var errExplainTrusted = UsageError(
 
 // ResolveRegions returns a target for each id. Each must name the home region or a region that it trusts; "" stands for
 // the home region. The home region is the one through which the session's target was found, or else that target itself.
-func (s *Session) Reach(ctx context.Context, ids ...string) ([]*Target, error) {
+func (s *Session) ResolveRegions(ctx context.Context, ids ...string) ([]*Target, error) {
 	if s.Explain {
 		return nil, errExplainTrusted
 	}
@@ -147,7 +147,7 @@ func (s *Session) Reach(ctx context.Context, ids ...string) ([]*Target, error) {
 
 // OtherRegion returns a copy of s that calls the region with this id. It looks in the file that the session's target
 // came from or, without such a file, uses ResolveRegions.
-func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, error) {
+func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*Session, error) {
 	if file := s.Target.File; file != nil {
 		r, err := PickRegion(file, id, "the file of regions")
 		if err != nil {
@@ -155,11 +155,11 @@ func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, erro
 		}
 		return v.InRegion(ctx, s, r)
 	}
-	targets, err := s.Reach(ctx, id)
+	targets, err := s.ResolveRegions(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return s.With(targets[0])
+	return s.WithTarget(targets[0])
 }
 
 // Targets returns the targets for a command that calls several regions. It takes them from --regions or the dev
@@ -184,7 +184,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		return nil, err
 	}
 	for _, t := range targets {
-		s, err := new(Session).With(t)
+		s, err := new(Session).WithTarget(t)
 		if err != nil {
 			return nil, err
 		}

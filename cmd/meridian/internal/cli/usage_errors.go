@@ -11,12 +11,12 @@ import (
 // ReportError prints err on w as one line, unless its message is empty, and returns the exit code for the process.
 func ReportError(w io.Writer, err error) int {
 	if err == nil {
-		return ExitDone
+		return ExitOK
 	}
 	if text := err.Error(); text != "" {
 		fmt.Fprintln(w, "meridian: "+Printable(strings.ReplaceAll(text, "\n", "; ")))
 	}
-	return ExitOf(err)
+	return ExitCode(err)
 }
 
 // MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error.

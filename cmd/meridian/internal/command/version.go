@@ -20,7 +20,7 @@ type versionView struct {
 }
 
 func newVersionCommand() *cobra.Command {
-	var o cli.OutputFlags
+	var o cli.PrinterFlags
 	c := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",

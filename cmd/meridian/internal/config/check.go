@@ -260,7 +260,7 @@ func (c *checker) checkLimits() {
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; from 0s to 8784h", v)
 	}
-	c.checkRange("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintext)
+	c.checkRange("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintextBytes)
 	c.checkRange("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
 	c.checkRange("limits.connections_per_address", l.ConnectionsPerAddress, 1, 1_000_000)
 	if l.AllConnections != 0 {

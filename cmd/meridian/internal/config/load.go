@@ -55,7 +55,7 @@ func Load(o Options) (*Loaded, error) {
 	dir := path // the base of relative paths
 	var layers []*layer
 	if o.File != "" {
-		text, err := textfile.ReadFileIndented(path, bounded.Settings)
+		text, err := textfile.ReadFileIndented(path, bounded.MaxConfigBytes)
 		if err != nil {
 			return nil, err
 		}

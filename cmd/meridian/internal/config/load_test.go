@@ -385,7 +385,7 @@ func TestSocketSparesFiles(t *testing.T) {
 
 // TestPlaintextInHelp: a struct tag cannot name a constant.
 func TestPlaintextInHelp(t *testing.T) {
-	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(protocol.MaxPlaintext)) {
+	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(protocol.MaxPlaintextBytes)) {
 		t.Errorf("help says %q", help)
 	}
 }

@@ -13,7 +13,7 @@ var certificateClock = time.Now
 
 // NodeConfig returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
 // files, timings and limits. The caller adds the seal, the logger and the callbacks.
-func (c *Config) Member() cluster.Config {
+func (c *Config) NodeConfig() cluster.Config {
 	m := cluster.Config{
 		NodeID:   c.Node.ID,
 		Region:   c.Region.ID,

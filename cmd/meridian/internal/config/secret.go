@@ -66,7 +66,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	if err != nil {
 		return nil, err
 	}
-	if !crypto.ClosedToOthers(info) {
+	if !crypto.IsPrivateFile(info) {
 		return nil, fmt.Errorf("%s is open to others (mode %04o): chmod go= %s", path, info.Mode().Perm(), path)
 	}
 	text, err := textfile.ReadSecret(f, path, maxSecretBytes)

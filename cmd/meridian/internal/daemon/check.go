@@ -70,10 +70,10 @@ func certificateProblems(l *config.Loaded) (problems config.Problems) {
 	report := problemReporter(l, &problems)
 	cfg := &l.Config
 	if cfg.Listen.API.Address != "" {
-		renewsAPI := authority.Renews(cfg.Node.Data, authority.API)
+		renewsAPI := authority.IsAutoRenewed(cfg.Node.Data, authority.API)
 		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, renewsAPI))
 	}
-	renews := authority.Renews(cfg.Node.Data, authority.Nodes)
+	renews := authority.IsAutoRenewed(cfg.Node.Data, authority.Nodes)
 	pairErr := checkPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key, renews)
 	caErr := checkCA(cfg.Listen.Cluster.TLS.CA)
 	report("listen.cluster.tls.cert", pairErr)
@@ -101,7 +101,7 @@ func checkPair(certFile, keyFile string, renews bool) error {
 }
 
 func checkCA(path string) error {
-	text, err := textfile.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil {
 		return err
 	}

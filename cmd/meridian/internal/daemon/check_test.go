@@ -57,7 +57,7 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 			}
 			found := checkSettings(t, "node.id="+tt.node, "bootstrap.voters=["+strings.Join(items, ", ")+"]",
 				"access.root.id="+tt.accessKey, "access.root.secret=file://"+secretFile)
-			_, keys := access.NewRoot("1", access.Key{ID: tt.accessKey, Secret: crypto.Secret(tt.secret)})
+			_, keys := access.NewRoot("1", access.RootKey{ID: tt.accessKey, Secret: crypto.Secret(tt.secret)})
 			if refusal := errors.Join(node.Validate(), keys); (refusal != nil) != (tt.want != "") {
 				t.Errorf("the server would answer: %v", refusal)
 			}

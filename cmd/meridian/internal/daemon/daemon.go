@@ -68,7 +68,7 @@ type server struct {
 
 	node           *cluster.Node
 	audit          *audit.Recorder // nil if audit.trail is off
-	identities     *access.Identities
+	identities     *access.RootIdentities
 	rootKeysDigest atomic.Pointer[[]byte]
 	api            *api.Server
 	certificate    *apiCertificate // nil without a TLS listener
@@ -148,7 +148,7 @@ func (s *server) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
-	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse {
+	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootKeyUsage {
 		return queryRootUse(ctx, s.node.Recall, s.identities.IDs())
 	}))
 	s.ops.setOpenNode(s.node)

@@ -64,7 +64,7 @@ func exitCode(err error) int {
 	if isPermanent(err) && isUnderSystemd() {
 		return exitPermanentFailure
 	}
-	return cli.ExitOf(err)
+	return cli.ExitCode(err)
 }
 
 // failOnConfigError reports a configuration that could not be loaded to systemd, and returns the error with its exit

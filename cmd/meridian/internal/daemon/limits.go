@@ -31,7 +31,9 @@ const (
 
 // connectionsForFileLimit returns how many API connections fit into an open-file limit. The API gets all descriptors
 // but reservedFiles, and at least a quarter of them.
-func connectionsForFileLimit(files int) int { return conns.Within(max(files-reservedFiles, files/4)) }
+func connectionsForFileLimit(files int) int {
+	return conns.MaxForFileLimit(max(files-reservedFiles, files/4))
+}
 
 // limitHeapGrowth recomputes the GC percentage now and after every collection, so that the heap grows by about
 // maxHeapGrowth at most. The percentage that suits a small heap would let callers occupy five times the memory that

@@ -65,7 +65,7 @@ func TestShutdownMeetsNoRequest(t *testing.T) {
 	if !clitest.Eventually(func() bool { return answered.Load() > 100 }) {
 		t.Error("no calls were answered")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
 	if err := l.Shutdown(ctx); err != nil {
 		t.Error(err)

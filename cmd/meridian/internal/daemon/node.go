@@ -31,7 +31,7 @@ func (s *server) formingStatus() protocol.NodeStatus {
 
 // clusterConfig builds the node's configuration and connects its callbacks to this server.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
-	c := s.cfg.Member()
+	c := s.cfg.NodeConfig()
 	c.Build = cli.Version()
 	c.Restored = s.restored
 	c.Seal = provider
@@ -100,7 +100,7 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 	}
 	settings.Values, err = cfg.SharedSettings()
 	if err == nil && withRootKey {
-		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.Settings)
+		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.MaxConfigBytes)
 	}
 	return settings, err
 }

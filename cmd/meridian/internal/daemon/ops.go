@@ -34,10 +34,10 @@ type opsNode interface {
 // opsServer serves /healthz, /readyz, /metrics and /status. It starts before the node opens and stops after the node
 // has closed.
 type opsServer struct {
-	node          atomic.Pointer[opsNode]                            // nil until the node is open
-	statusNode    atomic.Pointer[opsNode]                            // set earlier, once the node has a status
-	startupStatus atomic.Pointer[protocol.NodeStatus]                // reported until statusNode is set
-	rootUse       atomic.Pointer[func(context.Context) *cli.RootUse] // nil until the node is open
+	node          atomic.Pointer[opsNode]                                 // nil until the node is open
+	statusNode    atomic.Pointer[opsNode]                                 // set earlier, once the node has a status
+	startupStatus atomic.Pointer[protocol.NodeStatus]                     // reported until statusNode is set
+	rootUse       atomic.Pointer[func(context.Context) *cli.RootKeyUsage] // nil until the node is open
 	stopping      atomic.Bool
 	servers       []*http.Server
 }
@@ -92,9 +92,9 @@ func removeSocket(path string) error {
 // limitConnections wraps h so that requests on connections beyond the limit get status 429.
 func limitConnections(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := conns.Of(r)
-		defer c.End(maxOpsHeaderBytes, false)
-		if _, err := c.Begin(r); err != nil {
+		c := conns.FromRequest(r)
+		defer c.RequestRead(maxOpsHeaderBytes, false)
+		if _, err := c.BeginRequest(r); err != nil {
 			w.Header().Set("Connection", "close")
 			http.Error(w, err.Error(), http.StatusTooManyRequests)
 			return
@@ -109,7 +109,7 @@ func (o *opsServer) start(l net.Listener, h http.Handler, log *slog.Logger) {
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, IdleTimeout: 60 * time.Second,
 		MaxHeaderBytes: maxOpsHeaderBytes, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	o.servers = append(o.servers, conns.Watch(s))
+	o.servers = append(o.servers, conns.Instrument(s))
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("Health and metrics are no longer served.", "event", "ops_failed", "error", err.Error())
@@ -178,7 +178,7 @@ func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux.HandleFunc("GET /status", o.handleStatus)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
-		http.Error(w, cli.OpsElsewhere, http.StatusNotFound)
+		http.Error(w, cli.OpsNotFoundText, http.StatusNotFound)
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{Registry: metrics}))
 	return mux

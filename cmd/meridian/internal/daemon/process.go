@@ -18,7 +18,7 @@ func keyMemoryLocked() (bool, error) {
 // prepareProcess applies the process-wide settings: memory hardening and garbage collector tuning. It warns if key
 // material could be written to swap.
 func (s *server) prepareProcess() {
-	if err := cli.HardenForGood(); err != nil {
+	if err := cli.HardenPermanently(); err != nil {
 		s.log.Warn("The process's memory is not protected as it should be.",
 			"event", "hardening_failed", "error", err.Error())
 	}

@@ -28,7 +28,7 @@ func TestGateRefusesUntilItOpens(t *testing.T) {
 		clients.Go(func() {
 			for last := false; !last; {
 				last = opened.Load()
-				conn, err := net.DialTimeout("tcp", address, clitest.Patience)
+				conn, err := net.DialTimeout("tcp", address, clitest.Timeout)
 				if errors.Is(err, syscall.ECONNREFUSED) && !last {
 					refused.Add(1)
 					continue
@@ -122,7 +122,7 @@ func TestGateAddresses(t *testing.T) {
 			if strings.Contains(host, ":") && !hasIPv6() {
 				continue
 			}
-			conn, err := net.DialTimeout("tcp", net.JoinHostPort(host, port), clitest.Patience)
+			conn, err := net.DialTimeout("tcp", net.JoinHostPort(host, port), clitest.Timeout)
 			if err != nil {
 				t.Errorf("%s: %v", tt.address, err)
 				continue

@@ -18,20 +18,20 @@ import (
 
 // readRootAccessKeys reads the root user's access keys: the current key, followed by the previous key if one is
 // configured.
-func readRootAccessKeys(cfg *config.RootKey) ([]access.Key, error) {
+func readRootAccessKeys(cfg *config.RootKey) ([]access.RootKey, error) {
 	signature, _ := access.ParseSignature(cfg.MinSignature) // validated when the configuration was loaded
 	secret, err := cfg.Secret.Read(os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("access.root.secret: %w", err)
 	}
-	keys := []access.Key{{ID: cfg.ID, Secret: secret, MinSignature: signature}}
+	keys := []access.RootKey{{ID: cfg.ID, Secret: secret, MinSignature: signature}}
 	if cfg.Previous.ID != "" {
 		secret, err = cfg.Previous.Secret.Read(os.LookupEnv)
 		if err != nil {
 			return nil, fmt.Errorf("access.root.previous.secret: %w", err)
 		}
 		signature, _ = access.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))
-		keys = append(keys, access.Key{ID: cfg.Previous.ID, Secret: secret, MinSignature: signature})
+		keys = append(keys, access.RootKey{ID: cfg.Previous.ID, Secret: secret, MinSignature: signature})
 	}
 	return keys, nil
 }
@@ -49,9 +49,9 @@ func (s *server) loadRootAccessKeys() error {
 
 // storeRootKeysDigest stores a digest of the root user's access keys. The digest does not depend on which key is the
 // current one and which the previous one.
-func (s *server) storeRootKeysDigest(keys []access.Key) {
+func (s *server) storeRootKeysDigest(keys []access.RootKey) {
 	sum := sha256.New()
-	byID := func(a, b access.Key) int { return strings.Compare(a.ID, b.ID) }
+	byID := func(a, b access.RootKey) int { return strings.Compare(a.ID, b.ID) }
 	for _, k := range slices.SortedFunc(slices.Values(keys), byID) {
 		fmt.Fprintf(sum, "%q %d ", k.ID, len(k.Secret))
 		sum.Write(k.Secret)
@@ -65,15 +65,15 @@ func queryRootUse(
 	ctx context.Context,
 	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.Recalled,
 	ids []string,
-) *cli.RootUse {
-	var use cli.RootUse
+) *cli.RootKeyUsage {
+	var use cli.RootKeyUsage
 	for _, id := range ids {
-		request, _ := json.Marshal(access.Question{AccessKeyID: id}) // marshaling strings cannot fail
+		request, _ := json.Marshal(access.ActivityQuery{AccessKeyID: id}) // marshaling strings cannot fail
 		for _, r := range queryMembers(ctx, access.Topic, request) {
-			var a access.Answer
+			var a access.ActivityResponse
 			failed := r.Err != nil || json.Unmarshal(r.Answer, &a) != nil
-			if failed && !slices.Contains(use.SilentNodes, r.Node) {
-				use.SilentNodes = append(use.SilentNodes, r.Node)
+			if failed && !slices.Contains(use.UnreachableNodes, r.Node) {
+				use.UnreachableNodes = append(use.UnreachableNodes, r.Node)
 			}
 			if a.LastUsed.After(use.LastUsed) {
 				use.LastUsed = a.LastUsed

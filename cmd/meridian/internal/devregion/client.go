@@ -18,7 +18,7 @@ const DemoAlias = "alias/demo"
 
 // Client returns an API client that tries the given nodes in order.
 func (r *Region) Client(nodes ...*Node) (*client.Client, error) {
-	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
+	ca, err := bounded.ReadFile(r.CAFile, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}

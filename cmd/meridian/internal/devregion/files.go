@@ -63,7 +63,7 @@ func (r *Region) writeConfigs(l *Layout) error {
 
 // PinTransportKeys rewrites the configurations so that each region pins the current TransportKey of every other region,
 // and saves the layout. Running nodes pick up the change on SIGHUP.
-func (l *Layout) Pin() error {
+func (l *Layout) PinTransportKeys() error {
 	for _, r := range l.Regions {
 		if err := r.writeConfigs(l); err != nil {
 			return err

@@ -173,7 +173,7 @@ func Prepare(o Options) (l *Layout, err error) {
 }
 
 func loadLayout(dir string) (*Layout, error) {
-	text, err := bounded.ReadFile(filepath.Join(dir, layoutFile), bounded.Settings)
+	text, err := bounded.ReadFile(filepath.Join(dir, layoutFile), bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -135,7 +135,7 @@ func (p *Process) Running() bool {
 }
 
 // ExitStatus waits for the process to exit and describes how it did, for example "exit status 1".
-func (p *Process) Ending() string {
+func (p *Process) ExitStatus() string {
 	<-p.done
 	if p.err == nil {
 		return "exit status 0"
@@ -190,7 +190,7 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 		var reasons []string
 		for _, p := range waiting {
 			if !p.Running() {
-				return fmt.Errorf("node %s ended before it was ready (%s)%s", p.Node.ID, p.Ending(), p.Node.LogTail())
+				return fmt.Errorf("node %s ended before it was ready (%s)%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail())
 			}
 			if reason := p.Node.notReadyReason(ctx, client); reason != "" {
 				pending = append(pending, p)

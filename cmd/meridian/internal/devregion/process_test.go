@@ -106,8 +106,8 @@ func TestServersStartAndStop(t *testing.T) {
 		t.Errorf("killed %v", killed)
 	}
 	for _, p := range all {
-		if p.Running() || p.Ending() != "exit status 0" {
-			t.Errorf("%s: running %v, %s", p.Node.ID, p.Running(), p.Ending())
+		if p.Running() || p.ExitStatus() != "exit status 0" {
+			t.Errorf("%s: running %v, %s", p.Node.ID, p.Running(), p.ExitStatus())
 		}
 	}
 }
@@ -123,8 +123,8 @@ func TestServersThatDoNotStopAreKilledAndNamed(t *testing.T) {
 	if len(killed) != 1 || killed[0].ID != "deaf" {
 		t.Errorf("killed %v, want the deaf one", killed)
 	}
-	if all[0].Ending() != "signal: killed" {
-		t.Errorf("ended with %q", all[0].Ending())
+	if all[0].ExitStatus() != "signal: killed" {
+		t.Errorf("ended with %q", all[0].ExitStatus())
 	}
 }
 

@@ -23,7 +23,7 @@ func TrustFile(caFile string) string { return filepath.Join(filepath.Dir(caFile)
 // so with ca alone the client could reach nothing but the region.
 func trustBundle(ca []byte) []byte {
 	for _, path := range systemBundles {
-		if system, err := bounded.ReadFile(path, bounded.Settings); err == nil {
+		if system, err := bounded.ReadFile(path, bounded.MaxConfigBytes); err == nil {
 			return slices.Concat(system, []byte("\n"), ca)
 		}
 	}

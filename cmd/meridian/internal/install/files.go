@@ -49,7 +49,7 @@ type Key struct {
 // LoadOrCreateKey reads the private key at path. If the file does not exist, it generates a key and writes it there
 // durably before returning it.
 func LoadOrCreateKey(path string) (k Key, err error) {
-	k.PEM, err = bounded.ReadFile(path, bounded.Settings)
+	k.PEM, err = bounded.ReadFile(path, bounded.MaxConfigBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		k.Signer, k.PEM, err = authority.NewKey()
@@ -96,7 +96,7 @@ func (f Files) Write() error {
 		if content == nil {
 			continue
 		}
-		old, err := bounded.ReadFile(path, bounded.Settings)
+		old, err := bounded.ReadFile(path, bounded.MaxConfigBytes)
 		if err == nil && !bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(content)) {
 			err = durable.WriteFile(path+time.Now().UTC().Format(".before-20060102T150405.000"), old, 0o600)
 		}

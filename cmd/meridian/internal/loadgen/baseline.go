@@ -25,7 +25,7 @@ type BaselineKey struct{ ID, Secret string }
 
 // Baseline is a running baseline server: a child process that does the minimum work of an Encrypt call, for benchmarks
 // to compare with.
-type Ceiling struct {
+type Baseline struct {
 	Host string // host:port, plain HTTP
 
 	cmd   *exec.Cmd
@@ -34,8 +34,8 @@ type Ceiling struct {
 }
 
 // StartBaseline starts a baseline server. program is the path of the meridian executable.
-func StartCeiling(program string) (b *Ceiling, err error) {
-	b = &Ceiling{key: Key{ID: "ceiling", Secret: crypto.Secret(RandomText(24)), Signature: client.V1}}
+func StartBaseline(program string) (b *Baseline, err error) {
+	b = &Baseline{key: Key{ID: "ceiling", Secret: crypto.Secret(RandomBase64(24)), Signature: client.V1}}
 	b.cmd = exec.Command(program, "bench", BaselineCommand)
 	b.cmd.Stderr = os.Stderr
 	b.cmd.Env = devregion.ServerEnvironment(os.Environ()) // the same as the servers that it is compared with
@@ -66,16 +66,16 @@ func StartCeiling(program string) (b *Ceiling, err error) {
 }
 
 // Close stops the server and waits for it to exit.
-func (b *Ceiling) Close() error {
+func (b *Baseline) Close() error {
 	_ = b.stdin.Close() // this makes the server exit; Wait reports any failure
 	return b.cmd.Wait()
 }
 
 // PID returns the server's process ID.
-func (b *Ceiling) PID() int { return b.cmd.Process.Pid }
+func (b *Baseline) PID() int { return b.cmd.Process.Pid }
 
 // Signer returns a signer of Encrypt requests to this server with a plaintext of size bytes.
-func (b *Ceiling) Signer(size int) *Signer {
-	params := map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomText(size)}
+func (b *Baseline) Signer(size int) *Signer {
+	params := map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomBase64(size)}
 	return NewSigner(b.Host, b.key, Call{Action: protocol.ActionEncrypt, Params: params})
 }

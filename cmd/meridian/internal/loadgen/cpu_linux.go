@@ -20,7 +20,7 @@ const maxPID = 1 << 22
 // ProcessCPUTime returns the user and system CPU time that all threads of a process have used. It reads the process's
 // CPU clock (clock_getcpuclockid(3)), which counts nanoseconds, and falls back to /proc/PID/stat, which counts
 // hundredths of a second.
-func CPU(pid int) (time.Duration, error) {
+func ProcessCPUTime(pid int) (time.Duration, error) {
 	if pid <= 0 || pid > maxPID {
 		return 0, fmt.Errorf("there is no process %d", pid)
 	}
@@ -33,7 +33,7 @@ func CPU(pid int) (time.Duration, error) {
 }
 
 func procStatCPUTime(pid int) (time.Duration, error) {
-	text, err := bounded.ReadFile(fmt.Sprintf("/proc/%d/stat", pid), bounded.Settings)
+	text, err := bounded.ReadFile(fmt.Sprintf("/proc/%d/stat", pid), bounded.MaxConfigBytes)
 	if err != nil {
 		return 0, err
 	}

@@ -9,7 +9,7 @@ import (
 // Work done here shows, in both ways to measure it.
 func TestCPUOfThisProcess(t *testing.T) {
 	pid := os.Getpid()
-	before, err := CPU(pid)
+	before, err := ProcessCPUTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestCPUOfThisProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	for x := 0; ; x++ {
-		if now, err := CPU(pid); err != nil {
+		if now, err := ProcessCPUTime(pid); err != nil {
 			t.Fatal(err)
 		} else if now-before > 100*time.Millisecond {
 			break
@@ -32,7 +32,7 @@ func TestCPUOfThisProcess(t *testing.T) {
 		t.Errorf("/proc says %v where the clock says over 100ms", took)
 	}
 	for _, pid := range []int{-1, 0, 1<<22 + 1, 1 << 29} {
-		if took, err := CPU(pid); err == nil {
+		if took, err := ProcessCPUTime(pid); err == nil {
 			t.Errorf("process %d, which does not exist, has run %v", pid, took)
 		}
 	}

@@ -65,7 +65,7 @@ func (r *Result) Calls() (n int64) {
 }
 
 // CPUPerCall divides a CPU time by the number of calls and returns the result in microseconds.
-func (r *Result) PerCall(used time.Duration) float64 {
+func (r *Result) CPUPerCall(used time.Duration) float64 {
 	if n := r.Calls(); n > 0 {
 		return used.Seconds() * 1e6 / float64(n)
 	}

@@ -78,7 +78,7 @@ type signedNonce struct {
 }
 
 // RandomBase64 returns size random bytes in Base64, for use as a plaintext.
-func RandomText(size int) string {
+func RandomBase64(size int) string {
 	b := make([]byte, size)
 	_, _ = rand.Read(b) // never fails
 	return base64.StdEncoding.EncodeToString(b)
@@ -92,7 +92,7 @@ func NewSigner(host string, key Key, call Call) *Signer {
 }
 
 // Presign signs n requests ahead of time. It must not be called concurrently with Append.
-func (s *Signer) Prepare(n int) { s.template.Store(s.newTemplate(time.Now(), n)) }
+func (s *Signer) Presign(n int) { s.template.Store(s.newTemplate(time.Now(), n)) }
 
 // Append appends the wire bytes of the next request to dst. It uses a presigned request if one is left and is not too
 // old at the time now, and otherwise signs a new one.

@@ -56,7 +56,7 @@ func TestV1RequestsVerify(t *testing.T) {
 		key := testKey
 		key.Signature = tc.signature
 		s := NewSigner("127.0.0.1:80", key, testCall)
-		s.Prepare(3)
+		s.Presign(3)
 		for range 5 { // the last ones are not signed ahead
 			r, body := parse(t, s.Append(nil, time.Now()))
 			form, err := url.ParseQuery(string(body))
@@ -86,7 +86,7 @@ func TestV3RequestsVerify(t *testing.T) {
 	key.Signature = client.V3
 	for _, call := range []Call{testCall, {Action: "DescribeRegions"}} {
 		s := NewSigner("example.test:7101", key, call)
-		s.Prepare(2)
+		s.Presign(2)
 		for range 3 {
 			r, body := parse(t, s.Append(nil, time.Now()))
 			_, fields, _ := strings.Cut(r.Header.Get("Authorization"), "ACS3-HMAC-SHA256 ")
@@ -124,7 +124,7 @@ func TestV3RequestsVerify(t *testing.T) {
 // No nonce occurs twice, whoever takes it, signed ahead or not.
 func TestNoncesAreUnique(t *testing.T) {
 	s := NewSigner("h:1", testKey, testCall)
-	s.Prepare(500)
+	s.Presign(500)
 	var mu sync.Mutex
 	seen := map[string]bool{}
 	var takers sync.WaitGroup
@@ -151,7 +151,7 @@ func TestNoncesAreUnique(t *testing.T) {
 // Requests of a long run carry a time that is still good.
 func TestOldRequestsAreSignedAgain(t *testing.T) {
 	s := NewSigner("h:1", testKey, testCall)
-	s.Prepare(1)
+	s.Presign(1)
 	later := time.Now().Add(renewAfter + time.Minute)
 	_, body, _ := bytes.Cut(s.Append(nil, later), []byte("\r\n\r\n"))
 	form, err := url.ParseQuery(string(body))

@@ -27,7 +27,7 @@ func TestAlertsNameRealMetrics(t *testing.T) {
 	t.Parallel()
 	r := harness.StartRegions(t, 1, 1)
 	node := r.Layout.Regions[0].Nodes[0]
-	harness.MakeKey(t, r.Client(r.Layout.Regions[0]))
+	harness.CreateKey(t, r.Client(r.Layout.Regions[0]))
 	status, exposed := r.Get(node, "/metrics")
 	if status != http.StatusOK {
 		t.Fatalf("%d %s", status, exposed)

@@ -93,7 +93,7 @@ func memoryAfter(t *testing.T, args []string) []byte {
 	root.SetArgs(args)
 	root.SetOut(io.Discard)
 	runtime.GC() // less to search
-	return leftover.After(t, func() {
+	return leftover.HeapAfter(t, func() {
 		if err := root.ExecuteContext(t.Context()); err != nil {
 			t.Fatalf("%s: %v", args, err)
 		}

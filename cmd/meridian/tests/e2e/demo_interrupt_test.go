@@ -19,7 +19,7 @@ import (
 func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
 	temp := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Timeout)
 	defer cancel()
 	var out strings.Builder
 	demo := exec.CommandContext(ctx, harness.Binary, "demo")

@@ -64,7 +64,7 @@ func TestDevServerStartedByHand(t *testing.T) {
 	d := startDev(t, "--persist", state)
 	region := d.ready().Regions[0]
 	c := d.client(region)
-	id := harness.Must[harness.KeyAnswer](t, c, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId
+	id := harness.Must[harness.KeyResponse](t, c, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId
 
 	pid := region.Nodes[0].PID
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
@@ -96,7 +96,7 @@ func TestDevServerStartedByHand(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- byHand.Wait() }()
 	if !clitest.Eventually(func() bool {
-		var key harness.KeyAnswer
+		var key harness.KeyResponse
 		_, err := c.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
 		return err == nil && key.KeyMetadata.KeyId == id
 	}) {
@@ -115,7 +115,7 @@ func TestDevServerStartedByHand(t *testing.T) {
 	if now.Endpoints[0] != region.Endpoints[0] {
 		t.Errorf("endpoint %s became %s", region.Endpoints[0], now.Endpoints[0])
 	}
-	if got := harness.Must[harness.KeyAnswer](t, again.client(now), "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId; got != id {
+	if got := harness.Must[harness.KeyResponse](t, again.client(now), "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId; got != id {
 		t.Errorf("the key behind %s is %s, was %s", devregion.DemoAlias, got, id)
 	}
 	again.stop()

@@ -47,8 +47,8 @@ func startLoad(t *testing.T, r *harness.Regions, region *devregion.Region) *faul
 	t.Helper()
 	l := &faultLoad{t: t, region: region}
 	c := r.Client(region)
-	l.keyID = harness.MakeKey(t, c)
-	l.blob = harness.Must[harness.CryptAnswer](t, c, "Encrypt", map[string]string{
+	l.keyID = harness.CreateKey(t, c)
+	l.blob = harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{
 		"KeyId": l.keyID, "Plaintext": base64.StdEncoding.EncodeToString([]byte(loadPlaintext)),
 	}).CiphertextBlob
 
@@ -73,7 +73,7 @@ func (l *faultLoad) decrypt(ctx context.Context, c *client.Client) {
 	want := base64.StdEncoding.EncodeToString([]byte(loadPlaintext))
 	for ctx.Err() == nil {
 		began := time.Now()
-		var got harness.CryptAnswer
+		var got harness.CryptResponse
 		_, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": l.blob}, &got)
 		switch {
 		case ctx.Err() != nil:

@@ -58,7 +58,7 @@ func TestKillMinus9(t *testing.T) {
 		for _, n := range region.Nodes {
 			c := r.Client(region, n)
 			l.checkAcknowledged(c)
-			got := harness.Must[harness.CryptAnswer](t, c, "Decrypt", map[string]string{"CiphertextBlob": l.blob}).Plaintext
+			got := harness.Must[harness.CryptResponse](t, c, "Decrypt", map[string]string{"CiphertextBlob": l.blob}).Plaintext
 			if got != base64.StdEncoding.EncodeToString([]byte(loadPlaintext)) {
 				t.Errorf("%s decrypts to something else", n.ID)
 			}

@@ -58,7 +58,7 @@ func TestEmptyLimitsAndURLsAsDirectoriesAreUsageErrors(t *testing.T) {
 		for _, value := range values {
 			tried[f.Name] = true
 			err := checkOnly(c.CommandPath(), f.Name, value)
-			if cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--"+f.Name) {
+			if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--"+f.Name) {
 				t.Errorf("%s --%s=%q: %v", c.CommandPath(), f.Name, value, err)
 			}
 		}

@@ -142,7 +142,7 @@ var textForms = map[string]string{
 func textsByVerb(u user) {
 	ciphertexts := map[string]string{}
 	for name, text := range textForms {
-		ciphertexts[text] = harness.Must[harness.CryptAnswer](u, u.from.client, "Encrypt", map[string]string{"KeyId": demoKey, "Plaintext": text}).CiphertextBlob
+		ciphertexts[text] = harness.Must[harness.CryptResponse](u, u.from.client, "Encrypt", map[string]string{"KeyId": demoKey, "Plaintext": text}).CiphertextBlob
 		u.write("keys/"+name+".dek", ciphertexts[text])
 	}
 	u.try("alone", each(textForms, func(u user, text string) {

@@ -117,7 +117,7 @@ var badTLSFiles = map[string]badTLSFile{
 
 // isToldTheFile spoils the file of each listener in turn.
 func (u user) isToldTheFile(f badTLSFile) {
-	node := harness.LayOutRegions(u, 1, 1).Layout.Nodes()[0]
+	node := harness.PrepareRegions(u, 1, 1).Layout.Nodes()[0]
 	u.dir = filepath.Dir(node.LogFile)
 	for listener, authority := range map[string]string{".api": "ca.pem", ".cluster": "cluster-ca.pem"} {
 		name := node.ID + listener + f.end
@@ -132,7 +132,7 @@ func (u user) isToldTheFile(f badTLSFile) {
 
 // refusesDigits gives so many hexadecimal digits as raw material, as printf and echo write them.
 func (u user) refusesDigits(f digitsForm) {
-	key := harness.Must[harness.KeyAnswer](u, u.to.client, "CreateKey", map[string]string{"Origin": "EXTERNAL", "KeySpec": f.spec}).KeyMetadata.KeyId
+	key := harness.Must[harness.KeyResponse](u, u.to.client, "CreateKey", map[string]string{"Origin": "EXTERNAL", "KeySpec": f.spec}).KeyMetadata.KeyId
 	for _, end := range []string{"", "\n"} {
 		u.stdin = strings.Repeat("a7", f.digits/2) + end
 		u.types("key import $TO "+key, 2, "--format hex")

@@ -70,7 +70,7 @@ func newUser(t *testing.T) user {
 	d := startDev(t, "--regions", "2")
 	sideOf := func(r cli.ReadyRegion) side {
 		c := d.client(r)
-		demo, other := harness.Must[harness.KeyAnswer](t, c, "DescribeKey", map[string]string{"KeyId": demoKey}).KeyMetadata.KeyId, harness.MakeKey(t, c)
+		demo, other := harness.Must[harness.KeyResponse](t, c, "DescribeKey", map[string]string{"KeyId": demoKey}).KeyMetadata.KeyId, harness.CreateKey(t, c)
 		harness.Must[struct{}](t, c, "CreateAlias", map[string]string{"AliasName": otherKey, "KeyId": other})
 		return side{r, c, map[string]string{demoKey: demo, otherKey: other}}
 	}
@@ -125,7 +125,7 @@ func (u user) types(line string, code int, says string) string {
 		"$TO":   {"--regions", u.regions, "--region", u.to.ID},
 		"$BOTH": {"--regions", u.regions, "--from", u.from.ID, "--to", u.to.ID},
 	}
-	ctx, cancel := context.WithTimeout(u.Context(), clitest.Patience) // a server that should refuse may serve
+	ctx, cancel := context.WithTimeout(u.Context(), clitest.Timeout) // a server that should refuse may serve
 	defer cancel()
 	c := exec.CommandContext(ctx, harness.Binary)
 	for word := range strings.FieldsSeq(line) {
@@ -171,7 +171,7 @@ func (u user) dataKey(context string) sealedKey {
 // opens wants a ciphertext to be of a key and a context, and the Plaintext that the API answers.
 func (u user) opens(in side, ciphertext, alias, context, plaintext string) {
 	u.Helper()
-	got := harness.Must[harness.CryptAnswer](u, in.client, "Decrypt", map[string]string{"CiphertextBlob": strings.TrimSpace(ciphertext), "EncryptionContext": context})
+	got := harness.Must[harness.CryptResponse](u, in.client, "Decrypt", map[string]string{"CiphertextBlob": strings.TrimSpace(ciphertext), "EncryptionContext": context})
 	if got.KeyId != in.keys[alias] || got.Plaintext != plaintext {
 		u.Errorf("it holds %.50q under %s, want %.50q under %s, %s", got.Plaintext, got.KeyId, plaintext, alias, in.keys[alias])
 	}

@@ -34,8 +34,8 @@ func lapse(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	defer state.Close()
 	ts.Check(b.Load(ctx, strings.NewReader(file), state))
-	ts.Check(state.Succeed(&store.Succession{
-		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.Withdrawal{{Key: id, State: store.Deleted.String()}},
+	ts.Check(state.ForceNewCluster(&store.NewClusterConfig{
+		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.KeyRevocation{{Key: id, State: store.Deleted.String()}},
 	}))
 	v, err := state.View()
 	ts.Check(err)

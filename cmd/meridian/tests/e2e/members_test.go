@@ -21,7 +21,7 @@ func TestRequestForATokenIsAnsweredOnce(t *testing.T) {
 	t.Parallel()
 	r := harness.StartRegions(t, 1, 2)
 	region := r.Layout.Regions[0]
-	if _, err := r.Client(region).CallOwn(t.Context(), "RaiseFeatureLevel", nil, nil); err != nil {
+	if _, err := r.Client(region).CallMeridian(t.Context(), "RaiseFeatureLevel", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	twice := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
@@ -44,7 +44,7 @@ func TestRequestForATokenIsAnsweredOnce(t *testing.T) {
 	defer twice.Close()
 	c, err := client.New(client.Config{Endpoints: []string{twice.URL}, AccessKeyID: devregion.AccessKeyID, Secret: []byte(devregion.AccessKeySecret), Signature: client.V1})
 	if err == nil {
-		_, err = c.CallOwn(t.Context(), "CreateJoinToken", nil, nil)
+		_, err = c.CallMeridian(t.Context(), "CreateJoinToken", nil, nil)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -73,22 +73,22 @@ func TestEveryBadRow(t *testing.T) {
 	damaged[len(damaged)-1] ^= 1
 	ofDestroyed[4+len(ready.Regions[0].ID)+3] ^= 1
 	bad := []badRow{
-		{id: "none", blob: "AAAA", code: rowfile.FaultNoBlob, says: "no ciphertext blob"},
-		{id: "text", blob: "no Base64", code: rowfile.FaultNoBlob, says: "neither Base64 nor hexadecimal"},
+		{id: "none", blob: "AAAA", code: rowfile.CodeNoBlob, says: "no ciphertext blob"},
+		{id: "text", blob: "no Base64", code: rowfile.CodeNoBlob, says: "neither Base64 nor hexadecimal"},
 		{id: "damaged", blob: base64.StdEncoding.EncodeToString(damaged), context: `{"a":"b"}`, code: "InvalidParameter"},
-		{id: "region", blob: seal(third, "alias/demo", "", 32), code: rowfile.FaultRegion, says: ready.Regions[2].ID},
+		{id: "region", blob: seal(third, "alias/demo", "", 32), code: rowfile.CodeRegion, says: ready.Regions[2].ID},
 		{id: "context", blob: good, context: `{"a":"c"}`, code: "InvalidParameter"},
-		{id: "no object", blob: good, context: `7`, code: rowfile.FaultContext},
+		{id: "no object", blob: good, context: `7`, code: rowfile.CodeContext},
 		{id: "disabled", blob: inDisabled, code: "Rejected.Disabled"},
 		{id: "pending", blob: inPending, code: "Rejected.PendingDeletion"},
 		{id: "destroyed", blob: base64.StdEncoding.EncodeToString(ofDestroyed), code: "Forbidden.KeyNotFound"},
-		{id: "good", blob: good, context: `{"a":"b"}`, code: rowfile.FaultDuplicate},
-		{id: "large", blob: seal(from, "alias/demo", "", 191), code: rowfile.FaultTooLarge, says: "190"}, // in the standard way
-		{id: "broken", text: `{"id":"broken"`, code: rowfile.FaultSyntax},
-		{id: "long", text: `{"note":"` + strings.Repeat("x", 1<<20) + `"}`, code: rowfile.FaultSyntax, says: "1048576"},
+		{id: "good", blob: good, context: `{"a":"b"}`, code: rowfile.CodeDuplicate},
+		{id: "large", blob: seal(from, "alias/demo", "", 191), code: rowfile.CodeTooLarge, says: "190"}, // in the standard way
+		{id: "broken", text: `{"id":"broken"`, code: rowfile.CodeSyntax},
+		{id: "long", text: `{"note":"` + strings.Repeat("x", 1<<20) + `"}`, code: rowfile.CodeSyntax, says: "1048576"},
 	}
 	for _, format := range []string{"jsonl", "csv"} {
-		for _, way := range []string{journal.WayNative, journal.WayStandard} {
+		for _, way := range []string{journal.MethodNative, journal.MethodStandard} {
 			t.Run(format+" "+way, func(t *testing.T) {
 				var input []string
 				add := func(r badRow) {
@@ -113,7 +113,7 @@ func TestEveryBadRow(t *testing.T) {
 				moved := 2
 				for _, r := range bad {
 					add(r)
-					if r.id == "large" && way == journal.WayNative {
+					if r.id == "large" && way == journal.MethodNative {
 						moved++ // any size that a blob can have
 						continue
 					}
@@ -126,7 +126,7 @@ func TestEveryBadRow(t *testing.T) {
 					t.Fatal(err)
 				}
 				args := []string{in, "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID, "--way", way, "--output", "json", "--quiet"}
-				if way == journal.WayStandard {
+				if way == journal.MethodStandard {
 					args = append(args, "--transport-key", transport)
 				}
 				var plan, run struct {

@@ -180,9 +180,9 @@ func TestBlindWays(t *testing.T) {
 		rows int
 		args []string
 	}{
-		{journal.WayNative, 60_000, nil},
-		{journal.WayStandard, 300, []string{"--transport-key", transport.KeyMetadata.KeyId}},
-		{journal.WayPlaintext, 300, []string{"--allow-plaintext"}},
+		{journal.MethodNative, 60_000, nil},
+		{journal.MethodStandard, 300, []string{"--transport-key", transport.KeyMetadata.KeyId}},
+		{journal.MethodPlaintext, 300, []string{"--allow-plaintext"}},
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			folder := t.TempDir()
@@ -245,7 +245,7 @@ func TestBlindWays(t *testing.T) {
 					t.Errorf("the audit trail of %s has no request, or holds the data key (%s)", region.ID, strings.Join(forms, ", "))
 				}
 			}
-			if way.name == journal.WayPlaintext {
+			if way.name == journal.MethodPlaintext {
 				if needle.findIn(passed) == nil {
 					t.Error("the data key is not even found where it passes in clear")
 				}

@@ -89,9 +89,9 @@ func TestMigrateAnotherService(t *testing.T) {
 	clients := [2]*client.Client{r.Client(r.Layout.Regions[0]), r.Client(r.Layout.Regions[1])}
 	var keys, transports [2]string
 	for i, c := range clients {
-		keys[i] = harness.MakeKey(t, c)
+		keys[i] = harness.CreateKey(t, c)
 		harness.Must[struct{}](t, c, "CreateAlias", map[string]string{"KeyId": keys[i], "AliasName": "alias/pay"})
-		pair := harness.Must[harness.KeyAnswer](t, c, "CreateKey", map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT/DECRYPT"})
+		pair := harness.Must[harness.KeyResponse](t, c, "CreateKey", map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT/DECRYPT"})
 		transports[i] = pair.KeyMetadata.KeyId
 	}
 	folder := t.TempDir()

@@ -59,7 +59,7 @@ func TestTablesAreMoved(t *testing.T) {
 			columns := append(db, "--table", "app_keys", "--key", "id", "--column", "wrapped", "--context-column", "sealed_in")
 			moveTable(t, app, folder, slices.Concat(args, columns))
 			app.check(d.client(ready.Regions[1]), ready.Regions[1].ID)
-			if out := says(t, cli.ExitDone, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
+			if out := says(t, cli.ExitOK, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
 				t.Errorf("the census: %s", out)
 			}
 			verify := slices.Concat([]string{"migrate", "verify", "--journal", filepath.Join(folder, "first"), "--sample", "200"}, args, db)
@@ -69,7 +69,7 @@ func TestTablesAreMoved(t *testing.T) {
 			if said := says(t, cli.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run had --column "wrapped"`) {
 				t.Errorf("verify of another column: %s", said)
 			}
-			t.Logf("verify: %s", strings.TrimSpace(says(t, cli.ExitDone, verify...)))
+			t.Logf("verify: %s", strings.TrimSpace(says(t, cli.ExitOK, verify...)))
 			app.rollBack(folder, db)
 		})
 	}
@@ -108,7 +108,7 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 			kills++
 			continue
 		}
-		if code != cli.ExitDone && code != cli.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
+		if code != cli.ExitOK && code != cli.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
 			t.Fatalf("start %d: %d: %s", start, code, said)
 		}
 		first, _, _ := strings.Cut(said, `"failures"`)
@@ -120,7 +120,7 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 	}
 	stop()
 	code, said := runMover(t, filepath.Join(folder, "second"), args, nil)
-	if code != cli.ExitDone {
+	if code != cli.ExitOK {
 		t.Fatalf("the second run: %d: %s", code, said)
 	}
 	var v struct {
@@ -165,7 +165,7 @@ func runMover(t *testing.T, journal string, args []string, killNow func() bool) 
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		return cli.ExitDone, out.String()
+		return cli.ExitOK, out.String()
 	case !errors.As(err, &exit):
 		t.Fatal(err)
 	}
@@ -355,8 +355,8 @@ func (a *application) check(to *client.Client, region string) {
 func (a *application) rollBack(folder string, db []string) {
 	a.t.Helper()
 	verb := []string{"migrate", "rollback", "--journal"}
-	says(a.t, cli.ExitDone, slices.Concat(verb, []string{filepath.Join(folder, "second"), "--dry-run"}, db)...)
-	says(a.t, cli.ExitDone, slices.Concat(verb, []string{filepath.Join(folder, "second")}, db)...)
+	says(a.t, cli.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second"), "--dry-run"}, db)...)
+	says(a.t, cli.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second")}, db)...)
 	first := says(a.t, cli.ExitFailedRows, slices.Concat(verb, []string{filepath.Join(folder, "first")}, db)...)
 	a.t.Logf("the first run taken back: %s", strings.SplitN(first, "\n", 2)[0])
 	rows, err := a.db.Query("SELECT id, wrapped FROM app_keys")

@@ -107,14 +107,14 @@ func startReleased(t *testing.T, release string, losses ...loss) *releasedRegion
 	t.Helper()
 	clitest.Isolate(t)
 	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
-	r := harness.LayOutRegions(t, 2, 1, "audit.keep.changes=36500d")
+	r := harness.PrepareRegions(t, 2, 1, "audit.keep.changes=36500d")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	clustertest.Unpack(t, filepath.Join(release, "regions"), r.Layout.Dir)
+	clustertest.Decompress(t, filepath.Join(release, "regions"), r.Layout.Dir)
 	for _, n := range r.Layout.Nodes() {
 		for _, lose := range losses {
 			must(lose(n.DataDir))

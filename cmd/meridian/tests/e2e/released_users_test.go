@@ -38,7 +38,7 @@ func TestReleasedUsers(t *testing.T) {
 		r.exitsAs("app", second, encrypt, cli.ExitDenied)
 		r.says("imported into "+second.ID, "user", "import", filepath.Join("users", "export.json"),
 			"--regions", r.file, "--region", second.ID, "--yes", "--reason", "test")
-		r.exitsAs("app", second, encrypt, cli.ExitDone)
+		r.exitsAs("app", second, encrypt, cli.ExitOK)
 		r.exitsAs("app", second, "encrypt alias/aes text", cli.ExitDenied)
 	})
 }
@@ -63,7 +63,7 @@ func TestReleasedBackup(t *testing.T) {
 func TestReleasedAuditLog(t *testing.T) {
 	forReleasesWithUsers(t, func(t *testing.T, release string) {
 		untouched := t.TempDir()
-		clustertest.Unpack(t, filepath.Join(release, "regions"), untouched)
+		clustertest.Decompress(t, filepath.Join(release, "regions"), untouched)
 		r := startReleased(t, release)
 		r.Stop(r.Layout.Nodes()...)
 		for _, region := range r.Layout.Regions {
@@ -117,12 +117,12 @@ func (r *releasedRegions) checkPermissions() {
 		user, command string
 		want          int
 	}{
-		{"app", "encrypt alias/aes text --context app=pay", cli.ExitDone},
+		{"app", "encrypt alias/aes text --context app=pay", cli.ExitOK},
 		{"app", "encrypt alias/aes text --context app=other", cli.ExitDenied},
 		{"app", "encrypt alias/sm4 text --context app=pay", cli.ExitDenied},
-		{"reader", "alias list", cli.ExitDone},
+		{"reader", "alias list", cli.ExitOK},
 		{"reader", "encrypt alias/aes text", cli.ExitDenied},
-		{"denied", "encrypt alias/aes text", cli.ExitDone},
+		{"denied", "encrypt alias/aes text", cli.ExitOK},
 		{"denied", "encrypt alias/guarded text", cli.ExitDenied}, // by the key's policy
 		// These three could use the key when the backup was saved.
 		{"disabled", "encrypt alias/aes text", cli.ExitDenied},

@@ -69,7 +69,7 @@ func searchFiles(t *testing.T, dir string, secrets []secret, keep func(path stri
 			return err
 		}
 		text, err := os.ReadFile(path)
-		if packed := (auditlog.File{Path: path}); packed.Packed() {
+		if packed := (auditlog.File{Path: path}); packed.IsCompressed() {
 			text, err = packed.Read()
 		}
 		if errors.Is(err, fs.ErrNotExist) { // a node that runs has renamed it

@@ -43,16 +43,16 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	secrets = append(secrets, newSecret("the access key's secret", []byte(devregion.AccessKeySecret)))
 
 	c := r.Client(region)
-	id := harness.MakeKey(t, c)
+	id := harness.CreateKey(t, c)
 	app := plant("an encryption context", randomLetters(24))
 	context1 := fmt.Sprintf(`{"app":%q}`, app)
 	plaintext := plant("a plaintext", randomBytes(64))
-	blob := harness.Must[harness.CryptAnswer](t, c, "Encrypt", map[string]string{"KeyId": id, "Plaintext": plaintext, "EncryptionContext": context1}).CiphertextBlob
-	dataKey := harness.Must[harness.CryptAnswer](t, c, "GenerateDataKey", map[string]string{"KeyId": id, "EncryptionContext": context1})
+	blob := harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{"KeyId": id, "Plaintext": plaintext, "EncryptionContext": context1}).CiphertextBlob
+	dataKey := harness.Must[harness.CryptResponse](t, c, "GenerateDataKey", map[string]string{"KeyId": id, "EncryptionContext": context1})
 	plantEncoded(t, plant, "a data key", dataKey.Plaintext)
-	hidden := harness.Must[harness.CryptAnswer](t, c, "GenerateDataKeyWithoutPlaintext", map[string]string{"KeyId": id}).CiphertextBlob
-	plantEncoded(t, plant, "a data key made without plaintext", harness.Must[harness.CryptAnswer](t, c, "Decrypt", map[string]string{"CiphertextBlob": hidden}).Plaintext)
-	harness.Must[harness.CryptAnswer](t, c, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": context1})
+	hidden := harness.Must[harness.CryptResponse](t, c, "GenerateDataKeyWithoutPlaintext", map[string]string{"KeyId": id}).CiphertextBlob
+	plantEncoded(t, plant, "a data key made without plaintext", harness.Must[harness.CryptResponse](t, c, "Decrypt", map[string]string{"CiphertextBlob": hidden}).Plaintext)
+	harness.Must[harness.CryptResponse](t, c, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": context1})
 
 	// What is refused must not be repeated either.
 	refuse := func(action string, params map[string]string) {
@@ -72,9 +72,9 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	secrets = append(secrets, newSecret("a plaintext that is text", text))
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": string(text) + "\x00"})
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": plaintext, "EncryptionContext": `["` + plant("a malformed context", randomLetters(24)) + `"]`})
-	harness.Must[harness.KeyAnswer](t, c, "DisableKey", map[string]string{"KeyId": id})
+	harness.Must[harness.KeyResponse](t, c, "DisableKey", map[string]string{"KeyId": id})
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": plant("a plaintext for a disabled key", randomBytes(40))})
-	harness.Must[harness.KeyAnswer](t, c, "EnableKey", map[string]string{"KeyId": id})
+	harness.Must[harness.KeyResponse](t, c, "EnableKey", map[string]string{"KeyId": id})
 	said.WriteString(strangers(t, region, plant))
 	misplace(t, c, region, id, plant)
 	secrets = append(secrets, newSecret("a ciphertext", []byte(blob)), newSecret("a user's secret", userSecret(t, c)))
@@ -83,7 +83,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	// Faults: a kill, a restart, an election.
 	leader := r.Leader(region)
 	r.Kill(leader)
-	harness.Must[harness.CryptAnswer](t, r.Client(region, harness.Others(region, leader)...), "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": context1})
+	harness.Must[harness.CryptResponse](t, r.Client(region, harness.Others(region, leader)...), "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": context1})
 	supervisor := startUnder(r, t, leader)
 	r.WaitReady(leader)
 	short := randomLetters(15)
@@ -249,7 +249,7 @@ func regionKeys(t *testing.T, region *devregion.Region) []secret {
 		if err != nil {
 			t.Fatal(err)
 		}
-		material, err := ring.Unwrap(crypto.MaterialOf(of.Region, k.ID, version.ID, version.Algorithm), version.Wrapped)
+		material, err := ring.Unwrap(crypto.MaterialBinding(of.Region, k.ID, version.ID, version.Algorithm), version.Wrapped)
 		if err != nil {
 			t.Fatal(err)
 		}

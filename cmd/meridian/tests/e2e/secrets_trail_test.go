@@ -72,7 +72,7 @@ func packTrail(t *testing.T, c *client.Client, region *devregion.Region, key str
 	params := map[string]string{"KeyId": key, "Reason": strings.Repeat("\x01", 1000)} // six bytes each in a line
 	packed := filepath.Join(filepath.Dir(region.Nodes[0].DataDir), "*", "audit", "*", "uses-*.zst")
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
-		harness.Must[harness.KeyAnswer](t, c, "DescribeKey", params)
+		harness.Must[harness.KeyResponse](t, c, "DescribeKey", params)
 		if found, _ := filepath.Glob(packed); found != nil { // the pattern is sound
 			return
 		}

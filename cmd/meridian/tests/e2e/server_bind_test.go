@@ -25,7 +25,7 @@ func TestFormingServer(t *testing.T) {
 	}
 	r := &harness.Regions{T: t, Layout: layout, Launcher: &devregion.Launcher{Binary: harness.Binary}, Running: map[*devregion.Node]*devregion.Process{}}
 	t.Cleanup(layout.Close)
-	t.Cleanup(r.End)
+	t.Cleanup(r.Close)
 	region := layout.Regions[0]
 	first, second := region.Nodes[0], region.Nodes[1]
 	r.Start(first)

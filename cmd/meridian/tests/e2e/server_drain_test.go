@@ -51,7 +51,7 @@ func TestServerEndsTheWaitForKeyPairs(t *testing.T) {
 	}
 	c.Close()
 	<-r.Running[node].Done()
-	if ending := r.Running[node].Ending(); ending != "exit status 0" {
+	if ending := r.Running[node].ExitStatus(); ending != "exit status 0" {
 		t.Errorf("the server ended with %s", ending)
 	}
 	// On a busy machine the first have waited for too long before the last is there.

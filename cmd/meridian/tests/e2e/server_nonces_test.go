@@ -24,7 +24,7 @@ func TestNoncesSurviveKill(t *testing.T) {
 	region := r.Layout.Regions[0]
 	node := region.Nodes[0]
 	c := r.Client(region)
-	key := harness.MakeKey(t, c)
+	key := harness.CreateKey(t, c)
 	text, err := c.Explain("Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="})
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func TestNoncesSurviveKill(t *testing.T) {
 		if left, err := filepath.Glob(file + "*"); err != nil || len(left) > 0 {
 			t.Errorf("beside a server that runs lie %v, %v", left, err)
 		}
-		harness.Must[harness.CryptAnswer](t, c, "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}) // dated now
+		harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}) // dated now
 	}
 	want("first", "")
 	want("the second time", "SignatureNonceUsed")

@@ -106,7 +106,7 @@ func TestNodesStartedInARow(t *testing.T) {
 		t.Skip("slow, and shorter tests reach the same concurrent code")
 	}
 	t.Parallel()
-	r := harness.LayOutRegions(t, 1, 3)
+	r := harness.PrepareRegions(t, 1, 3)
 	nodes := r.Layout.Nodes()
 
 	began := time.Now()
@@ -177,7 +177,7 @@ func TestSystemdThatHangs(t *testing.T) {
 	for err == nil {
 		err = errors.Join(full.SetWriteDeadline(time.Now().Add(100*time.Millisecond)), func() error { _, err := full.Write([]byte("X=1")); return err }())
 	}
-	r := harness.LayOutRegions(t, 1, 1)
+	r := harness.PrepareRegions(t, 1, 1)
 	r.Launcher.Env = append(os.Environ(), notifySocket+"="+socket)
 	node := r.Layout.Nodes()[0]
 	r.Start(node)

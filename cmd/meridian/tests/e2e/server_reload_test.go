@@ -42,7 +42,7 @@ func reload(r *harness.Regions, event string, nodes ...*devregion.Node) {
 // TestHangupDuringAStart sends SIGHUP to a server that has not read its configuration yet.
 func TestHangupDuringAStart(t *testing.T) {
 	t.Parallel()
-	r := harness.LayOutRegions(t, 1, 1)
+	r := harness.PrepareRegions(t, 1, 1)
 	node := r.Layout.Nodes()[0]
 	whole := node.ConfigFile + ".whole"
 	if err := os.Rename(node.ConfigFile, whole); err != nil {

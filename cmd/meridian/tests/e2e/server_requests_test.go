@@ -49,7 +49,7 @@ func TestServerRefusesWeakAndOldRequests(t *testing.T) {
 		}
 		return answer.Code
 	}
-	key := harness.MakeKey(t, r.Client(region))
+	key := harness.CreateKey(t, r.Client(region))
 	for _, scheme := range []client.Signature{client.V1, client.V1SHA256} {
 		if code := encrypt(key, scheme, 0); code != "InvalidSignatureMethod" {
 			t.Errorf("scheme %d is answered %q", scheme, code)

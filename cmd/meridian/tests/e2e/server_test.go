@@ -32,7 +32,7 @@ func TestStopLosesNoRequest(t *testing.T) {
 	r := harness.StartRegions(t, 1, 1)
 	region := r.Layout.Regions[0]
 	node := region.Nodes[0]
-	id := harness.MakeKey(t, r.Client(region))
+	id := harness.CreateKey(t, r.Client(region))
 	var clients sync.WaitGroup
 	var answered atomic.Int64
 	for range 8 {
@@ -67,8 +67,8 @@ func TestServerLifecycle(t *testing.T) {
 	region := r.Layout.Regions[0]
 	node := region.Nodes[0]
 	c := r.Client(region)
-	id := harness.MakeKey(t, c)
-	blob := harness.Must[harness.CryptAnswer](t, c, "Encrypt", map[string]string{"KeyId": id, "Plaintext": "aGVsbG8="}).CiphertextBlob
+	id := harness.CreateKey(t, c)
+	blob := harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{"KeyId": id, "Plaintext": "aGVsbG8="}).CiphertextBlob
 
 	// The node serves some milliseconds before it says so.
 	if !clitest.Eventually(func() bool { return slices.Contains(harness.LogEvents(t, node), "server_ready") }) {
@@ -113,7 +113,7 @@ func TestServerLifecycle(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.WaitReady(node)
-	if got := harness.Must[harness.CryptAnswer](t, c, "Decrypt", map[string]string{"CiphertextBlob": blob}).Plaintext; got != "aGVsbG8=" {
+	if got := harness.Must[harness.CryptResponse](t, c, "Decrypt", map[string]string{"CiphertextBlob": blob}).Plaintext; got != "aGVsbG8=" {
 		t.Error("the blob of before decrypts to something else")
 	}
 
@@ -124,7 +124,7 @@ func TestServerLifecycle(t *testing.T) {
 	}
 	r.Start(node)
 	<-r.Running[node].Done()
-	if got := r.Running[node].Ending(); got != "exit status 1" {
+	if got := r.Running[node].ExitStatus(); got != "exit status 1" {
 		t.Errorf("with a root key open to others the server ended with %s", got)
 	}
 }
@@ -232,7 +232,7 @@ func TestServersOfARegion(t *testing.T) {
 		leader := r.Leader(region)
 		survivors := harness.Others(region, leader)
 		c := r.Client(region, survivors[0])
-		id := harness.MakeKey(t, c)
+		id := harness.CreateKey(t, c)
 		r.Kill(leader)
 		type outcome struct {
 			err  error

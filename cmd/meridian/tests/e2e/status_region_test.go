@@ -27,14 +27,14 @@ const tooMuch = "disk.min_free=1000000TiB"
 // alone.
 func status(r *harness.Regions, args ...string) (out string, code int) {
 	r.T.Helper()
-	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, harness.Binary, append([]string{"status"}, args...)...)
 	cmd.Env = []string{"HOME=" + r.T.TempDir(), "XDG_RUNTIME_DIR=" + r.T.TempDir(), "MERIDIAN_DIR=" + r.T.TempDir()}
 	text, err := cmd.Output()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
-		r.T.Fatalf("status %q: %v after %v at most", args, err, clitest.Patience)
+		r.T.Fatalf("status %q: %v after %v at most", args, err, clitest.Timeout)
 	}
 	return string(text), cmd.ProcessState.ExitCode()
 }
@@ -114,7 +114,7 @@ func TestStatusOfDisksWithoutRoom(t *testing.T) {
 	region := r.Layout.Regions[0]
 	leader := r.Leader(region)
 	c := r.Client(region)
-	key := harness.MakeKey(t, c)
+	key := harness.CreateKey(t, c)
 	fill := func(n *devregion.Node) {
 		r.Stop(n)
 		r.Launcher.Args = []string{"--set", tooMuch}
@@ -133,7 +133,7 @@ func TestStatusOfDisksWithoutRoom(t *testing.T) {
 	if _, err := c.Call(t.Context(), "CreateKey", nil, nil); !refused(err) {
 		t.Errorf("a key is made where no majority has room: %v", err)
 	}
-	harness.Must[harness.CryptAnswer](t, c, "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="})
+	harness.Must[harness.CryptResponse](t, c, "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="})
 }
 
 func TestStatusOfSealedNodes(t *testing.T) {
@@ -144,7 +144,7 @@ func TestStatusOfSealedNodes(t *testing.T) {
 	r := harness.StartRegions(t, 1, 3)
 	region := r.Layout.Regions[0]
 	leader := r.Leader(region)
-	key := harness.MakeKey(t, r.Client(region))
+	key := harness.CreateKey(t, r.Client(region))
 	rootKey := filepath.Join(region.Dir, "root.key")
 	if err := os.Rename(rootKey, rootKey+".away"); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
 		t.Skip("slow, and shorter tests reach the same concurrent code")
 	}
 	t.Parallel()
-	r := harness.LayOutRegions(t, 1, 1)
+	r := harness.PrepareRegions(t, 1, 1)
 	node := r.Layout.Nodes()[0]
 	rootKey := filepath.Join(r.Layout.Regions[0].Dir, "root.key")
 	if err := os.Rename(rootKey, rootKey+".away"); err != nil {

@@ -92,7 +92,7 @@ func countInProcess(ctx context.Context, h *history, region *clustertest.Cluster
 	part := h.part()
 	for n := int64(1); ctx.Err() == nil; n++ {
 		o := op{Worker: "writer", Action: "UpdateKeyDescription", Object: key.String(), Node: fmt.Sprint(i), Value: n, Start: h.now(), Outcome: unknown}
-		err := clustertest.Decide(region.Node(i).Propose(ctx, clustertest.Describe(key, strconv.FormatInt(n, 10))))
+		err := clustertest.ResultError(region.Node(i).Propose(ctx, clustertest.Describe(key, strconv.FormatInt(n, 10))))
 		o.End = h.now()
 		if err == nil {
 			o.Outcome = done

@@ -130,7 +130,7 @@ type backwards struct{ fails int64 }
 
 var errBackwards = errors.New("no node answers")
 
-func (backwards) Batch() int { return 10 }
+func (backwards) BatchSize() int { return 10 }
 
 func (b backwards) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
@@ -146,10 +146,10 @@ func (b backwards) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 }
 
 // run is one start of a run, with a checkpoint as often as one can be.
-func (m mover) run(medium migrate.Medium, fails int64) error {
+func (m mover) run(medium migrate.RowStore, fails int64) error {
 	last, err := migrate.Run(context.Background(), migrate.Config{
-		Header:  journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out"},
-		Journal: m.at("run", "journal"), Medium: medium, Way: backwards{fails}, Every: time.Nanosecond,
+		Header:  journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out"},
+		Journal: m.at("run", "journal"), Store: medium, Method: backwards{fails}, CheckpointInterval: time.Nanosecond,
 	})
 	if fails > 0 && errors.Is(err, errBackwards) && last.Rows > 0 {
 		return nil
@@ -166,7 +166,7 @@ func (m mover) rows() error {
 	for i := range movedInTest {
 		fmt.Fprintf(&input, `{"id":%d,"ciphertext":%q}`+"\n", i, base64.StdEncoding.EncodeToString(fmt.Append(nil, "blob ", i)))
 	}
-	medium := func() migrate.Medium {
+	medium := func() migrate.RowStore {
 		return migrate.NewFiles(strings.NewReader(input.String()), m.at("moved", "rows"), func(r io.Reader) (rowfile.Format, error) {
 			return rowfile.NewJSONLines(r, rowfile.DefaultColumns), nil
 		})
@@ -174,7 +174,7 @@ func (m mover) rows() error {
 	return errors.Join(m.run(medium(), movedInTest/2), m.run(medium(), 0))
 }
 
-func (m mover) folder(out string) *rowdir.Folder {
+func (m mover) folder(out string) *rowdir.Dir {
 	return rowdir.New(rowdir.Config{Dir: m.at("keys"), Glob: "*.dek", Out: out, Journal: m.at("run", "journal"), Input: "in"})
 }
 
@@ -189,7 +189,7 @@ func (m mover) filesAndBack() error {
 		return err
 	}
 	f := m.folder("")
-	r, err := undo.RollBack(context.Background(), undo.UndoFile{Path: undo.UndoPath(m.at("run", "journal")), Input: "in"}, f, false, nil)
+	r, err := undo.RollBack(context.Background(), undo.File{Path: undo.Path(m.at("run", "journal")), Input: "in"}, f, false, nil)
 	if err == nil && r.Restored != movedInTest {
 		err = fmt.Errorf("%+v", r)
 	}

@@ -71,7 +71,7 @@ func (r *run) operate(args ...string) (said string) {
 func (r *run) callOwn(at *node, action string, params map[string]string, out any) error {
 	c := r.load.caller("operator")
 	defer c.close()
-	_, err := c.clients[at].CallOwn(r.Context(), action, params, out)
+	_, err := c.clients[at].CallMeridian(r.Context(), action, params, out)
 	return err
 }
 

@@ -39,7 +39,7 @@ func (r *run) judgeTrails(ops []op) *verifier.Result {
 	r.region.kill(those(r.region.hosts(), (*node).runs)...)
 	t, err := r.region.readTrails(auditlog.Kinds[:]...)
 	r.must(err)
-	verdict, err := verifier.Folders(r.Context(), r.region.trailFolders(), verifier.Options{})
+	verdict, err := verifier.Dirs(r.Context(), r.region.trailFolders(), verifier.Options{})
 	r.must(err)
 	r.judgeVerdict(t, verdict)
 	r.judgeDeeds(t)
@@ -71,14 +71,14 @@ func (r *run) formerNamed(t *trails) error {
 	members := those(r.region.nodes, func(n *node) bool { return t.current[n] != nil })
 	for _, holder := range members {
 		for _, last := range t.current[holder].held {
-			if written[last.Stream.Chain] || last.Stream.Kind != auditlog.Changes || last.Removed != "" {
+			if written[last.Stream.Chain] || last.Stream.Kind != auditlog.Changes || last.RemovalReason != "" {
 				continue
 			}
 			for _, n := range members {
 				c := t.current[n]
 				own := slices.ContainsFunc(t.chains, func(o *chain) bool { return o.name == last.Stream.Chain && o.folder == c.folder })
-				if auditlog.Begun(c.name).After(last.Time) && !c.names(last, own) {
-					return fmt.Errorf("%s does not name %s, which %s holds; its own host's: %v", c.name, auditlog.ID(last.Stream, last.Lines), holder.member, own)
+				if auditlog.ChainStart(c.name).After(last.Time) && !c.names(last, own) {
+					return fmt.Errorf("%s does not name %s, which %s holds; its own host's: %v", c.name, auditlog.RecordID(last.Stream, last.LastRecord), holder.member, own)
 				}
 			}
 		}
@@ -92,7 +92,7 @@ func (c *chain) names(last auditlog.Checkpoint, follows bool) bool {
 		if !strings.HasPrefix(note, last.Stream.String()) || follows && event != auditlog.EventFollows {
 			continue
 		}
-		if named, err := auditlog.ParseCheckpoint(note); err == nil && named.News >= last.News {
+		if named, err := auditlog.ParseCheckpoint(note); err == nil && named.LastSubstantive >= last.LastSubstantive {
 			return true
 		}
 	}
@@ -114,7 +114,7 @@ func (r *run) judgeVerdict(t *trails, verdict *verifier.Result) {
 	lacking := map[string]bool{}
 	for _, c := range t.chains {
 		for _, signed := range c.held {
-			if !t.hashes[signed.Hash] && signed.Removed == "" && !removedBy(verdict, signed) {
+			if !t.hashes[signed.Hash] && signed.RemovalReason == "" && !removedBy(verdict, signed) {
 				lacking[signed.Stream.String()] = true
 			}
 		}
@@ -130,8 +130,8 @@ func (r *run) judgeVerdict(t *trails, verdict *verifier.Result) {
 }
 
 func removedBy(verdict *verifier.Result, c auditlog.Checkpoint) bool {
-	return slices.ContainsFunc(verdict.Streams, func(s verifier.Stream) bool {
-		return s.Name == c.Stream.String() && s.Removed != nil && s.Removed.Last >= c.Lines
+	return slices.ContainsFunc(verdict.Streams, func(s verifier.StreamResult) bool {
+		return s.Name == c.Stream.String() && s.Removed != nil && s.Removed.Last >= c.LastRecord
 	})
 }
 

@@ -17,14 +17,14 @@ import (
 // trailFiles are those of a kind in the last chain of a node.
 func (r *run) trailFiles(n *node, kind auditlog.Kind) []auditlog.File {
 	r.Helper()
-	files, err := auditlog.Files(r.lastChain(n), kind)
+	files, err := auditlog.ListFiles(r.lastChain(n), kind)
 	r.must(err)
 	return files
 }
 
 func (r *run) lastChain(n *node) (dir string) {
 	r.Helper()
-	chains, err := auditlog.Chains(trailIn(n.data))
+	chains, err := auditlog.ListChains(trailIn(n.data))
 	r.must(err)
 	return filepath.Join(trailIn(n.data), chains[len(chains)-1])
 }
@@ -37,7 +37,7 @@ func (r *run) signedUses(n *node) (lines uint64) {
 	r.must(err)
 	for _, c := range held {
 		if c.Stream == (auditlog.Stream{Chain: filepath.Base(dir), Kind: auditlog.Uses}) {
-			lines = max(lines, c.Lines)
+			lines = max(lines, c.LastRecord)
 		}
 	}
 	return lines

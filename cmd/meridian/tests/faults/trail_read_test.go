@@ -54,7 +54,7 @@ type trails struct {
 func (r *region) readTrails(kinds ...auditlog.Kind) (*trails, error) {
 	t := &trails{current: map[*node]*chain{}, requests: map[string][]entry{}, hashes: map[auditlog.Hash]bool{}}
 	for _, folder := range r.trailFolders() {
-		names, err := auditlog.Chains(folder)
+		names, err := auditlog.ListChains(folder)
 		if err != nil {
 			return nil, err
 		}
@@ -82,17 +82,17 @@ func (t *trails) read(c *chain, kinds []auditlog.Kind) (err error) {
 	}
 	t.chains = append(t.chains, c)
 	for _, kind := range kinds {
-		files, err := auditlog.Files(dir, kind)
+		files, err := auditlog.ListFiles(dir, kind)
 		if err != nil {
 			return err
 		}
-		for _, f := range auditlog.Distinct(files) {
+		for _, f := range auditlog.DedupFiles(files) {
 			text, err := f.Read()
 			if err != nil {
 				return err
 			}
 			for raw := range bytes.Lines(text) {
-				if l, err := auditlog.ParseLine(raw); err == nil { // the others are for verify to judge
+				if l, err := auditlog.ParseRecord(raw); err == nil { // the others are for verify to judge
 					if err := t.add(c, l); err != nil {
 						return err
 					}
@@ -103,10 +103,10 @@ func (t *trails) read(c *chain, kinds []auditlog.Kind) (err error) {
 	return nil
 }
 
-func (t *trails) add(c *chain, l auditlog.Line) error {
+func (t *trails) add(c *chain, l auditlog.Record) error {
 	t.hashes[l.Hash] = true
 	e := entry{Event: word(l.Body, "event"), Request: word(l.Body, "request"), chain: c}
-	if note, ok := l.Body.Note(); ok {
+	if note, ok := l.Body.SignedNote(); ok {
 		c.notes[note] = e.Event
 	}
 	if e.Request == "" {
@@ -122,7 +122,7 @@ func (t *trails) add(c *chain, l auditlog.Line) error {
 }
 
 // word is a member whose text has no quotes.
-func word(body auditlog.Members, name string) string {
+func word(body auditlog.Fields, name string) string {
 	_, rest, _ := bytes.Cut(body, []byte(`"`+name+`":"`))
 	value, _, _ := bytes.Cut(rest, []byte(`"`))
 	return string(value)

@@ -55,7 +55,7 @@ func tamper(r *run, _ *verifier.Result) {
 	}
 	draw := func() (auditlog.Stream, auditlog.File) {
 		dir, kind := r.matching(copied, oneOf(r, r.region.nodes).id, "n*.*")[0], oneOf(r, auditlog.Kinds[:])
-		files, err := auditlog.Files(dir, kind)
+		files, err := auditlog.ListFiles(dir, kind)
 		r.must(err)
 		return auditlog.Stream{Chain: filepath.Base(dir), Kind: kind}, oneOf(r, files)
 	}

@@ -43,14 +43,14 @@ type Regions struct {
 // settings as PATH=VALUE. If the test fails, the tail of each server's log is printed.
 func StartRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	t.Helper()
-	r := LayOutRegions(t, count, nodes, set...)
+	r := PrepareRegions(t, count, nodes, set...)
 	r.Start(r.Layout.Nodes()...)
 	r.WaitReady(r.Layout.Nodes()...)
 	return r
 }
 
 // PrepareRegions is like StartRegions, but does not start the servers.
-func LayOutRegions(t testing.TB, count, nodes int, set ...string) *Regions {
+func PrepareRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	t.Helper()
 	layout, err := devregion.Prepare(devregion.Options{Dir: t.TempDir(), Regions: count, Nodes: nodes})
 	if err != nil {
@@ -66,12 +66,12 @@ func LayOutRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 		r.Launcher.Args = append(r.Launcher.Args, "--set", s)
 	}
 	t.Cleanup(layout.Close)
-	t.Cleanup(r.End)
+	t.Cleanup(r.Close)
 	return r
 }
 
 // Close kills all servers and, if the test has failed, logs the tail of each server's log.
-func (r *Regions) End() {
+func (r *Regions) Close() {
 	for _, p := range r.Running {
 		p.Kill()
 	}
@@ -102,7 +102,7 @@ func (r *Regions) WaitReady(nodes ...*devregion.Node) {
 	for _, n := range nodes {
 		processes = append(processes, r.Running[n])
 	}
-	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Timeout)
 	defer cancel()
 	if err := devregion.WaitReady(ctx, processes); err != nil {
 		r.T.Fatal(err)
@@ -126,12 +126,12 @@ func (r *Regions) Stop(nodes ...*devregion.Node) {
 	for _, n := range nodes {
 		processes = append(processes, r.Running[n])
 	}
-	for _, late := range devregion.StopAll(processes, clitest.Patience) {
+	for _, late := range devregion.StopAll(processes, clitest.Timeout) {
 		r.T.Errorf("%s did not stop", late.ID)
 	}
 	for _, p := range processes {
-		if p.Ending() != "exit status 0" {
-			r.T.Errorf("%s ended with %s%s", p.Node.ID, p.Ending(), p.Node.LogTail())
+		if p.ExitStatus() != "exit status 0" {
+			r.T.Errorf("%s ended with %s%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail())
 		}
 	}
 }
@@ -211,16 +211,16 @@ func Must[T any](t testing.TB, c *client.Client, action string, params map[strin
 
 // The fields of API responses that the tests read.
 type (
-	KeyAnswer struct {
+	KeyResponse struct {
 		KeyMetadata struct{ KeyId, KeyState string }
 	}
-	CryptAnswer struct{ KeyId, CiphertextBlob, Plaintext string }
+	CryptResponse struct{ KeyId, CiphertextBlob, Plaintext string }
 )
 
 // CreateKey creates a key and returns its ID.
-func MakeKey(t testing.TB, c *client.Client) string {
+func CreateKey(t testing.TB, c *client.Client) string {
 	t.Helper()
-	return Must[KeyAnswer](t, c, "CreateKey", nil).KeyMetadata.KeyId
+	return Must[KeyResponse](t, c, "CreateKey", nil).KeyMetadata.KeyId
 }
 
 // Get requests a path from a node's ops listener. A connection error fails the test.

@@ -56,7 +56,7 @@ type question struct {
 }
 
 func (f *flooded) encryption(bytes int) question {
-	return question{action: "Encrypt", params: map[string]string{"KeyId": f.key, "Plaintext": loadgen.RandomText(bytes)}}
+	return question{action: "Encrypt", params: map[string]string{"KeyId": f.key, "Plaintext": loadgen.RandomBase64(bytes)}}
 }
 
 // honest is a caller that never tries again.
@@ -115,7 +115,7 @@ func (h *honest) ask(q question) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), clitest.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), clitest.Timeout)
 	defer cancel()
 	answer, err := h.transport.RoundTrip(r.WithContext(ctx))
 	if err != nil {

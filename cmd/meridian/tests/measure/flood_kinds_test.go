@@ -131,7 +131,7 @@ func (f *flooded) pester(n nuisance, to string, connections int) (stop func()) {
 		}
 	})
 	f.await("the flood has connected", func() bool {
-		return made.Load() >= int64(connections) || dialed.Load() >= int64(connections) && time.Since(began) > conns.HeadTimeout
+		return made.Load() >= int64(connections) || dialed.Load() >= int64(connections) && time.Since(began) > conns.HeaderTimeout
 	})
 	return stop
 }
@@ -178,14 +178,14 @@ var newRSAKey = question{action: "CreateKey", params: map[string]string{"KeySpec
 
 func (f *flooded) signing() question {
 	c := f.Client(f.region)
-	key := harness.Must[harness.KeyAnswer](f.T, c, newRSAKey.action, newRSAKey.params).KeyMetadata
+	key := harness.Must[harness.KeyResponse](f.T, c, newRSAKey.action, newRSAKey.params).KeyMetadata
 	versions := harness.Must[struct {
 		KeyVersions struct {
 			KeyVersion []struct{ KeyVersionId string }
 		}
 	}](f.T, c, "ListKeyVersions", map[string]string{"KeyId": key.KeyId}).KeyVersions.KeyVersion
 	return question{action: "AsymmetricSign", params: map[string]string{
-		"KeyId": key.KeyId, "KeyVersionId": versions[0].KeyVersionId, "Algorithm": "RSA_PSS_SHA_256", "Digest": loadgen.RandomText(32),
+		"KeyId": key.KeyId, "KeyVersionId": versions[0].KeyVersionId, "Algorithm": "RSA_PSS_SHA_256", "Digest": loadgen.RandomBase64(32),
 	}}
 }
 
@@ -196,10 +196,10 @@ func (f *flooded) export() question {
 		TransportKeyVersion int
 	}
 	f.await("there is a transport key", func() bool {
-		_, err := c.CallOwn(f.T.Context(), "GetTransportKey", nil, &transport)
+		_, err := c.CallMeridian(f.T.Context(), "GetTransportKey", nil, &transport)
 		return err == nil
 	})
-	blob, err := base64.StdEncoding.DecodeString(harness.Must[harness.CryptAnswer](f.T, c, "GenerateDataKey", map[string]string{"KeyId": f.key, "NumberOfBytes": "256"}).CiphertextBlob)
+	blob, err := base64.StdEncoding.DecodeString(harness.Must[harness.CryptResponse](f.T, c, "GenerateDataKey", map[string]string{"KeyId": f.key, "NumberOfBytes": "256"}).CiphertextBlob)
 	f.check(err)
 	return question{
 		action: "ExportDataKeys", params: map[string]string{"To": f.region.ID, "TransportKeyVersion": fmt.Sprint(transport.TransportKeyVersion)},

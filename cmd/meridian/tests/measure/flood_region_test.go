@@ -46,7 +46,7 @@ func startFlooded(t testing.TB, nodes int, set ...string) *flooded {
 }
 
 func layOutFlooded(t testing.TB, nodes int, set ...string) *flooded {
-	r := harness.LayOutRegions(t, 1, nodes, append(set, "access.root.previous.id="+floodKey, "access.root.previous.secret=env://FLOOD_SECRET", "limits.keys=1000000")...)
+	r := harness.PrepareRegions(t, 1, nodes, append(set, "access.root.previous.id="+floodKey, "access.root.previous.secret=env://FLOOD_SECRET", "limits.keys=1000000")...)
 	r.Launcher.Env = []string{"FLOOD_SECRET=" + devregion.AccessKeySecret} // and no GOGC
 	if *floodBinary != "" {
 		r.Launcher.Binary = *floodBinary
@@ -60,7 +60,7 @@ func (f *flooded) open() *flooded {
 	if len(f.region.Nodes) > 1 {
 		f.node = harness.Others(f.region, f.Leader(f.region))[0]
 	}
-	f.key = harness.MakeKey(f.T, f.Client(f.region))
+	f.key = harness.CreateKey(f.T, f.Client(f.region))
 	for _, p := range f.Running {
 		f.capMemory(p)
 	}
@@ -124,7 +124,7 @@ func (f *flooded) clientOf(accessKey string, signature client.Signature) (*clien
 	ca, err := os.ReadFile(f.region.CAFile)
 	f.check(err)
 	cfg := client.Config{
-		Endpoints: []string{f.node.Endpoint()}, CA: ca, OnlyCA: true, Timeout: clitest.Patience,
+		Endpoints: []string{f.node.Endpoint()}, CA: ca, OnlyCA: true, Timeout: clitest.Timeout,
 		AccessKeyID: accessKey, Secret: crypto.Secret(devregion.AccessKeySecret), Signature: signature,
 	}
 	c, err := client.New(cfg)

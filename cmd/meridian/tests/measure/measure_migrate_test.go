@@ -28,7 +28,7 @@ func writeRows(r *harness.Regions, path string, rows int) {
 	r.T.Helper()
 	for _, region := range r.Layout.Regions {
 		c := r.Client(region)
-		key := harness.MakeKey(r.T, c)
+		key := harness.CreateKey(r.T, c)
 		harness.Must[struct{}](r.T, c, "CreateAlias", map[string]string{"KeyId": key, "AliasName": "alias/pay"})
 	}
 	c := r.Client(r.Layout.Regions[0])
@@ -100,7 +100,7 @@ func measureNative(b *testing.B, nodes int) {
 	folder := b.TempDir()
 	input, file := filepath.Join(folder, "rows.jsonl"), r.RegionsFile()
 	writeRows(r, input, rows)
-	least, err := loadgen.StartCeiling(harness.Binary)
+	least, err := loadgen.StartBaseline(harness.Binary)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -142,11 +142,11 @@ func measureNative(b *testing.B, nodes int) {
 }
 
 // ceilingCall is the CPU time of one call to the ceiling, in microseconds.
-func ceilingCall(b *testing.B, s *loadgen.Ceiling) float64 {
+func ceilingCall(b *testing.B, s *loadgen.Baseline) float64 {
 	b.Helper()
 	cfg := loadgen.Config{
 		Endpoints: []loadgen.Endpoint{{Address: s.Host}}, Cases: []loadgen.Case{{Signers: []*loadgen.Signer{s.Signer(32)}, Weight: 1}},
-		Connections: 16, Duration: 2 * time.Second, Timeout: clitest.Patience,
+		Connections: 16, Duration: 2 * time.Second, Timeout: clitest.Timeout,
 	}
 	before := cpuOf(b, s.PID())
 	result, err := loadgen.Run(b.Context(), cfg)
@@ -157,7 +157,7 @@ func ceilingCall(b *testing.B, s *loadgen.Ceiling) float64 {
 	if n := result.Cases[0].Failed(); n > 0 {
 		b.Fatalf("%d calls failed: %v", n, result.Cases[0].Errors)
 	}
-	return result.PerCall(used)
+	return result.CPUPerCall(used)
 }
 
 // BenchmarkRegionMigrateStandard compares rows for each second of the destination's CPU with bare RSA-2048 decryptions with

@@ -52,13 +52,13 @@ func BenchmarkMigrateTenTimes(b *testing.B) {
 func blobsOfKeys(r *harness.Regions, keys int) []string {
 	r.T.Helper()
 	from, to := r.Client(r.Layout.Regions[0]), r.Client(r.Layout.Regions[1])
-	harness.Must[struct{}](r.T, to, "CreateAlias", map[string]string{"KeyId": harness.MakeKey(r.T, to), "AliasName": "alias/pay"})
+	harness.Must[struct{}](r.T, to, "CreateAlias", map[string]string{"KeyId": harness.CreateKey(r.T, to), "AliasName": "alias/pay"})
 	blobs := make([]string, keys)
 	var making errgroup.Group
 	making.SetLimit(64)
 	for i := range blobs {
 		making.Go(func() error {
-			var key harness.KeyAnswer
+			var key harness.KeyResponse
 			if _, err := from.Call(r.T.Context(), "CreateKey", nil, &key); err != nil {
 				return err
 			}

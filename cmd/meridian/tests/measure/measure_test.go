@@ -50,12 +50,12 @@ func loadAs(r *harness.Regions, cfg loadgen.Config, action string, params map[st
 		cfg.Endpoints = append(cfg.Endpoints, loadgen.Endpoint{Address: n.HTTP})
 		s := loadgen.NewSigner(n.HTTP, key, loadgen.Call{Action: action, Params: params})
 		if action != "UpdateKeyDescription" {
-			s.Prepare(int(cfg.Duration.Milliseconds()) * 30 / len(nodes))
+			s.Presign(int(cfg.Duration.Milliseconds()) * 30 / len(nodes))
 		}
 		c.Signers = append(c.Signers, s)
 	}
 	c.Weight = 1
-	cfg.Cases, cfg.Timeout = []loadgen.Case{c}, clitest.Patience
+	cfg.Cases, cfg.Timeout = []loadgen.Case{c}, clitest.Timeout
 	before := cpu(r, nodes[0])
 	result, err := loadgen.Run(r.T.Context(), cfg)
 	if err != nil {
@@ -110,7 +110,7 @@ func cpu(r *harness.Regions, n *devregion.Node) time.Duration {
 // cpuOf is the CPU time that a process has used.
 func cpuOf(t testing.TB, pid int) time.Duration {
 	t.Helper()
-	used, err := loadgen.CPU(pid)
+	used, err := loadgen.ProcessCPUTime(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func BenchmarkRegionReads(b *testing.B) {
 	leader := three.Leader(three.Layout.Regions[0])
 	follower := harness.Others(three.Layout.Regions[0], leader)[0]
 	params := func(r *harness.Regions) map[string]string {
-		return map[string]string{"KeyId": harness.MakeKey(b, r.Client(r.Layout.Regions[0])), "Plaintext": loadgen.RandomText(32)}
+		return map[string]string{"KeyId": harness.CreateKey(b, r.Client(r.Layout.Regions[0])), "Plaintext": loadgen.RandomBase64(32)}
 	}
 	lonely, shared := params(lone), params(three)
 	settle(three)
@@ -181,7 +181,7 @@ func BenchmarkRegionWrites(b *testing.B) {
 	r := harness.StartRegions(b, 1, 3)
 	region := r.Layout.Regions[0]
 	bare := startBareRaft(b)
-	description := map[string]string{"KeyId": harness.MakeKey(b, r.Client(region)), "Description": loadgen.RandomText(100)}
+	description := map[string]string{"KeyId": harness.CreateKey(b, r.Client(region)), "Description": loadgen.RandomBase64(100)}
 	var rate, bareRate, alone, bareAlone []float64
 	for round := range measureRounds + 1 {
 		var values [4]float64
@@ -235,10 +235,10 @@ func BenchmarkRegionIdle(b *testing.B) {
 // of one to a node that does not; and the median time of a caller who is alone.
 func BenchmarkRegionTrail(b *testing.B) {
 	nodes := [2]*harness.Regions{harness.StartRegions(b, 1, 1, "audit.trail=off"), harness.StartRegions(b, 1, 1)}
-	keys := [2]string{harness.MakeKey(b, nodes[0].Client(nodes[0].Layout.Regions[0])), harness.MakeKey(b, nodes[1].Client(nodes[1].Layout.Regions[0]))}
+	keys := [2]string{harness.CreateKey(b, nodes[0].Client(nodes[0].Layout.Regions[0])), harness.CreateKey(b, nodes[1].Client(nodes[1].Layout.Regions[0]))}
 	settle(nodes[1])
 	round := func(i, connections int, context string) measured {
-		call := map[string]string{"KeyId": keys[i], "Plaintext": loadgen.RandomText(32), "EncryptionContext": context}
+		call := map[string]string{"KeyId": keys[i], "Plaintext": loadgen.RandomBase64(32), "EncryptionContext": context}
 		return loadAs(nodes[i], loadgen.Config{Connections: connections, Duration: 300 * time.Millisecond}, "Encrypt", call, nodes[i].Layout.Nodes())
 	}
 	used := func(i int) float64 { return float64(cpu(nodes[i], nodes[i].Layout.Nodes()[0]).Microseconds()) }

@@ -21,7 +21,7 @@ import (
 func BenchmarkMillionBackup(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1)
 	node, region, dir := r.Layout.Nodes()[0], r.Layout.Regions[0], b.TempDir()
-	key, rootKey, file := harness.MakeKey(b, r.Client(region)), filepath.Join(region.Dir, "root.key"), filepath.Join(dir, "million.backup")
+	key, rootKey, file := harness.CreateKey(b, r.Client(region)), filepath.Join(region.Dir, "root.key"), filepath.Join(dir, "million.backup")
 	r.Stop(node)
 	fillState(b, rootKey, filepath.Join(node.DataDir, "state.db"))
 	r.Start(node)
@@ -70,7 +70,7 @@ func measureVerb(b *testing.B, verb string, args ...string) span {
 		b.Fatal(err)
 	}
 	defer watchMemory(b, verb, c.Process.Pid)()
-	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cli.Grouped(manyKeys+1)+" keys")) {
+	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cli.FormatNumber(manyKeys+1)+" keys")) {
 		b.Fatalf("%s: %v\n%s", verb, err, &out)
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "s-"+verb)

@@ -71,7 +71,7 @@ func makeRows(r *harness.Regions, path string, rows int) {
 	var ids []crypto.KeyID
 	for _, region := range r.Layout.Regions {
 		c := r.Client(region)
-		key := harness.MakeKey(r.T, c)
+		key := harness.CreateKey(r.T, c)
 		harness.Must[struct{}](r.T, c, "CreateAlias", map[string]string{"KeyId": key, "AliasName": "alias/pay"})
 		id, _ := crypto.ParseKeyID(key)
 		ids = append(ids, id)
@@ -83,7 +83,7 @@ func makeRows(r *harness.Regions, path string, rows int) {
 		PublicKey           []byte
 	}
 	var err error
-	if !clitest.Eventually(func() bool { _, err = c.CallOwn(r.T.Context(), "GetTransportKey", nil, &k); return err == nil }) {
+	if !clitest.Eventually(func() bool { _, err = c.CallMeridian(r.T.Context(), "GetTransportKey", nil, &k); return err == nil }) {
 		r.T.Fatal(err)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)
@@ -94,7 +94,7 @@ func makeRows(r *harness.Regions, path string, rows int) {
 	if err != nil {
 		r.T.Fatal(err)
 	}
-	journey := crypto.Journey{From: "nowhere", To: source.ID, Version: uint32(k.TransportKeyVersion), Purpose: crypto.CarriesDataKeys}
+	journey := crypto.TransferContext{From: "nowhere", To: source.ID, Version: uint32(k.TransportKeyVersion), Purpose: crypto.CarriesDataKeys}
 	file, err := os.Create(path)
 	if err != nil {
 		r.T.Fatal(err)

@@ -42,7 +42,7 @@ func BenchmarkMillionKeys(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1)
 	node := r.Layout.Nodes()[0]
 	region := r.Layout.Regions[0]
-	key := harness.MakeKey(b, r.Client(region))
+	key := harness.CreateKey(b, r.Client(region))
 	r.Stop(node)
 
 	empty := firstEncrypt(r, b, node, key)
@@ -88,12 +88,12 @@ func firstEncrypt(r *harness.Regions, b *testing.B, n *devregion.Node, key strin
 			if err != nil {
 				b.Fatal(err)
 			}
-			_, err = c.Call(b.Context(), "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}, new(harness.CryptAnswer))
+			_, err = c.Call(b.Context(), "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}, new(harness.CryptResponse))
 			c.Close()
 			if err == nil {
 				break
 			}
-			if time.Since(began) > clitest.Patience {
+			if time.Since(began) > clitest.Timeout {
 				b.Fatal(err)
 			}
 			time.Sleep(2 * time.Millisecond)
@@ -172,7 +172,7 @@ func loadManyKeys(b *testing.B, c *client.Client) {
 	for i := range callers {
 		wg.Go(func() {
 			for n := i; n < manyCalls/2; n += callers {
-				var sealed, opened harness.CryptAnswer
+				var sealed, opened harness.CryptResponse
 				params := map[string]string{"KeyId": ids[n*7919%len(ids)], "Plaintext": "aGVsbG8="}
 				if _, err := c.Call(b.Context(), "Encrypt", params, &sealed); err != nil {
 					failed <- err

@@ -26,7 +26,7 @@ type span struct{ from, to time.Time }
 func BenchmarkMillionSnapshot(b *testing.B) {
 	r := harness.StartRegions(b, 1, 1, "raft.snapshot_interval=1s", "raft.snapshot_threshold=200")
 	node, region := r.Layout.Nodes()[0], r.Layout.Regions[0]
-	key := harness.MakeKey(b, r.Client(region))
+	key := harness.CreateKey(b, r.Client(region))
 	r.Stop(node)
 	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"))
 	r.Start(node)

@@ -27,11 +27,11 @@ func Isolate(t *testing.T) (home string) {
 }
 
 // Timeout limits every wait in a test. It is far longer than normal, so that only a real failure reaches it.
-const Patience = 60 * time.Second
+const Timeout = 60 * time.Second
 
 // Eventually polls a condition until it is true or Timeout has passed, and reports whether it became true.
 func Eventually(condition func() bool) bool {
-	deadline := time.Now().Add(Patience)
+	deadline := time.Now().Add(Timeout)
 	for !condition() {
 		if time.Now().After(deadline) {
 			return false

@@ -20,7 +20,7 @@ type checkpointsView struct {
 	Checkpoints []checkpointView `json:"checkpoints"`
 	// UnreachableNodes did not respond. Their checkpoints are the latest ones that other members hold.
 	UnreachableNodes []string `json:"silent_nodes,omitempty"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 type checkpointView struct {
@@ -30,7 +30,7 @@ type checkpointView struct {
 }
 
 func newCheckpointCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "checkpoint",
 		Short: "Have all nodes sign their trails, to keep that elsewhere",
@@ -48,7 +48,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 			Checkpoints struct{ Checkpoint []string }
 			SilentNodes struct{ NodeId []string }
 		}
-		resp, err := s.CallOwn(ctx, protocol.ActionGetAuditCheckpoints, nil, &body)
+		resp, err := s.CallMeridian(ctx, protocol.ActionGetAuditCheckpoints, nil, &body)
 		if err != nil || s.Explain {
 			return err
 		}
@@ -59,11 +59,11 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 		view := checkpointsView{
 			Key:              all[0].Key,
 			UnreachableNodes: body.SilentNodes.NodeId,
-			Answered:         cli.AnsweredBy(resp),
+			ResponseInfo:     cli.NewResponseInfo(resp),
 		}
 		for _, c := range all {
 			view.Checkpoints = append(view.Checkpoints, checkpointView{
-				Line: auditlog.ID(c.Stream, c.Lines),
+				Line: auditlog.RecordID(c.Stream, c.LastRecord),
 				Time: c.Time.Format(auditlog.TimeLayout),
 				Note: c.Note,
 			})
@@ -75,7 +75,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 			} else {
 				s.Warn(
 					"There is %s: its checkpoints are the last that the others hold, of %s.",
-					unreachableText([]string{node}), cli.Moment(all[i].Time),
+					unreachableText([]string{node}), cli.FormatTime(all[i].Time),
 				)
 			}
 		}

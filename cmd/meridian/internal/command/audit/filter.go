@@ -51,7 +51,7 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	fl.Var(&f.node, "node", "`ID` of the only node to ask")
 	fl.Var(&f.file, "file", "`KIND` of lines: changes (writes, members) or uses (reads, uses of keys, refusals)")
 	fl.Var(&f.since, "since", "`TIME` to begin at: 90m, 24h or 30d ago, a date or 2026-12-25T08:00 in UTC, or RFC 3339")
-	cli.CompleteFlag(c, "outcome", []string{audit.OutcomeOK, audit.OutcomeRefused, audit.OutcomeUnknown})
+	cli.CompleteFlag(c, "outcome", []string{audit.OutcomeOK, audit.OutcomeRejected, audit.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
 

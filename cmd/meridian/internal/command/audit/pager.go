@@ -27,7 +27,7 @@ type searchPage struct {
 	RestoreDate        string
 	Warning            string // set if the node could not check the two fields above
 
-	origin cli.Answered
+	origin cli.ResponseInfo
 }
 
 // searchPager fetches the pages of a search in order. It keeps the cursor in its own copy of the parameters.
@@ -44,7 +44,7 @@ func newSearchPager(s *cli.Session, params map[string]string) *searchPager {
 // returns cli.ErrExplained.
 func (pager *searchPager) next(ctx context.Context) (*searchPage, error) {
 	p := new(searchPage)
-	resp, err := pager.s.CallOwn(ctx, protocol.ActionSearchAuditTrail, pager.params, p)
+	resp, err := pager.s.CallMeridian(ctx, protocol.ActionSearchAuditTrail, pager.params, p)
 	if err != nil {
 		return nil, err
 	} else if pager.s.Explain {
@@ -64,7 +64,7 @@ func (pager *searchPager) next(ctx context.Context) (*searchPage, error) {
 		)
 	}
 	pager.params["Cursor"] = p.NextCursor
-	p.origin = cli.AnsweredBy(resp)
+	p.origin = cli.NewResponseInfo(resp)
 	return p, nil
 }
 
@@ -94,7 +94,7 @@ func (g auditGap) String() string {
 	case audit.GapGone:
 		return lines + ": out of reach, because no member has this chain. Node " +
 			auditlog.NodeOf(path.Dir(g.Stream)) + " was removed, or has lost these files."
-	case audit.GapWentBack:
+	case audit.GapRolledBack:
 		return lines + ": the node's disk has gone back, and gives these numbers to other lines."
 	}
 	return lines + ": damaged or missing. On a copy of the node's folder meridian audit verify says more."

@@ -55,8 +55,8 @@ type batchKeyUse struct {
 func (l auditRecord) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
 
 // parseLogLine parses the fields that every audit record has, and checks that the line arrived as it was written.
-func parseLogLine(text string) (auditlog.Line, error) {
-	l, err := auditlog.ParseLine([]byte(text + "\n"))
+func parseLogLine(text string) (auditlog.Record, error) {
+	l, err := auditlog.ParseRecord([]byte(text + "\n"))
 	if err != nil {
 		return l, fmt.Errorf("the answer can't be read: %w", err)
 	}
@@ -109,7 +109,7 @@ func (l *auditRecord) keyText() string {
 		keys[use.Key] = true
 	}
 	if len(keys) > 1 {
-		return cli.Counted(uint64(len(keys)), "key", "keys")
+		return cli.FormatCount(uint64(len(keys)), "key", "keys")
 	} else if len(keys) == 1 {
 		return cmp.Or(l.Alias, l.Keys[0].Key)
 	}

@@ -26,11 +26,11 @@ type searchView struct {
 	Gaps             []auditGap    `json:"gaps,omitempty"`
 	// SampledCallers are callers for whom some rejected requests were only counted, not recorded.
 	SampledCallers []string `json:"sampled_callers,omitempty"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 func newSearchCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	filter := &filterFlags{}
 	until := ""
 	all := false
@@ -112,7 +112,7 @@ func (s *searchRun) fetchAll(ctx context.Context, pager *searchPager) error {
 		more = p.More
 		// Only the last page's list matters: a node that was unreachable earlier has caught up since.
 		s.view.UnreachableNodes = p.SilentNodes.NodeId
-		s.view.Answered = p.origin
+		s.view.ResponseInfo = p.origin
 		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
 		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
 		slices.Sort(s.view.SampledCallers)
@@ -173,7 +173,7 @@ func (s *searchRun) collectRecords(texts []string) error {
 		} else if ok, err := s.countTowardLimit(text); err != nil {
 			return err
 		} else if ok {
-			if s.Human() && l.Event == audit.EventBegun {
+			if s.IsHuman() && l.Event == audit.EventBegun {
 				s.pendingWrites[l.Request] = len(s.view.Lines)
 			}
 			s.view.Lines = append(s.view.Lines, l)
@@ -192,7 +192,7 @@ func (s *searchRun) finish() error {
 	s.warnAboutMissingRecords()
 	if s.view.More {
 		s.Warn("There are more than these %d: go on with --since %s, or give --limit 0.", s.limit, s.nextTime)
-	} else if s.count == 0 && s.Human() {
+	} else if s.count == 0 && s.IsHuman() {
 		s.Warn("No line matches.")
 	}
 	return incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps))
@@ -226,7 +226,7 @@ func (s *searchRun) warnAboutMissingRecords() {
 }
 
 func hasCorruptGap(gaps []auditGap) bool {
-	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == audit.GapDamaged })
+	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == audit.GapCorrupt })
 }
 
 // incompleteResultError returns an error, with the matching exit code, if nodes were unreachable or records are

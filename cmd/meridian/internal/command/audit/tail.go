@@ -32,7 +32,7 @@ const (
 )
 
 func newTailCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	filter := &filterFlags{}
 	after := ""
 	follow := false
@@ -87,7 +87,7 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 // either from in. An empty value is a valid cursor that means the beginning.
 func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if after == "-" {
-		text, err := textfile.Read(in, "stdin", audit.PageBytes)
+		text, err := textfile.Read(in, "stdin", audit.MaxPageBytes)
 		if err != nil {
 			return "", cli.UsageError("--after: %w: want one line", err)
 		}
@@ -159,7 +159,7 @@ func isRetryable(err error) bool {
 	if apiErr, ok := errors.AsType[*client.Error](err); ok {
 		return apiErr.Status >= http.StatusInternalServerError || apiErr.Status == http.StatusTooManyRequests
 	}
-	return cli.ExitOf(err) == cli.ExitUnavailable
+	return cli.ExitCode(err) == cli.ExitUnavailable
 }
 
 // catchUp prints pages until it reaches the end of the log. It reports whether it saw any request other than an audit
@@ -207,14 +207,14 @@ func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("the answer can't be read: %w", err)
 	}
-	searchAction := []byte(audit.Member("action", protocol.ActionSearchAuditTrail))
+	searchAction := []byte(audit.EncodeField("action", protocol.ActionSearchAuditTrail))
 	for i, text := range p.Lines.Line {
 		l, err := parseLogLine(text)
 		if err != nil {
 			return sawActivity, err
 		}
-		cursor.Lines[l.Stream] = l.Number
-		isRequest := l.Body.Is(audit.EventRequest) || l.Body.Is(audit.EventBegun)
+		cursor.Positions[l.Stream] = l.Number
+		isRequest := l.Body.IsEvent(audit.EventRequest) || l.Body.IsEvent(audit.EventBegun)
 		sawActivity = sawActivity || isRequest && !bytes.Contains(l.Body, searchAction)
 		if t.firstPageLimit > 0 && i < len(p.Lines.Line)-t.firstPageLimit {
 			continue

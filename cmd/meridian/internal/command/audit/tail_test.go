@@ -61,8 +61,8 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 	}))
 	t.Cleanup(node.Close)
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
-	s, err := (&cli.Session{Printer: &cli.Printer{OutputFlags: cli.OutputFlags{Format: "table"}, Out: stdout, Err: stderr}}).
-		With(&cli.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
+	s, err := (&cli.Session{Printer: &cli.Printer{PrinterFlags: cli.PrinterFlags{Format: "table"}, Out: stdout, Err: stderr}}).
+		WithTarget(&cli.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 		pauses = append(pauses, d.Seconds())
 		return time.After(0)
 	}}
-	if err := follower.run(t.Context(), newSearchPager(s, map[string]string{})); cli.ExitOf(err) != cli.ExitDenied {
+	if err := follower.run(t.Context(), newSearchPager(s, map[string]string{})); cli.ExitCode(err) != cli.ExitDenied {
 		t.Errorf("it ends with %v", err)
 	}
 	if want := []float64{1, 2, 3, 4, 5, 5, 1}; !slices.Equal(pauses, want) {
@@ -112,10 +112,10 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 	for after, want := range map[string]string{
 		cursor: "", whole + "\r\n": "", whole[:20]: "not one whole line", whole + "\n" + whole: "not one whole line",
 		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "want a line", `{"cursor":"x"}`: "want a line",
-		whole + strings.Repeat(" ", audit.PageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.PageBytes-len(whole)+1): "want one line",
+		whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)+1): "want one line",
 	} {
 		got, err := parseAfterFlag("-", strings.NewReader(after))
-		if want == "" && got != cursor || want != "" && (cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want)) {
+		if want == "" && got != cursor || want != "" && (cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60q: %q, %v", after, got, err)
 		}
 	}
@@ -140,13 +140,13 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 	}
 	first := pageOf(0, write("begun", "r1", ""), write("begun", "r2", ""))
 	second := pageOf(2, `"event":"request","request":"r3"`, write("ended", "r1", `,"context":{"\u001b[2J":"x"},"reason":"a\u202e\nb","outcome":"OK"`))
-	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditGap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapDamaged}}
+	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditGap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapCorrupt}}
 	s, stdout, stderr, _ := scriptedSession(t, first, second)
 	found := &searchRun{Session: s, limit: 2, pendingWrites: map[string]int{}}
 	if err := found.fetchAll(t.Context(), newSearchPager(s, map[string]string{})); err != nil {
 		t.Fatal(err)
 	}
-	if err := found.finish(); cli.ExitOf(err) != cli.ExitVerification {
+	if err := found.finish(); cli.ExitCode(err) != cli.ExitVerification {
 		t.Errorf("it ends with %v", err)
 	}
 	const want = `TIME (UTC)           WHO  FROM  ACTION      KEY  OUTCOME  REQUEST  DETAILS

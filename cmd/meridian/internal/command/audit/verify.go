@@ -35,7 +35,7 @@ type reportView struct {
 }
 
 func newVerifyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	checkpointFiles := []string{}
 	c := &cobra.Command{
 		Use:   "verify FOLDER... [--checkpoint FILE]",
@@ -59,7 +59,7 @@ for in the folders. Without a folder the region is asked, which needs meridian:S
 		if err := v.Output.Check(c); err != nil {
 			return err
 		}
-		view := &verifyView{Result: verify.Result{Streams: []verify.Stream{}, Findings: []verify.Finding{}}}
+		view := &verifyView{Result: verify.Result{Streams: []verify.StreamResult{}, Findings: []verify.Finding{}}}
 		dirs, err := view.classifyArgs(args)
 		switch {
 		case err != nil:
@@ -149,13 +149,13 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	for _, r := range v.Reports {
 		o.Reports = append(o.Reports, r.Digest)
 	}
-	result, err := verify.Folders(ctx, dirs, o)
+	result, err := verify.Dirs(ctx, dirs, o)
 	switch {
-	case errors.Is(err, verify.ErrNoTrail):
+	case errors.Is(err, verify.ErrNoAuditLog):
 		return cli.UsageError("%w; a node has it in the folder audit of its data, or in audit.dir", err)
-	case errors.Is(err, verify.ErrTwice):
+	case errors.Is(err, verify.ErrDuplicateChain):
 		return cli.UsageError("%w; verify one copy at a time", err)
-	case errors.Is(err, verify.ErrKeys):
+	case errors.Is(err, verify.ErrMixedKeys):
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("%w: they are of two regions, or one is forged", err))
 	case err != nil:
 		return err
@@ -191,7 +191,7 @@ func (v *verifyView) searchRegion(ctx context.Context, s *cli.Session, _ []strin
 			if err != nil {
 				return fmt.Errorf("the answer can't be read: %w", err)
 			}
-			v.Records = append(v.Records, verify.Record{Digest: r.Digest, Line: l.Line, Time: at, Who: l.Who})
+			v.Records = append(v.Records, verify.ReportRecord{Digest: r.Digest, RecordID: l.Line, Time: at, Who: l.Who})
 		}
 	}
 	v.UnreachableNodes = slices.Compact(slices.Sorted(slices.Values(v.UnreachableNodes)))
@@ -200,14 +200,14 @@ func (v *verifyView) searchRegion(ctx context.Context, s *cli.Session, _ []strin
 
 // isTrusted reports whether a record counts as evidence for a report. If the auditor gave a checkpoint, a record that
 // it does not prove is not trusted, because an attacker could have appended it.
-func (v *verifyView) isTrusted(r verify.Record) bool { return r.Proved || !v.Checkpoint }
+func (v *verifyView) isTrusted(r verify.ReportRecord) bool { return r.Proved || !v.Checkpoint }
 
 // finish decides which reports are recorded and prints the result. It returns an error if the log fails verification or
 // a report has no trusted record.
 func (v *verifyView) finish(p *cli.Printer) error {
 	var unrecorded []string
 	for i, r := range v.Reports {
-		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.Record) bool {
+		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.ReportRecord) bool {
 			return record.Digest == r.Digest && v.isTrusted(record)
 		})
 		if !v.Reports[i].Recorded {
@@ -220,13 +220,13 @@ func (v *verifyView) finish(p *cli.Printer) error {
 	switch reports := strings.Join(unrecorded, ", "); {
 	case v.Faults > 0:
 		return cli.Fail(cli.ExitVerification, fmt.Errorf(
-			"the trail does not verify: %s", cli.Counted(uint64(v.Faults), "fault", "faults"),
+			"the trail does not verify: %s", cli.FormatCount(uint64(v.Faults), "fault", "faults"),
 		))
 	case reports != "" && len(v.UnreachableNodes) > 0:
 		return cli.Fail(cli.ExitUnavailable, fmt.Errorf(
 			"no record of %s was found, but there is %s", reports, unreachableText(v.UnreachableNodes),
 		))
-	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.Record) bool { return !v.isTrusted(r) }):
+	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
 		return cli.Fail(cli.ExitVerification, fmt.Errorf(
 			"no record of %s is proved: take a checkpoint after it, and copy the folders again", reports,
 		))

@@ -31,7 +31,7 @@ func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 		return
 	}
 	if v.Omitted > 0 {
-		fmt.Fprintf(w, "and %s more\n", cli.Grouped(uint64(v.Omitted)))
+		fmt.Fprintf(w, "and %s more\n", cli.FormatNumber(uint64(v.Omitted)))
 	}
 	if len(v.Streams) > 0 {
 		v.writeVerdict(w)
@@ -40,14 +40,14 @@ func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 		for _, r := range v.Records {
 			if r.Digest == report.Digest {
 				text := fmt.Sprintf("%s was recorded by %s at %s, in %s. %s",
-					report.File, r.Who, r.Time.Format(time.RFC3339), r.Line, v.evidenceText(r))
+					report.File, r.Who, r.Time.Format(time.RFC3339), r.RecordID, v.evidenceText(r))
 				fmt.Fprintln(w, cli.Printable(text))
 			}
 		}
 	}
 }
 
-func streamRow(s verify.Stream) []string {
+func streamRow(s verify.StreamResult) []string {
 	line := func(n uint64) string {
 		if n == 0 {
 			return "-"
@@ -56,7 +56,7 @@ func streamRow(s verify.Stream) []string {
 	}
 	lines := "-"
 	since := "-"
-	if s.Lines > 0 {
+	if s.Records > 0 {
 		lines = fmt.Sprintf("%d-%d", s.First, s.Last)
 	}
 	if !s.Since.IsZero() {
@@ -71,7 +71,7 @@ func streamRow(s verify.Stream) []string {
 func (v *verifyView) writeVerdict(w io.Writer) {
 	var lines, proved, uncovered uint64
 	for _, s := range v.Streams {
-		lines += s.Lines
+		lines += s.Records
 		uncovered += s.Uncovered()
 		if s.Proved > 0 {
 			proved += s.Proved + 1 - s.First
@@ -83,22 +83,22 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 	if v.Faults > 0 {
 		return
 	}
-	fmt.Fprintf(w, "No fault in %s. ", cli.Counted(lines, "line", "lines"))
+	fmt.Fprintf(w, "No fault in %s. ", cli.FormatCount(lines, "line", "lines"))
 	if uncovered > 0 {
-		fmt.Fprintf(w, "No checkpoint covers %s. ", cli.Counted(uncovered, "last line", "last lines"))
+		fmt.Fprintf(w, "No checkpoint covers %s. ", cli.FormatCount(uncovered, "last line", "last lines"))
 	}
 	if v.Trimmed {
 		fmt.Fprint(w, "Older changes were removed: compare SINCE with what is to be kept. ")
 	}
 	if v.Checkpoint {
-		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cli.Counted(proved, "line", "lines"))
+		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cli.FormatCount(proved, "line", "lines"))
 	} else {
 		fmt.Fprintln(w, "Without --checkpoint that is only the trail's own word.")
 	}
 }
 
 // evidenceText says how strong the evidence for a report's record is.
-func (v *verifyView) evidenceText(r verify.Record) string {
+func (v *verifyView) evidenceText(r verify.ReportRecord) string {
 	switch {
 	case len(v.Streams) == 0:
 		return "That is the region's word; the folders of its trail prove it."

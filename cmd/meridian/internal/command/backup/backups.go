@@ -68,13 +68,13 @@ func newBackupView(file string, m *backup.Manifest, bytes int64) backupView {
 
 // summary describes the backup in one line. outcome follows the file name, for example "is saved".
 func (v backupView) summary(outcome string) string {
-	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cli.Moment(v.Time), v.Index,
-		cli.Counted(v.Keys, "key", "keys"),
-		cli.Counted(v.Versions, "version", "versions"),
-		cli.Counted(v.Aliases, "alias", "aliases"))
+	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cli.FormatTime(v.Time), v.Index,
+		cli.FormatCount(v.Keys, "key", "keys"),
+		cli.FormatCount(v.Versions, "version", "versions"),
+		cli.FormatCount(v.Aliases, "alias", "aliases"))
 	if v.Users > 0 {
-		text += ", " + cli.Counted(v.Users, "user", "users") +
-			", " + cli.Counted(v.AccessKeys, "access key", "access keys")
+		text += ", " + cli.FormatCount(v.Users, "user", "users") +
+			", " + cli.FormatCount(v.AccessKeys, "access key", "access keys")
 	}
 	return cli.Printable(text)
 }
@@ -85,5 +85,5 @@ func (v backupView) staleWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("%s had no leader, so its state may have been %v old: writes after %s may be missing",
-		cli.Printable(v.Node), max(0, v.Time.Sub(v.StaleSince)).Round(time.Second), cli.Moment(v.StaleSince))
+		cli.Printable(v.Node), max(0, v.Time.Sub(v.StaleSince)).Round(time.Second), cli.FormatTime(v.StaleSince))
 }

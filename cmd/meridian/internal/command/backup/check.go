@@ -24,7 +24,7 @@ type offlineBackup struct {
 // offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run.
 func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) error) *cobra.Command {
 	var (
-		output             cli.OutputFlags
+		output             cli.PrinterFlags
 		rootKey, destroyed string
 	)
 	output.AddTo(c)
@@ -47,7 +47,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 			return err
 		}
 		defer o.checked.Close()
-		if err := o.checked.Unopened(); err != nil {
+		if err := o.checked.UnwrapError(); err != nil {
 			return cli.BackupError(o.file.Name, err)
 		}
 		if destroyed != "" && o.checked.Sequel.Index == 0 {

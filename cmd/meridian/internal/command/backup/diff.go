@@ -20,7 +20,7 @@ type diffView struct {
 }
 
 func newDiffCommand() *cobra.Command {
-	var v cli.Verb
+	var v cli.APICommand
 	c := &cobra.Command{
 		Use:   "diff FILE",
 		Short: "Compare a backup with the region as it is now",
@@ -58,7 +58,7 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 	if err := cmp.Or(saved.open(ctx, file), current.open(ctx, stream)); err != nil {
 		return view, err
 	}
-	if err := backup.SameCluster(saved.Origin, current.Origin); err != nil {
+	if err := backup.CheckSameCluster(saved.Origin, current.Origin); err != nil {
 		return view, saved.wrapError(err)
 	}
 	if stale := newBackupView("", &current.Manifest, 0).staleWarning(); stale != "" {
@@ -90,10 +90,10 @@ func (s *diffSource) Next() (store.Record, error) {
 }
 
 func (v diffView) show(p *cli.Printer) error {
-	if len(v.Differences) == 0 && p.Human() && !p.Quiet {
+	if len(v.Differences) == 0 && p.IsHuman() && !p.Quiet {
 		_, err := fmt.Fprintf(p.Out,
 			"the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
-			cli.Moment(v.Backup.Time), v.Region.Region)
+			cli.FormatTime(v.Backup.Time), v.Region.Region)
 		return err
 	}
 	header := []string{"NAME", "KIND", "BACKUP", "REGION"}

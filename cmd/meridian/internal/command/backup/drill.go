@@ -64,9 +64,9 @@ func drill(ctx context.Context, o *offlineBackup, parentDir string) (view drillV
 }
 
 func (v drillView) write(w io.Writer) {
-	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cli.Grouped(v.Decrypted), cli.Grouped(v.Signed))
+	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cli.FormatNumber(v.Decrypted), cli.FormatNumber(v.Signed))
 	if v.WithoutMaterial > 0 {
-		used += ", " + cli.Grouped(v.WithoutMaterial) + " without material"
+		used += ", " + cli.FormatNumber(v.WithoutMaterial) + " without material"
 	}
 	fmt.Fprintln(w, v.Backup.summary("passed the drill"))
 	cli.Fields(w,

@@ -146,7 +146,7 @@ func restoreScratchData(ctx context.Context, o *offlineBackup, cfg cluster.Confi
 
 // serveAPI serves the node's API on loopback with a random root access key, and opens s.session to it.
 func (s *scratchNode) serveAPI(o *offlineBackup) error {
-	key := access.Key{ID: scratchID, Secret: []byte(rand.Text() + rand.Text())}
+	key := access.RootKey{ID: scratchID, Secret: []byte(rand.Text() + rand.Text())}
 	identities, errKey := access.NewRoot(o.checked.Account, key)
 	l, err := s.listen()
 	if err := cmp.Or(errKey, err); err != nil {
@@ -168,7 +168,7 @@ func (s *scratchNode) serveAPI(o *offlineBackup) error {
 		defer apiServer.Close()
 		return server.Close()
 	})
-	s.session, err = (&cli.Session{Printer: o.Printer}).With(&cli.Target{Config: client.Config{
+	s.session, err = (&cli.Session{Printer: o.Printer}).WithTarget(&cli.Target{Config: client.Config{
 		Endpoints: []string{"http://" + l.Addr().String()}, AccessKeyID: key.ID, Secret: key.Secret,
 	}})
 	return err

@@ -17,7 +17,7 @@ import (
 )
 
 func newSaveCommand() *cobra.Command {
-	var v cli.Verb
+	var v cli.APICommand
 	c := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Write a backup of the region, from any node",
@@ -59,17 +59,17 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 // saveFile downloads a backup to path. The file appears only when it is complete, and may replace only an earlier
 // backup of the same region.
 func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView, err error) {
-	p, err := backup.Begin(path)
+	p, err := backup.CreatePartial(path)
 	if err != nil {
 		return view, err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	view, err = download(ctx, s, path, p, func(o backup.Origin) error { return backup.Replaceable(path, o) })
+	view, err = download(ctx, s, path, p, func(o backup.Origin) error { return backup.CheckReplaceable(path, o) })
 	if err == nil {
 		err = p.Commit(path)
 	}
 	if err != nil {
-		err = cli.FailAfter(err, "nothing was saved: ")
+		err = cli.Wrap(err, "nothing was saved: ")
 	}
 	return view, err
 }
@@ -101,7 +101,7 @@ func download(
 // provide a current one.
 func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
-	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
+	if err != nil && cli.ExitCode(err) == cli.ExitUnavailable {
 		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
@@ -113,7 +113,7 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 
 // streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
-	if errors.Is(err, client.ErrBrokenOff) {
+	if errors.Is(err, client.ErrDownloadInterrupted) {
 		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w: its log may say why; try again, or at another node", err))
 	}
 	return cli.BackupError("what the node has sent", err)

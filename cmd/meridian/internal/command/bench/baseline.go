@@ -82,7 +82,7 @@ func serveBaseline(in io.Reader, out io.Writer) error {
 // sumCPU returns the total CPU time that the processes have used.
 func sumCPU(pids []int) (total time.Duration, err error) {
 	for _, pid := range pids {
-		d, err := loadgen.CPU(pid)
+		d, err := loadgen.ProcessCPUTime(pid)
 		if errors.Is(err, fs.ErrNotExist) {
 			return 0, cli.Fail(cli.ExitUnavailable,
 				fmt.Errorf("process %d, whose CPU time is to be measured, is gone", pid))
@@ -104,7 +104,7 @@ func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err erro
 	if err != nil {
 		return err
 	}
-	base, err := loadgen.StartCeiling(self)
+	base, err := loadgen.StartBaseline(self)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err erro
 // runRoundPair measures case i on the server, and Encrypt of the same size on the baseline. The order alternates from
 // round to round. It returns nil if it was interrupted.
 func (b *benchRun) runRoundPair(
-	ctx context.Context, i, round int, base *loadgen.Ceiling, report *benchReport, bar *progressBar,
+	ctx context.Context, i, round int, base *loadgen.Baseline, report *benchReport, bar *progressBar,
 ) (*roundReport, error) {
 	c := &b.cases[i]
 	size := c.size
@@ -148,7 +148,7 @@ func (b *benchRun) runRoundPair(
 				return err
 			}
 			report.addCase(i, &result.Cases[0], result.Elapsed)
-			pair.Server = result.PerCall(used)
+			pair.Server = result.CPUPerCall(used)
 			return nil
 		},
 		func() error {
@@ -164,7 +164,7 @@ func (b *benchRun) runRoundPair(
 			if err != nil {
 				return err
 			}
-			pair.Baseline = result.PerCall(used)
+			pair.Baseline = result.CPUPerCall(used)
 			return nil
 		},
 	}

@@ -36,7 +36,7 @@ type benchFlags struct {
 
 // NewCommand returns the `meridian bench` command.
 func NewCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var f benchFlags
 	c := &cobra.Command{
 		Use:   "bench",
@@ -117,7 +117,7 @@ func (f *benchFlags) check() error {
 }
 
 // run prepares the key, generates the load, prints the report and cleans up.
-func (f *benchFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session) (err error) {
+func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session) (err error) {
 	if err := f.check(); err != nil {
 		return err
 	}

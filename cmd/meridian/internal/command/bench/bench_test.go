@@ -20,7 +20,7 @@ func TestBenchCases(t *testing.T) {
 	}
 	var got []string
 	for _, c := range cases {
-		got = append(got, strings.Join([]string{c.action.name, strings.Repeat("*", c.weight), cli.Grouped(uint64(c.size))}, " "))
+		got = append(got, strings.Join([]string{c.action.name, strings.Repeat("*", c.weight), cli.FormatNumber(uint64(c.size))}, " "))
 	}
 	want := []string{"Encrypt *** 32", "Encrypt *** 4 096", "GenerateDataKey * 32", "ListKeys ** 0"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -30,7 +30,7 @@ func TestBenchCases(t *testing.T) {
 		t.Errorf("notes %q", notes)
 	}
 	for _, actions := range [][]string{{"encrypt"}, {"Encrypt=x"}, {"Encrypt", "Encrypt=2"}, {""}} {
-		if _, err := parseCases(actions, []int{32}, nil); cli.ExitOf(err) != cli.ExitUsage {
+		if _, err := parseCases(actions, []int{32}, nil); cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%v: %v", actions, err)
 		}
 	}
@@ -79,10 +79,10 @@ func TestBenchReportArithmetic(t *testing.T) {
 func TestPerCall(t *testing.T) {
 	r := &loadgen.Result{Cases: []loadgen.CaseResult{{Errors: map[string]int64{"x": 3}}}}
 	r.Cases[0].Latency.Record(1)
-	if got := r.PerCall(40 * time.Microsecond); got != 10 {
+	if got := r.CPUPerCall(40 * time.Microsecond); got != 10 {
 		t.Errorf("%v µs a call, want 10", got)
 	}
-	if got := new(loadgen.Result).PerCall(time.Second); got != 0 {
+	if got := new(loadgen.Result).CPUPerCall(time.Second); got != 0 {
 		t.Errorf("%v µs a call without a call", got)
 	}
 }

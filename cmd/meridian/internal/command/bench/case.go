@@ -35,7 +35,7 @@ type benchAction struct {
 // benchActions are the actions that --actions accepts.
 var benchActions = []benchAction{
 	{name: protocol.ActionEncrypt, sized: true, params: func(key string, size int, _ string) map[string]string {
-		return map[string]string{"KeyId": key, "Plaintext": loadgen.RandomText(size)}
+		return map[string]string{"KeyId": key, "Plaintext": loadgen.RandomBase64(size)}
 	}},
 	{name: protocol.ActionDecrypt, sized: true, params: func(_ string, _ int, blob string) map[string]string {
 		return map[string]string{"CiphertextBlob": blob}
@@ -81,8 +81,8 @@ func benchActionNames() []string {
 // large for an action is skipped and reported to note. It is an error if no case remains.
 func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
-		if size < 1 || size > protocol.MaxPlaintext {
-			return nil, cli.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintext)
+		if size < 1 || size > protocol.MaxPlaintextBytes {
+			return nil, cli.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintextBytes)
 		}
 	}
 	var cases []benchCase

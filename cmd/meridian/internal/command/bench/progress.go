@@ -32,7 +32,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		total = duration.Milliseconds()
 	}
 	bar := &progressBar{
-		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)),
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.ProgressRefreshInterval)),
 		end:      make(chan struct{}),
 	}
 	start := time.Now()
@@ -40,7 +40,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		if done == nil {
 			return ""
 		}
-		return fmt.Sprintf("  %s/s", cli.Grouped(uint64(float64(done.Load())/max(time.Since(start).Seconds(), 0.001))))
+		return fmt.Sprintf("  %s/s", cli.FormatNumber(uint64(float64(done.Load())/max(time.Since(start).Seconds(), 0.001))))
 	}
 	bar.bar = bar.progress.AddBar(total,
 		mpb.BarRemoveOnComplete(),
@@ -51,7 +51,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		return bar
 	}
 	bar.ticking.Go(func() {
-		tick := time.NewTicker(cli.BarRefresh)
+		tick := time.NewTicker(cli.ProgressRefreshInterval)
 		defer tick.Stop()
 		for {
 			select {

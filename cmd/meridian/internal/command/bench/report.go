@@ -193,7 +193,7 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 		var failures []string
 		for _, c := range r.Cases {
 			row := []string{
-				c.Action, strconv.Itoa(c.Size), cli.Grouped(uint64(c.Calls)), cli.Grouped(uint64(c.Rate + 0.5)),
+				c.Action, strconv.Itoa(c.Size), cli.FormatNumber(uint64(c.Calls)), cli.FormatNumber(uint64(c.Rate + 0.5)),
 				inMilliseconds(c.P50), inMilliseconds(c.P99), inMilliseconds(c.P999), inMilliseconds(c.Max),
 				strconv.FormatInt(c.Failed, 10),
 			}

@@ -81,7 +81,7 @@ func warmUpAndPresign(ctx context.Context, cfg loadgen.Config) error {
 	for _, c := range cfg.Cases {
 		share := expected * float64(c.Weight) / float64(total) / float64(len(c.Signers))
 		for _, s := range c.Signers {
-			s.Prepare(int(share))
+			s.Presign(int(share))
 		}
 	}
 	runtime.GC() // now, rather than in the measured time

@@ -28,7 +28,7 @@ type benchRun struct {
 
 // resolveEndpoints determines the endpoints to load. The dev instance is loaded over plain HTTP, unless --tls or an
 // explicit endpoint is given.
-func (b *benchRun) resolveEndpoints(v *cli.Verb) error {
+func (b *benchRun) resolveEndpoints(v *cli.APICommand) error {
 	b.urls = b.Target.Endpoints
 	if known := b.Target.Known; known != nil && len(v.Flags.Endpoints) == 0 && !b.tls && len(known.HTTPEndpoints) > 0 {
 		b.urls = known.HTTPEndpoints
@@ -91,7 +91,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		blob := ""
 		plaintext := ""
 		if c.action.name == protocol.ActionDecrypt || c.action.name == protocol.ActionReEncrypt {
-			plaintext = loadgen.RandomText(c.size)
+			plaintext = loadgen.RandomBase64(c.size)
 			var encrypted struct{ CiphertextBlob string }
 			params := map[string]string{"KeyId": key, "Plaintext": plaintext}
 			if _, err := b.Send(ctx, protocol.ActionEncrypt, params, &encrypted); err != nil {
@@ -99,7 +99,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 			}
 			blob = encrypted.CiphertextBlob
 			if b.Explain {
-				blob = cli.Told("CiphertextBlob", protocol.ActionEncrypt)
+				blob = cli.Placeholder("CiphertextBlob", protocol.ActionEncrypt)
 			}
 		}
 		c.params = c.action.params(key, c.size, blob)
@@ -108,7 +108,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		}
 		var response struct{ Plaintext string }
 		if _, err := b.Send(ctx, c.action.name, c.params, &response); err != nil {
-			return cleanUp, cli.FailAfter(err, "%s: ", c.action.name)
+			return cleanUp, cli.Wrap(err, "%s: ", c.action.name)
 		}
 		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
 			return cleanUp, cli.Fail(cli.ExitVerification, errors.New("another plaintext came back than was encrypted"))
@@ -146,7 +146,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 	}
 	id := created.KeyMetadata.KeyId
 	if b.Explain {
-		id = cli.Told("KeyId", protocol.ActionCreateKey)
+		id = cli.Placeholder("KeyId", protocol.ActionCreateKey)
 	}
 	return id, func(ctx context.Context) error {
 		params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}

@@ -99,7 +99,7 @@ func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path strin
 
 // newRemoteRegion returns the migration client for a dev region.
 func newRemoteRegion(r *devregion.Region) (*remote.Region, error) {
-	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
+	ca, err := bounded.ReadFile(r.CAFile, bounded.MaxConfigBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -122,8 +122,8 @@ func runDemoRows(ctx context.Context, method *remote.Native, input, output strin
 	}
 	defer file.Close()
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header:  journal.Header{Way: journal.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
-		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: method,
+		Header:  journal.Header{Method: journal.MethodNative, From: from.ID, To: to.ID, Input: input, Output: output},
+		Journal: output + ".journal", Store: migrate.NewFiles(file, output, demoFormat), Method: method,
 		Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {

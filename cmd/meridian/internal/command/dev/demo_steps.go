@@ -165,7 +165,7 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 	p := d.running[n]
 	if !p.Running() {
-		return fmt.Errorf("node %s had ended by itself (%s)%s", n.ID, p.Ending(), n.LogTail())
+		return fmt.Errorf("node %s had ended by itself (%s)%s", n.ID, p.ExitStatus(), n.LogTail())
 	}
 	stepStart := time.Now()
 	p.Kill()

@@ -42,7 +42,7 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 		keys[r] = k
 		r.TransportKey = k.Fingerprint
 	}
-	if err := d.layout.Pin(); err != nil {
+	if err := d.layout.PinTransportKeys(); err != nil {
 		return err
 	}
 	for _, p := range d.running {
@@ -66,7 +66,7 @@ func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey,
 	}
 	defer c.Close()
 	err = retryUntilOK(ctx, func() error {
-		_, err := c.CallOwn(ctx, "GetTransportKey", nil, &k)
+		_, err := c.CallMeridian(ctx, "GetTransportKey", nil, &k)
 		return err
 	})
 	return k, err

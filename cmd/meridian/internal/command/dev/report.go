@@ -11,14 +11,14 @@ import (
 // reportDeath prints that a server has died, the reason as far as it is known, and the effect on its region.
 func (d *devRun) reportDeath(p *devregion.Process) {
 	tail := ""
-	if !strings.HasPrefix(p.Ending(), "signal:") {
+	if !strings.HasPrefix(p.ExitStatus(), "signal:") {
 		tail = p.Node.LogTail()
 	}
 	text := d.describeRemaining(p.Node.Region, func(n *devregion.Node) bool {
 		process := d.running[n]
 		return process != nil && process.Running()
 	})
-	fmt.Fprintf(d.err, "meridian: node %s died (%s); %s%s\n", p.Node.ID, p.Ending(), text, tail)
+	fmt.Fprintf(d.err, "meridian: node %s died (%s); %s%s\n", p.Node.ID, p.ExitStatus(), text, tail)
 }
 
 // describeRemaining describes the state of a region after one of its servers has died.
@@ -49,7 +49,7 @@ func (d *devRun) describeRemaining(region string, runs func(*devregion.Node) boo
 		return fmt.Sprintf("region %s has no server left; the other regions go on; %s", region, restartHint)
 	case leftHere < quorum:
 		return fmt.Sprintf("region %s has lost its quorum (%d of %d servers run, %d are needed): %s; %s",
-			region, leftHere, voters, quorum, cli.WithoutQuorum(0, 0), restartHint)
+			region, leftHere, voters, quorum, cli.NoQuorumText(0, 0), restartHint)
 	case left == 1:
 		return "the other one goes on"
 	}

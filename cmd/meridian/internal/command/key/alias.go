@@ -19,7 +19,7 @@ type aliasList struct {
 
 // NewAliasCommand returns `meridian alias` with its subcommands.
 func NewAliasCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{Use: "alias", Short: "Create, move, list and delete aliases"}
 	v.AddTo(c)
 	c.AddCommand(
@@ -43,7 +43,7 @@ func parseAliasName(text string) (string, error) {
 
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command calls
 // the given API action and reports outcome in its result.
-func newAliasSetCommand(v *cli.Verb, subcommand, short, action, outcome string) *cobra.Command {
+func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome string) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   subcommand + " ALIAS KEY",
@@ -94,7 +94,7 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 		return cli.Fail(cli.ExitFailed, fmt.Errorf(
 			"%s exists already and names key %s; nothing was done", name, old.ID,
 		))
-	case subcommand == "create" && cli.ExitOf(err) == cli.ExitNotFound:
+	case subcommand == "create" && cli.ExitCode(err) == cli.ExitNotFound:
 		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
 		return err
@@ -102,7 +102,7 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
 }
 
-func newAliasListCommand(v *cli.Verb) *cobra.Command {
+func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
 		Use:               "list [KEY]",
 		Short:             "List the aliases, all or a key's",
@@ -120,7 +120,7 @@ func newAliasListCommand(v *cli.Verb) *cobra.Command {
 				params["KeyId"] = id
 			}
 			aliases := []cli.Alias{}
-			err := s.EachAliasOf(ctx, action, params, func(a cli.Alias) bool {
+			err := s.EachAliasFrom(ctx, action, params, func(a cli.Alias) bool {
 				aliases = append(aliases, a)
 				return true
 			})
@@ -138,7 +138,7 @@ func newAliasListCommand(v *cli.Verb) *cobra.Command {
 	}
 }
 
-func newAliasDeleteCommand(v *cli.Verb) *cobra.Command {
+func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:               "delete ALIAS",

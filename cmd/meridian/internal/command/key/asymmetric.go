@@ -75,7 +75,7 @@ func resolveAsymmetricKey(
 		return "", "", suggestFlagIfDenied(err, "the key's algorithm")
 	}
 	if s.Explain {
-		return k.ID, cli.Told("Algorithm", "the key's KeySpec"), nil
+		return k.ID, cli.Placeholder("Algorithm", "the key's KeySpec"), nil
 	}
 	scheme, err = usage.defaultScheme(k)
 	return k.ID, scheme, err
@@ -84,20 +84,20 @@ func resolveAsymmetricKey(
 // suggestFlagIfDenied adds a hint to a permission error from looking up subject: passing the value as a flag avoids the
 // lookup. It returns other errors unchanged.
 func suggestFlagIfDenied(err error, subject string) error {
-	if cli.Forbidden(err) {
-		return cli.FailAfter(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
+	if cli.IsPermissionDenied(err) {
+		return cli.Wrap(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
 	}
 	return err
 }
 
 // defaultScheme returns the algorithm to use with k when no flag selects one. It fails if k does not have this usage.
 func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
-	schemes := u.schemes(cli.AlgorithmOf(k.Spec))
+	schemes := u.schemes(cli.SpecAlgorithm(k.Spec))
 	if len(schemes) > 0 && k.Usage == u.apiName {
 		return schemes[0], nil
 	}
 	kind := "symmetric"
-	if !cli.AlgorithmOf(k.Spec).Symmetric() {
+	if !cli.SpecAlgorithm(k.Spec).Symmetric() {
 		kind = "for " + strings.ToLower(k.Usage)
 	}
 	return "", cli.Fail(cli.ExitFailed, fmt.Errorf(

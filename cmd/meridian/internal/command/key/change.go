@@ -17,17 +17,17 @@ import (
 
 // changeResult is the result of a command that changes a key or an alias, and of every dry run.
 type changeResult struct {
-	Done     string      `json:"done"` // "enabled", "disabled", ...; "would ..." in a dry run
-	Key      string      `json:"key_id,omitempty"`
-	Version  string      `json:"key_version_id,omitempty"`
-	Alias    string      `json:"alias,omitempty"`
-	State    string      `json:"state,omitempty"`
-	DeleteAt string      `json:"delete_at,omitempty"`
-	Expires  string      `json:"material_expires,omitempty"`
-	Reason   string      `json:"reason,omitempty"`
-	Use      *cli.KeyUse `json:"use,omitempty"`    // recent use of the key; dry runs only
-	Rights   *cli.Rights `json:"rights,omitempty"` // permissions gained and lost; dry runs only
-	cli.Answered
+	Done     string              `json:"done"` // "enabled", "disabled", ...; "would ..." in a dry run
+	Key      string              `json:"key_id,omitempty"`
+	Version  string              `json:"key_version_id,omitempty"`
+	Alias    string              `json:"alias,omitempty"`
+	State    string              `json:"state,omitempty"`
+	DeleteAt string              `json:"delete_at,omitempty"`
+	Expires  string              `json:"material_expires,omitempty"`
+	Reason   string              `json:"reason,omitempty"`
+	Use      *cli.KeyUsage       `json:"use,omitempty"`    // recent use of the key; dry runs only
+	Rights   *cli.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost; dry runs only
+	cli.ResponseInfo
 }
 
 // printDryRun prints "would OPERATION SUBJECT [ALIAS]" as the result of a dry run.
@@ -61,7 +61,7 @@ func describeAndCheckState(
 ) (cli.Key, error) {
 	k, err := s.Describe(ctx, ref)
 	if err == nil {
-		err = cli.RefuseStates(k, operation, invalidStates...)
+		err = cli.RejectStates(k, operation, invalidStates...)
 	}
 	return k, err
 }
@@ -79,7 +79,7 @@ func applyChange(
 	if err != nil {
 		return err
 	}
-	result.Answered = cli.AnsweredBy(resp)
+	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printChange(s, result, message)
 }
 
@@ -97,13 +97,13 @@ func printChange(s *cli.Session, c changeResult, message string) error {
 // newKeyStateCommand returns a subcommand that moves a key into state without asking for confirmation. A dry run fails
 // if the key is in one of invalidStates.
 func newKeyStateCommand(
-	v *cli.Verb,
+	v *cli.APICommand,
 	name, short, action, outcome, state string,
 	invalidStates ...string,
 ) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{Use: name + " KEY", Short: short}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
 			return err
@@ -123,7 +123,7 @@ func newKeyStateCommand(
 	return c
 }
 
-func newKeyDisableCommand(v *cli.Verb) *cobra.Command {
+func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "disable KEY",
@@ -131,7 +131,7 @@ func newKeyDisableCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian key disable alias/payments
   meridian key disable alias/payments --yes --reason "leak drill"`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			operation: "disable",
 			action:    protocol.ActionDisableKey,
@@ -148,7 +148,7 @@ func newKeyDisableCommand(v *cli.Verb) *cobra.Command {
 	return c
 }
 
-func newKeyDeleteCommand(v *cli.Verb) *cobra.Command {
+func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	days := cli.DefaultDeletionDays
 	c := &cobra.Command{
@@ -158,7 +158,7 @@ func newKeyDeleteCommand(v *cli.Verb) *cobra.Command {
 Until then "meridian key undelete" keeps it; from feature level 5 on the root can
 get it back for three days more. Then what was encrypted under it is lost for good.`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {
 			return cli.UsageError("--days is %d; take %d to %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
@@ -173,11 +173,11 @@ get it back for three days more. Then what was encrypted under it is lost for go
 			deleteAt:  deleteAt,
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
-				"  destroyed", cli.Day(deleteAt) + ", with all that is encrypted under it",
+				"  destroyed", cli.FormatDate(deleteAt) + ", with all that is encrypted under it",
 				"  until then", "meridian key undelete",
 			},
 			invalidStates: []string{"PendingDeletion"},
-			check:         cli.Unprotected,
+			check:         cli.CheckUnprotected,
 		})
 	})
 	f.AddTo(c)
@@ -216,7 +216,7 @@ func confirmAndApply(
 	if err != nil {
 		return err
 	}
-	if err := cli.RefuseStates(k, change.operation, change.invalidStates...); err != nil {
+	if err := cli.RejectStates(k, change.operation, change.invalidStates...); err != nil {
 		return err
 	}
 	if change.check != nil && !s.Explain {

@@ -20,7 +20,7 @@ type keyCreateFlags struct {
 	protect, dryRun                                           bool
 }
 
-func newKeyCreateCommand(v *cli.Verb) *cobra.Command {
+func newKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	var f keyCreateFlags
 	c := &cobra.Command{
 		Use:   "create",
@@ -139,7 +139,7 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 // that a dry run fails too.
 func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	spec := params["KeySpec"]
-	algorithm := cli.AlgorithmOf(spec)
+	algorithm := cli.SpecAlgorithm(spec)
 	encrypts := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0
 	signs := len(algorithm.SignatureSchemes()) > 0
 	wantsEncrypt := params["KeyUsage"] == usageChoices[0].apiValue
@@ -173,7 +173,7 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 	}
 	k := body.KeyMetadata.View(resp)
 	if s.Explain {
-		k.ID = cli.Told("KeyId", protocol.ActionCreateKey)
+		k.ID = cli.Placeholder("KeyId", protocol.ActionCreateKey)
 	}
 	if f.alias != "" {
 		aliasParams := map[string]string{"AliasName": f.alias, "KeyId": k.ID}
@@ -188,7 +188,7 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		protectParams := map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}
 		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, protectParams, nil)
 		if err != nil {
-			return k, cli.FailAfter(err,
+			return k, cli.Wrap(err,
 				"key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID,
 			)
 		}

@@ -25,7 +25,7 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 		return cli.Fail(cli.ExitFailed, fmt.Errorf(
 			"%s is taken, by key %s; nothing was made. Point it at another key: meridian alias retarget", alias, k.ID,
 		))
-	case cli.ExitOf(err) == cli.ExitNotFound:
+	case cli.ExitCode(err) == cli.ExitNotFound:
 		return nil
 	}
 	return err
@@ -35,8 +35,8 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 // between. It schedules the key for deletion, so that a failed command leaves no half result. If the outcome of
 // CreateAlias is unknown, it keeps the key. The returned error wraps cause and says what happened to the key.
 func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause error) error {
-	if cli.ExitOf(cause) == cli.ExitUnavailable || cli.ExitOf(cause) == cli.ExitInterrupted || ctx.Err() != nil {
-		return cli.FailAfter(cause,
+	if cli.ExitCode(cause) == cli.ExitUnavailable || cli.ExitCode(cause) == cli.ExitInterrupted || ctx.Err() != nil {
+		return cli.Wrap(cause,
 			"key %s was made, and whether %s names it is unknown (see: "+
 				"meridian key describe %s; name it: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
@@ -48,12 +48,12 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 		if apiErr, ok := errors.AsType[*client.Error](err); ok {
 			reason = apiErr.Code
 		}
-		return cli.FailAfter(cause,
+		return cli.Wrap(cause,
 			"key %s was made without %s and could not be put away (%s); meridian key delete %s does that. No alias: ",
 			id, alias, reason, id,
 		)
 	}
-	return cli.FailAfter(cause,
+	return cli.Wrap(cause,
 		"key %s was made, could not be called %s, and is deleted in %d days (keep it: "+
 			"meridian key undelete %s). No alias: ",
 		id, alias, cli.MinDeletionDays, id)

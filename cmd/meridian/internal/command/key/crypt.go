@@ -31,24 +31,24 @@ type cryptoResult struct {
 	Ciphertext string           `json:"ciphertext_blob,omitempty"`   // Base64
 	Plaintext  client.Plaintext `json:"plaintext,omitempty"`         // Base64
 	Exported   string           `json:"exported_data_key,omitempty"` // Base64, encrypted under a public key
-	cli.Answered
+	cli.ResponseInfo
 }
 
 func (a cryptoResponse) result(r client.Response) cryptoResult {
 	return cryptoResult{
-		KeyID:      a.KeyId,
-		Version:    a.KeyVersionId,
-		Ciphertext: a.CiphertextBlob,
-		Plaintext:  a.Plaintext,
-		Exported:   a.ExportedDataKey,
-		Answered:   cli.AnsweredBy(r),
+		KeyID:        a.KeyId,
+		Version:      a.KeyVersionId,
+		Ciphertext:   a.CiphertextBlob,
+		Plaintext:    a.Plaintext,
+		Exported:     a.ExportedDataKey,
+		ResponseInfo: cli.NewResponseInfo(r),
 	}
 }
 
 // NewEncryptCommand returns `meridian encrypt`. Unless a flag indicates an asymmetric key, the command tries Encrypt
 // first and falls back to AsymmetricEncrypt, so that a symmetric key needs no DescribeKey call.
 func NewEncryptCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var data dataFlags
 	var asymmetric asymmetricFlags
 	var contexts []string
@@ -66,7 +66,7 @@ history: give a real secret on stdin or in a file.
 
 Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
 of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`,
-			protocol.DefaultPlaintext, protocol.MaxPlaintext),
+			protocol.DefaultMaxPlaintextBytes, protocol.MaxPlaintextBytes),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments < password.txt > password.enc
   meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
@@ -82,11 +82,11 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`,
 		if err != nil {
 			return err
 		}
-		plaintext, err := data.read(s, args[1:], "the plaintext", protocol.MaxPlaintext)
+		plaintext, err := data.read(s, args[1:], "the plaintext", protocol.MaxPlaintextBytes)
 		tooLong := errors.Is(err, bounded.ErrTooLong)
 		if tooLong {
 			// Send an oversized dummy plaintext: the server's error states the limit that this region is set to.
-			plaintext = make([]byte, protocol.MaxPlaintext+1)
+			plaintext = make([]byte, protocol.MaxPlaintextBytes+1)
 		} else if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`,
 
 // NewDecryptCommand returns `meridian decrypt`.
 func NewDecryptCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var data dataFlags
 	var asymmetric asymmetricFlags
 	var contexts []string

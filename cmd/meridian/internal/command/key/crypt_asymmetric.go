@@ -14,12 +14,12 @@ import (
 // asymmetricFlags select the key, algorithm and key version for asymmetric encryption or decryption.
 type asymmetricFlags struct{ key, algorithm, version string }
 
-func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.Verb, defaultVersionHelp string) {
+func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.APICommand, defaultVersionHelp string) {
 	encryptUsage.addAlgorithmFlag(c, "algorithm", &f.algorithm)
 	addVersionFlag(c, v, &f.version, defaultVersionHelp)
 }
 
-func (f *asymmetricFlags) addKeyFlag(c *cobra.Command, v *cli.Verb) {
+func (f *asymmetricFlags) addKeyFlag(c *cobra.Command, v *cli.APICommand) {
 	c.Flags().StringVar(&f.key, "key", "", "the asymmetric `KEY` that it was encrypted under")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 }
@@ -61,7 +61,7 @@ func (f *asymmetricFlags) retryEncrypt(
 	encryptErr error,
 ) (cryptoResult, error) {
 	k, err := s.Describe(ctx, params["KeyId"])
-	if err != nil || cli.AlgorithmOf(k.Spec) == 0 || cli.AlgorithmOf(k.Spec).Symmetric() {
+	if err != nil || cli.SpecAlgorithm(k.Spec) == 0 || cli.SpecAlgorithm(k.Spec).Symmetric() {
 		return cryptoResult{}, encryptErr
 	}
 	scheme, err := encryptUsage.defaultScheme(k)
@@ -137,7 +137,7 @@ func (f *asymmetricFlags) tryVersions(
 	for _, version := range versions {
 		var result cryptoResult
 		result, err = call(key, version, scheme)
-		if apiErr, ok := errors.AsType[*client.Error](err); !ok || !cli.PairRefused(apiErr) {
+		if apiErr, ok := errors.AsType[*client.Error](err); !ok || !cli.IsAsymmetricDecryptFailure(apiErr) {
 			return result, err
 		}
 	}

@@ -146,7 +146,7 @@ func decodeBlob(data []byte) ([]byte, error) {
 		return blob, nil
 	}
 	text := bytes.Join(bytes.Fields(data), nil)
-	blob, _, err = blobtext.Parse(text, make([]byte, blobtext.Room(len(text))))
+	blob, _, err = blobtext.Parse(text, make([]byte, blobtext.MaxDecodedLen(len(text))))
 	if err == nil {
 		return blob, nil
 	}
@@ -206,7 +206,7 @@ func writeOutput(path string, stdout io.Writer, data []byte) error {
 
 // writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.
 func (f *dataFlags) writeBlob(s *cli.Session, v cryptoResult, raw bool) error {
-	if !s.Human() {
+	if !s.IsHuman() {
 		return f.writeResult(s, v, nil)
 	}
 	return writeEncoded(f.out, s, v.Ciphertext, raw)
@@ -242,7 +242,7 @@ func decodePlaintext(plaintext client.Plaintext, verbatim bool) ([]byte, error) 
 // writePlaintext writes the plaintext of v as bytes, or all of v if the output format is structured. text says that the
 // plaintext is verbatim text and not Base64.
 func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) error {
-	if !s.Human() {
+	if !s.IsHuman() {
 		return f.writeResult(s, v, nil)
 	}
 	plaintext, err := decodePlaintext(v.Plaintext, text)

@@ -24,7 +24,7 @@ type datakeyFlags struct {
 
 // NewDatakeyCommand returns `meridian datakey` with its subcommand export.
 func NewDatakeyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var f datakeyFlags
 	c := &cobra.Command{
 		Use:   "datakey KEY",
@@ -39,7 +39,7 @@ has the private half.`,
   meridian datakey alias/payments --plaintext --output json
   meridian datakey alias/payments --out key.enc --to-public sh.pem --exported-out key.sh`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		action, params, err := f.buildRequest(s, c.Flags().Changed("spec"))
 		if err != nil {
 			return err
@@ -112,13 +112,13 @@ func (f *datakeyFlags) buildRequest(
 func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	stdout := f.data.out == "" || f.data.out == "-"
 	switch {
-	case f.plaintext && s.Human():
+	case f.plaintext && s.IsHuman():
 		return cli.UsageError("--plaintext needs --output json, yaml or jsonl; --plaintext-out FILE writes the bytes")
 	case f.export.publicKeyFile != "" && (f.plaintext || f.plaintextOut != ""):
 		return cli.UsageError("--to-public and --plaintext exclude each other: what is exported is not shown")
 	case f.export.publicKeyFile == "" && (f.exportedOut != "" || f.export.algorithm != ""):
 		return cli.UsageError("--exported-out and --algorithm need --to-public FILE")
-	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.Human():
+	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.IsHuman():
 		return cli.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
 	case (f.plaintextOut == "-" || f.exportedOut == "-") && stdout:
 		return cli.UsageError("stdout cannot take both; give --out FILE for the ciphertext")

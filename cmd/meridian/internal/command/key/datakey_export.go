@@ -43,13 +43,13 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		return cli.UsageError("--to-public: %s %w", f.publicKeyFile, err)
 	}
 	for _, spec := range exportSpecs {
-		_, err = crypto.ParsePublicKey(cli.AlgorithmOf(spec), der)
+		_, err = crypto.ParsePublicKey(cli.SpecAlgorithm(spec), der)
 		if err != nil {
 			continue
 		}
-		scheme, err := parseAPIName("--algorithm", f.algorithm, encryptUsage.schemes(cli.AlgorithmOf(spec)))
+		scheme, err := parseAPIName("--algorithm", f.algorithm, encryptUsage.schemes(cli.SpecAlgorithm(spec)))
 		if scheme == "" && err == nil {
-			scheme = encryptUsage.schemes(cli.AlgorithmOf(spec))[0]
+			scheme = encryptUsage.schemes(cli.SpecAlgorithm(spec))[0]
 		}
 		params["PublicKeyBlob"] = base64.StdEncoding.EncodeToString(der)
 		params["WrappingKeySpec"] = spec
@@ -85,7 +85,7 @@ func parsePublicKeyFile(text []byte) ([]byte, error) {
 	return nil, fmt.Errorf("holds a %s; want the public key alone, as meridian key export-public writes it", block.Type)
 }
 
-func newDatakeyExportCommand(v *cli.Verb) *cobra.Command {
+func newDatakeyExportCommand(v *cli.APICommand) *cobra.Command {
 	var data dataFlags
 	var export exportFlags
 	var contexts []string
@@ -120,7 +120,7 @@ public half of an RSA key there. The region says to which public keys it exports
 			return err
 		case dryRun:
 			return printCryptoDryRun(s, "export the data key")
-		case !s.Human():
+		case !s.IsHuman():
 			return data.writeResult(s, result, nil)
 		}
 		return writeEncoded(data.out, s, result.Exported, raw)

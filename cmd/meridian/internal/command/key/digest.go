@@ -153,7 +153,7 @@ func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.
 // placeholder.
 func digestParam(digest []byte) string {
 	if digest == nil {
-		return cli.Told("Digest", "the message: SM3 over Z(A) of PublicKey and the message")
+		return cli.Placeholder("Digest", "the message: SM3 over Z(A) of PublicKey and the message")
 	}
 	return base64.StdEncoding.EncodeToString(digest)
 }

@@ -25,7 +25,7 @@ type importFlags struct {
 	dryRun                 bool
 }
 
-func newKeyImportCommand(v *cli.Verb) *cobra.Command {
+func newKeyImportCommand(v *cli.APICommand) *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import KEY",
@@ -50,7 +50,7 @@ rsa_padding_mode:pkcs1.`,
 		Example: `  meridian key import alias/own --in material.bin
   openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		request, err := f.parse(time.Now())
 		if err != nil {
 			return err
@@ -155,8 +155,8 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 		if _, err := fetchImportParameters(ctx, s, k.ID, r.scheme); err != nil {
 			return err
 		}
-		wrapped := cli.Told("EncryptedKeyMaterial", "the material under PublicKey")
-		token := cli.Told("ImportToken", protocol.ActionGetParametersForImport)
+		wrapped := cli.Placeholder("EncryptedKeyMaterial", "the material under PublicKey")
+		token := cli.Placeholder("ImportToken", protocol.ActionGetParametersForImport)
 		return sendImport(ctx, s, k, wrapped, token, r)
 	}
 	material, err := f.material.read(s, k.Spec)
@@ -210,7 +210,7 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.
 			k.ID,
 		))
 	}
-	return k, cli.RefuseStates(k, "import", "PendingDeletion")
+	return k, cli.RejectStates(k, "import", "PendingDeletion")
 }
 
 // sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
@@ -226,7 +226,7 @@ func sendImport(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token s
 	return applyChange(ctx, s, protocol.ActionImportKeyMaterial, params, result, text)
 }
 
-func newKeyDeleteMaterialCommand(v *cli.Verb) *cobra.Command {
+func newKeyDeleteMaterialCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "delete-material KEY",
@@ -238,7 +238,7 @@ No call can use the material any more. On the disks it stays, wrapped under the
 region's keyring and so the root key, in old log entries, snapshots, free pages
 of the state file and backups until these are written over.`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
 			operation: "delete the material of",
 			action:    protocol.ActionDeleteKeyMaterial,

@@ -46,7 +46,7 @@ type importParametersView struct {
 	PublicKey string `json:"public_key_file"`
 	Token     string `json:"import_token_file"`
 	Expires   string `json:"import_token_expires"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 // fetchImportParameters requests a public key for wrapping key material, and the import token that goes with it.
@@ -125,12 +125,12 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		return err
 	}
 	view := importParametersView{
-		KeyID:     k.ID,
-		Wrapping:  string(r.scheme),
-		PublicKey: filepath.Join(f.parametersDir, publicKeyFile),
-		Token:     filepath.Join(f.parametersDir, tokenFile),
-		Expires:   p.TokenExpireTime,
-		Answered:  cli.AnsweredBy(p.response),
+		KeyID:        k.ID,
+		Wrapping:     string(r.scheme),
+		PublicKey:    filepath.Join(f.parametersDir, publicKeyFile),
+		Token:        filepath.Join(f.parametersDir, tokenFile),
+		Expires:      p.TokenExpireTime,
+		ResponseInfo: cli.NewResponseInfo(p.response),
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 	keyErr := writeOutput(view.PublicKey, s.Out, text)

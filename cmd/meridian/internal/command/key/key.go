@@ -15,8 +15,8 @@ import (
 
 // NewCommand returns `meridian key` with its subcommands. extra holds the constructors of further subcommands, which
 // other packages implement.
-func NewCommand(extra ...func(*cli.Verb) *cobra.Command) *cobra.Command {
-	v := &cli.Verb{}
+func NewCommand(extra ...func(*cli.APICommand) *cobra.Command) *cobra.Command {
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "key",
 		Short: "Create, list and change keys",
@@ -50,7 +50,7 @@ beginning of an id is enough.`,
 	return c
 }
 
-func newKeyListCommand(v *cli.Verb) *cobra.Command {
+func newKeyListCommand(v *cli.APICommand) *cobra.Command {
 	var states []string
 	c := &cobra.Command{
 		Use:   "list",
@@ -82,7 +82,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		aliases[a.KeyID] = append(aliases[a.KeyID], a.Name)
 		return true
 	})
-	if cli.Forbidden(err) {
+	if cli.IsPermissionDenied(err) {
 		s.Warn("Aliases are not shown: you lack kms:ListAliases.")
 	} else if err != nil {
 		return err
@@ -105,26 +105,26 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 			k.ID,
 			cmp.Or(k.State, "?"),
 			cmp.Or(k.Spec, "?"),
-			cmp.Or(cli.Day(k.Created), "?"),
+			cmp.Or(cli.FormatDate(k.Created), "?"),
 			joinShort(k.Aliases, 3),
 			cli.Printable(truncate(k.Description, 40)),
 		}
 	})
 }
 
-func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
+func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{Use: "describe KEY", Short: "Show a key, and when it was last used"}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		_, k, err := s.Find(ctx, key)
 		if err != nil {
 			return err
 		}
-		k.Aliases, err = s.AliasesOf(ctx, k.ID)
+		k.Aliases, err = s.KeyAliases(ctx, k.ID)
 		if err != nil {
 			return err
 		}
-		if !s.Quiet || !s.Human() {
-			k.Use, err = s.UseOf(ctx, k, false)
+		if !s.Quiet || !s.IsHuman() {
+			k.Use, err = s.KeyUsage(ctx, k, false)
 			if err != nil {
 				return err
 			}

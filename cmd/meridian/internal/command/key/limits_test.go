@@ -72,7 +72,7 @@ func TestCheckRotation(t *testing.T) {
 		"6d": false, "731d": false, "167h": false, "17521h": false, "604799s": false, "63072001s": false,
 		"": false, "d": false, "30": false, "07d": false, "-7d": false, "7.5d": false, "7 d": false, "7w": false, "99999999999d": false, "2147483647d": false,
 	} {
-		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && cli.ExitOf(err) != cli.ExitUsage {
+		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -95,7 +95,7 @@ func TestParseExpiry(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"2026-11-27", "2026-11-28T12:00:00Z", "0d", "0s", "-1h", "soon", "d", "1.5d", "99999d", "2027-02-30", "2027-12-31 12:00"} {
-		if at, err := parseExpiry(text, now); cli.ExitOf(err) != cli.ExitUsage {
+		if at, err := parseExpiry(text, now); cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%q: %s, %v", text, at, err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestGivenDigest(t *testing.T) {
 		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
 		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
 	} {
-		if got, err := f.explicitDigest(); cli.ExitOf(err) != cli.ExitUsage {
+		if got, err := f.explicitDigest(); cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%s: %x, %v", name, got, err)
 		}
 	}
@@ -142,7 +142,7 @@ func TestInputLimits(t *testing.T) {
 	if got, err := file.readPolicy(s(policy)); err != nil || got != policy {
 		t.Errorf("a policy of %d bytes: %v", len(policy), err)
 	}
-	if _, err := file.readPolicy(s(policy + " ")); cli.ExitOf(err) != cli.ExitUsage {
+	if _, err := file.readPolicy(s(policy + " ")); cli.ExitCode(err) != cli.ExitUsage {
 		t.Errorf("a policy of %d bytes: %v", len(policy)+1, err)
 	}
 	material := materialFlags{format: "hex"}
@@ -150,7 +150,7 @@ func TestInputLimits(t *testing.T) {
 	if got, err := material.read(s(text), "Aliyun_AES_256"); err != nil || len(got) != 32 {
 		t.Errorf("material in a text of %d bytes: %d bytes, %v", len(text), len(got), err)
 	}
-	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), "longer than") {
+	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("material in a text of %d bytes: %v", len(text)+1, err)
 	}
 	path := filepath.Join(t.TempDir(), "file")
@@ -162,7 +162,7 @@ func TestInputLimits(t *testing.T) {
 			t.Errorf("a file of %d bytes: %d bytes, %v", size, len(data), err)
 		}
 		signature := strings.Repeat("\x00", size)
-		if data, err := readSignature(s(signature), "-", false); good && (err != nil || string(data) != signature) || !good && cli.ExitOf(err) != cli.ExitUsage {
+		if data, err := readSignature(s(signature), "-", false); good && (err != nil || string(data) != signature) || !good && cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("a signature of %d bytes on stdin: %d bytes, %v", size, len(data), err)
 		}
 	}
@@ -175,7 +175,7 @@ func TestHexadecimalDigitsAreNoMaterial(t *testing.T) {
 		return f.read(&cli.Session{In: strings.NewReader(text), Printer: &cli.Printer{Err: os.Stderr}}, spec)
 	}
 	for spec, digits := range map[string]string{"Aliyun_AES_256": strings.Repeat("0aF9", 8), "Aliyun_SM4": strings.Repeat("ab", 8)} {
-		if _, err := read("raw", digits, spec); cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--format hex") {
+		if _, err := read("raw", digits, spec); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--format hex") {
 			t.Errorf("%s: %d digits: %v", spec, len(digits), err)
 		}
 		if got, err := read("raw", digits[1:]+"g", spec); err != nil || len(got) != len(digits) {
@@ -190,7 +190,7 @@ func TestMaterialIsNotRepeated(t *testing.T) {
 	for _, format := range materialFormats {
 		f := materialFlags{format: format}
 		_, err := f.read(&cli.Session{In: strings.NewReader(text), Printer: &cli.Printer{Err: os.Stderr}}, "Aliyun_AES_256")
-		if cli.ExitOf(err) != cli.ExitUsage || strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "'g'") {
+		if cli.ExitCode(err) != cli.ExitUsage || strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "'g'") {
 			t.Errorf("%s: %v", format, err)
 		}
 	}

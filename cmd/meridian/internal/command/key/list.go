@@ -47,9 +47,9 @@ func describeKeysOneByOne(ctx context.Context, s *cli.Session) ([]cli.Key, error
 			switch {
 			case err == nil:
 				keys[i] = k
-			case cli.ExitOf(err) == cli.ExitNotFound:
+			case cli.ExitCode(err) == cli.ExitNotFound:
 				keys[i] = cli.Key{}
-			case !cli.Forbidden(err):
+			case !cli.IsPermissionDenied(err):
 				return err
 			}
 			return nil

@@ -38,7 +38,7 @@ const maxMaterialText = 1024
 // consists of hex digits, which almost certainly lacks --format hex. Intermediate buffers are wiped; the caller wipes
 // the result.
 func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error) {
-	want := cli.AlgorithmOf(spec).MaterialBytes()
+	want := cli.SpecAlgorithm(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
 		return nil, cli.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))

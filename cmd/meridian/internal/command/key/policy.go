@@ -21,16 +21,16 @@ const maxPolicyBytes = 32768
 type policyView struct {
 	KeyID  string `json:"key_id"`
 	Policy string `json:"policy"` // JSON, exactly as it was stored
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newKeyPolicyCommand(v *cli.Verb) *cobra.Command {
+func newKeyPolicyCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{Use: "policy", Short: "Show and replace the policy of a key"}
 	c.AddCommand(newKeyPolicyGetCommand(v), newKeyPolicyPutCommand(v))
 	return c
 }
 
-func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
+func newKeyPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 	var file dataFlags
 	var lint cli.LintFlags
 	c := &cobra.Command{
@@ -38,7 +38,7 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 		Short:   "Show the policy of a key",
 		Example: `  meridian key policy get alias/payments > policy.json`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 	return c
 }
 
-func newKeyPolicyPutCommand(v *cli.Verb) *cobra.Command {
+func newKeyPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 	var file dataFlags
 	var f cli.ConfirmFlags
 	var lint cli.LintFlags
@@ -84,7 +84,7 @@ now: one that is made later gains nothing until the policy is put again.
 On a terminal it first shows who uses the key and who gains and loses what, and asks.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		policy, err := file.readPolicy(s)
 		if err != nil {
 			return err
@@ -106,7 +106,7 @@ func putKeyPolicy(
 	lint *cli.LintFlags,
 	ref, policy string,
 ) error {
-	if err := f.CheckLeniently(s); err != nil {
+	if err := f.CheckOptional(s); err != nil {
 		return err
 	}
 	ref, err := s.KeyRef(ctx, ref)
@@ -115,11 +115,11 @@ func putKeyPolicy(
 	}
 	k := cli.Key{ID: ref}
 	preview := changeResult{}
-	if cli.IsAliasRef(ref) || f.Looks(s) {
+	if cli.IsAliasRef(ref) || f.NeedsPreview(s) {
 		described, err := s.Describe(ctx, ref)
 		if err == nil {
 			k = described
-		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) {
+		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.IsPermissionDenied(err) {
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
@@ -127,7 +127,7 @@ func putKeyPolicy(
 	if err := lint.Check(ctx, s, cli.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
 		return err
 	}
-	if f.Looks(s) {
+	if f.NeedsPreview(s) {
 		preview, err = confirmKeyPolicy(ctx, s, f, k, ref, policy)
 		if err != nil {
 			return err
@@ -150,14 +150,14 @@ func confirmKeyPolicy(
 	k cli.Key,
 	ref, policy string,
 ) (preview changeResult, err error) {
-	if err := cli.RefuseStates(k, "put policy", "PendingDeletion"); err != nil {
+	if err := cli.RejectStates(k, "put policy", "PendingDeletion"); err != nil {
 		return preview, err
 	}
-	if err := f.LookAt(ctx, s, &k); err != nil {
+	if err := f.LoadPreview(ctx, s, &k); err != nil {
 		return preview, err
 	}
 	preview.Use = k.Use
-	preview.Rights, err = f.RightsAfter(ctx, s, map[string]string{
+	preview.Rights, err = f.CheckPermissionDiff(ctx, s, map[string]string{
 		"Change": "KeyPolicy",
 		"KeyId":  k.ID,
 		"Policy": policy,
@@ -165,7 +165,7 @@ func confirmKeyPolicy(
 	if err != nil {
 		return preview, err
 	}
-	return preview, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
+	return preview, f.Prompt(s, ref, "replace its policy", func(w io.Writer) {
 		k.Preview(w, ref)
 		fmt.Fprintln(w)
 		preview.Rights.Preview(w)

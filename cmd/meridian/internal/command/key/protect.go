@@ -11,7 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func newKeyProtectCommand(v *cli.Verb) *cobra.Command {
+func newKeyProtectCommand(v *cli.APICommand) *cobra.Command {
 	var description string
 	var off, dryRun bool
 	c := &cobra.Command{
@@ -23,7 +23,7 @@ material.`,
 		Example: `  meridian key protect alias/payments --description "holds the card numbers"
   meridian key protect alias/payments --off`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if off && description != "" {
 			return cli.UsageError("--description says why a key is protected; leave it out with --off")
 		}

@@ -20,10 +20,10 @@ type publicKeyView struct {
 	Version   string `json:"key_version_id"`
 	PublicKey string `json:"public_key"` // PEM
 	SHA256    string `json:"sha256"`     // of the DER form; peers pin this value
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newKeyExportPublicCommand(v *cli.Verb) *cobra.Command {
+func newKeyExportPublicCommand(v *cli.APICommand) *cobra.Command {
 	var file dataFlags
 	var version string
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ openssl and whoever encrypts or verifies without the service.`,
 		Example: `  meridian key export-public alias/releases --out releases.pem
   meridian key export-public alias/transport --regions regions.yaml --region sh-prod`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		ref, err := s.KeyRef(ctx, key)
 		if err != nil {
 			return err
@@ -59,7 +59,7 @@ openssl and whoever encrypts or verifies without the service.`,
 
 // NewPublicKeyCommand returns `meridian public-key`, a top-level name for `meridian key export-public`.
 func NewPublicKeyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := newKeyExportPublicCommand(v)
 	c.Use = "public-key KEY"
 	c.Example = `  meridian public-key alias/releases --out releases.pem`
@@ -73,10 +73,10 @@ func fetchPublicKey(ctx context.Context, s *cli.Session, key, version string) (p
 	params := map[string]string{"KeyId": key, "KeyVersionId": version}
 	resp, err := s.Send(ctx, protocol.ActionGetPublicKey, params, &body)
 	p := publicKeyView{
-		KeyID:     body.KeyId,
-		Version:   body.KeyVersionId,
-		PublicKey: body.PublicKey,
-		Answered:  cli.AnsweredBy(resp),
+		KeyID:        body.KeyId,
+		Version:      body.KeyVersionId,
+		PublicKey:    body.PublicKey,
+		ResponseInfo: cli.NewResponseInfo(resp),
 	}
 	if err != nil || s.Explain {
 		return p, err

@@ -27,7 +27,7 @@ type reencryptFlags struct {
 
 // NewReencryptCommand returns `meridian reencrypt`.
 func NewReencryptCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var f reencryptFlags
 	c := &cobra.Command{
 		Use:   "reencrypt KEY [CIPHERTEXT]",
@@ -155,7 +155,7 @@ func (f *reencryptFlags) reencryptFromAsymmetric(
 // and writes the new ciphertext. The plaintext passes through this process's memory.
 func (f *reencryptFlags) reencryptAcrossRegions(
 	ctx context.Context,
-	v *cli.Verb,
+	v *cli.APICommand,
 	s *cli.Session,
 	ref string,
 	blob []byte,
@@ -183,11 +183,11 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	}
 	encryptParams["Plaintext"] = "AA=="
 	if err := sendDryRun(ctx, to, protocol.ActionEncrypt, encryptParams); err != nil {
-		return cli.FailAfter(err, "destination %s: ", f.toRegion)
+		return cli.Wrap(err, "destination %s: ", f.toRegion)
 	}
 	if f.dryRun {
 		if err := sendDryRun(ctx, from, protocol.ActionDecrypt, decryptParams); err != nil {
-			return cli.FailAfter(err, "source: ")
+			return cli.Wrap(err, "source: ")
 		}
 		return s.Value(changeResult{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
 			fmt.Fprintf(w, "would encrypt it again in %s; nothing was done\n", f.toRegion)
@@ -195,13 +195,13 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	}
 	var decrypted, encrypted cryptoResponse
 	if _, err := from.Call(ctx, protocol.ActionDecrypt, decryptParams, &decrypted); err != nil {
-		return cli.FailAfter(err, "source: ")
+		return cli.Wrap(err, "source: ")
 	}
 	defer decrypted.Plaintext.Wipe()
 	encryptParams["Plaintext"] = decrypted.Plaintext.Param()
 	resp, err := to.Call(ctx, protocol.ActionEncrypt, encryptParams, &encrypted)
 	if err != nil {
-		return cli.FailAfter(err, "destination %s: ", f.toRegion)
+		return cli.Wrap(err, "destination %s: ", f.toRegion)
 	}
 	return f.data.writeBlob(s, encrypted.result(resp), f.raw)
 }
@@ -220,7 +220,7 @@ func explainAcrossRegions(
 	if err != nil {
 		return err
 	}
-	encryptParams["Plaintext"] = cli.Told("Plaintext", protocol.ActionDecrypt)
+	encryptParams["Plaintext"] = cli.Placeholder("Plaintext", protocol.ActionDecrypt)
 	_, err = to.Call(ctx, protocol.ActionEncrypt, encryptParams, nil)
 	return err
 }
@@ -229,7 +229,7 @@ func explainAcrossRegions(
 // --region or --endpoint, or else the region in the ciphertext's header. The caller closes both clients.
 func (f *reencryptFlags) openSessions(
 	ctx context.Context,
-	v *cli.Verb,
+	v *cli.APICommand,
 	s *cli.Session,
 	blob []byte,
 ) (from, to *cli.Session, err error) {
@@ -240,16 +240,16 @@ func (f *reencryptFlags) openSessions(
 	if s.Target.File != nil {
 		return f.openSessionsFromFile(ctx, v, s, sourceID)
 	}
-	targets, err := s.Reach(ctx, sourceID, f.toRegion)
+	targets, err := s.ResolveRegions(ctx, sourceID, f.toRegion)
 	if err != nil {
 		return nil, nil, err
 	}
 	if v.Flags.Region != "" {
 		targets[0] = s.Target
 	}
-	from, err = s.With(targets[0])
+	from, err = s.WithTarget(targets[0])
 	if err == nil {
-		to, err = s.With(targets[1])
+		to, err = s.WithTarget(targets[1])
 	}
 	return from, to, err
 }
@@ -258,7 +258,7 @@ func (f *reencryptFlags) openSessions(
 // empty or not in the file, the source is the region that s calls.
 func (f *reencryptFlags) openSessionsFromFile(
 	ctx context.Context,
-	v *cli.Verb,
+	v *cli.APICommand,
 	s *cli.Session,
 	sourceID string,
 ) (from, to *cli.Session, err error) {
@@ -270,12 +270,12 @@ func (f *reencryptFlags) openSessionsFromFile(
 	if source != nil {
 		from, err = v.InRegion(ctx, s, source)
 	} else {
-		from, err = s.With(s.Target)
+		from, err = s.WithTarget(s.Target)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	to, err = v.Other(ctx, s, f.toRegion)
+	to, err = v.OtherRegion(ctx, s, f.toRegion)
 	if err != nil {
 		from.Client.Close()
 	}

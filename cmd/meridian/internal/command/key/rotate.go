@@ -44,7 +44,7 @@ type rotateFlags struct {
 	off, dryRun bool
 }
 
-func newKeyRotateCommand(v *cli.Verb) *cobra.Command {
+func newKeyRotateCommand(v *cli.APICommand) *cobra.Command {
 	var f rotateFlags
 	c := &cobra.Command{
 		Use:   "rotate KEY",
@@ -59,7 +59,7 @@ by itself.`,
   meridian key rotate alias/payments --every 90d
   meridian key rotate alias/payments --off`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		switch {
 		case f.every == "" && !f.off:
 			return f.rotate(ctx, s, key)
@@ -102,10 +102,10 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 	}
 	version := body.KeyVersion
 	result := changeResult{
-		Done:     "rotated",
-		Key:      version.KeyId,
-		Version:  version.KeyVersionId,
-		Answered: cli.AnsweredBy(resp),
+		Done:         "rotated",
+		Key:          version.KeyId,
+		Version:      version.KeyVersionId,
+		ResponseInfo: cli.NewResponseInfo(resp),
 	}
 	return printChange(s, result, fmt.Sprintf("key %s has the new version %s", version.KeyId, version.KeyVersionId))
 }
@@ -128,7 +128,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 		switch {
 		case err != nil:
 			return err
-		case cli.AlgorithmOf(k.Spec) != 0 && !cli.AlgorithmOf(k.Spec).Symmetric():
+		case cli.SpecAlgorithm(k.Spec) != 0 && !cli.SpecAlgorithm(k.Spec).Symmetric():
 			return cli.Fail(cli.ExitFailed, fmt.Errorf(
 				"key %s is of spec %s, and such keys do not rotate by themselves", k.ID, k.Spec,
 			))

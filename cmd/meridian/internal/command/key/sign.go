@@ -20,12 +20,12 @@ type signatureView struct {
 	Algorithm string `json:"algorithm"`
 	Digest    string `json:"digest"`    // hex
 	Signature string `json:"signature"` // Base64
-	cli.Answered
+	cli.ResponseInfo
 }
 
 // NewSignCommand returns `meridian sign`.
 func NewSignCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var message messageFlags
 	var out dataFlags
 	var algorithm, version string
@@ -47,7 +47,7 @@ what openssl verifies with the public key of "meridian key export-public", where
   meridian sign alias/releases --in msg --raw --out signature
   meridian sign alias/releases --digest-file SHA256 --algorithm RSA_PKCS1_SHA_256 --raw`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
 		if _, err := message.explicitDigest(); err != nil {
 			return err
 		}
@@ -84,16 +84,16 @@ what openssl verifies with the public key of "meridian key export-public", where
 		if err != nil {
 			return fmt.Errorf("the answer's signature is no Base64: %w", err)
 		}
-		if s.Human() && raw {
+		if s.IsHuman() && raw {
 			return out.write(s, signature)
 		}
 		result := signatureView{
-			KeyID:     body.KeyId,
-			Version:   body.KeyVersionId,
-			Algorithm: scheme,
-			Digest:    hex.EncodeToString(digests[0]),
-			Signature: body.Value,
-			Answered:  cli.AnsweredBy(resp),
+			KeyID:        body.KeyId,
+			Version:      body.KeyVersionId,
+			Algorithm:    scheme,
+			Digest:       hex.EncodeToString(digests[0]),
+			Signature:    body.Value,
+			ResponseInfo: cli.NewResponseInfo(resp),
 		}
 		return out.writeResult(s, result, func(w io.Writer) { fmt.Fprintln(w, body.Value) })
 	})

@@ -57,7 +57,7 @@ func tagsParam(tags []tagView) string {
 	return jsonParam(all)
 }
 
-func newKeyTagCommand(v *cli.Verb) *cobra.Command {
+func newKeyTagCommand(v *cli.APICommand) *cobra.Command {
 	var remove []string
 	var dryRun bool
 	c := &cobra.Command{
@@ -94,7 +94,7 @@ older value; --remove NAME takes one off. A key has up to 20 tags.`,
 	})
 	c.Flags().StringArrayVar(&remove, "remove", nil, "take off the tag of this `NAME`; may be repeated")
 	// fails only for an unknown flag
-	_ = c.RegisterFlagCompletionFunc("remove", v.CompleteOfKey(tagCompletions))
+	_ = c.RegisterFlagCompletionFunc("remove", v.CompleteForKey(tagCompletions))
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
@@ -162,18 +162,18 @@ func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 		if err != nil {
 			return err
 		}
-		result.Answered = cli.AnsweredBy(resp)
+		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	if len(set) > 0 {
 		params := map[string]string{"KeyId": id, "Tags": tagsParam(set)}
 		resp, err := s.Send(ctx, protocol.ActionTagResource, params, nil)
 		switch {
 		case err != nil && len(remove) > 0:
-			return cli.FailAfter(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
+			return cli.Wrap(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
 		case err != nil:
 			return err
 		}
-		result.Answered = cli.AnsweredBy(resp)
+		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	if s.Explain {
 		return cli.ErrExplained

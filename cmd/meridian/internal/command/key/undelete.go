@@ -25,7 +25,7 @@ type deletedKey struct {
 	Until       string `json:"until"`
 }
 
-func newKeyDeletedCommand(v *cli.Verb) *cobra.Command {
+func newKeyDeletedCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "deleted",
 		Short: "List the keys that are gone and can still be undeleted",
@@ -50,7 +50,7 @@ func newKeyDeletedCommand(v *cli.Verb) *cobra.Command {
 		}
 		header := []string{"KEY", "DELETED", "KEPT UNTIL", "DESCRIPTION"}
 		return cli.Rows(s.Printer, deletedKeyList{all}, all, header, func(k deletedKey) []string {
-			return []string{k.ID, cli.Day(k.Deleted), k.Until, cli.Printable(truncate(k.Description, 40))}
+			return []string{k.ID, cli.FormatDate(k.Deleted), k.Until, cli.Printable(truncate(k.Description, 40))}
 		})
 	})
 	return c
@@ -65,14 +65,14 @@ func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []
 		}
 		Next string
 	}
-	_, err = s.CallOwn(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &body)
+	_, err = s.CallMeridian(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &body)
 	for _, k := range body.Keys.Key {
 		keys = append(keys, deletedKey{k.KeyId, k.Description, k.DeleteDate, k.DestroyDate})
 	}
 	return keys, body.Next, err
 }
 
-func newKeyUndeleteCommand(v *cli.Verb) *cobra.Command {
+func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "undelete KEY",
@@ -80,7 +80,7 @@ func newKeyUndeleteCommand(v *cli.Verb) *cobra.Command {
 		Long: `A key that waits to be deleted is enabled again. For three days after its date the root
 gets it back by its whole id ("meridian key deleted"), disabled and without aliases.`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
 			return err
@@ -125,10 +125,10 @@ func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun b
 		return printDryRun(s, "undelete", "key "+id, "")
 	}
 	var body struct{ KeyState string }
-	resp, err := s.CallOwn(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &body)
+	resp, err := s.CallMeridian(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &body)
 	if err != nil {
 		return err
 	}
-	result := changeResult{Done: "undeleted", Key: id, State: body.KeyState, Answered: cli.AnsweredBy(resp)}
+	result := changeResult{Done: "undeleted", Key: id, State: body.KeyState, ResponseInfo: cli.NewResponseInfo(resp)}
 	return printChange(s, result, fmt.Sprintf("key %s is back: %s, and without aliases", id, body.KeyState))
 }

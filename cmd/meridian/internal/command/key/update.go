@@ -10,7 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func newKeyUpdateCommand(v *cli.Verb) *cobra.Command {
+func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 	var description string
 	var dryRun bool
 	c := &cobra.Command{
@@ -19,7 +19,7 @@ func newKeyUpdateCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian key update alias/payments --description "card numbers, team blue"
   meridian key update alias/payments --description ""`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if !c.Flags().Changed("description") {
 			return cli.UsageError(`--description TEXT is missing; "" takes the description away`)
 		}

@@ -21,12 +21,12 @@ type verifyView struct {
 	Version   string `json:"key_version_id,omitempty"` // the version that made the signature
 	Algorithm string `json:"algorithm"`
 	Tried     int    `json:"versions_tried"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 // NewVerifyCommand returns `meridian verify`.
 func NewVerifyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var message messageFlags
 	var signatureFile, algorithm, version string
 	c := &cobra.Command{
@@ -49,7 +49,7 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 		}
 		return nil
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
 		value, err := readSignature(s, signatureFile, message.readsStdin())
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error
 			return err
 		}
 		result.Tried++
-		result.Answered = cli.AnsweredBy(resp)
+		result.ResponseInfo = cli.NewResponseInfo(resp)
 		if body.KeyId != "" {
 			result.KeyID = body.KeyId
 		}

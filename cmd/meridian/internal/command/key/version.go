@@ -17,9 +17,9 @@ type versionList struct {
 	Total    int              `json:"total"`
 }
 
-func newKeyVersionsCommand(v *cli.Verb) *cobra.Command {
+func newKeyVersionsCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{Use: "versions KEY", Short: "List the versions of a key, newest first"}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		_, k, err := s.Find(ctx, key)
 		if err != nil {
 			return err
@@ -56,7 +56,7 @@ func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) 
 	case err != nil:
 		return "", suggestFlagIfDenied(err, "the key's version")
 	case s.Explain:
-		return cli.Told("KeyVersionId", protocol.ActionListKeyVersions), nil
+		return cli.Placeholder("KeyVersionId", protocol.ActionListKeyVersions), nil
 	case len(newest) == 0:
 		return "", cli.Fail(cli.ExitNotFound, fmt.Errorf(
 			"key %s has no version yet; import its material: meridian key import %s", key, key,
@@ -72,7 +72,7 @@ func versionsToTry(ctx context.Context, s *cli.Session, key, flagValue string) (
 	}
 	versions, err := s.Versions(ctx, key)
 	if s.Explain {
-		return []string{cli.Told("KeyVersionId", protocol.ActionListKeyVersions)}, err
+		return []string{cli.Placeholder("KeyVersionId", protocol.ActionListKeyVersions)}, err
 	}
 	for _, v := range versions {
 		ids = append(ids, v.ID)
@@ -91,8 +91,8 @@ func versionCompletions(ctx context.Context, s *cli.Session, key string) ([]cobr
 }
 
 // addVersionFlag declares --version. defaultHelp describes the default in the flag's help text.
-func addVersionFlag(c *cobra.Command, v *cli.Verb, to *string, defaultHelp string) {
+func addVersionFlag(c *cobra.Command, v *cli.APICommand, to *string, defaultHelp string) {
 	c.Flags().StringVar(to, "version", "", "`ID` of the key version (default: "+defaultHelp+")")
 	// fails only for an unknown flag
-	_ = c.RegisterFlagCompletionFunc("version", v.CompleteOfKey(versionCompletions))
+	_ = c.RegisterFlagCompletionFunc("version", v.CompleteForKey(versionCompletions))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // NewCensusCommand is `meridian key census`.
-func NewCensusCommand(v *cli.Verb) *cobra.Command {
+func NewCensusCommand(v *cli.APICommand) *cobra.Command {
 	f := &rowFlags{columns: rowfile.DefaultColumns}
 	table := &tableFlags{}
 	dir := &dirFlags{}
@@ -43,13 +43,13 @@ nothing: how many data keys still hang on a version shows before it is given up.
 		err := p.Value(census, func(w io.Writer) {
 			var cells [][]string
 			for _, n := range census.Counts {
-				cells = append(cells, []string{n.Key, n.Version, n.Region, cli.Grouped(uint64(n.Blobs))})
+				cells = append(cells, []string{n.Key, n.Version, n.Region, cli.FormatNumber(uint64(n.Blobs))})
 			}
 			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
 			if census.NotBlobs > 0 {
 				fmt.Fprintf(
-					w, "%s of %s rows hold no ciphertext of Meridian\n", cli.Grouped(uint64(census.NotBlobs)),
-					cli.Grouped(uint64(census.Rows)),
+					w, "%s of %s rows hold no ciphertext of Meridian\n", cli.FormatNumber(uint64(census.NotBlobs)),
+					cli.FormatNumber(uint64(census.Rows)),
 				)
 			}
 		})
@@ -118,7 +118,7 @@ func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) e
 		err = census.Add(rows)
 	}
 	if err != nil {
-		return cli.FailAfter(err, "%s: ", path)
+		return cli.Wrap(err, "%s: ", path)
 	}
 	return nil
 }

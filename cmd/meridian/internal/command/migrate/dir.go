@@ -114,7 +114,7 @@ func (f *dirFlags) options() map[string]string {
 }
 
 // openDir opens a directory for use without a run.
-func openDir(cfg rowdir.Config) (*rowdir.Folder, error) {
+func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
 	files := rowdir.New(cfg)
 	return files, files.Open()
 }
@@ -128,7 +128,7 @@ func (f *dirFlags) count(c *cobra.Command, census *report.Census) error {
 		return cli.UsageError("--dir: %w", err)
 	}
 	if err := errors.Join(census.Add(files.Rows(ctx)), files.Close()); err != nil {
-		return cli.FailAfter(err, "%s: ", f.dir)
+		return cli.Wrap(err, "%s: ", f.dir)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // openDirOfRun opens the directory that a run has changed in place.
-func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
+func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Dir, error) {
 	// no shard option gives the zero Shard, which is all rows
 	shard, _ := migrate.ParseShard(h.Options[journal.OptionShard])
 	files, err := openDir(rowdir.Config{
@@ -39,7 +39,7 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var undoFile undo.UndoFile
+	var undoFile undo.File
 	if f.out == "" {
 		undoFile, err = f.checkSameDir()
 		if err != nil {
@@ -68,7 +68,7 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 }
 
 // checkSameDir checks that the flags describe the same in-place run as the journal, and returns that run's undo log.
-func (f *verifyFlags) checkSameDir() (undoFile undo.UndoFile, err error) {
+func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {
 		return undoFile, err

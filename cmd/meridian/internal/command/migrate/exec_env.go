@@ -40,7 +40,7 @@ func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, wit
 func holdsSecret(name, value string, secrets []crypto.Secret) bool {
 	value = strings.TrimRight(value, "\r\n")
 	equalsValue := func(s crypto.Secret) bool { return value == string(s) && value != "" }
-	if cli.NamesSecret(name) || slices.ContainsFunc(secrets, equalsValue) {
+	if cli.IsSecretVariable(name) || slices.ContainsFunc(secrets, equalsValue) {
 		return true
 	}
 	return table.IsURL(value) && table.HasPassword(value)

@@ -24,14 +24,14 @@ func writeFailures(w io.Writer, list []journal.Failure, omitted int64, hint stri
 		fmt.Fprintln(w, failureLine(failure))
 	}
 	if more := int64(len(list)-len(shown)) + omitted; more > 0 {
-		fmt.Fprintf(w, "and %s more: %s\n", cli.Grouped(uint64(more)), hint)
+		fmt.Fprintf(w, "and %s more: %s\n", cli.FormatNumber(uint64(more)), hint)
 	}
 }
 
 // jsonHint returns the hint that JSON output lists more failures.
 func jsonHint(list []journal.Failure, omitted int64) string {
 	if omitted > 0 {
-		return fmt.Sprintf("--output json names the first %s", cli.Grouped(uint64(len(list))))
+		return fmt.Sprintf("--output json names the first %s", cli.FormatNumber(uint64(len(list))))
 	}
 	return "--output json names them"
 }

@@ -18,7 +18,7 @@ import (
 func journalOf(t *testing.T, failed int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a run.journal")
-	j, err := journal.Create(path, journal.Header{Way: journal.WayNative, Input: "in", Output: "out"})
+	j, err := journal.Create(path, journal.Header{Method: journal.MethodNative, Input: "in", Output: "out"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 			}
 		}
 		short := migrateSays(t, "status", journalPath)
-		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.Grouped(uint64(failed-maxShownFailures)), journalPath)
+		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.FormatNumber(uint64(failed-maxShownFailures)), journalPath)
 		if !strings.HasSuffix(short, "line 21 id19 Code: a reason\n"+advice) {
 			t.Errorf("%d failed:\n%s\nwant at its end\n%s", failed, short, advice)
 		}
@@ -106,7 +106,7 @@ func TestFailedRowsThatCannotBeWritten(t *testing.T) {
 	for _, failed := range []int{1, 10_000} { // fewer than a buffer has, and more
 		for _, format := range []string{"table", "jsonl"} {
 			s := &failureStream{out: bufio.NewWriter(full{}), json: format == "jsonl"}
-			if err := writeStatus(&cli.Printer{OutputFlags: cli.OutputFlags{Format: format}, Out: full{}}, journalOf(t, failed), s); !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
+			if err := writeStatus(&cli.Printer{PrinterFlags: cli.PrinterFlags{Format: format}, Out: full{}}, journalOf(t, failed), s); !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
 				t.Errorf("%d rows, %s: %v", failed, format, err)
 			}
 		}
@@ -120,7 +120,7 @@ func TestListFailedIsNoObject(t *testing.T) {
 		c.SetOut(&bytes.Buffer{})
 		c.SetErr(&bytes.Buffer{})
 		c.SetArgs([]string{"status", journalOf(t, 1), "--list-failed", "--output", format})
-		if err := c.Execute(); cli.ExitOf(err) != cli.ExitUsage {
+		if err := c.Execute(); cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%s: %v", format, err)
 		}
 	}

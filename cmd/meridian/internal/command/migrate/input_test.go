@@ -60,7 +60,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := openInput(ctx, &cobra.Command{}, fifo); err == nil || cli.ExitOf(err) != cli.ExitInterrupted {
+	if _, err := openInput(ctx, &cobra.Command{}, fifo); err == nil || cli.ExitCode(err) != cli.ExitInterrupted {
 		t.Errorf("nobody writes: %v", err)
 	}
 	writer, err := os.OpenFile(fifo, os.O_RDWR, 0) // also for what is left behind
@@ -84,7 +84,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	if _, err := in.Read(make([]byte, 1)); !errors.Is(err, context.Canceled) {
 		t.Errorf("a silent writer: %v", err)
 	}
-	if _, err := openInput(t.Context(), &cobra.Command{}, fifo+".none"); err == nil || cli.ExitOf(err) != cli.ExitUsage {
+	if _, err := openInput(t.Context(), &cobra.Command{}, fifo+".none"); err == nil || cli.ExitCode(err) != cli.ExitUsage {
 		t.Errorf("no file: %v", err)
 	}
 }

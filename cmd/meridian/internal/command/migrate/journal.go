@@ -16,7 +16,7 @@ func (f *runFlags) checkJournal() error {
 		return nil
 	case f.table.given():
 		return cli.UsageError(
-			"--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.UndoPath("FILE"),
+			"--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.Path("FILE"),
 		)
 	case f.program.given():
 		return cli.UsageError("--exec needs --journal FILE: there is no output beside which it could be")
@@ -52,5 +52,5 @@ func journalError(path string, err error) error {
 	case errors.As(err, new(*fs.PathError)): // permission denied, or a directory
 		return cli.UsageError("%w", err)
 	}
-	return cli.FailAfter(err, "%s: ", path)
+	return cli.Wrap(err, "%s: ", path)
 }

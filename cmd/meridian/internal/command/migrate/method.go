@@ -78,7 +78,7 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 }
 
 // methodNames lists the values of --way.
-var methodNames = []string{journal.WayNative, journal.WayStandard, journal.WayPlaintext}
+var methodNames = []string{journal.MethodNative, journal.MethodStandard, journal.MethodPlaintext}
 
 // chosen returns the method that the flags select, or "" if it is left to what the regions support.
 func (f *methodFlags) chosen() string {
@@ -86,9 +86,9 @@ func (f *methodFlags) chosen() string {
 	case f.name != "":
 		return f.name
 	case f.allowPlaintext:
-		return journal.WayPlaintext
+		return journal.MethodPlaintext
 	case f.transport != "":
-		return journal.WayStandard
+		return journal.MethodStandard
 	}
 	return ""
 }
@@ -98,17 +98,17 @@ func (f *methodFlags) check(moves bool) error {
 	switch method := f.chosen(); {
 	case method != "" && !slices.Contains(methodNames, method):
 		return cli.UsageError("--way %q: want native, standard or plaintext", method)
-	case method == journal.WayPlaintext && !f.allowPlaintext && moves:
+	case method == journal.MethodPlaintext && !f.allowPlaintext && moves:
 		return cli.UsageError(
 			"--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may",
 		)
-	case method != journal.WayPlaintext && f.allowPlaintext:
+	case method != journal.MethodPlaintext && f.allowPlaintext:
 		return cli.UsageError(
 			"--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", method,
 		)
-	case method != journal.WayStandard && f.transport != "":
+	case method != journal.MethodStandard && f.transport != "":
 		return cli.UsageError("--transport-key is for the standard way, not for --way %s", method)
-	case method == journal.WayStandard && f.transport == "":
+	case method == journal.MethodStandard && f.transport == "":
 		return cli.UsageError(
 			"--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; " +
 				"meridian key create --spec RSA_2048 --usage encrypt makes one",
@@ -153,7 +153,7 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer
 	skip, err := from.KeyIDs(startCtx, f.skip)
 	if err != nil {
 		w.Close()
-		return nil, cli.FailAfter(f.regions.callError(err), "--skip-key: ")
+		return nil, cli.Wrap(f.regions.callError(err), "--skip-key: ")
 	}
 	w.rules = migrate.Rules{Region: from.ID, Skip: skip, Contexts: contexts}
 	if len(contexts) > 0 {
@@ -180,11 +180,11 @@ func (f *methodFlags) identify(ctx context.Context, w *transfer) error {
 
 // connect creates the transfer method.
 func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.Mapping) error {
-	if w.name == journal.WayPlaintext {
+	if w.name == journal.MethodPlaintext {
 		w.plannableMethod = remote.NewPlaintext(w.from, w.to, mapping)
 		return nil
 	}
-	if w.name != journal.WayStandard {
+	if w.name != journal.MethodStandard {
 		return f.connectNative(ctx, w, mapping)
 	}
 	transport, err := remote.FindTransport(ctx, w.to, f.transport)
@@ -192,7 +192,7 @@ func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.M
 		return cli.UsageError("--transport-key: %w", err)
 	}
 	if err != nil {
-		return cli.FailAfter(f.regions.callError(err), "transport key: ")
+		return cli.Wrap(f.regions.callError(err), "transport key: ")
 	}
 	w.plannableMethod = remote.NewStandard(w.from, w.to, transport, mapping)
 	w.options["transport key"] = transport.Key
@@ -207,16 +207,16 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
 		return cli.UsageError("%w; the standard way needs --transport-key KEY, an RSA_2048 key of %s", err, w.to.ID)
 	case err != nil:
-		return cli.FailAfter(f.regions.callError(err), "transport key: ")
+		return cli.Wrap(f.regions.callError(err), "transport key: ")
 	}
 	w.plannableMethod = native
-	w.name = journal.WayNative
+	w.name = journal.MethodNative
 	return nil
 }
 
 // warnOfPlaintext prints a warning if the plaintext method is in use.
 func (f *methodFlags) warnOfPlaintext(p *cli.Printer) {
-	if f.chosen() == journal.WayPlaintext {
+	if f.chosen() == journal.MethodPlaintext {
 		fmt.Fprintln(
 			p.Err,
 			"warning: data keys are in clear in the memory of this process while they are moved; "+

@@ -68,7 +68,7 @@ func (f *runFlags) checkPaths(input string) error {
 	written := []namedFile{{"--journal", f.journalPath()}, {"--metrics-textfile", f.metrics.path}}
 	files := append([]namedFile{{"INPUT", input}, {"--out", f.out}}, written...)
 	if journalPath := f.journalPath(); journalPath != "" {
-		files = append(files, namedFile{"the undo file of --journal", undo.UndoPath(journalPath)})
+		files = append(files, namedFile{"the undo file of --journal", undo.Path(journalPath)})
 	}
 	if err := checkDistinct(files); err != nil {
 		return err

@@ -28,7 +28,7 @@ type planView struct {
 type planFlags struct {
 	method methodFlags
 	sourceFlags
-	output  cli.OutputFlags
+	output  cli.PrinterFlags
 	listBad bool
 }
 
@@ -153,27 +153,27 @@ func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func(
 func (v planView) table(w io.Writer) {
 	skipped := ""
 	if v.Skipped > 0 {
-		skipped = fmt.Sprintf("skipped %s, ", cli.Grouped(uint64(v.Skipped)))
+		skipped = fmt.Sprintf("skipped %s, ", cli.FormatNumber(uint64(v.Skipped)))
 	}
 	notTried := ""
 	if v.Others > 0 {
-		notTried = fmt.Sprintf(", not tried %s", cli.Grouped(uint64(v.Others)))
+		notTried = fmt.Sprintf(", not tried %s", cli.FormatNumber(uint64(v.Others)))
 	}
-	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cli.Grouped(uint64(v.Rows)),
-		cli.Grouped(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.Grouped(uint64(v.Kept)), skipped, cli.Grouped(uint64(v.Failing)), notTried, v.Method)
+	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cli.FormatNumber(uint64(v.Rows)),
+		cli.FormatNumber(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.FormatNumber(uint64(v.Kept)), skipped, cli.FormatNumber(uint64(v.Failing)), notTried, v.Method)
 	p := &cli.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
 		cells = append(cells, []string{
-			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To,
+			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.FormatNumber(uint64(g.Rows)), g.State, g.To,
 			cmp.Or(cli.Printable(g.Problem), "ok"),
 		})
 	}
 	if v.Others > 0 {
 		reason := fmt.Sprintf(
-			"not tried: %s groups are told apart, and these rows are of others", cli.Grouped(uint64(len(v.Groups))),
+			"not tried: %s groups are told apart, and these rows are of others", cli.FormatNumber(uint64(len(v.Groups))),
 		)
-		cells = append(cells, []string{"others", "", cli.Grouped(uint64(v.Others)), "", "", reason})
+		cells = append(cells, []string{"others", "", cli.FormatNumber(uint64(v.Others)), "", "", reason})
 	}
 	if len(cells) > 0 {
 		p.Table(w, []string{"SOURCE KEY", "VERSION", "ROWS", "STATE", "DESTINATION", "CHECK"}, cells)
@@ -181,7 +181,7 @@ func (v planView) table(w io.Writer) {
 	writeFailures(w, v.Failures, v.Omitted, "--list-bad names them")
 	if v.Estimate.Calls > 0 {
 		fmt.Fprintf(
-			w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)),
+			w, "about %s calls and %s\n", cli.FormatNumber(uint64(v.Estimate.Calls)),
 			max(v.Estimate.Duration.Round(time.Second), time.Second),
 		)
 	}
@@ -194,5 +194,5 @@ func summarizeNames(names []string) string {
 	if len(names) <= maxNames {
 		return strings.Join(names, " ")
 	}
-	return fmt.Sprintf("%s and %s more", strings.Join(names[:maxNames], " "), cli.Grouped(uint64(len(names)-maxNames)))
+	return fmt.Sprintf("%s and %s more", strings.Join(names[:maxNames], " "), cli.FormatNumber(uint64(len(names)-maxNames)))
 }

@@ -10,7 +10,7 @@ import (
 
 // Rows of which a plan has tried nothing are not among those to move, and are told as what they are.
 func TestPlanTableTellsOthers(t *testing.T) {
-	v := planView{Method: journal.WayNative, Plan: remote.Plan{
+	v := planView{Method: journal.MethodNative, Plan: remote.Plan{
 		Rows: 60_000, Kept: 1, Failing: 9_999, Others: 50_000, Groups: []remote.Group{{Source: "a", Rows: 9_999, Problem: "gone"}},
 	}}
 	var text strings.Builder

@@ -49,7 +49,7 @@ func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *pro
 	var state atomic.Pointer[string]
 	state.Store(new(string))
 	b := &progressBar{
-		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), p: p,
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.ProgressRefreshInterval)), p: p,
 		stderr: p.Err,
 	}
 	p.Err = b.progress // other messages appear above the bar
@@ -76,7 +76,7 @@ func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *pro
 
 // progressLine describes a run's progress and rate in one line.
 func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.TrafficSource, rate *rateTracker) string {
-	parts := []string{"rows " + cli.Grouped(uint64(c.Rows))}
+	parts := []string{"rows " + cli.FormatNumber(uint64(c.Rows))}
 	if input.size > 0 {
 		parts = append(parts, fmt.Sprintf("%d %% of the input", 100*input.read.Load()/input.size))
 	}
@@ -84,8 +84,8 @@ func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.Traff
 		parts = append(parts, text)
 	}
 	parts = append(
-		parts, "failed "+cli.Grouped(uint64(c.Counts.Failed)),
-		"throttled "+cli.Grouped(uint64(countThrottled(regions))),
+		parts, "failed "+cli.FormatNumber(uint64(c.Counts.Failed)),
+		"throttled "+cli.FormatNumber(uint64(countThrottled(regions))),
 	)
 	return strings.Join(parts, ", ")
 }

@@ -67,7 +67,7 @@ func TestPlainProgress(t *testing.T) {
 	})
 	var said bytes.Buffer
 	cfg := &migrate.Config{}
-	for _, p := range []*cli.Printer{{OutputFlags: cli.OutputFlags{Quiet: true}, Err: &said}, {OutputFlags: cli.OutputFlags{NoProgress: true}, Err: &said}} {
+	for _, p := range []*cli.Printer{{PrinterFlags: cli.PrinterFlags{Quiet: true}, Err: &said}, {PrinterFlags: cli.PrinterFlags{NoProgress: true}, Err: &said}} {
 		if startProgressBar(p, &rowInput{}, cfg); cfg.Progress != nil {
 			t.Error("somebody is told who does not want to be")
 		}
@@ -93,7 +93,7 @@ func TestProgressOfATable(t *testing.T) {
 
 // How many rows a sample has follows from how many were moved.
 func TestChanceOfASample(t *testing.T) {
-	if sampleSize(journal.WayStandard, 0) != 1000 || sampleSize(journal.WayStandard, 7) != 7 || sampleSize(journal.WayNative, 0) != 0 {
+	if sampleSize(journal.MethodStandard, 0) != 1000 || sampleSize(journal.MethodStandard, 7) != 7 || sampleSize(journal.MethodNative, 0) != 0 {
 		t.Error("the sample is another one")
 	}
 	journalPath := filepath.Join(t.TempDir(), "journal")

@@ -16,7 +16,7 @@ import (
 )
 
 func newReportCommand() *cobra.Command {
-	var output cli.OutputFlags
+	var output cli.PrinterFlags
 	var out string
 	var record recordFlags
 	failures := 100
@@ -59,7 +59,7 @@ kms:RecordReport. Without it no region is asked.`,
 			return err
 		}
 		files := []namedFile{
-			{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input},
+			{"JOURNAL", args[0]}, {"its undo file", undo.Path(args[0])}, {"the input", header.Input},
 			{"the output", header.Output}, {"--out", out},
 		}
 		if err := checkDistinct(files); err != nil {

@@ -56,7 +56,7 @@ func (f *recordFlags) record(
 		)
 	}
 	if err != nil {
-		return cli.FailAfter(err, "the report is written, but not recorded in %s: ", region)
+		return cli.Wrap(err, "the report is written, but not recorded in %s: ", region)
 	}
 	p.Warn("Recorded in the audit trail of %s: SHA-256 %s, request %s.", region, digest, resp.RequestID)
 	return nil
@@ -75,10 +75,10 @@ func (f *recordFlags) send(
 	} else if err != nil {
 		return resp, err
 	}
-	s, err := new(cli.Session).With(targets[0])
+	s, err := new(cli.Session).WithTarget(targets[0])
 	if err != nil {
 		return resp, err
 	}
 	defer s.Client.Close()
-	return s.CallOwn(ctx, "RecordReport", map[string]string{"Digest": digest}, nil)
+	return s.CallMeridian(ctx, "RecordReport", map[string]string{"Digest": digest}, nil)
 }

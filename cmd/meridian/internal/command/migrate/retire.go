@@ -29,12 +29,12 @@ type retirement struct {
 	At          string   `json:"checked"`
 	// Destroyed is true if this was the key's only version and the key is now scheduled for deletion. A region cannot
 	// destroy a single version.
-	Destroyed bool        `json:"key_deleted"`
-	DeleteAt  string      `json:"delete_at,omitempty"`
-	Reason    string      `json:"reason,omitempty"`
-	DryRun    bool        `json:"dry_run,omitempty"`
-	Use       *cli.KeyUse `json:"use,omitempty"` // of the key
-	cli.Answered
+	Destroyed bool          `json:"key_deleted"`
+	DeleteAt  string        `json:"delete_at,omitempty"`
+	Reason    string        `json:"reason,omitempty"`
+	DryRun    bool          `json:"dry_run,omitempty"`
+	Use       *cli.KeyUsage `json:"use,omitempty"` // of the key
+	cli.ResponseInfo
 	hasNonFiles bool     // Census includes a directory or a table
 	empty       []string // entries of Census that had no rows
 }
@@ -52,7 +52,7 @@ type retireFlags struct {
 }
 
 // NewRetireCommand is `meridian key retire`.
-func NewRetireCommand(v *cli.Verb) *cobra.Command {
+func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays}
 	c := &cobra.Command{
 		Use:   "retire KEY --version VERSION --census FILE...",
@@ -128,11 +128,11 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err := f.count(c, r); err != nil {
 		return err
 	}
-	r.Use, err = s.UseOf(ctx, k, false)
+	r.Use, err = s.KeyUsage(ctx, k, false)
 	if err != nil {
 		return err
 	}
-	r.Answered = k.Answered
+	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
 	if len(versions) > 1 {
 		return s.Value(r, r.statement)
@@ -142,7 +142,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
 func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
-	if a := cli.AlgorithmOf(k.Spec); a == 0 || !a.Symmetric() {
+	if a := cli.SpecAlgorithm(k.Spec); a == 0 || !a.Symmetric() {
 		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
 			"key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it",
 			k.ID, k.Spec,
@@ -216,7 +216,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		return cli.Fail(cli.ExitVerification, fmt.Errorf(
 			"version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian "+
 				"migrate, meridian reencrypt)",
-			r.Number, r.Key, cli.Grouped(uint64(r.Ciphertexts)), cli.Grouped(uint64(r.Rows)), strings.Join(found, ", "),
+			r.Number, r.Key, cli.FormatNumber(uint64(r.Ciphertexts)), cli.FormatNumber(uint64(r.Rows)), strings.Join(found, ", "),
 		))
 
 	case len(r.empty) > 0: // for example, a pattern that matches no file
@@ -230,7 +230,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		return cli.Fail(cli.ExitVerification, fmt.Errorf(
 			"%s of %s rows hold no ciphertext that can be read, so nobody knows whether they need version %d of key "+
 				"%s; --allow-unreadable if they are no ciphertexts",
-			cli.Grouped(uint64(r.Unreadable)), cli.Grouped(uint64(r.Rows)), r.Number, r.Key,
+			cli.FormatNumber(uint64(r.Unreadable)), cli.FormatNumber(uint64(r.Rows)), r.Number, r.Key,
 		))
 
 	}
@@ -247,7 +247,7 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 	for _, n := range census.Counts {
 		if n.Key == r.Key && n.Version == r.Version {
 			r.Ciphertexts += n.Blobs
-			found = append(found, fmt.Sprintf("%s in %s", cli.Grouped(uint64(n.Blobs)), source))
+			found = append(found, fmt.Sprintf("%s in %s", cli.FormatNumber(uint64(n.Blobs)), source))
 		}
 	}
 	return found
@@ -257,14 +257,14 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
 	if !s.Explain {
 		if err := errors.Join(
-			cli.RefuseStates(k, "retiring its only version", "PendingDeletion"), cli.Unprotected(k), f.Check(s),
+			cli.RejectStates(k, "retiring its only version", "PendingDeletion"), cli.CheckUnprotected(k), f.Check(s),
 		); err != nil {
 			return err
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
 	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
-		"  census", r.censusSummary(), "  destroyed", cli.Day(at)+"; until then: meridian key undelete"); err != nil {
+		"  census", r.censusSummary(), "  destroyed", cli.FormatDate(at)+"; until then: meridian key undelete"); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
@@ -283,7 +283,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason
-	r.Answered = cli.AnsweredBy(resp)
+	r.ResponseInfo = cli.NewResponseInfo(resp)
 	return s.Value(r, r.statement)
 }
 
@@ -307,9 +307,9 @@ func (r *retirement) censusSummary() string {
 	if r.hasNonFiles {
 		noun = "places"
 	}
-	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cli.Grouped(uint64(r.Rows)))
+	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cli.FormatNumber(uint64(r.Rows)))
 	if r.Unreadable > 0 {
-		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cli.Grouped(uint64(r.Unreadable)))
+		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cli.FormatNumber(uint64(r.Unreadable)))
 	}
 	return text
 }
@@ -323,7 +323,7 @@ func (r *retirement) statement(w io.Writer) {
 	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
 	cli.Fields(
 		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
-		strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version),
+		strings.Join(r.Census, ", "), "  last use", r.Use.FormatVersionUse(r.Version),
 	)
 	switch {
 	case r.Destroyed:
@@ -331,7 +331,7 @@ func (r *retirement) statement(w io.Writer) {
 			w,
 			"\nIt was the only version: the key is unusable now and destroyed on %s. Until then: "+
 				"meridian key undelete %s\n",
-			cli.Day(r.DeleteAt), r.Key,
+			cli.FormatDate(r.DeleteAt), r.Key,
 		)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")

@@ -57,7 +57,7 @@ type rollbackFlags struct {
 	journal string
 	table   tableFlags
 	dryRun  bool
-	output  cli.OutputFlags
+	output  cli.PrinterFlags
 }
 
 func (f *rollbackFlags) run(c *cobra.Command) error {
@@ -136,7 +136,7 @@ func rollbackError(r *undo.Result, err error) error {
 	case errors.Is(err, context.Canceled):
 		err = cli.Fail(cli.ExitInterrupted, errors.New("stopped; the same command goes on"))
 	}
-	return cli.FailAfter(err, "after %s rows were put back: ", cli.Grouped(uint64(r.Restored)))
+	return cli.Wrap(err, "after %s rows were put back: ", cli.FormatNumber(uint64(r.Restored)))
 }
 
 func (f *rollbackFlags) report(p *cli.Printer, r *undo.Result) error {
@@ -156,13 +156,13 @@ func (v rollbackView) table(w io.Writer) {
 		done = "would be put back"
 	}
 	fmt.Fprintf(
-		w, "changes %s: %s %s, as before already %s, ", cli.Grouped(uint64(v.Changes)), done,
-		cli.Grouped(uint64(v.Restored)), cli.Grouped(uint64(v.AsBefore)),
+		w, "changes %s: %s %s, as before already %s, ", cli.FormatNumber(uint64(v.Changes)), done,
+		cli.FormatNumber(uint64(v.Restored)), cli.FormatNumber(uint64(v.AsBefore)),
 	)
 	if v.Repeated > 0 {
-		fmt.Fprintf(w, "noted twice %s, ", cli.Grouped(uint64(v.Repeated)))
+		fmt.Fprintf(w, "noted twice %s, ", cli.FormatNumber(uint64(v.Repeated)))
 	}
-	fmt.Fprintf(w, "left as they are %s\n", cli.Grouped(uint64(v.Left)))
+	fmt.Fprintf(w, "left as they are %s\n", cli.FormatNumber(uint64(v.Left)))
 	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	if v.DryRun {
 		fmt.Fprintln(w, "Nothing was written.")

@@ -32,19 +32,19 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 	} {
 		f := &rollbackFlags{}
 		_, _, err := f.openRestorer(t.Context(), c.header)
-		if cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), c.says) {
+		if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", c.what, err)
 		}
 	}
 	f := &rollbackFlags{}
 	to, end, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir(), Options: inFolder})
-	if _, ok := to.(*rowdir.Folder); !ok || err != nil {
+	if _, ok := to.(*rowdir.Dir); !ok || err != nil {
 		t.Fatalf("a folder in place: %T, %v", to, err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitOf(err) != cli.ExitNotFound {
+	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitCode(err) != cli.ExitNotFound {
 		t.Errorf("a folder that is gone: %v", err)
 	}
 }
@@ -54,11 +54,11 @@ func TestFolderInUse(t *testing.T) {
 	inUse := fmt.Errorf("keys: %w", runfile.ErrDirInUse)
 	p := &cli.Printer{Out: io.Discard, Err: io.Discard}
 	for what, err := range map[string]error{
-		"a run":                   (&runFlags{}).report(p, journal.WayNative, journal.Checkpoint{}, inUse),
+		"a run":                   (&runFlags{}).report(p, journal.MethodNative, journal.Checkpoint{}, inUse),
 		"a rollback":              rollbackError(nil, inUse),
 		"a run that begins again": restartInUse(t, p),
 	} {
-		if cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), "start again when it has ended") {
+		if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "start again when it has ended") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -117,7 +117,7 @@ func warnUntrackedIDs(p *cli.Printer, rows rowfile.Format) {
 	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
 		fmt.Fprintf(
 			p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n",
-			cli.Grouped(uint64(u.Untracked)),
+			cli.FormatNumber(uint64(u.Untracked)),
 		)
 	}
 }

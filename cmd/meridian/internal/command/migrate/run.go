@@ -27,7 +27,7 @@ type runFlags struct {
 	method methodFlags
 	sourceFlags
 	resultFlags
-	output      cli.OutputFlags
+	output      cli.PrinterFlags
 	window      windowFlag
 	metrics     metricsFlag
 	parallel    int
@@ -164,7 +164,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		input.countRows(rows.Rows())
 	}
 	cfg := migrate.Config{
-		Header: f.header(path, transfer), Journal: f.journalPath(), Way: transfer, Tool: cli.Version(),
+		Header: f.header(path, transfer), Journal: f.journalPath(), Method: transfer, Tool: cli.Version(),
 		Parallel: f.parallel,
 		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
 		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
@@ -180,19 +180,19 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	switch {
 	case rows != nil:
 		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), transfer)
-		cfg.Medium = rows.NewStore(transfer, transfer.rules, rows.Name(), undo.UndoPath(f.journal))
+		cfg.Store = rows.NewStore(transfer, transfer.rules, rows.Name(), undo.Path(f.journal))
 	case f.program.given():
-		cfg.Medium, err = f.newExecStore(c, p, cfg.Shard)
+		cfg.Store, err = f.newExecStore(c, p, cfg.Shard)
 		if err != nil {
 			return err
 		}
 	case f.dir.given():
-		cfg.Medium, err = f.newDirStore(cfg.Shard)
+		cfg.Store, err = f.newDirStore(cfg.Shard)
 		if err != nil {
 			return err
 		}
 	default:
-		cfg.Medium = f.newFileStore(c, path, input, cfg.Shard)
+		cfg.Store = f.newFileStore(c, path, input, cfg.Shard)
 	}
 	if err := f.archiveIfRestart(p); err != nil {
 		return err
@@ -276,7 +276,7 @@ func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, 
 }
 
 // newExecStore returns the row store for --exec.
-func (f *runFlags) newExecStore(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.Medium, error) {
+func (f *runFlags) newExecStore(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.RowStore, error) {
 	e, err := f.program.newStore(c, p, f.columns, f.method.regions.secrets)
 	if err != nil {
 		return nil, err
@@ -317,7 +317,7 @@ func (f *runFlags) archiveIfRestart(p *cli.Printer) error {
 		return cli.UsageError("--restart: %w", err)
 	}
 	if err != nil {
-		return cli.FailAfter(err, "--restart: ")
+		return cli.Wrap(err, "--restart: ")
 	}
 	if len(names) > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "set aside: %s\n", strings.Join(names, ", "))
@@ -326,7 +326,7 @@ func (f *runFlags) archiveIfRestart(p *cli.Printer) error {
 }
 
 // newDirStore returns the row store for --dir.
-func (f *runFlags) newDirStore(shard migrate.Shard) (migrate.Medium, error) {
+func (f *runFlags) newDirStore(shard migrate.Shard) (migrate.RowStore, error) {
 	cfg, err := f.dir.config(f.out, f.journal)
 	if err != nil {
 		return nil, err
@@ -349,7 +349,7 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 		options["unordered"] = "yes"
 	}
 	return journal.Header{
-		Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out,
+		Method: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out,
 		Options: options,
 	}
 }
@@ -365,7 +365,7 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		switch {
 		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
 			return cli.Fail(cli.ExitInterrupted, fmt.Errorf(
-				"stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), advice,
+				"stopped after %s rows%s; %s", cli.FormatNumber(uint64(last.Rows)), f.orMore(), advice,
 			))
 		case isUsageError(runErr):
 			return cli.UsageError("%w", runErr)
@@ -380,21 +380,21 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		}
 		switch {
 		case f.toStdout():
-			return cli.FailAfter(err, "after %s rows: ", cli.Grouped(uint64(last.Rows)))
+			return cli.Wrap(err, "after %s rows: ", cli.FormatNumber(uint64(last.Rows)))
 		case !f.isResumable(last, runErr):
 			return err
 		case last.Rows == 0 && f.out != "":
 			return err
 		case f.out == "":
-			return cli.FailAfter(
-				err, "after %s rows%s; the same command goes on: ", cli.Grouped(uint64(last.Rows)), f.orMore(),
+			return cli.Wrap(
+				err, "after %s rows%s; the same command goes on: ", cli.FormatNumber(uint64(last.Rows)), f.orMore(),
 			)
 		}
-		return cli.FailAfter(
-			err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)),
+		return cli.Wrap(
+			err, "after %s rows, which are safe; the same command goes on: ", cli.FormatNumber(uint64(last.Rows)),
 		)
 	}
-	header := journal.Header{Output: f.out, Way: method}
+	header := journal.Header{Output: f.out, Method: method}
 	var history journal.History
 	if !f.toStdout() {
 		var err error

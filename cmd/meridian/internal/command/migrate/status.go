@@ -10,7 +10,7 @@ import (
 )
 
 func newStatusCommand() *cobra.Command {
-	var output cli.OutputFlags
+	var output cli.PrinterFlags
 	listFailed := false
 	c := &cobra.Command{
 		Use:   "status JOURNAL",

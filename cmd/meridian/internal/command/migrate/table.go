@@ -179,7 +179,7 @@ func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
 	options["order of keys"] = order
 	options[journal.OptionShard] = f.shard
 	return journal.Header{
-		Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options,
+		Method: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options,
 	}
 }
 
@@ -319,11 +319,11 @@ func (f *verifyFlags) reportUncompared(p *cli.Printer, pairs migrate.Pairs) int6
 	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(
-			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)),
+			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.FormatNumber(uint64(changed)),
 		)
 	}
 	if notApplied > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.Grouped(uint64(notApplied)))
+		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.FormatNumber(uint64(notApplied)))
 	}
 	return changed + notApplied
 }

@@ -23,7 +23,7 @@ type verifyFlags struct {
 	method methodFlags
 	sourceFlags
 	resultFlags
-	output   cli.OutputFlags
+	output   cli.PrinterFlags
 	parallel int
 	sample   int64
 	all      bool
@@ -103,7 +103,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	switch {
 	case !ok:
 		return cli.UsageError("--way %s: want native or standard", transfer.name)
-	case transfer.name == journal.WayStandard && !f.open:
+	case transfer.name == journal.MethodStandard && !f.open:
 		return cli.UsageError(
 			"the standard way brings data keys in clear into the memory of this process: say --open if they may",
 		)
@@ -120,7 +120,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer end()
-	if transfer.name == journal.WayStandard {
+	if transfer.name == journal.MethodStandard {
 		if err := f.recordExposure(f.output.Printer(c)); err != nil {
 			return err
 		}
@@ -185,7 +185,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cli.Print
 		f.columns.Numbered = true
 	}
 	if last := history.Last(); !last.Done && !p.Quiet {
-		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cli.Grouped(uint64(last.Rows)))
+		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cli.FormatNumber(uint64(last.Rows)))
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ const defaultStandardSample = 1000
 // sampleSize returns the number of rows to compare, or 0 for all. The standard method samples by default, because it
 // brings data keys into this process.
 func sampleSize(method string, sample int64) int64 {
-	if method == journal.WayStandard && sample == 0 {
+	if method == journal.MethodStandard && sample == 0 {
 		return defaultStandardSample
 	}
 	return sample
@@ -285,8 +285,8 @@ func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 func (f *verifyFlags) report(p *cli.Printer, v *remote.Verification, uncompared int64) error {
 	err := p.Value(*v, func(w io.Writer) {
 		fmt.Fprintf(
-			w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)),
-			cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)),
+			w, "rows %s: moved %s, compared %s, equal %s\n", cli.FormatNumber(uint64(v.Rows)), cli.FormatNumber(uint64(v.Moved)),
+			cli.FormatNumber(uint64(v.Checked)), cli.FormatNumber(uint64(v.Equal)),
 		)
 		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	})
@@ -298,7 +298,7 @@ func (f *verifyFlags) report(p *cli.Printer, v *remote.Verification, uncompared 
 	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
 		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
 			"the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
-			cli.Grouped(uint64(f.movedBefore)), cli.Grouped(uint64(found)),
+			cli.FormatNumber(uint64(f.movedBefore)), cli.FormatNumber(uint64(found)),
 		))
 
 	}

@@ -39,7 +39,7 @@ type runView struct {
 // newRunView builds the view of a run from its journal.
 func newRunView(journalPath string, header journal.Header, last journal.Checkpoint, history journal.History) runView {
 	v := runView{
-		Journal: journalPath, Output: header.Output, Method: header.Way, Done: last.Done, Rows: last.Rows,
+		Journal: journalPath, Output: header.Output, Method: header.Method, Done: last.Done, Rows: last.Rows,
 		Moved: last.Counts.Moved, Kept: last.Counts.Kept, Skipped: last.Counts.Skipped, Failed: last.Counts.Failed,
 		Others: last.Counts.Others, Failures: history.Failures,
 		Starts: len(history.Starts),
@@ -60,20 +60,20 @@ func newRunView(journalPath string, header journal.Header, last journal.Checkpoi
 
 func (v runView) table(w io.Writer) {
 	fmt.Fprintf(
-		w, "rows %s: moved %s, kept %s, ", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)),
-		cli.Grouped(uint64(v.Kept)),
+		w, "rows %s: moved %s, kept %s, ", cli.FormatNumber(uint64(v.Rows)), cli.FormatNumber(uint64(v.Moved)),
+		cli.FormatNumber(uint64(v.Kept)),
 	)
 	if v.Skipped > 0 {
-		fmt.Fprintf(w, "skipped %s, ", cli.Grouped(uint64(v.Skipped)))
+		fmt.Fprintf(w, "skipped %s, ", cli.FormatNumber(uint64(v.Skipped)))
 	}
-	fmt.Fprintf(w, "failed %s", cli.Grouped(uint64(v.Failed)))
+	fmt.Fprintf(w, "failed %s", cli.FormatNumber(uint64(v.Failed)))
 	if v.Throttled > 0 {
-		fmt.Fprintf(w, ", throttled %s", cli.Grouped(uint64(v.Throttled)))
+		fmt.Fprintf(w, ", throttled %s", cli.FormatNumber(uint64(v.Throttled)))
 	}
 	if v.Others > 0 {
-		fmt.Fprintf(w, ", of other shards %s", cli.Grouped(uint64(v.Others)))
+		fmt.Fprintf(w, ", of other shards %s", cli.FormatNumber(uint64(v.Others)))
 	}
-	if v.Method == journal.WayPlaintext {
+	if v.Method == journal.MethodPlaintext {
 		fmt.Fprint(w, ", in the plaintext way")
 	}
 	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))

@@ -17,7 +17,7 @@ import (
 
 // NewClusterCommand returns `meridian cluster` with its subcommands.
 func NewClusterCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "cluster",
 		Short: "The nodes of a region: who they are, their certificates and builds",
@@ -50,15 +50,15 @@ func callClusterAction(
 	params map[string]string,
 	dryRun bool,
 	out any,
-) (cli.Answered, error) {
+) (cli.ResponseInfo, error) {
 	params["DryRun"] = strconv.FormatBool(dryRun)
-	resp, err := s.CallOwn(ctx, action, params, out)
+	resp, err := s.CallMeridian(ctx, action, params, out)
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 		err = errDryRunOK
 	} else if err == nil && s.Explain {
 		err = cli.ErrExplained
 	}
-	return cli.AnsweredBy(resp), err
+	return cli.NewResponseInfo(resp), err
 }
 
 // printOutcome finishes a command, given the error from callClusterAction. On success it prints view, or the text that
@@ -80,10 +80,10 @@ type featureLevelView struct {
 	KnownLevel       int      `json:"known_level"`   // the highest that all reachable nodes support
 	OlderNodes       []string `json:"older_nodes"`   // need an upgrade before the newest level
 	UnreachableNodes []string `json:"silent_nodes"`  // did not respond
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newClusterUpgradeCommand(v *cli.Verb) *cobra.Command {
+func newClusterUpgradeCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   "upgrade",
@@ -110,7 +110,7 @@ not answer has to be upgraded before it can take part again.`,
 			FeatureLevel, KnownLevel int
 			OlderNodes, SilentNodes  nodes
 		}
-		resp, err := s.CallOwn(ctx, action, nil, &body)
+		resp, err := s.CallMeridian(ctx, action, nil, &body)
 		if err != nil || s.Explain {
 			return err
 		}
@@ -119,7 +119,7 @@ not answer has to be upgraded before it can take part again.`,
 			KnownLevel:       body.KnownLevel,
 			OlderNodes:       body.OlderNodes.NodeId,
 			UnreachableNodes: body.SilentNodes.NodeId,
-			Answered:         cli.AnsweredBy(resp),
+			ResponseInfo:     cli.NewResponseInfo(resp),
 		}
 		return s.Value(view, func(w io.Writer) { view.write(w, dryRun) })
 	})

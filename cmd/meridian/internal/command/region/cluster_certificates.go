@@ -22,7 +22,7 @@ import (
 type certificatesView struct {
 	Nodes  []nodeCertificates `json:"nodes,omitempty"`
 	DryRun bool               `json:"dry_run,omitempty"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 type nodeCertificates struct {
@@ -46,13 +46,13 @@ func (view *certificatesView) reissue(
 			Node []struct{ NodeID, CertificateEnd, APICertificateEnd, CertificateError string }
 		}
 	}
-	view.Answered, err = callClusterAction(ctx, s, action, params, view.DryRun, &body)
+	view.ResponseInfo, err = callClusterAction(ctx, s, action, params, view.DryRun, &body)
 	var rows [][]string
 	var failed []string
 	for _, n := range body.Nodes.Node {
 		view.Nodes = append(view.Nodes, nodeCertificates(n))
 		rows = append(rows, []string{
-			n.NodeID, cmp.Or(cli.Day(n.CertificateEnd), "–"), cmp.Or(cli.Day(n.APICertificateEnd), "–"),
+			n.NodeID, cmp.Or(cli.FormatDate(n.CertificateEnd), "–"), cmp.Or(cli.FormatDate(n.APICertificateEnd), "–"),
 		})
 		if n.CertificateError != "" {
 			failed = append(failed, n.NodeID+" ("+n.CertificateError+")")
@@ -67,7 +67,7 @@ func (view *certificatesView) reissue(
 	return err
 }
 
-func newRenewCommand(v *cli.Verb) *cobra.Command {
+func newRenewCommand(v *cli.APICommand) *cobra.Command {
 	var view certificatesView
 	c := &cobra.Command{
 		Use:   "renew [NODE]",
@@ -87,7 +87,7 @@ its start if it was off then. This does it now. The keys stay.`,
 }
 
 // newCACommand returns `meridian cluster authority` with its only subcommand, import.
-func newCACommand(v *cli.Verb) *cobra.Command {
+func newCACommand(v *cli.APICommand) *cobra.Command {
 	var view certificatesView
 	var cert, key, use string
 	var trusted bool

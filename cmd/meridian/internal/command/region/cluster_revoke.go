@@ -12,7 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func newRevokeCommand(v *cli.Verb) *cobra.Command {
+func newRevokeCommand(v *cli.APICommand) *cobra.Command {
 	var flags cli.ConfirmFlags
 	var neverJoined bool
 	c := &cobra.Command{
@@ -38,7 +38,7 @@ The node itself ends too. Its host comes back with a new key, under a new id, by
 			}
 			defer s.Client.Close()
 		}
-		view.Answered, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
+		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
 		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
 			fmt.Fprintf(w, "%s is revoked. To bring its host back, there: meridian join TOKEN --rejoin\n", view.ID)
 		})

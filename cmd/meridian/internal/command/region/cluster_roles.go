@@ -25,10 +25,10 @@ type roleView struct {
 	ID     string `json:"id"`
 	Role   string `json:"role"` // leader, voter, non-voter, removed
 	DryRun bool   `json:"dry_run,omitempty"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newPromoteCommand(v *cli.Verb) *cobra.Command {
+func newPromoteCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "voter", "a voter", &cobra.Command{
 		Use:   "promote NODE",
 		Short: "Make a non-voter a voter",
@@ -37,7 +37,7 @@ command: the leader promotes them once they have kept up for 10 s.`,
 	})
 }
 
-func newDemoteCommand(v *cli.Verb) *cobra.Command {
+func newDemoteCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "non-voter", "a non-voter", &cobra.Command{
 		Use:   "demote NODE",
 		Short: "Make a voter a non-voter",
@@ -46,7 +46,7 @@ promoted. Refused if that would cost the majority. A leader hands over first.`,
 	})
 }
 
-func newRemoveCommand(v *cli.Verb) *cobra.Command {
+func newRemoveCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "removed", "removed", &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Take a node out of the region for good",
@@ -61,7 +61,7 @@ Its host keeps the data and the root key: wipe it, or bring it back with
 
 // newRoleCommand completes c as a command that gives a node the role and waits until the change has taken effect.
 // roleText completes "NODE is ..." in the output.
-func newRoleCommand(v *cli.Verb, role, roleText string, c *cobra.Command) *cobra.Command {
+func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) *cobra.Command {
 	var flags cli.ConfirmFlags
 	c.Args = cobra.ExactArgs(1)
 	c.Example = "  meridian cluster " + c.Name() + " hz-3"
@@ -76,7 +76,7 @@ func newRoleCommand(v *cli.Verb, role, roleText string, c *cobra.Command) *cobra
 			defer s.Client.Close()
 		}
 		var members *cli.Members
-		view.Answered, err = callClusterAction(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
+		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
 		if err == nil {
 			members, err = awaitRole(ctx, s, view.ID, role)
 		}
@@ -112,7 +112,7 @@ func prepareRemoval(
 		_, err = callClusterAction(ctx, s, action, params, true, nil)
 		if errors.Is(err, errDryRunOK) {
 			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", quorumSummary(members), id)
-			err = s.WantTyped(id, "remove it")
+			err = s.ConfirmByTyping(id, "remove it")
 		}
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func prepareRemoval(
 			endpoints = append(endpoints, m.Endpoint)
 		}
 	}
-	return s.At(endpoints...)
+	return s.WithEndpoints(endpoints...)
 }
 
 // awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter, and
@@ -147,7 +147,7 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Membe
 	}
 }
 
-func newTransferCommand(v *cli.Verb) *cobra.Command {
+func newTransferCommand(v *cli.APICommand) *cobra.Command {
 	view := roleView{Role: "leader"}
 	c := &cobra.Command{
 		Use:     "transfer-leader [NODE]",
@@ -159,7 +159,7 @@ func newTransferCommand(v *cli.Verb) *cobra.Command {
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		body := struct{ NodeId string }{strings.Join(args, "")}
 		params := map[string]string{"NodeId": body.NodeId}
-		view.Answered, err = callClusterAction(ctx, s, protocol.ActionTransferLeadership, params, view.DryRun, &body)
+		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionTransferLeadership, params, view.DryRun, &body)
 		view.ID = body.NodeId
 		dryRunText := cmp.Or(view.ID, "another voter") + " would lead"
 		return printOutcome(s, err, view, dryRunText, func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })

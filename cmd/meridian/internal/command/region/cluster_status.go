@@ -13,7 +13,7 @@ import (
 )
 
 // newMembersCommand returns `meridian cluster status`.
-func newMembersCommand(v *cli.Verb) *cobra.Command {
+func newMembersCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "List the members, what each waits for, and when its certificates end",
@@ -28,10 +28,10 @@ is what "meridian status" says.`,
 		}
 		header := []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}
 		err = cli.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
-			state := strings.TrimSuffix(cmp.Or(m.Trouble, "keeps up")+"; "+m.Pending, "; ")
+			state := strings.TrimSuffix(cmp.Or(m.Problem, "keeps up")+"; "+m.Pending, "; ")
 			return []string{m.ID, m.Role, cli.Printable(m.Address), certificateExpiryText(m), state}
 		})
-		if err == nil && s.Human() && !s.Quiet {
+		if err == nil && s.IsHuman() && !s.Quiet {
 			writeAdvice(s.Out, members)
 		}
 		return err
@@ -42,7 +42,7 @@ is what "meridian status" says.`,
 // certificateExpiryText says when the first of a member's certificates expires, and whether the operator has to renew
 // it by hand.
 func certificateExpiryText(m cli.Member) string {
-	expiry := cli.Day(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
+	expiry := cli.FormatDate(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
 	switch {
 	case expiry == "":
 		return "–"
@@ -56,7 +56,7 @@ func certificateExpiryText(m cli.Member) string {
 // it gives no advice on single members, because membership cannot change then.
 func writeAdvice(w io.Writer, members *cli.Members) {
 	fmt.Fprintf(w, "\n%s\n", quorumSummary(members))
-	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Answers })
+	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Reachable })
 	if reachable <= voters/2 {
 		fmt.Fprintf(w,
 			"! no majority: %d of %d voters answer this node, and %d have to before members can change. "+
@@ -68,7 +68,7 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 		return
 	}
 	for _, m := range members.Nodes {
-		if !m.Answers {
+		if !m.Reachable {
 			fmt.Fprintf(w, "! %s does not answer: start it. %s\n", m.ID, replaceNodeHint(m.ID))
 		}
 		if m.CertificateError != "" {
@@ -90,7 +90,7 @@ func renewalFailureText(id, reason string) string {
 
 // quorumSummary says how many voters are healthy and how many more may fail.
 func quorumSummary(members *cli.Members) string {
-	voters, up := countVoters(members, func(m cli.Member) bool { return m.Trouble == "" })
+	voters, up := countVoters(members, func(m cli.Member) bool { return m.Problem == "" })
 	return fmt.Sprintf("voters: %d of %d up, %d may fail", up, voters, max(0, up-voters/2-1))
 }
 

@@ -11,7 +11,7 @@ func TestReplacingIsAdvisedWhereItCanWork(t *testing.T) {
 	for second, want := range map[bool]string{true: "join TOKEN --replace c\n", false: "Start the others, or ask one of them. If a majority is gone for good: meridian recover\n"} {
 		var said strings.Builder
 		writeAdvice(&said, &cli.Members{Nodes: []cli.Member{
-			{ID: "a", Role: "voter", Answers: true}, {ID: "b", Role: "voter", Answers: second}, {ID: "c", Role: "voter"}, {ID: "d", Role: "non-voter", Answers: true},
+			{ID: "a", Role: "voter", Reachable: true}, {ID: "b", Role: "voter", Reachable: second}, {ID: "c", Role: "voter"}, {ID: "d", Role: "non-voter", Reachable: true},
 		}})
 		if !strings.HasSuffix(said.String(), want) {
 			t.Errorf("want %q at the end of:%s", want, &said)

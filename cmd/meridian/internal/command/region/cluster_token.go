@@ -18,10 +18,10 @@ type tokenView struct {
 	Expires string `json:"ends,omitempty"`
 	Uses    int    `json:"uses"`
 	DryRun  bool   `json:"dry_run,omitempty"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newTokenCommand(v *cli.Verb) *cobra.Command {
+func newTokenCommand(v *cli.APICommand) *cobra.Command {
 	var view tokenView
 	c := &cobra.Command{
 		Use:   "token",
@@ -36,7 +36,7 @@ key: carry it as you would a password.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		var body struct{ Token, ExpireTime string }
 		params := map[string]string{"Uses": strconv.Itoa(view.Uses)}
-		view.Answered, err = callClusterAction(ctx, s, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
+		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
 		view.Token = body.Token
 		view.Expires = body.ExpireTime
 		return printOutcome(s, err, view, "a token would be made", func(w io.Writer) {

@@ -10,10 +10,10 @@ import (
 
 // descriptionView is the result of `meridian region describe`. It has the form of a regions file with one region.
 type descriptionView struct {
-	Regions []cli.Description `json:"regions"`
+	Regions []cli.RegionDescriptor `json:"regions"`
 }
 
-func newRegionDescribeCommand(v *cli.Verb) *cobra.Command {
+func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 	withKey := false
 	c := &cobra.Command{
 		Use:   "describe",
@@ -21,11 +21,11 @@ func newRegionDescribeCommand(v *cli.Verb) *cobra.Command {
 		Long: `Prints id, endpoints, authority and the fingerprint of the transport key, as
 "meridian region trust" and --regions read them. Nothing of it is secret, unless
 --with-access-key adds the access key with which this command calls.`,
-		Example: "  meridian region describe > sh-prod.region\n  " + cli.TrustLine,
+		Example: "  meridian region describe > sh-prod.region\n  " + cli.TrustCommand,
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		d, err := s.Description(ctx)
+		d, err := s.RegionDescriptor(ctx)
 		if err != nil || s.Explain {
 			return err
 		}
@@ -33,10 +33,10 @@ func newRegionDescribeCommand(v *cli.Verb) *cobra.Command {
 			d.AccessKeyID = s.Target.AccessKeyID
 			d.AccessKeySecret = string(s.Target.Secret)
 		}
-		if s.Human() {
+		if s.IsHuman() {
 			s.Format = "yaml"
 		}
-		return s.Value(descriptionView{[]cli.Description{*d}}, nil)
+		return s.Value(descriptionView{[]cli.RegionDescriptor{*d}}, nil)
 	})
 	c.Flags().BoolVar(&withKey, "with-access-key", false, "add the access key and its secret")
 	return c

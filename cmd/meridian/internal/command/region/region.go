@@ -8,13 +8,13 @@ import (
 
 // NewCommand returns `meridian region` with its subcommands.
 func NewCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "region",
 		Short: "Let regions know each other",
 		Long: `Data keys come in from other regions sealed to a region's transport key, and leave for
 those alone that it trusts, or that its configuration allows (peers, export.allow).`,
-		Example: "  " + cli.TrustLine,
+		Example: "  " + cli.TrustCommand,
 	}
 	v.AddTo(c)
 	c.AddCommand(

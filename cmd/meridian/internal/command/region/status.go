@@ -16,7 +16,7 @@ import (
 // NewStatusCommand returns `meridian status`. With --ops the command opens no API session, so that it needs neither an
 // endpoint nor an access key.
 func NewStatusCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	var ops []string
 	var check bool
 	c := &cobra.Command{
@@ -90,13 +90,13 @@ type statusTarget struct {
 
 // statusTargets returns the region that the session calls. If that region comes from the dev instance or --regions and
 // no flag chose it, it returns all regions of that source.
-func statusTargets(ctx context.Context, s *cli.Session, v *cli.Verb) []statusTarget {
+func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []statusTarget {
 	known := s.Target.Known
 	if known == nil {
 		return []statusTarget{{session: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
-	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.OnHost() {
+	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.IsHostNode() {
 		file, err := cli.ReadDevFile()
 		if v.Flags.RegionsFile != "" {
 			file, err = cli.ReadRegionsFile(v.Flags.RegionsFile)
@@ -168,7 +168,7 @@ func (r statusTarget) fetchStatus(ctx context.Context) regionStatus {
 // instead.
 func (r statusTarget) fetchStatusWithoutOps(ctx context.Context) regionStatus {
 	view := statusFromAPI(ctx, r.session, r.id)
-	if !r.session.Target.OnHost() || view.countDown() < len(view.Nodes) {
+	if !r.session.Target.IsHostNode() || view.countDown() < len(view.Nodes) {
 		return view
 	}
 	statuses, failed := fetchPeerStatuses(ctx, r.session.Target.HostNode())

@@ -88,13 +88,13 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 	t.Endpoints = []string{endpoint}
 	t.Timeout = min(t.Timeout, probeTimeout)
 	t.Linearizable = false
-	plain, err := s.With(&t)
+	plain, err := s.WithTarget(&t)
 	if err != nil {
 		return probe.asDown(err)
 	}
 	defer plain.Client.Close()
 	t.Linearizable = true
-	linearizable, err := s.With(&t)
+	linearizable, err := s.WithTarget(&t)
 	if err != nil {
 		return probe.asDown(err)
 	}
@@ -102,7 +102,7 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 
 	var cryptoErr, leaderErr error
 	var wg sync.WaitGroup
-	wg.Go(func() { _, cryptoErr = plain.Client.CallOwn(ctx, protocol.ActionGetTransportKey, nil, nil) })
+	wg.Go(func() { _, cryptoErr = plain.Client.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, nil) })
 	wg.Go(func() {
 		_, leaderErr = linearizable.Client.Call(ctx, protocol.ActionListKeys, map[string]string{"PageSize": "1"}, nil)
 	})
@@ -113,11 +113,11 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 	}
 	probe.hasLeader = unavailableReason(leaderErr) == ""
 	reason := unavailableReason(cryptoErr)
-	if reason != "" && cli.ReasonOf(cryptoErr) != protocol.ReasonNoTransportKey {
+	if reason != "" && cli.ErrorReason(cryptoErr) != protocol.ReasonNoTransportKey {
 		probe.node.NotServing = reasonNotReady
-		probe.node.Sealed = cli.ReasonOf(cryptoErr) == protocol.ReasonSealed
+		probe.node.Sealed = cli.ErrorReason(cryptoErr) == protocol.ReasonSealed
 		if probe.node.Sealed {
-			probe.node.NotServing = protocol.RefusesSealed
+			probe.node.NotServing = protocol.NotReadySealed
 		}
 		probe.problems = append(probe.problems, probe.node.ID+" refuses: "+reason)
 	}

@@ -11,7 +11,7 @@ import (
 
 // checkExitCodes maps a region's state to the exit code of `status --check`. A worse state has a higher code.
 var checkExitCodes = map[string]int{
-	stateOK:          cli.ExitDone,
+	stateOK:          cli.ExitOK,
 	stateDegraded:    cli.ExitFailed,
 	stateUnavailable: cli.ExitUnavailable,
 }
@@ -33,7 +33,7 @@ func (view statusView) printCheck(p *cli.Printer) error {
 		}
 		fmt.Fprintln(w, strings.Join(parts, " | "))
 	})
-	if code := checkExitCodes[order[0].State]; err == nil && code != cli.ExitDone {
+	if code := checkExitCodes[order[0].State]; err == nil && code != cli.ExitOK {
 		return cli.Fail(code, nil) // the printed line already gives the reason
 	}
 	return err

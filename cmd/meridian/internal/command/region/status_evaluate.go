@@ -26,21 +26,21 @@ func (m *member) notServingReason(hasLeader bool) string {
 	case s.Role == "rebuilding":
 		return reasonRebuilding
 	case s.Role == "forming":
-		return protocol.RefusesStarting
+		return protocol.NotReadyStarting
 	case isForming(s):
-		return protocol.RefusesNoRegion
+		return protocol.NotReadyNoRegion
 	case !s.Healthy:
-		return protocol.RefusesFault
+		return protocol.NotReadyFatalError
 	case len(s.Refuses) > 0:
 		return s.Refuses[0]
 	case s.Sealed:
-		return protocol.RefusesSealed
+		return protocol.NotReadySealed
 	case s.Role == "stopped":
-		return protocol.RefusesStopping
+		return protocol.NotReadyStopping
 	case m.notReady != "":
 		return reasonNotReady
 	case s.Refuses == nil && !hasLeader:
-		return protocol.RefusesNoLease
+		return protocol.NotReadyNoLease
 	}
 	return ""
 }
@@ -114,7 +114,7 @@ func summarizeMembers(members []*member) memberSummary {
 		if m.Voter && low {
 			summary.lowDiskVoter = m
 		}
-		followsLeader := reason == "" || reason == protocol.RefusesSealed || reason == protocol.RefusesAPI
+		followsLeader := reason == "" || reason == protocol.NotReadySealed || reason == protocol.NotReadyAPI
 		if m.isActiveVoter() && followsLeader {
 			summary.reliableVoters++
 			if !low {

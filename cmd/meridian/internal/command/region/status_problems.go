@@ -10,21 +10,21 @@ import (
 
 // reasonLabels maps each reason for not serving to its text in the STATE column of the status screen.
 var reasonLabels = map[string]string{
-	reasonDown:                  "no answer",
-	reasonRebuilding:            "rebuilding",
-	reasonNotReady:              "not ready",
-	protocol.RefusesStarting:    "forming",
-	protocol.RefusesNoRegion:    "forming",
-	protocol.RefusesStopping:    "stopping",
-	protocol.RefusesFault:       "fault",
-	protocol.RefusesRemoved:     "removed",
-	protocol.RefusesNoLease:     "no lease",
-	protocol.RefusesBehind:      "catching up",
-	protocol.RefusesSealed:      "sealed",
-	protocol.RefusesAPI:         "API refuses",
-	protocol.RefusesWaiting:     "not let in",
-	protocol.RefusesOldDisk:     "old disk",
-	protocol.RefusesUnreachable: "unreachable",
+	reasonDown:                   "no answer",
+	reasonRebuilding:             "rebuilding",
+	reasonNotReady:               "not ready",
+	protocol.NotReadyStarting:    "forming",
+	protocol.NotReadyNoRegion:    "forming",
+	protocol.NotReadyStopping:    "stopping",
+	protocol.NotReadyFatalError:  "fault",
+	protocol.NotReadyRemoved:     "removed",
+	protocol.NotReadyNoLease:     "no lease",
+	protocol.NotReadyBehind:      "catching up",
+	protocol.NotReadySealed:      "sealed",
+	protocol.NotReadyAPI:         "API refuses",
+	protocol.NotReadyWaiting:     "not let in",
+	protocol.NotReadyOldDisk:     "old disk",
+	protocol.NotReadyUnreachable: "unreachable",
 }
 
 // unreachableText follows a node's id at the start of the problem that reports the node as down. addDuplicateNodes
@@ -64,27 +64,27 @@ func (m *member) notServingProblem(hasLeader bool) string {
 		return text
 	case reasonRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseText(m.Status) + ")"
-	case protocol.RefusesStarting, protocol.RefusesNoRegion:
+	case protocol.NotReadyStarting, protocol.NotReadyNoRegion:
 		return "is " + phaseText(m.Status)
-	case protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable:
+	case protocol.NotReadyWaiting, protocol.NotReadyOldDisk, protocol.NotReadyUnreachable:
 		return "may not take part: " + m.Status.Obstacle
-	case protocol.RefusesStopping:
+	case protocol.NotReadyStopping:
 		return "is stopping"
-	case protocol.RefusesFault:
+	case protocol.NotReadyFatalError:
 		return "is not healthy: " + m.Status.Fault + ". Its log says more; start it again once that is mended"
-	case protocol.RefusesRemoved:
+	case protocol.NotReadyRemoved:
 		return "was removed from the region: stop it"
-	case protocol.RefusesNoLease:
+	case protocol.NotReadyNoLease:
 		if hasLeader {
 			return "refuses, because it hears no leader and so has no lease" + leaderErrorSuffix(m.Status) +
 				". Check the network between it and the others (listen.cluster)"
 		}
-	case protocol.RefusesBehind:
+	case protocol.NotReadyBehind:
 		return "refuses until it has caught up with the region. If that lasts, look at its disk"
-	case protocol.RefusesSealed:
+	case protocol.NotReadySealed:
 		return "is sealed: " + sealReason(m.Status) +
 			". It refuses cryptography until its root key (seal.path) is the region's"
-	case protocol.RefusesAPI:
+	case protocol.NotReadyAPI:
 		return "refuses calls: " + m.Status.APIError
 	case reasonNotReady:
 		return "is not ready: " + m.notReady

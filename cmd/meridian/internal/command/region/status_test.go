@@ -13,7 +13,7 @@ import (
 func serving(id, role string, applied uint64) protocol.MemberStatus {
 	s := &protocol.NodeStatus{NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{}}
 	if role == "leader" {
-		s.Leading = &protocol.LeadingStatus{Commits: true}
+		s.Leading = &protocol.LeaderStatus{Commits: true}
 	}
 	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
 }
@@ -33,7 +33,7 @@ func notServing(id string, reasons ...string) protocol.MemberStatus {
 func sealed(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Sealed, m.Status.SealError = true, "no root key"
 	if m.Status.Refuses != nil {
-		m.Status.Refuses = []string{protocol.RefusesSealed}
+		m.Status.Refuses = []string{protocol.NotReadySealed}
 	}
 	return m
 }
@@ -69,15 +69,15 @@ func withLeaderError(m protocol.MemberStatus) protocol.MemberStatus {
 func formingMember(id, phase string) protocol.MemberStatus {
 	m := serving(id, "follower", 0)
 	m.Status.Sealed, m.Status.ClusterID, m.Status.Phase = true, "", phase
-	m.Status.Refuses = []string{protocol.RefusesNoLease, protocol.RefusesNoRegion, protocol.RefusesSealed}
+	m.Status.Refuses = []string{protocol.NotReadyNoLease, protocol.NotReadyNoRegion, protocol.NotReadySealed}
 	if phase != "" {
-		m.Status.Role, m.Status.Refuses = "forming", []string{protocol.RefusesStarting}
+		m.Status.Role, m.Status.Refuses = "forming", []string{protocol.NotReadyStarting}
 	}
 	return m
 }
 
 func rebuilding(id string) protocol.MemberStatus {
-	m := notServing(id, protocol.RefusesStarting)
+	m := notServing(id, protocol.NotReadyStarting)
 	m.Status.Role, m.Status.Phase = "rebuilding", "waits for the state of another node"
 	return m
 }
@@ -104,11 +104,11 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c does not answer (connection refused). Start it"},
 		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", failureTolerance{1, 1}, "e does not answer"},
 		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 2 voters answers (need 2)"},
-		{"two of three down", members{notServing("a", protocol.RefusesNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
+		{"two of three down", members{notServing("a", protocol.NotReadyNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
 		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers"},
 
 		{"no leader yet", members{serving("a", "candidate", 10), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "no leader is elected"},
-		{"no leader any more", members{notServing("a", protocol.RefusesNoLease), notServing("b", protocol.RefusesNoLease), notServing("c", protocol.RefusesNoLease)}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
+		{"no leader any more", members{notServing("a", protocol.NotReadyNoLease), notServing("b", protocol.NotReadyNoLease), notServing("c", protocol.NotReadyNoLease)}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
 		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it"},
 
 		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), withLeaderError(b), c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it (b says: a at a:9411 does not answer): writes"},
@@ -122,9 +122,9 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"disk low on a majority", members{withoutSpace(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: so many disks are nearly full, that of c among them"},
 		{"disk low on one, another down", members{withoutSpace(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "writes are refused: so many disks"},
 
-		{"no lease", members{leader, b, notServing("c", protocol.RefusesNoLease)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
-		{"no lease, and sealed", members{leader, b, notServing("c", protocol.RefusesNoLease, protocol.RefusesSealed)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
-		{"behind", members{leader, b, notServing("c", protocol.RefusesBehind)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses until it has caught up"},
+		{"no lease", members{leader, b, notServing("c", protocol.NotReadyNoLease)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
+		{"no lease, and sealed", members{leader, b, notServing("c", protocol.NotReadyNoLease, protocol.NotReadySealed)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
+		{"behind", members{leader, b, notServing("c", protocol.NotReadyBehind)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses until it has caught up"},
 		{"rebuilding", members{leader, b, rebuilding("c")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is rebuilding its state"},
 		{"one forms", members{leader, b, formingMember("c", "forming: waits for d (connection refused)")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is forming: waits for d (connection refused)"},
 		{"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
@@ -183,14 +183,14 @@ func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 // region, and each speaks for itself.
 func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
-	cut := notServing("c", protocol.RefusesNoLease)
+	cut := notServing("c", protocol.NotReadyNoLease)
 	fromC := &cli.OpsStatus{Status: cut.Status, NotReady: "no lease", Members: []protocol.MemberStatus{down("a", "x"), down("b", "x"), cut}}
 	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: []protocol.MemberStatus{a, b, down("c", "x")}}
 	if view := statusFromOps(fromC); view.State != stateUnavailable {
 		t.Errorf("a node that reaches nobody: %+v", view)
 	}
 	view := statusFromOps(fromC, fromA)
-	if view.State != stateDegraded || view.Nodes[2].NotServing != protocol.RefusesNoLease || view.Nodes[2].Error != "" {
+	if view.State != stateDegraded || view.Nodes[2].NotServing != protocol.NotReadyNoLease || view.Nodes[2].Error != "" {
 		t.Errorf("a node that is cut off, beside one that is not: %+v", view)
 	}
 
@@ -232,7 +232,7 @@ func TestCausesOfSilenceAreShort(t *testing.T) {
 
 func TestGrouped(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0", 999: "999", 1000: "1 000", 184220: "184 220", 1234567: "1 234 567"} {
-		if got := cli.Grouped(n); got != want {
+		if got := cli.FormatNumber(n); got != want {
 			t.Errorf("%d is %q, want %q", n, got, want)
 		}
 	}

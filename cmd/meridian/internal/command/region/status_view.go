@@ -41,11 +41,11 @@ type regionStatus struct {
 	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's current level
 	NewestLevel  uint32 `json:"newest_level,omitempty"`  // the highest level that any node's build supports
 
-	Backups  *backupsStatus `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
-	Root     *cli.RootUse   `json:"root_access_key,omitempty"` // nil if unknown
-	Nodes    []nodeStatus   `json:"nodes"`
-	Peers    []string       `json:"peer_regions,omitempty"`
-	Problems []string       `json:"problems"` // each with advice; the worst first
+	Backups  *backupsStatus    `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
+	Root     *cli.RootKeyUsage `json:"root_access_key,omitempty"` // nil if unknown
+	Nodes    []nodeStatus      `json:"nodes"`
+	Peers    []string          `json:"peer_regions,omitempty"`
+	Problems []string          `json:"problems"` // each with advice; the worst first
 
 	hasLeader bool // a quorum follows a leader
 	electing  bool // there is no such leader, but an election may produce one soon
@@ -243,13 +243,13 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 }
 
 // rootUseText says when root's access key was last used, and names the nodes that could not be asked.
-func rootUseText(use *cli.RootUse) string {
-	text := "last used " + cli.Moment(use.LastUsed)
+func rootUseText(use *cli.RootKeyUsage) string {
+	text := "last used " + cli.FormatTime(use.LastUsed)
 	if use.LastUsed.IsZero() {
-		text = "not used since " + cli.Moment(use.KnownSince)
+		text = "not used since " + cli.FormatTime(use.KnownSince)
 	}
-	if len(use.SilentNodes) > 0 {
-		text += " (no answer from " + strings.Join(use.SilentNodes, ", ") + ")"
+	if len(use.UnreachableNodes) > 0 {
+		text += " (no answer from " + strings.Join(use.UnreachableNodes, ", ") + ")"
 	}
 	return text
 }
@@ -264,10 +264,10 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
 		if n.Error == "" {
 			latency = strconv.FormatFloat(n.LatencyMillis, 'f', 1, 64) + " ms"
 			if n.Applied > 0 {
-				applied = cli.Grouped(n.Applied)
+				applied = cli.FormatNumber(n.Applied)
 			}
 			if n.Role != "leader" && r.Source == "ops" {
-				lag = cli.Grouped(n.Lag)
+				lag = cli.FormatNumber(n.Lag)
 			}
 		}
 		cells = append(cells, []string{

@@ -16,10 +16,10 @@ type transportKeyView struct {
 	Version     int    `json:"version"`
 	Fingerprint string `json:"fingerprint"`
 	Created     string `json:"created"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
-func newRegionTransportKeyCommand(v *cli.Verb) *cobra.Command {
+func newRegionTransportKeyCommand(v *cli.APICommand) *cobra.Command {
 	rotate := false
 	dryRun := false
 	c := &cobra.Command{
@@ -36,7 +36,7 @@ runs the other regions have to trust this one again.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if rotate && !dryRun {
-			if _, err := s.CallOwn(ctx, protocol.ActionRotateTransportKey, nil, nil); err != nil {
+			if _, err := s.CallMeridian(ctx, protocol.ActionRotateTransportKey, nil, nil); err != nil {
 				return err
 			}
 		}
@@ -44,11 +44,11 @@ runs the other regions have to trust this one again.`,
 			TransportKeyVersion       int
 			Fingerprint, CreationDate string
 		}
-		resp, err := s.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &k)
+		resp, err := s.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &k)
 		if err != nil || s.Explain {
 			return err
 		}
-		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.AnsweredBy(resp)}
+		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.NewResponseInfo(resp)}
 		return s.Value(view, func(w io.Writer) {
 			fmt.Fprintf(w, "version %d, made %s\n%s\n", view.Version, view.Created, view.Fingerprint)
 		})

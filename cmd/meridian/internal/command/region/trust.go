@@ -19,16 +19,16 @@ import (
 
 // trustView is the result of `meridian region trust`.
 type trustView struct {
-	Pins          []trustPin  `json:"pins"`
-	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // stores the other region's access key
-	DryRun        bool        `json:"dry_run"`
+	Pins          []trustPin        `json:"pins"`
+	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
+	DryRun        bool              `json:"dry_run"`
 }
 
 // trustPin says that Region trusts another region, with the transport key, endpoints and CA in Trusts.
 type trustPin struct {
-	Region  string          `json:"region"`
-	Trusts  cli.Description `json:"trusts"` // without the access key
-	session *cli.Session    // calls Region
+	Region  string               `json:"region"`
+	Trusts  cli.RegionDescriptor `json:"trusts"` // without the access key
+	session *cli.Session         // calls Region
 }
 
 type trustFlags struct {
@@ -36,7 +36,7 @@ type trustFlags struct {
 	both, dryRun bool
 }
 
-func newRegionTrustCommand(v *cli.Verb) *cobra.Command {
+func newRegionTrustCommand(v *cli.APICommand) *cobra.Command {
 	var f trustFlags
 	c := &cobra.Command{
 		Use:   "trust FILE|-|URL",
@@ -49,7 +49,7 @@ FILE is what "meridian region describe" prints there, or a file as for --regions
 asked, if --other-ca or the system's authorities vouch for it; that takes an access key of
 the other region, and so does --both. One that is given is tried and then kept on this
 host alone, mode 0600.`,
-		Example: "  " + cli.TrustLine + `
+		Example: "  " + cli.TrustCommand + `
   meridian region trust https://10.0.2.11:9410 --other-ca sh.crt --other-access-key-id root --other-secret-file sh.secret`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -64,7 +64,7 @@ host alone, mode 0600.`,
 // for the other region, it first verifies the description against that region. Otherwise it takes the description as it
 // is.
 func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) error {
-	local, err := s.Description(ctx)
+	local, err := s.RegionDescriptor(ctx)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 		}
 		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, claimed.AccessKey)
 	}
-	remote, err := s.With(s.Target.Described(claimed, "its description or --other-access-key-id"))
+	remote, err := s.WithTarget(s.Target.ForRegion(claimed, "its description or --other-access-key-id"))
 	if err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 
 // verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
 // in claimed. A field that is empty in claimed matches any value.
-func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Description) (*cli.Description, error) {
-	d, err := remote.Description(ctx)
+func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.RegionDescriptor) (*cli.RegionDescriptor, error) {
+	d, err := remote.RegionDescriptor(ctx)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
@@ -108,10 +108,10 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.De
 			claimed.Endpoints[0],
 		))
 	case err != nil:
-		return nil, cli.FailAfter(err, "the other region: ")
+		return nil, cli.Wrap(err, "the other region: ")
 	case remote.Explain:
-		d.ID = cli.Told("RegionId", protocol.ActionGetTransportKey)
-		d.TransportKey = cli.Told("Fingerprint", protocol.ActionGetTransportKey)
+		d.ID = cli.Placeholder("RegionId", protocol.ActionGetTransportKey)
+		d.TransportKey = cli.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
 	case cmp.Or(claimed.ID, d.ID) != d.ID:
 		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
 			"the endpoints of %s answer as %s: describe it anew", claimed.ID, d.ID,
@@ -129,7 +129,7 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.De
 func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, key cli.AccessKey) error {
 	view := trustView{Pins: pins, DryRun: f.dryRun}
 	if key.AccessKeyID != "" {
-		view.AccessKeyFile = cli.KeptKeyOf(pins[0].Region, pins[0].Trusts.ID)
+		view.AccessKeyFile = cli.AccessKeyFileFor(pins[0].Region, pins[0].Trusts.ID)
 	}
 	err := setPins(ctx, pins, true)
 	if err == nil && !f.dryRun {
@@ -150,7 +150,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 	progress := ""
 	for _, p := range pins {
-		_, err := p.session.CallOwn(ctx, protocol.ActionTrustRegion, map[string]string{
+		_, err := p.session.CallMeridian(ctx, protocol.ActionTrustRegion, map[string]string{
 			"Region":      p.Trusts.ID,
 			"Fingerprint": p.Trusts.TransportKey,
 			"Endpoints":   strings.Join(p.Trusts.Endpoints, ","),
@@ -161,7 +161,7 @@ func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 			continue
 		}
 		if err != nil {
-			return cli.FailAfter(err, "%sregion %s: ", progress, p.Region)
+			return cli.Wrap(err, "%sregion %s: ", progress, p.Region)
 		}
 		progress = fmt.Sprintf("%s trusts %s, and the same command does the rest; ", p.Region, p.Trusts.ID)
 	}

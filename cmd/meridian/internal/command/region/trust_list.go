@@ -13,18 +13,18 @@ import (
 // regionsView is the result of `meridian region list`.
 type regionsView struct {
 	Regions []knownRegion `json:"regions"`
-	cli.Answered
+	cli.ResponseInfo
 }
 
 type knownRegion struct {
-	ID            string      `json:"id"`
-	Source        string      `json:"source"` // "trust", or "peers" if from the configuration
-	TransportKey  string      `json:"transport_key,omitempty"`
-	Endpoints     []string    `json:"endpoints,omitempty"`
-	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // on this host
+	ID            string            `json:"id"`
+	Source        string            `json:"source"` // "trust", or "peers" if from the configuration
+	TransportKey  string            `json:"transport_key,omitempty"`
+	Endpoints     []string          `json:"endpoints,omitempty"`
+	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
 }
 
-func newRegionListCommand(v *cli.Verb) *cobra.Command {
+func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List the regions that this one trusts, or has as peers in its configuration",
@@ -35,7 +35,7 @@ func newRegionListCommand(v *cli.Verb) *cobra.Command {
 		if err != nil || s.Explain {
 			return err
 		}
-		view := regionsView{[]knownRegion{}, trust.Answered}
+		view := regionsView{[]knownRegion{}, trust.ResponseInfo}
 		for _, d := range trust.Trusted {
 			view.Regions = append(view.Regions, knownRegion{
 				d.ID, "trust", d.TransportKey, d.Endpoints, storedKeyFile(trust.Region, d.ID),
@@ -45,7 +45,7 @@ func newRegionListCommand(v *cli.Verb) *cobra.Command {
 			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
 		}
 		if len(view.Regions) == 0 {
-			s.Hint("To trust the region of a HOST: %s", cli.TrustLine)
+			s.Hint("To trust the region of a HOST: %s", cli.TrustCommand)
 		}
 		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}
 		return cli.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
@@ -62,8 +62,8 @@ func (r knownRegion) row() []string {
 }
 
 // storedKeyFile returns the file in which this host stores the access key of region otherID, or "" if there is none.
-func storedKeyFile(localID, otherID string) cli.KeptKey {
-	if file := cli.KeptKeyOf(localID, otherID); file.Exists() {
+func storedKeyFile(localID, otherID string) cli.AccessKeyFile {
+	if file := cli.AccessKeyFileFor(localID, otherID); file.Exists() {
 		return file
 	}
 	return ""

@@ -29,7 +29,7 @@ func (f *otherRegionFlags) addTo(c *cobra.Command) {
 
 // readDescription returns the description of the other region from source and the flags. It rejects endpoints without
 // TLS. localID is the id of this region, and in is stdin.
-func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.Description, error) {
+func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.RegionDescriptor, error) {
 	if (f.accessKeyID == "") != (f.secretFile == "") {
 		return nil, cli.UsageError("--other-access-key-id and --other-secret-file go together")
 	}
@@ -45,8 +45,8 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 			return nil, err
 		}
 	}
-	d, err := r.Description()
-	if err == nil && slices.ContainsFunc(d.Endpoints, cli.WithoutTLS) {
+	d, err := r.Descriptor()
+	if err == nil && slices.ContainsFunc(d.Endpoints, cli.LacksTLS) {
 		return nil, cli.UsageError("nobody vouches for a region without TLS: name its endpoints as https://HOST:PORT")
 	}
 	return d, err

@@ -15,14 +15,14 @@ import (
 
 // untrustView is the result of `meridian region untrust`.
 type untrustView struct {
-	Untrusted     string      `json:"untrusted"`
-	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // the file that was removed
-	StillAllowed  string      `json:"still_allowed,omitempty"`   // the setting that still allows exports
-	DryRun        bool        `json:"dry_run"`
-	cli.Answered
+	Untrusted     string            `json:"untrusted"`
+	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // the file that was removed
+	StillAllowed  string            `json:"still_allowed,omitempty"`   // the setting that still allows exports
+	DryRun        bool              `json:"dry_run"`
+	cli.ResponseInfo
 }
 
-func newRegionUntrustCommand(v *cli.Verb) *cobra.Command {
+func newRegionUntrustCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   "untrust REGION",
@@ -45,14 +45,14 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	if err != nil {
 		return err
 	}
-	view := untrustView{id, storedKeyFile(trust.Region, id), remainingExportRule(trust, id), dryRun, trust.Answered}
+	view := untrustView{id, storedKeyFile(trust.Region, id), remainingExportRule(trust, id), dryRun, trust.ResponseInfo}
 	// Call even if the region is not listed: an earlier attempt that got no response may not have reached every node.
 	if !dryRun {
-		resp, err := s.CallOwn(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
+		resp, err := s.CallMeridian(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
 		if err != nil {
 			return err
 		}
-		view.Answered = cli.AnsweredBy(resp)
+		view.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	switch unknown := trust.Find(id) == nil && view.AccessKeyFile == ""; {
 	case s.Explain:

@@ -31,7 +31,7 @@ place. Nothing is changed.`,
 		Example: "  meridian config check /etc/meridian/meridian.yaml",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := flags.TakeFile(args); err != nil {
+			if err := flags.SetFileFromArgs(args); err != nil {
 				return err
 			}
 			if flags.File == "" {
@@ -62,7 +62,7 @@ func newConfigShowCommand() *cobra.Command {
   meridian config show --origin /etc/meridian/meridian.yaml`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := flags.TakeFile(args); err != nil {
+			if err := flags.SetFileFromArgs(args); err != nil {
 				return err
 			}
 			if defaults {

@@ -57,7 +57,7 @@ func (h *host) isResuming(command string, flags ...any) bool {
 	sum := sha256.Sum256(fmt.Appendln(nil, h.address, h.name, h.port, h.set, flags))
 	h.configHeader = fmt.Sprintf("# Written by meridian %s (%x). Every setting: meridian config show --defaults\n",
 		command, sum[:6])
-	text, err := bounded.ReadFile(h.configFile, bounded.Settings)
+	text, err := bounded.ReadFile(h.configFile, bounded.MaxConfigBytes)
 	return err == nil && bytes.HasPrefix(text, []byte(h.configHeader))
 }
 
@@ -74,7 +74,7 @@ func (h *host) commitConfig(l *config.Loaded) error {
 	h.node = &l.Config
 	h.configFile = cmp.Or(h.configFile, h.nodeConfigPath())
 	// Remove the temporary files of interrupted writes, which may hold copies of secrets.
-	if err := cmp.Or(durable.Sweep(h.dir), durable.Sweep(h.node.Node.Data)); err != nil {
+	if err := cmp.Or(durable.RemoveTempFiles(h.dir), durable.RemoveTempFiles(h.node.Node.Data)); err != nil {
 		return err
 	}
 	return install.Files{h.configFile: text.Bytes()}.Write()

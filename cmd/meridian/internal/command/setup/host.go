@@ -31,7 +31,7 @@ type host struct {
 	port                        int
 	set                         []string
 	noStart                     bool
-	output                      cli.OutputFlags
+	output                      cli.PrinterFlags
 
 	*cli.Printer
 	server       ServerFunc
@@ -85,7 +85,7 @@ func (h *host) open(c *cobra.Command) (err error) {
 		return err
 	}
 	h.systemd = canUseSystemd(h.dir)
-	h.configFile, err = cli.ConfigIn(h.dir)
+	h.configFile, err = cli.FindConfig(h.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

@@ -109,7 +109,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 	if err = cmp.Or(errNode, errAPI, err); err == nil {
 		err = all.Write()
 	}
-	nodeConfig := cfg.Member()
+	nodeConfig := cfg.NodeConfig()
 	if err == nil {
 		nodeConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
 	}
@@ -123,7 +123,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 // createFirstKey creates a key with the alias firstAlias, unless an interrupted init has already done so.
 func createFirstKey(ctx context.Context, s *cli.Session) error {
 	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
-	if cli.ExitOf(err) != cli.ExitNotFound {
+	if cli.ExitCode(err) != cli.ExitNotFound {
 		return err
 	}
 	var created struct{ KeyMetadata struct{ KeyId string } }
@@ -138,7 +138,7 @@ func createFirstKey(ctx context.Context, s *cli.Session) error {
 // createJoinToken returns a token with which two hosts can join.
 func createJoinToken(ctx context.Context, s *cli.Session) (string, error) {
 	var response struct{ Token string }
-	_, err := s.CallOwn(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &response)
+	_, err := s.CallMeridian(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &response)
 	return response.Token, err
 }
 
@@ -151,7 +151,7 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			err = createFirstKey(ctx, s)
 		}
 		if err != nil {
-			return cli.FailAfter(err, "the region is made, and the same command goes on to its first key and token: ")
+			return cli.Wrap(err, "the region is made, and the same command goes on to its first key and token: ")
 		}
 		view.Token = token
 		view.Key = firstAlias

@@ -138,7 +138,7 @@ func (j *joiner) write(ctx context.Context) error {
 		return err
 	}
 	if err := j.installNode(ctx, req, response); err != nil {
-		return cli.FailAfter(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
+		return cli.Wrap(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (j *joiner) detectAddress() error {
 }
 
 // installNode retires the host's old node, and writes the new node's files from the member's response.
-func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *join.Answer) error {
+func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *join.Response) error {
 	all, values := install.SharedSettings(j.dir, response.Settings)
 	if response.API.Trusted == nil && req.apiCA == nil {
 		values = append(values, "listen.api.tls.ca=")
@@ -181,7 +181,7 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	if err := all.Write(); err != nil {
 		return err
 	}
-	if err := cluster.Joined(l.Config.Member(), response); err != nil {
+	if err := cluster.Joined(l.Config.NodeConfig(), response); err != nil {
 		return err
 	}
 	return j.commitConfig(l)
@@ -217,7 +217,7 @@ func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role st
 	}
 	self := members.Find(j.node.Node.ID)
 	for _, m := range members.Nodes {
-		if !m.Answers {
+		if !m.Reachable {
 			problems = append(problems, fmt.Sprintf(
 				"%s does not answer this node at %s: if it runs, open that port for this host", m.ID, m.Address))
 		} else if m.ID != self.ID && cannotReach(ctx, s, m, self.ID) {
@@ -231,11 +231,11 @@ func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role st
 // cannotReach reports whether member m says that node id is unreachable. It returns false if m cannot be asked, since
 // m's API need not be open to this host.
 func cannotReach(ctx context.Context, s *cli.Session, m cli.Member, id string) bool {
-	remote, err := s.At(m.Endpoint)
+	remote, err := s.WithEndpoints(m.Endpoint)
 	if err != nil {
 		return false
 	}
 	defer remote.Client.Close()
 	members, err := remote.Members(ctx)
-	return err == nil && members.Find(id).ID == id && !members.Find(id).Answers
+	return err == nil && members.Find(id).ID == id && !members.Find(id).Reachable
 }

@@ -92,7 +92,7 @@ func (j *joiner) loadOrCreatePair(use, certFile, keyFile string) (p keyPair, err
 
 // sendRequest sends the join request and retries temporary errors for up to joinRetryTimeout. During each attempt the
 // host listens on address, where its node will listen later.
-func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address string) (*join.Answer, error) {
+func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address string) (*join.Response, error) {
 	for deadline := time.Now().Add(joinRetryTimeout); ; {
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
@@ -100,8 +100,8 @@ func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address stri
 		}
 		req.request.Time = time.Now()
 		joining := join.Host{Certificate: req.node.tlsCert, Listener: listener, Dial: new(net.Dialer).DialContext}
-		response, err := joining.Ask(ctx, j.token, req.request)
-		if !errors.As(err, new(join.PassingError)) {
+		response, err := joining.Send(ctx, j.token, req.request)
+		if !errors.As(err, new(join.TemporaryError)) {
 			return response, err
 		}
 		if time.Now().After(deadline) || wait.Sleep(ctx, time.Second, nil) != nil {

@@ -147,7 +147,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	if err != nil || len(status.Members) == 0 || r.resetTime {
 		return errRunning
 	}
-	if err := r.checkPreflight(cluster.NewRollCall(ctx, new(r.node.Member()), status.Members)); err != nil {
+	if err := r.checkPreflight(cluster.NewRollCall(ctx, new(r.node.NodeConfig()), status.Members)); err != nil {
 		return err
 	}
 	if !r.systemd {
@@ -162,7 +162,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 // rebuild opens the stopped node's data and writes the files of the recovered region, which recover then moves into
 // place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	nodeConfig := r.node.Member()
+	nodeConfig := r.node.NodeConfig()
 	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
 	nodeConfig.Seal = rootKey.Provider
 	if errKey == nil {
@@ -188,11 +188,11 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 		r.Hint("Waiting until no lease can be left, then copying the data.")
 		err = source.Recover(ctx, r.lost, lists)
 	}
-	if errors.As(err, new(backup.Flaw)) {
+	if errors.As(err, new(backup.InvalidFileError)) {
 		err = fmt.Errorf("%w, or give --destroyed none", err)
 	}
 	if err != nil {
-		return cli.FailAfter(err, "%s is as it was, and stopped: ", r.node.Node.ID)
+		return cli.Wrap(err, "%s is as it was, and stopped: ", r.node.Node.ID)
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Survivo
 // in --lost. In a dry run it prints the plan and returns errDryRun.
 func (r *recoverer) checkPreflight(preflight *cluster.RollCall) error {
 	r.preflight = *preflight
-	if r.Human() && !r.Quiet {
+	if r.IsHuman() && !r.Quiet {
 		r.printPreflight(preflight)
 	}
 	if r.confirm.DryRun && len(r.lost) == 0 {
@@ -233,7 +233,7 @@ func (r *recoverer) askConfirmation() error {
 	if r.confirm.Yes || !cli.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).WantTyped(r.node.Node.ID, "go on with it alone")
+	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID, "go on with it alone")
 }
 
 // report prints the result of the recovery, including where the newest set of old files is kept.

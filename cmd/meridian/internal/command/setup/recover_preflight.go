@@ -54,7 +54,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RollCall) {
 // findNewerBackup returns the latest scheduled backup if it is ahead of this node's log, which happens when the other
 // members made it while this node was down. Otherwise it returns nil.
 func (r *recoverer) findNewerBackup(preflight *cluster.RollCall) *protocol.BackupInfo {
-	all, err := readBackupDir(r.node.Backups.To, func(f backup.Folder) ([]protocol.BackupInfo, error) {
+	all, err := readBackupDir(r.node.Backups.To, func(f backup.Dir) ([]protocol.BackupInfo, error) {
 		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: preflight.DataEpoch})
 	})
 	if err != nil || len(all) == 0 || all[len(all)-1].Index <= preflight.Own().Log.Index {
@@ -65,17 +65,17 @@ func (r *recoverer) findNewerBackup(preflight *cluster.RollCall) *protocol.Backu
 
 // readDestroyedLists reads the lists of destroyed keys from --destroyed, or by default from backups.to. It returns nil
 // for "none", and if the default file is missing, unreadable or has no list for this data epoch.
-func (r *recoverer) readDestroyedLists() (*backup.Lists, error) {
+func (r *recoverer) readDestroyedLists() (*backup.RevocationFile, error) {
 	switch {
 	case r.destroyed == "none":
 		return nil, nil
 	case r.destroyed != "":
-		return backup.ReadLists(r.destroyed)
+		return backup.ReadRevocationFile(r.destroyed)
 	}
-	lists, err := readBackupDir(r.node.Backups.To, func(f backup.Folder) (*backup.Lists, error) {
-		return backup.ReadLists(f.Lists(r.node.Region.ID))
+	lists, err := readBackupDir(r.node.Backups.To, func(f backup.Dir) (*backup.RevocationFile, error) {
+		return backup.ReadRevocationFile(f.ListPath(r.node.Region.ID))
 	})
-	if err == nil && lists.Has(r.preflight.DataEpoch) {
+	if err == nil && lists.HasEpoch(r.preflight.DataEpoch) {
 		return lists, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -86,15 +86,15 @@ func (r *recoverer) readDestroyedLists() (*backup.Lists, error) {
 
 // readBackupDir calls read on the backup directory and gives up after five seconds, because the directory may be
 // mounted from a host that is lost.
-func readBackupDir[T any](dir string, read func(backup.Folder) (T, error)) (zero T, err error) {
+func readBackupDir[T any](dir string, read func(backup.Dir) (T, error)) (zero T, err error) {
 	if dir == "" {
 		return zero, fs.ErrNotExist
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), 5*time.Second, errors.New(dir+" does not answer"))
 	defer cancel()
 	var found T
-	err = wait.InTime(ctx, func() (err error) {
-		found, err = read(backup.Folder(dir))
+	err = wait.Await(ctx, func() (err error) {
+		found, err = read(backup.Dir(dir))
 		return err
 	})
 	if err != nil {

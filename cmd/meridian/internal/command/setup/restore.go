@@ -116,7 +116,7 @@ func (r *restorer) confirmWithoutList(region string) error {
 		return nil
 	}
 	candidates := []string{
-		backup.Folder(filepath.Dir(r.path)).Lists(region),
+		backup.Dir(filepath.Dir(r.path)).ListPath(region),
 		strings.TrimSuffix(r.path, filepath.Ext(r.path)) + ".destroyed",
 	}
 	at := slices.IndexFunc(candidates, install.Exists)
@@ -128,7 +128,7 @@ func (r *restorer) confirmWithoutList(region string) error {
 	if r.dryRun || !cli.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).WantTyped(region, "restore it without the list")
+	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(region, "restore it without the list")
 }
 
 // report prints the result of the restore. It is the last step: until it completes, running the same command again
@@ -187,7 +187,7 @@ func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Chec
 		func() error { return cluster.ChangeOver(r.node.Node.Data) },
 	} {
 		if err := step(); err != nil {
-			return cli.FailAfter(cli.BackupError(file.Name, err),
+			return cli.Wrap(cli.BackupError(file.Name, err),
 				"the region is not restored yet, and the same command goes on once this is mended: ")
 		}
 	}
@@ -224,7 +224,7 @@ func (r *restorer) plan(
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
 	}
-	plan, err := cluster.PlanRestore(ctx, cfg.Member(), b, node, api)
+	plan, err := cluster.PlanRestore(ctx, cfg.NodeConfig(), b, node, api)
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (r *restorer) plan(
 	switch {
 	case r.destroyed == "" && cfg.Backups.To != "":
 		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. "+
-			"The region kept one, for --destroyed: "+backup.Folder(cfg.Backups.To).Lists(b.Region))
+			"The region kept one, for --destroyed: "+backup.Dir(cfg.Backups.To).ListPath(b.Region))
 	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
 		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and was not used")
 	}

@@ -78,7 +78,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 // what the operator must check.
 func printRestoreSummary(w io.Writer, s *cluster.Succession) {
 	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n",
-		cli.Counted(s.Keys, "key", "keys"), cli.Moment(s.Complete), s.Index)
+		cli.FormatCount(s.Keys, "key", "keys"), cli.FormatTime(s.Complete), s.Index)
 	printList(w, "Destroyed since, and taken out", s.Destroyed)
 	printList(w, "Disabled since, or to be deleted, and back as disabled", s.Disabled)
 	printList(w, "Back without their imported material, which was deleted since", s.WithoutMaterial)
@@ -91,9 +91,9 @@ func printRestoreSummary(w io.Writer, s *cluster.Succession) {
 	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. "+
 		"All else is as it was then.")
 	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: "+
-		"such keys are in use again, and so are such users and access keys.\n", cli.Moment(s.Known))
+		"such keys are in use again, and so are such users and access keys.\n", cli.FormatTime(s.Known))
 	fmt.Fprintf(w, "! Policies, of users and of keys, are as of %s: rights that were taken away later are back.\n",
-		cli.Moment(s.Complete))
+		cli.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w, "! Refused from now on: %s. "+
 			"Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
@@ -143,9 +143,9 @@ func revocationLines(s *cluster.Succession) (lines []string) {
 
 func deletionLines(s *cluster.Succession) (lines []string) {
 	for _, d := range s.Deletions {
-		line := d.Key.String() + "  on " + cli.Moment(d.Due)
+		line := d.Key.String() + "  on " + cli.FormatTime(d.Due)
 		if !d.Due.Equal(d.WasDue) {
-			line += ", moved from " + cli.Moment(d.WasDue)
+			line += ", moved from " + cli.FormatTime(d.WasDue)
 		}
 		if d.Deleted {
 			line += "; deleted already"

@@ -85,7 +85,7 @@ func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessK
 	var body struct{ AccessKeys struct{ AccessKey []item } }
 	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, userParams(user, nil), &body)
 	if s.Explain {
-		return []accessKey{{ID: cli.Told("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
+		return []accessKey{{ID: cli.Placeholder("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
 	}
 	return mapSlice(body.AccessKeys.AccessKey, func(k item) accessKey {
 		return accessKey{
@@ -120,17 +120,17 @@ func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context,
 func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
 	all, err := listUsers(ctx, s)
 	switch {
-	case cli.Forbidden(err):
+	case cli.IsPermissionDenied(err):
 		return listAccessKeys(ctx, s, "")
 	case err != nil:
 		return nil, err
 	case s.Explain:
-		return listAccessKeys(ctx, s, cli.Told("UserName", protocol.ActionListUsers))
+		return listAccessKeys(ctx, s, cli.Placeholder("UserName", protocol.ActionListUsers))
 	}
 	lists := make([][]accessKey, len(all))
 	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
 		lists[i], err = listAccessKeys(ctx, s, all[i].Name)
-		if cli.Forbidden(err) {
+		if cli.IsPermissionDenied(err) {
 			return nil
 		}
 		return ignoreNotFound(err)
@@ -175,7 +175,7 @@ func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
 		}
 		k := &keys[i]
 		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.params(), &body)
-		if cli.Forbidden(err) {
+		if cli.IsPermissionDenied(err) {
 			return nil
 		}
 		k.LastUsed = body.AccessKeyLastUsed.LastUsedDate

@@ -16,7 +16,7 @@ import (
 
 // NewAccessKeyCommand returns `meridian ak` with its subcommands.
 func NewAccessKeyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "ak",
 		Short: "Create, list and withdraw the access keys of users",
@@ -47,7 +47,7 @@ second, hand it out, see by "ak list" that the first is used no more, disable it
 
 // withOptionalUserArg sets up c to take an optional user name and to run do with it, or with "" if it is omitted.
 func withOptionalUserArg(
-	v *cli.Verb,
+	v *cli.APICommand,
 	c *cobra.Command,
 	do func(ctx context.Context, s *cli.Session, user string) error,
 ) *cobra.Command {
@@ -64,7 +64,7 @@ func withOptionalUserArg(
 	return c
 }
 
-func newAccessKeyCreateCommand(v *cli.Verb) *cobra.Command {
+func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	var f accessKeyFlags
 	var dryRun bool
 	c := &cobra.Command{
@@ -91,13 +91,13 @@ func newAccessKeyCreateCommand(v *cli.Verb) *cobra.Command {
 // create creates an access key and prints its secret. If printing fails, it deletes the key again, because the secret
 // cannot be retrieved later.
 func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string) error {
-	region, err := s.Whereabouts(ctx)
+	region, err := s.ConnectionInfo(ctx)
 	if err != nil {
 		return err
 	}
 	k, err := f.issue(ctx, s, user, region)
 	if isOutcomeUnknown(err) {
-		return cli.FailAfter(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
+		return cli.Wrap(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
 	} else if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 	}
 	limit := protocol.MaxAccessKeys
 	if f.lifetime != "" {
-		limit = protocol.MaxEndingAccessKeys
+		limit = protocol.MaxExpiringAccessKeys
 	}
 	wantsPermanent := f.lifetime == ""
 	sameKind := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Expires == "") != wantsPermanent })
@@ -140,7 +140,7 @@ type accessKeyList struct {
 	Total      int         `json:"total"`
 }
 
-func newAccessKeyListCommand(v *cli.Verb) *cobra.Command {
+func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [USER]",
 		Short: "List access keys, the oldest of a user first, and when each was last used",
@@ -157,7 +157,7 @@ func newAccessKeyListCommand(v *cli.Verb) *cobra.Command {
 		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "ENDS", "ALSO IN", "LAST USED"}
 		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
 			return []string{
-				k.ID, cmp.Or(k.User, "(you)"), k.Status, cli.Day(k.Created),
+				k.ID, cmp.Or(k.User, "(you)"), k.Status, cli.FormatDate(k.Created),
 				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.otherRegions(), ", "), "–"), k.lastUseText(),
 			}
 		})
@@ -167,7 +167,7 @@ func newAccessKeyListCommand(v *cli.Verb) *cobra.Command {
 // withAccessKeyArg sets up c to take an access key id. The command runs check before it sends any request, then looks
 // up the access key and passes it to do.
 func withAccessKeyArg(
-	v *cli.Verb,
+	v *cli.APICommand,
 	c *cobra.Command,
 	check func(*cli.Session) error,
 	do func(ctx context.Context, s *cli.Session, k accessKey) error,
@@ -187,7 +187,7 @@ func withAccessKeyArg(
 	})
 }
 
-func newAccessKeyEnableCommand(v *cli.Verb) *cobra.Command {
+func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{Use: "enable ID", Short: "Take a disabled access key again"}
 	cli.AddDryRun(c, &dryRun)
@@ -209,7 +209,7 @@ type accessKeyRevocation struct {
 	previewSuffix string // says in the preview whether the change can be undone
 }
 
-func newAccessKeyRevokeCommand(v *cli.Verb, w accessKeyRevocation) *cobra.Command {
+func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     w.subcommand + " ID",
@@ -231,7 +231,7 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
-		err := f.Ask(s, k.ID, w.subcommand+" it", func(to io.Writer) {
+		err := f.Prompt(s, k.ID, w.subcommand+" it", func(to io.Writer) {
 			cli.Fields(to,
 				"access key", k.ID,
 				"user", k.User,
@@ -259,7 +259,7 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 		}
 		k.ExportedTo = regions.ExportedTo.RegionId
 		k.ImportedFrom = regions.ImportedFrom
-		result.Answered = cli.AnsweredBy(resp)
+		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	result.OtherRegions = k.otherRegions()
 	defer warnOtherRegions(s, result.OtherRegions, "ak "+w.subcommand+" "+k.ID)

@@ -65,7 +65,7 @@ type issuedAccessKey struct {
 	Expires   string   `json:"ends,omitempty"`
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"` // PEM
-	cli.Answered
+	cli.ResponseInfo
 
 	region cli.ReadyRegion
 }
@@ -88,14 +88,14 @@ func (f *accessKeyFlags) issue(
 	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, userParams(user, params), &body)
 	k := body.AccessKey
 	return &issuedAccessKey{
-		User:      user,
-		ID:        k.AccessKeyId,
-		Secret:    k.AccessKeySecret,
-		Expires:   k.ExpireDate,
-		Endpoints: region.Endpoints,
-		CA:        region.CA,
-		Answered:  cli.AnsweredBy(resp),
-		region:    *region,
+		User:         user,
+		ID:           k.AccessKeyId,
+		Secret:       k.AccessKeySecret,
+		Expires:      k.ExpireDate,
+		Endpoints:    region.Endpoints,
+		CA:           region.CA,
+		ResponseInfo: cli.NewResponseInfo(resp),
+		region:       *region,
 	}, err
 }
 

@@ -43,7 +43,7 @@ type missingPermission struct {
 
 // NewExplainCommand returns `meridian explain`.
 func NewExplainCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "explain REQUEST-ID",
 		Short: "Say why a request was refused",
@@ -75,7 +75,7 @@ func fetchExplanation(ctx context.Context, s *cli.Session, id string) (explanati
 			Mismatches                                        struct{ Mismatch []string }
 		}
 	}
-	_, err := s.CallOwn(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &body)
+	_, err := s.CallMeridian(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &body)
 	e := explanation{
 		Request: id, ErrorCode: body.RefusedWith, Node: body.NodeId, Time: body.Time, CallerTime: body.CallerTime,
 		AccessKeyID: body.AccessKeyId, Principal: body.Principal, Source: body.Source, Action: body.Action,

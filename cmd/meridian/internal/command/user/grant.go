@@ -74,7 +74,7 @@ func allowFlagHelp() string {
 // grantFlags are the flags of `user create` from which the user's own policy is built.
 type grantFlags struct{ keys, allow, context []string }
 
-func (g *grantFlags) addTo(c *cobra.Command, v *cli.Verb) {
+func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
 	c.Flags().StringArrayVar(&g.keys, "key", nil, "a `KEY` that the user may use (repeatable)")
 	c.Flags().StringSliceVar(&g.allow, "allow", nil, "`WORDS` for what it may do with them, such as encrypt,decrypt")
 	c.Flags().StringArrayVar(&g.context, "context", nil,
@@ -158,7 +158,7 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		keys = append(keys, k)
 	}
 	if s.Explain {
-		return cli.Told("PolicyDocument", "the keys' ARNs"), nil
+		return cli.Placeholder("PolicyDocument", "the keys' ARNs"), nil
 	}
 	return composePolicy(allowed, keys, g.context)
 }
@@ -233,7 +233,7 @@ func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) er
 	return nil
 }
 
-func isAsymmetric(k cli.Key) bool { return !cli.AlgorithmOf(k.Spec).Symmetric() }
+func isAsymmetric(k cli.Key) bool { return !cli.SpecAlgorithm(k.Spec).Symmetric() }
 
 // actionsFor returns the group's permissions for k's kind of key, or nil if the group does not apply to k.
 func (group actionGroup) actionsFor(k cli.Key) []string {

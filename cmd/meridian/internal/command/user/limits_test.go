@@ -41,7 +41,7 @@ func TestLengthOfAPolicy(t *testing.T) {
 	}{{most, 0, true}, {most + 1, 0, false}, {most, maxPolicyFile - most, true}, {most, maxPolicyFile - most + 1, false}} {
 		text := fmt.Sprintf(form, strings.Repeat("x", tc.bytes-len(fmt.Sprintf(form, "", ""))), strings.Repeat(" ", tc.blanks))
 		got, err := readDocument(&cli.Session{In: strings.NewReader(text)}, "")
-		if tc.fits && len(got) != most || !tc.fits && cli.ExitOf(err) != cli.ExitUsage {
+		if tc.fits && len(got) != most || !tc.fits && cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("%d bytes and %d blanks: %d bytes, %v", tc.bytes, tc.blanks, len(got), err)
 		}
 	}

@@ -24,11 +24,11 @@ func confirmPermissionLoss(
 	f *cli.ConfirmFlags,
 	change map[string]string,
 	name, prompt string,
-) (*cli.Rights, error) {
-	if f.Yes && !f.Looks(s) {
+) (*cli.PermissionDiff, error) {
+	if f.Yes && !f.NeedsPreview(s) {
 		return nil, nil
 	}
-	diff, err := f.RightsAfter(ctx, s, change)
+	diff, err := f.CheckPermissionDiff(ctx, s, change)
 	switch {
 	case err != nil:
 		return nil, err
@@ -36,7 +36,7 @@ func confirmPermissionLoss(
 	case diff.Unknown != "" && !cli.IsTerminal(s.In):
 		s.Warn("Who gains and loses what is not known: %s", diff.Unknown)
 		return diff, nil
-	case diff.Unknown == "" && !diff.TakeAway():
+	case diff.Unknown == "" && !diff.MayReduceAccess():
 		return diff, nil
 	case !cli.IsTerminal(s.In):
 		diff.Preview(s.Err)
@@ -45,5 +45,5 @@ func confirmPermissionLoss(
 				"or give --yes --reason TEXT",
 		)
 	}
-	return diff, f.Ask(s, name, prompt, diff.Preview)
+	return diff, f.Prompt(s, name, prompt, diff.Preview)
 }

@@ -14,7 +14,7 @@ import (
 
 // NewPolicyCommand returns `meridian policy` with its subcommands.
 func NewPolicyCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "policy",
 		Short: "Write policies, and give them to users",
@@ -57,7 +57,7 @@ func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef,
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
-	if cli.ExitOf(err) == cli.ExitNotFound {
+	if cli.ExitCode(err) == cli.ExitNotFound {
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	return policyRef{name, policyTypeCustom}, err
@@ -65,7 +65,7 @@ func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef,
 
 // withPolicyArg sets up c to take one policy name, and to run do with the resolved policy.
 func withPolicyArg(
-	v *cli.Verb,
+	v *cli.APICommand,
 	c *cobra.Command,
 	do func(context.Context, *cli.Session, policyRef) error,
 ) *cobra.Command {
@@ -162,11 +162,11 @@ func listPolicies(ctx context.Context, s *cli.Session) ([]policySummary, error) 
 	return all, err
 }
 
-func completePolicies(v *cli.Verb) cobra.CompletionFunc {
+func completePolicies(v *cli.APICommand) cobra.CompletionFunc {
 	return completeNames(v, listPolicies, func(p policySummary) string { return p.Name })
 }
 
-func newPolicyGetCommand(v *cli.Verb) *cobra.Command {
+func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get POLICY",
 		Short: "Show the text of a policy",
@@ -194,7 +194,7 @@ type policyList struct {
 	Total    int             `json:"total"`
 }
 
-func newPolicyListCommand(v *cli.Verb) *cobra.Command {
+func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the system policies, and yours",
@@ -206,7 +206,7 @@ func newPolicyListCommand(v *cli.Verb) *cobra.Command {
 			}
 			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
 			return printRows(s, policyList{all, len(all)}, all, header, func(p policySummary) []string {
-				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cli.Day(p.Updated), p.Description}
+				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cli.FormatDate(p.Updated), p.Description}
 			})
 		}),
 	}
@@ -217,7 +217,7 @@ type versionList struct {
 	Versions []policyVersion `json:"versions"`
 }
 
-func newPolicyVersionsCommand(v *cli.Verb) *cobra.Command {
+func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{Use: "versions POLICY", Short: "List the versions of a policy that are kept, the oldest first"}
 	var lint cli.LintFlags
 	lint.AddTo(c)

@@ -17,7 +17,7 @@ func listAttachedPolicies(ctx context.Context, s *cli.Session, user string) ([]p
 	var body struct{ Policies struct{ Policy []ramPolicy } }
 	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, userParams(user, nil), &body)
 	if s.Explain {
-		return []policyRef{{cli.Told("PolicyName", protocol.ActionListPoliciesForUser), policyTypeCustom}}, err
+		return []policyRef{{cli.Placeholder("PolicyName", protocol.ActionListPoliciesForUser), policyTypeCustom}}, err
 	}
 	return mapSlice(body.Policies.Policy, func(p ramPolicy) policyRef { return p.view().policyRef }), err
 }
@@ -33,7 +33,7 @@ func listPolicyUsers(ctx context.Context, s *cli.Session, policy string) ([]stri
 // withPolicyAndUserArgs sets up c to take the arguments POLICY and USER. The command runs do with the resolved policy,
 // the user, and whether the policy is attached to that user now.
 func withPolicyAndUserArgs(
-	v *cli.Verb,
+	v *cli.APICommand,
 	c *cobra.Command,
 	do func(ctx context.Context, s *cli.Session, p policyRef, user string, isAttached bool) error,
 ) *cobra.Command {
@@ -64,7 +64,7 @@ func checkPolicyParams(change string, p policyRef, user string) map[string]strin
 	return params
 }
 
-func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
+func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "attach POLICY USER",
@@ -108,7 +108,7 @@ func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
 	})
 }
 
-func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
+func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     "detach POLICY USER",
@@ -130,13 +130,13 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		}
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error
-		if f.Looks(s) {
-			result.Rights, err = f.RightsAfter(ctx, s, checkPolicyParams("Detach", p, user))
+		if f.NeedsPreview(s) {
+			result.Rights, err = f.CheckPermissionDiff(ctx, s, checkPolicyParams("Detach", p, user))
 			if err != nil {
 				return err
 			}
 		}
-		err = f.Ask(s, policy, "detach it", func(w io.Writer) {
+		err = f.Prompt(s, policy, "detach it", func(w io.Writer) {
 			cli.Fields(w,
 				"policy", policy,
 				"user", user,

@@ -16,7 +16,7 @@ import (
 
 // checkResult is the result of `meridian policy check` for a change.
 type checkResult struct {
-	cli.Rights
+	cli.PermissionDiff
 	PendingKeys []pendingKeyPolicy `json:"keys_to_judge,omitempty"`
 	Activated   bool               `json:"judged"` // false if nothing was changed
 }
@@ -37,7 +37,7 @@ type checkFlags struct {
 	lint                      cli.LintFlags
 }
 
-func newPolicyCheckCommand(v *cli.Verb) *cobra.Command {
+func newPolicyCheckCommand(v *cli.APICommand) *cobra.Command {
 	var f checkFlags
 	c := &cobra.Command{
 		Use:   "check [POLICY]",
@@ -96,7 +96,7 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 		return fmt.Errorf(
 			"the next key's policy makes more than %d differences, too many to show: "+
 				"look at it by meridian key policy get, and have it judged by putting it anew",
-			protocol.MaxDifferences,
+			protocol.MaxPolicyDifferences,
 		)
 	case params["Change"] == "Judge":
 		return printResult(s, result, func(w io.Writer) {
@@ -180,7 +180,7 @@ func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) 
 	if !s.Explain {
 		document.KeyID, err = s.KeyID(ctx, key)
 	}
-	if err != nil && !cli.Forbidden(err) { // CheckPolicy works without permission to describe the key
+	if err != nil && !cli.IsPermissionDenied(err) { // CheckPolicy works without permission to describe the key
 		return nil, err
 	}
 	params := userParams(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
@@ -194,13 +194,13 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 		UnknownUsers  struct{ UserName []string }
 	}
 	var body struct {
-		cli.RightsAnswer
+		cli.CheckPolicyResponse
 		KeysToJudge struct{ Key []ramKey }
 	}
 	params["WithUses"] = "true"
-	_, err := s.CallOwn(ctx, protocol.ActionCheckPolicy, params, &body)
+	_, err := s.CallMeridian(ctx, protocol.ActionCheckPolicy, params, &body)
 	return &checkResult{
-		Rights: body.Rights(),
+		PermissionDiff: body.Diff(),
 		PendingKeys: mapSlice(body.KeysToJudge.Key, func(k ramKey) pendingKeyPolicy {
 			return pendingKeyPolicy{k.KeyId, k.UnknownUsers.UserName, k.Digest}
 		}),
@@ -210,12 +210,12 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 // activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A dry run only
 // prints the preview.
 func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
-	policies := cli.Counted(uint64(len(c.PendingKeys)), "key policy", "key policies")
+	policies := cli.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {
 		c.PendingKeys = []pendingKeyPolicy{
 			{
-				KeyID:  cli.Told("KeyId", protocol.ActionCheckPolicy),
-				digest: cli.Told("Digest", protocol.ActionCheckPolicy),
+				KeyID:  cli.Placeholder("KeyId", protocol.ActionCheckPolicy),
+				digest: cli.Placeholder("Digest", protocol.ActionCheckPolicy),
 			},
 		}
 	} else if f.DryRun {
@@ -224,15 +224,15 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 			fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmedHint)
 		})
 	} else if !f.Yes {
-		if err := f.Ask(s, "judge", "have "+policies+" judged", c.write); err != nil {
+		if err := f.Prompt(s, "judge", "have "+policies+" judged", c.write); err != nil {
 			return err
 		}
 	}
 	for i, k := range c.PendingKeys {
 		params := f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest})
-		if _, err := s.CallOwn(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
+		if _, err := s.CallMeridian(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
 			c.write(s.Err) // a rerun will not show what the policies activated so far grant
-			return cli.FailAfter(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
+			return cli.Wrap(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
 		}
 	}
 	c.Activated = true
@@ -243,7 +243,7 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 }
 
 func (c *checkResult) write(w io.Writer) {
-	c.Rights.Write(w)
+	c.PermissionDiff.Write(w)
 	for _, k := range c.PendingKeys {
 		if len(k.UnknownUsers) > 0 {
 			fmt.Fprintln(w, cli.Printable(
@@ -255,9 +255,9 @@ func (c *checkResult) write(w io.Writer) {
 	if c.Truncated && len(c.PendingKeys) > 0 {
 		fmt.Fprintf(w,
 			"these are the first %d differences or keys: once they are judged, the same command goes on\n",
-			protocol.MaxDifferences,
+			protocol.MaxPolicyDifferences,
 		)
 	} else if c.Truncated {
-		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", protocol.MaxDifferences)
+		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", protocol.MaxPolicyDifferences)
 	}
 }

@@ -24,7 +24,7 @@ type policyDiff struct {
 	after string // the document of To, for the linter
 }
 
-func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
+func newPolicyDiffCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff POLICY [FROM [TO]]",
 		Short: "Show how a file differs from a policy, or one version from another",

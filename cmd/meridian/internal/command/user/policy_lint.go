@@ -15,7 +15,7 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 	}
 	documents, err := fetchCustomDocuments(ctx, s, policies)
 	switch {
-	case cli.Forbidden(err) && !lint.Strict:
+	case cli.IsPermissionDenied(err) && !lint.Strict:
 		s.Warn("Warning: the policy is not checked, because you lack ram:GetPolicy on it.")
 	case err != nil:
 		return err
@@ -70,7 +70,7 @@ func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error 
 	if err := printResult(s, result, result.write); err != nil {
 		return err
 	}
-	return lint.Verdict(s, len(findings), incomplete)
+	return lint.ApplyStrict(s, len(findings), incomplete)
 }
 
 // fetchKeyPolicies returns the policy of every key in the region.
@@ -85,11 +85,11 @@ func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocu
 	}
 	for _, id := range ids {
 		document, _, err := s.KeyPolicy(ctx, id)
-		if cli.ExitOf(err) == cli.ExitNotFound { // destroyed since it was listed
+		if cli.ExitCode(err) == cli.ExitNotFound { // destroyed since it was listed
 			continue
 		}
 		if err != nil {
-			return nil, cli.FailAfter(err, "key %s: ", id)
+			return nil, cli.Wrap(err, "key %s: ", id)
 		}
 		all = append(all, document)
 	}
@@ -101,7 +101,7 @@ func (r regionFindings) write(w io.Writer) {
 		fmt.Fprintln(w, cli.Printable(finding.String()))
 	}
 	fmt.Fprintf(w, "%s in %s and %s\n",
-		cli.Counted(uint64(len(r.Findings)), "finding", "findings"),
-		cli.Counted(uint64(r.Policies), "custom policy", "custom policies"),
-		cli.Counted(uint64(r.KeyPolicies), "key policy", "key policies"))
+		cli.FormatCount(uint64(len(r.Findings)), "finding", "findings"),
+		cli.FormatCount(uint64(r.Policies), "custom policy", "custom policies"),
+		cli.FormatCount(uint64(r.KeyPolicies), "key policy", "key policies"))
 }

@@ -32,7 +32,7 @@ func checkCustomPolicyName(p policyRef) error {
 	return nil
 }
 
-func newPolicyPutCommand(v *cli.Verb) *cobra.Command {
+func newPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "put POLICY",
@@ -71,7 +71,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
 	_, stored, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
 	switch {
-	case cli.ExitOf(err) == cli.ExitNotFound:
+	case cli.ExitCode(err) == cli.ExitNotFound:
 		result.Done = "created"
 		result.Version = "v1"
 		return result.apply(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
@@ -99,7 +99,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 		return err
 	}
 	result.Version = body.PolicyVersion.VersionId
-	result.Answered = cli.AnsweredBy(resp)
+	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printResult(s, result, func(w io.Writer) {
 		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cli.Printable(result.Version))
 	})
@@ -110,7 +110,7 @@ func deletePolicyParams(name string) map[string]string {
 	return map[string]string{"PolicyName": name, "CascadingDelete": "true"}
 }
 
-func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
+func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{Use: "delete POLICY", Short: "Delete a policy that no user has, with all its versions"}
 	f.AddTo(c)
@@ -129,7 +129,7 @@ func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
 				name, strings.Join(users, ", "), users[0],
 			)
 		}
-		err = f.Ask(s, name, "delete it", func(w io.Writer) {
+		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
 			cli.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, for good")
 		})
 		if err != nil {

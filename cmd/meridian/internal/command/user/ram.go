@@ -61,7 +61,7 @@ func userParams(name string, more map[string]string) map[string]string {
 
 // ignoreNotFound returns nil for a not-found error, and any other error unchanged.
 func ignoreNotFound(err error) error {
-	if cli.ExitOf(err) == cli.ExitNotFound {
+	if cli.ExitCode(err) == cli.ExitNotFound {
 		return nil
 	}
 	return err
@@ -79,7 +79,7 @@ func completeByPosition(completers ...cobra.CompletionFunc) cobra.CompletionFunc
 
 // completeNames returns a shell completion that offers the name of each item that list returns.
 func completeNames[T any](
-	v *cli.Verb,
+	v *cli.APICommand,
 	list func(context.Context, *cli.Session) ([]T, error),
 	name func(T) string,
 ) cobra.CompletionFunc {
@@ -100,7 +100,7 @@ func mapSlice[T, U any](items []T, convert func(T) U) []U {
 
 // withOneArg sets up c to take exactly one non-empty argument and to run do with it. It returns c.
 func withOneArg(
-	v *cli.Verb,
+	v *cli.APICommand,
 	c *cobra.Command,
 	complete cobra.CompletionFunc,
 	do func(ctx context.Context, s *cli.Session, name string) error,

@@ -31,16 +31,16 @@ func Results() map[string]any {
 
 // changeResult is the result of a command that changes a user, an access key or a policy, or of its dry run.
 type changeResult struct {
-	Done         string      `json:"done"` // "enabled", "disabled", ...; "would be ..." in a dry run
-	User         string      `json:"user,omitempty"`
-	AccessKey    string      `json:"access_key_id,omitempty"`
-	Policy       string      `json:"policy,omitempty"`
-	Version      string      `json:"version,omitempty"`
-	Document     string      `json:"document,omitempty"`      // the policy that `user create` would store
-	OtherRegions []string    `json:"other_regions,omitempty"` // may hold the same access keys, unchanged
-	Reason       string      `json:"reason,omitempty"`
-	Rights       *cli.Rights `json:"rights,omitempty"` // permissions gained and lost, from a preview
-	cli.Answered
+	Done         string              `json:"done"` // "enabled", "disabled", ...; "would be ..." in a dry run
+	User         string              `json:"user,omitempty"`
+	AccessKey    string              `json:"access_key_id,omitempty"`
+	Policy       string              `json:"policy,omitempty"`
+	Version      string              `json:"version,omitempty"`
+	Document     string              `json:"document,omitempty"`      // the policy that `user create` would store
+	OtherRegions []string            `json:"other_regions,omitempty"` // may hold the same access keys, unchanged
+	Reason       string              `json:"reason,omitempty"`
+	Rights       *cli.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost, from a preview
+	cli.ResponseInfo
 }
 
 // printResult prints a command's result: v in a structured output format, and otherwise the text that table writes.
@@ -99,7 +99,7 @@ func (c changeResult) apply(
 		if err != nil {
 			return err
 		}
-		c.Answered = cli.AnsweredBy(resp)
+		c.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	return c.report(s, subject, dryRun)
 }

@@ -16,7 +16,7 @@ import (
 
 // NewCommand returns `meridian user` with its subcommands.
 func NewCommand() *cobra.Command {
-	v := &cli.Verb{}
+	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "user",
 		Short: "Give each application a user of its own",
@@ -91,7 +91,7 @@ func listUsers(ctx context.Context, s *cli.Session) ([]user, error) {
 	return all, err
 }
 
-func completeUsers(v *cli.Verb) cobra.CompletionFunc {
+func completeUsers(v *cli.APICommand) cobra.CompletionFunc {
 	return completeNames(v, listUsers, func(u user) string { return u.Name })
 }
 
@@ -101,7 +101,7 @@ type userList struct {
 	Total int    `json:"total"`
 }
 
-func newUserListCommand(v *cli.Verb) *cobra.Command {
+func newUserListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the users",
@@ -113,7 +113,7 @@ func newUserListCommand(v *cli.Verb) *cobra.Command {
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
 			return printRows(s, userList{all, len(all)}, all, header, func(u user) []string {
-				return []string{u.Name, u.Status, cli.Day(u.Created), u.limitsText(), u.Comments}
+				return []string{u.Name, u.Status, cli.FormatDate(u.Created), u.limitsText(), u.Comments}
 			})
 		}),
 	}
@@ -169,7 +169,7 @@ func (d userDetails) otherRegions() []string {
 	return slices.Compact(slices.Sorted(slices.Values(regions)))
 }
 
-func newUserDescribeCommand(v *cli.Verb) *cobra.Command {
+func newUserDescribeCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{Use: "describe USER", Short: "Show a user with its policies and access keys"}
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		d, err := describeUser(ctx, s, name)

@@ -37,7 +37,7 @@ type userCreation struct {
 	attached []policyRef // the resolved form of policies
 }
 
-func newUserCreateCommand(v *cli.Verb) *cobra.Command {
+func newUserCreateCommand(v *cli.APICommand) *cobra.Command {
 	var uc userCreation
 	c := &cobra.Command{
 		Use:   "create USER",
@@ -75,14 +75,14 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 		result := changeResult{Done: "created", User: uc.name, Policy: uc.ownPolicyName(), Document: uc.document}
 		return result.report(s, "user "+uc.name, true)
 	}
-	region, err := s.Whereabouts(ctx)
+	region, err := s.ConnectionInfo(ctx)
 	if err != nil {
 		return err
 	}
 	params := userParams(uc.name, map[string]string{"Comments": uc.comments})
 	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
 		if isOutcomeUnknown(err) {
-			return cli.FailAfter(err,
+			return cli.Wrap(err,
 				"user %s may have been made, without access key or policy (then: meridian user delete %s): ",
 				uc.name, uc.name,
 			)
@@ -203,12 +203,12 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 // rollBack deletes the partly created user. The returned error wraps cause and says whether anything is left.
 func (uc *userCreation) rollBack(ctx context.Context, s *cli.Session, cause error) error {
 	if err := uc.deleteCreated(ctx, s); err != nil {
-		return cli.FailAfter(cause,
+		return cli.Wrap(cause,
 			"user %s is half made and could not be removed (%v); meridian user delete %s does that. It failed at: ",
 			uc.name, err, uc.name,
 		)
 	}
-	return cli.FailAfter(cause, "user %s was not made, and nothing of it is left: ", uc.name)
+	return cli.Wrap(cause, "user %s was not made, and nothing of it is left: ", uc.name)
 }
 
 // deleteCreated deletes the new user with its access keys, attachments and own policy. It asks the server which of
@@ -235,5 +235,5 @@ func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error
 
 // isOutcomeUnknown reports whether a write that failed with err may nevertheless have been applied.
 func isOutcomeUnknown(err error) bool {
-	return cli.ExitOf(err) == cli.ExitUnavailable || cli.ExitOf(err) == cli.ExitInterrupted
+	return cli.ExitCode(err) == cli.ExitUnavailable || cli.ExitCode(err) == cli.ExitInterrupted
 }

@@ -11,7 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func newUserDeleteCommand(v *cli.Verb) *cobra.Command {
+func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "delete USER",
@@ -36,7 +36,7 @@ same command goes on. A later user of the name gets nothing that key policies ga
 		if err != nil {
 			return err
 		}
-		err = f.Ask(s, name, "delete it", func(w io.Writer) {
+		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
 			d.write(w,
 				"deleted", "the user and its access keys, for good, "+takesEffect,
 				"policy that goes too", result.Policy,
@@ -46,9 +46,9 @@ same command goes on. A later user of the name gets nothing that key policies ga
 			return err
 		}
 		if !skipsWrite(s, f.DryRun) {
-			result.Answered, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
+			result.ResponseInfo, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
 			if err != nil {
-				return cli.FailAfter(err,
+				return cli.Wrap(err,
 					"user %s may have lost access keys or policies, and the same command goes on: ", name,
 				)
 			}
@@ -83,7 +83,7 @@ func removeUser(
 	policies []policyRef,
 	ownPolicy string,
 	f *cli.ConfirmFlags,
-) (cli.Answered, error) {
+) (cli.ResponseInfo, error) {
 	type call struct {
 		action string
 		params map[string]string
@@ -100,9 +100,9 @@ func removeUser(
 	}
 	for _, c := range calls {
 		if _, err := s.CallRAM(ctx, c.action, f.Params(c.params), nil); ignoreNotFound(err) != nil {
-			return cli.Answered{}, err
+			return cli.ResponseInfo{}, err
 		}
 	}
 	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(userParams(name, nil)), nil)
-	return cli.AnsweredBy(resp), err
+	return cli.NewResponseInfo(resp), err
 }

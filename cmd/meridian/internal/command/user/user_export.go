@@ -50,7 +50,7 @@ type exportFlags struct {
 	withoutKeys, dryRun bool
 }
 
-func newUserExportCommand(v *cli.Verb) *cobra.Command {
+func newUserExportCommand(v *cli.APICommand) *cobra.Command {
 	var f exportFlags
 	c := &cobra.Command{
 		Use:   "export [USER...] --to REGION",
@@ -75,13 +75,13 @@ them out, and give each user a new one there.`,
 }
 
 // run exports the named users, or all users if names is empty, and writes the export file to stdout.
-func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, names []string) error {
+func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, names []string) error {
 	if f.to == "" {
 		return cli.UsageError("give --to REGION (meridian region list)")
 	}
 	key, err := fetchTransportKey(ctx, v, s, f.to)
 	if err != nil {
-		return cli.FailAfter(err, "region %s: ", f.to)
+		return cli.Wrap(err, "region %s: ", f.to)
 	}
 	names, err = resolveUserNames(ctx, s, names)
 	if err != nil {
@@ -89,19 +89,19 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 	}
 	if skipsWrite(s, f.dryRun) {
 		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
-		return result.report(s, cli.Counted(uint64(len(names)), "user", "users"), true)
+		return result.report(s, cli.FormatCount(uint64(len(names)), "user", "users"), true)
 	}
 	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
 		var body struct{ Parcel []byte }
-		resp, err := s.CallOwn(ctx, protocol.ActionExportUser, userParams(name, map[string]string{
+		resp, err := s.CallMeridian(ctx, protocol.ActionExportUser, userParams(name, map[string]string{
 			"To":                  f.to,
 			"TransportKey":        key.PublicKey,
 			"TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion),
 			"WithAccessKeys":      strconv.FormatBool(!f.withoutKeys),
 		}), &body)
 		if err != nil {
-			return cli.FailAfter(err, "user %s: ", name)
+			return cli.Wrap(err, "user %s: ", name)
 		}
 		file.From = resp.Region
 		file.Users = append(file.Users, userBundle{name, body.Parcel})
@@ -128,7 +128,7 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	s.Warn("Exported %s. Next: meridian user import FILE --region %s --sha256 %s",
-		cli.Counted(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
+		cli.FormatCount(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
 	return nil
 }
 
@@ -157,15 +157,15 @@ type transportKey struct {
 
 // fetchTransportKey asks the destination region for its transport key. The exporting region checks the key against its
 // pinned fingerprint.
-func fetchTransportKey(ctx context.Context, v *cli.Verb, s *cli.Session, region string) (key transportKey, _ error) {
+func fetchTransportKey(ctx context.Context, v *cli.APICommand, s *cli.Session, region string) (key transportKey, _ error) {
 	if s.Explain {
-		return transportKey{PublicKey: cli.Told("PublicKey", protocol.ActionGetTransportKey)}, nil
+		return transportKey{PublicKey: cli.Placeholder("PublicKey", protocol.ActionGetTransportKey)}, nil
 	}
-	destination, err := v.Other(ctx, s, region)
+	destination, err := v.OtherRegion(ctx, s, region)
 	if err != nil {
 		return key, err
 	}
 	defer destination.Client.Close()
-	_, err = destination.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key)
+	_, err = destination.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &key)
 	return key, err
 }

@@ -57,7 +57,7 @@ type userImport struct {
 	digest string
 }
 
-func newUserImportCommand(v *cli.Verb) *cobra.Command {
+func newUserImportCommand(v *cli.APICommand) *cobra.Command {
 	var im userImport
 	c := &cobra.Command{
 		Use:   "import FILE|- [USER...]",
@@ -169,13 +169,13 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 		})
 	}
 	if !f.Yes {
-		if err := f.Ask(s, plan.To, "import this", plan.write); err != nil {
+		if err := f.Prompt(s, plan.To, "import this", plan.write); err != nil {
 			return err
 		}
 	}
 	done, err := im.sendBundles(ctx, s, f.Params(map[string]string{"Apply": "true"}))
 	if err != nil {
-		return cli.FailAfter(err, "some of it may be imported, and the same command goes on: ")
+		return cli.Wrap(err, "some of it may be imported, and the same command goes on: ")
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
@@ -219,7 +219,7 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 	findings := 0
 	for _, u := range plan.Users {
 		for _, change := range u.Changes {
-			if strings.HasSuffix(change, protocol.ToLocalUser) {
+			if strings.HasSuffix(change, protocol.LocalUserSuffix) {
 				s.WarnAlways("user %s: %s", u.User, change)
 			}
 		}
@@ -232,7 +232,7 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 		s.WarnAlways("user %s came from %s, which did not have that user at the time of this export. "+
 			"Unless the export is older than the user: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
-	return im.lint.Verdict(s, findings, nil)
+	return im.lint.ApplyStrict(s, findings, nil)
 }
 
 // sendBundles calls ImportUser for each user in the file. Without the parameter Apply the calls only plan, and a user
@@ -270,7 +270,7 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
 			u.Conflict = apiErr.Message
 		case err != nil:
-			return result, cli.FailAfter(err, "user %q: ", p.User)
+			return result, cli.Wrap(err, "user %q: ", p.User)
 		case u.User != p.User:
 			return result, cli.Fail(cli.ExitVerification, fmt.Errorf(
 				"the file was changed: what it calls user %q is %q", p.User, u.User,

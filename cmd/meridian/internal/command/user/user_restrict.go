@@ -24,17 +24,17 @@ func restrictUser(
 	name string,
 	params map[string]string,
 	dryRun bool,
-) (u user, origin cli.Answered, err error) {
+) (u user, origin cli.ResponseInfo, err error) {
 	if skipsWrite(s, dryRun) {
 		u, err = getUser(ctx, s, name)
 		return u, origin, err
 	}
 	var body struct{ User ramUser }
-	resp, err := s.CallOwn(ctx, protocol.ActionRestrictUser, userParams(name, params), &body)
-	return body.User.view(), cli.AnsweredBy(resp), err
+	resp, err := s.CallMeridian(ctx, protocol.ActionRestrictUser, userParams(name, params), &body)
+	return body.User.view(), cli.NewResponseInfo(resp), err
 }
 
-func newUserEnableCommand(v *cli.Verb) *cobra.Command {
+func newUserEnableCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{Use: "enable USER", Short: "Let a disabled user call again"}
 	cli.AddDryRun(c, &dryRun)
@@ -43,11 +43,11 @@ func newUserEnableCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return changeResult{Done: "enabled", User: name, Answered: origin}.report(s, "user "+name, dryRun)
+		return changeResult{Done: "enabled", User: name, ResponseInfo: origin}.report(s, "user "+name, dryRun)
 	})
 }
 
-func newUserDisableCommand(v *cli.Verb) *cobra.Command {
+func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     "disable USER",
@@ -63,7 +63,7 @@ func newUserDisableCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = f.Ask(s, name, "disable it", func(w io.Writer) {
+		err = f.Prompt(s, name, "disable it", func(w io.Writer) {
 			d.write(w, "takes effect", takesEffect+"; nothing is lost: meridian user enable")
 		})
 		if err != nil {
@@ -71,7 +71,7 @@ func newUserDisableCommand(v *cli.Verb) *cobra.Command {
 		}
 		result := changeResult{Done: "disabled", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
 		params := f.Params(map[string]string{"Status": statusInactive})
-		_, result.Answered, err = restrictUser(ctx, s, name, params, f.DryRun)
+		_, result.ResponseInfo, err = restrictUser(ctx, s, name, params, f.DryRun)
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ var rateFlags = []struct{ flag, param, calls string }{
 	{"writes", "WriteRate", "all writes, including rejected ones"},
 }
 
-func newUserLimitCommand(v *cli.Verb) *cobra.Command {
+func newUserLimitCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "limit USER",
@@ -126,7 +126,7 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 		if err != nil {
 			return err
 		}
-		result := changeResult{Done: "limited", User: name, Answered: origin}
+		result := changeResult{Done: "limited", User: name, ResponseInfo: origin}
 		if dryRun {
 			return result.report(s, "user "+name, dryRun)
 		}
