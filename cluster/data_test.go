@@ -341,7 +341,7 @@ func TestDamagedLogEntryReachesNobody(t *testing.T) {
 		}
 		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
 		for i := range 3 {
-			if err := r.Start(i); err != nil && !errors.Is(err, cluster.ErrLogDamaged) {
+			if err := r.Start(i); err != nil && !errors.Is(err, cluster.ErrLogCorrupt) {
 				t.Fatalf("node %d: %v", i, err)
 			}
 		}

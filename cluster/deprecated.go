@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/join"
 	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
@@ -148,3 +149,178 @@ func checkDeprecatedFields(c *Config) error {
 	}
 	return nil
 }
+
+// Found is the former name of [Bootstrap].
+//
+// Deprecated: Use [Bootstrap].
+func Found(ctx context.Context, cfg Config, nodeKey crypto.PublicKey, apiKey crypto.PublicKey) error {
+	return Bootstrap(ctx, cfg, nodeKey, apiKey)
+}
+
+// Joined is the former name of [PrepareJoin].
+//
+// Deprecated: Use [PrepareJoin].
+func Joined(cfg Config, response *join.Response) error {
+	return PrepareJoin(cfg, response)
+}
+
+// OpenSurvivor is the former name of [OpenRecoverySource].
+//
+// Deprecated: Use [OpenRecoverySource].
+func OpenSurvivor(cfg Config, withoutLog bool) (*RecoverySource, error) {
+	return OpenRecoverySource(cfg, withoutLog)
+}
+
+// Survivor is the former name of [RecoverySource].
+//
+// Deprecated: Use [RecoverySource].
+type Survivor = RecoverySource
+
+// NewRollCall is the former name of [NewRecoveryPreflight].
+//
+// Deprecated: Use [NewRecoveryPreflight].
+func NewRollCall(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RecoveryPreflight {
+	return NewRecoveryPreflight(ctx, cfg, statuses)
+}
+
+// RollCall is the former name of [RecoveryPreflight].
+//
+// Deprecated: Use [RecoveryPreflight].
+type RollCall = RecoveryPreflight
+
+// Holding is the former name of [MemberLog].
+//
+// Deprecated: Use [MemberLog].
+type Holding = MemberLog
+
+// Succession is the former name of [RecoveryReport].
+//
+// Deprecated: Use [RecoveryReport].
+type Succession = RecoveryReport
+
+// Untold is the former name of [PendingRecoveryReport].
+//
+// Deprecated: Use [PendingRecoveryReport].
+func Untold(dir string) (*RecoveryReport, error) {
+	return PendingRecoveryReport(dir)
+}
+
+// Told is the former name of [RemoveRecoveryReport].
+//
+// Deprecated: Use [RemoveRecoveryReport].
+func Told(dir string) error {
+	return RemoveRecoveryReport(dir)
+}
+
+// ChangeOver is the former name of [InstallStaged].
+//
+// Deprecated: Use [InstallStaged].
+func ChangeOver(dir string) error {
+	return InstallStaged(dir)
+}
+
+// Unused is the former name of [CheckUnused].
+//
+// Deprecated: Use [CheckUnused].
+func Unused(dir string) error {
+	return CheckUnused(dir)
+}
+
+// NeedLog is the former name of [RequireLog].
+//
+// Deprecated: Use [RequireLog].
+func NeedLog(dir string) error {
+	return RequireLog(dir)
+}
+
+// Sight is the former name of [Config.Probe].
+//
+// Deprecated: Use [Config.Probe].
+func (c *Config) Sight(ctx context.Context, addresses []string) []ProbedNode {
+	return c.Probe(ctx, addresses)
+}
+
+// Sighting is the former name of [ProbedNode].
+//
+// Deprecated: Use [ProbedNode].
+type Sighting = ProbedNode
+
+// Survey is the former name of [MembershipView].
+//
+// Deprecated: Use [MembershipView].
+type Survey = MembershipView
+
+// Certified is the former name of [CertificateResponse].
+//
+// Deprecated: Use [CertificateResponse].
+type Certified = CertificateResponse
+
+// Import is the former name of [CAImport].
+//
+// Deprecated: Use [CAImport].
+type Import = CAImport
+
+// Memory is the former name of [PeerQueryHandler].
+//
+// Deprecated: Use [PeerQueryHandler].
+type Memory = PeerQueryHandler
+
+// Recalled is the former name of [PeerResponse].
+//
+// Deprecated: Use [PeerResponse].
+type Recalled = PeerResponse
+
+// Recall is the former name of [Node.QueryPeers].
+//
+// Deprecated: Use [Node.QueryPeers].
+func (n *Node) Recall(ctx context.Context, topic Topic, query []byte) []PeerResponse {
+	return n.QueryPeers(ctx, topic, query)
+}
+
+// RecallAt is the former name of [Node.QueryPeer].
+//
+// Deprecated: Use [Node.QueryPeer].
+func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
+	return n.QueryPeer(ctx, id, topic, query)
+}
+
+// SetMemory is the former name of [Node.HandlePeerQuery].
+//
+// Deprecated: Use [Node.HandlePeerQuery].
+func (n *Node) SetMemory(topic Topic, handler PeerQueryHandler) {
+	n.HandlePeerQuery(topic, handler)
+}
+
+// ReloadAuthority is the former name of [Node.ReloadCA].
+//
+// Deprecated: Use [Node.ReloadCA].
+func (n *Node) ReloadAuthority() error {
+	return n.ReloadCA()
+}
+
+// Watched is the former name of [Node.WithWatchdog].
+//
+// Deprecated: Use [Node.WithWatchdog].
+func (n *Node) Watched(name string, call func() error) error {
+	return n.WithWatchdog(name, call)
+}
+
+// ErrRefused is the former name of [ErrRejected].
+//
+// Deprecated: Use [ErrRejected].
+var ErrRefused = ErrRejected
+
+// ErrDiffers is the former name of [ErrStateDiffers].
+//
+// Deprecated: Use [ErrStateDiffers].
+var ErrDiffers = ErrStateDiffers
+
+// ErrCopy is the former name of [ErrDuplicateNode].
+//
+// Deprecated: Use [ErrDuplicateNode].
+var ErrCopy = ErrDuplicateNode
+
+// ErrLogDamaged is the former name of [ErrLogCorrupt].
+//
+// Deprecated: Use [ErrLogCorrupt].
+var ErrLogDamaged = ErrLogCorrupt

@@ -24,8 +24,8 @@ func TestFaultEndsTheProcessOnABrokenDisk(t *testing.T) {
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	n.fail(ErrDiffers)
-	if !errors.Is(ended, ErrDiffers) {
+	n.fail(ErrStateDiffers)
+	if !errors.Is(ended, ErrStateDiffers) {
 		t.Errorf("ended with %v", ended)
 	}
 }

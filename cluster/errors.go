@@ -25,16 +25,16 @@ var (
 	// ErrDiskFull means that the leader's disk is nearly full, or that no majority of the voters has free space. A
 	// *DiskFullError names one such node. The write was not started.
 	ErrDiskFull = errors.New("cluster: the disk is nearly full")
-	// ErrRefused means that the leader does not understand the command, or that the command is too large. The write was
+	// ErrRejected means that the leader does not understand the command, or that the command is too large. The write was
 	// not started, and retrying does not help.
-	ErrRefused = errors.New("cluster: the leader refuses the command")
+	ErrRejected = errors.New("cluster: the leader refuses the command")
 	// ErrSealed means that this node has not unwrapped the keyring.
 	ErrSealed = keys.ErrSealed
 	// ErrBehind means that the node's state did not reach ReadOptions.MinIndex in time.
 	ErrBehind = errors.New("cluster: the state has not reached the index asked for")
-	// ErrDiffers means that a majority of the region has a different state at the same index. The node stops, and
+	// ErrStateDiffers means that a majority of the region has a different state at the same index. The node stops, and
 	// fetches the majority's state at its next start.
-	ErrDiffers = nodeerr.ErrDiffers
+	ErrStateDiffers = nodeerr.ErrStateDiffers
 	// ErrLogReplaced means that the process exits so that Raft can restart from the leader's snapshot.
 	ErrLogReplaced = raftnet.ErrLogReplaced
 	// ErrForked means that the node has applied writes that its region has lost. The node exits and leaves its data
@@ -57,14 +57,14 @@ var (
 	ErrOutgrown = errors.New(
 		"cluster: this data folder is from before the other voters joined, and would make a region of its own",
 	)
-	// ErrCopy means that another process runs with this node's id at the address that the region has for it.
-	ErrCopy = members.ErrDuplicateNode
+	// ErrDuplicateNode means that another process runs with this node's id at the address that the region has for it.
+	ErrDuplicateNode = members.ErrDuplicateNode
 	// ErrLogTail means that the state is ahead of the Raft log, which has lost its end or belongs to another node.
 	ErrLogTail = nodeerr.ErrLogTail
 	// ErrLogGap means that entries are missing between the newest snapshot and the Raft log.
 	ErrLogGap = nodeerr.ErrLogGap
-	// ErrLogDamaged means that the Raft log on disk is corrupt.
-	ErrLogDamaged = raftlog.ErrLogCorrupt
+	// ErrLogCorrupt means that the Raft log on disk is corrupt.
+	ErrLogCorrupt = raftlog.ErrLogCorrupt
 	// ErrForeignData means that the state and the Raft log belong to different clusters, or to another region or node
 	// than the configured one.
 	ErrForeignData = keys.ErrForeign

@@ -86,7 +86,7 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 				for limit := time.Now().Add(time.Minute); ended == nil && time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
 					ended = r.run(i)
 				}
-				if !errors.Is(ended, cluster.ErrDiffers) {
+				if !errors.Is(ended, cluster.ErrStateDiffers) {
 					t.Fatalf("ended with %v", ended)
 				}
 			} else if ended != nil {

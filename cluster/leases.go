@@ -109,7 +109,7 @@ func noLeaseReason(until, now lease.Instant) string {
 }
 
 // isFresh reports whether the lease allows a response from a view at viewIndex. It is the last step of a read.
-func (l *leases) isFresh(viewIndex uint64) bool { return l.layer.MayAnswer(viewIndex) }
+func (l *leases) isFresh(viewIndex uint64) bool { return l.layer.MayServe(viewIndex) }
 
 // run sends renewals and releases waiting writes when they are due, until ctx is done.
 func (l *leases) run(ctx context.Context) {

@@ -114,7 +114,7 @@ func (n *Node) fail(reason error) {
 // state is not affected.
 func markerFor(reason error) string {
 	switch {
-	case errors.Is(reason, ErrDiffers):
+	case errors.Is(reason, ErrStateDiffers):
 		return datadir.DiffersMarker
 	case errors.Is(reason, store.ErrCorrupt):
 		return datadir.CorruptMarker

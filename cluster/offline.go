@@ -14,15 +14,15 @@ import (
 	"meridian/cluster/roster"
 )
 
-// Found bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are
+// Bootstrap bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are
 // issued for nodeKey and apiKey.
-func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
+func Bootstrap(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
 	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey)
 }
 
-// Joined prepares this host for the first start of a node that a member has admitted with the given response.
-func Joined(cfg Config, response *join.Response) error {
+// PrepareJoin prepares this host for the first start of a node that a member has admitted with the given response.
+func PrepareJoin(cfg Config, response *join.Response) error {
 	cfg.setDefaults()
 	return provision.Join(cfg.hostConfig(), response)
 }
@@ -43,41 +43,41 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 	return recovery.PlanDrill(cfg.recoveryConfig(), b, nodeKey)
 }
 
-// OpenSurvivor opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses
+// OpenRecoverySource opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses
 // only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
-func OpenSurvivor(cfg Config, withoutLog bool) (*Survivor, error) {
+func OpenRecoverySource(cfg Config, withoutLog bool) (*RecoverySource, error) {
 	cfg.setDefaults()
 	return recovery.OpenSource(cfg.recoveryConfig(), withoutLog)
 }
 
-// NewRollCall builds the recovery preflight from the statuses that the node of cfg has collected. It probes the
+// NewRecoveryPreflight builds the recovery preflight from the statuses that the node of cfg has collected. It probes the
 // addresses of the members that did not respond.
-func NewRollCall(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RollCall {
+func NewRecoveryPreflight(ctx context.Context, cfg *Config, statuses []protocol.MemberStatus) *RecoveryPreflight {
 	return recovery.NewPreflight(ctx, cfg.dialer(), statuses)
 }
 
-// Sight probes addresses concurrently and returns the nodes there that claim to belong to a region of this name.
-func (c *Config) Sight(ctx context.Context, addresses []string) []Sighting {
+// Probe probes addresses concurrently and returns the nodes there that claim to belong to a region of this name.
+func (c *Config) Probe(ctx context.Context, addresses []string) []ProbedNode {
 	return c.dialer().Probe(ctx, addresses)
 }
 
-// Sighting is a node that [Config.Sight] found at an address.
-type Sighting = peers.Sighting
+// ProbedNode is a node that [Config.Probe] found at an address.
+type ProbedNode = peers.ProbedNode
 
 // Restore is a plan to start a new one-node region from a backup. Nothing is written before its Do method is called.
 type Restore = recovery.Restore
 
-// Survivor is the locked data directory of a stopped node, opened to recover a region that has lost its quorum.
-type Survivor = recovery.Source
+// RecoverySource is the locked data directory of a stopped node, opened to recover a region that has lost its quorum.
+type RecoverySource = recovery.Source
 
-// RollCall is the recovery preflight: the log position of each member, and whether this node may continue alone.
-type RollCall = recovery.Preflight
+// RecoveryPreflight is the recovery preflight: the log position of each member, and whether this node may continue alone.
+type RecoveryPreflight = recovery.Preflight
 
-// Holding is the log position and condition of one member in a [RollCall].
-type Holding = recovery.MemberLog
+// MemberLog is the log position and condition of one member in a [RecoveryPreflight].
+type MemberLog = recovery.MemberLog
 
-// Succession is the report of a restore or a recovery.
-type Succession = recovery.Succession
+// RecoveryReport is the report of a restore or a recovery.
+type RecoveryReport = recovery.Report
 
 // FormerPrefix begins the name of the subdirectory that keeps a node's files from before a recovery.
 const FormerPrefix = datadir.FormerPrefix
@@ -87,32 +87,32 @@ func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
 	return recovery.RestoredName(b, a)
 }
 
-// ChangeOver moves the files of a finished restore or recovery into place, as the node's next start would.
-func ChangeOver(dir string) error { return datadir.InstallStaged(dir) }
+// InstallStaged moves the files of a finished restore or recovery into place, as the node's next start would.
+func InstallStaged(dir string) error { return datadir.InstallStaged(dir) }
 
-// Untold returns the report of a restore or recovery in dir that has not been shown to the operator yet, because its
+// PendingRecoveryReport returns the report of a restore or recovery in dir that has not been shown to the operator yet, because its
 // command was interrupted or is still running. It returns nil if there is none.
-func Untold(dir string) (*Succession, error) { return recovery.PendingReport(dir) }
+func PendingRecoveryReport(dir string) (*RecoveryReport, error) { return recovery.PendingReport(dir) }
 
-// Told records that the report has been shown. Call it after ChangeOver.
-func Told(dir string) error { return recovery.RemoveReport(dir) }
+// RemoveRecoveryReport records that the report has been shown. Call it after ChangeOver.
+func RemoveRecoveryReport(dir string) error { return recovery.RemoveReport(dir) }
 
 // HasData reports whether a node has ever started on a data directory.
 func HasData(dir string) bool { return datadir.HasData(dir) }
 
-// Unused returns an error if a node has ever started on a data directory, so that a new node must not use it.
-func Unused(dir string) error { return datadir.CheckUnused(dir) }
+// CheckUnused returns an error if a node has ever started on a data directory, so that a new node must not use it.
+func CheckUnused(dir string) error { return datadir.CheckUnused(dir) }
 
 // InUse reports whether a node is running on a data directory.
 func InUse(dir string) bool { return datadir.InUse(dir) }
 
-// NeedLog returns ErrNoLog if a data directory has neither a Raft log nor a pending restore or recovery. Only a node
+// RequireLog returns ErrNoLog if a data directory has neither a Raft log nor a pending restore or recovery. Only a node
 // that is to form a region may start on such a directory.
-func NeedLog(dir string) error { return datadir.RequireLog(dir) }
+func RequireLog(dir string) error { return datadir.RequireLog(dir) }
 
-// AskOthers asks the other members for their status, using the certificate of a node that is down. That node appears in
+// QueryMemberStatuses asks the other members for their status, using the certificate of a node that is down. That node appears in
 // the result with an error.
-func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
+func QueryMemberStatuses(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
 	memberStore, err := datadir.ReadMembersFile(cfg.DataDir)
 	if err != nil {

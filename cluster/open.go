@@ -32,8 +32,8 @@ import (
 //   - every other voter to record this node, if the directory is empty
 //   - the other members to admit this node (see package members)
 //
-// Open rejects a directory with ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrCopy, ErrLogTail, ErrLogGap,
-// ErrLogDamaged, ErrForeignData, ErrNoLog, ErrRolledBack, ErrInUse or ErrDisk.
+// Open rejects a directory with ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrDuplicateNode, ErrLogTail, ErrLogGap,
+// ErrLogCorrupt, ErrForeignData, ErrNoLog, ErrRolledBack, ErrInUse or ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -212,8 +212,8 @@ func (n *Node) openTransport() error {
 	return nil
 }
 
-// ReloadAuthority reads the CA file for the region's nodes again.
-func (n *Node) ReloadAuthority() error { return n.transport.ReloadCA() }
+// ReloadCA reads the CA file for the region's nodes again.
+func (n *Node) ReloadCA() error { return n.transport.ReloadCA() }
 
 // startRaft starts Raft with the loops that depend on it, and marks the node as running.
 func (n *Node) startRaft() error {

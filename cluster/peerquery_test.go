@@ -15,7 +15,7 @@ func TestRecallNamesWhoDoesNotAnswer(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		remember := func(i int) {
-			r.Node(i).SetMemory("t", func(_ context.Context, question []byte) ([]byte, error) {
+			r.Node(i).HandlePeerQuery("t", func(_ context.Context, question []byte) ([]byte, error) {
 				return fmt.Appendf(nil, "%s%d", question, i+1), nil
 			})
 		}
@@ -23,7 +23,7 @@ func TestRecallNamesWhoDoesNotAnswer(t *testing.T) {
 			t.Helper()
 			waitFor(t, func() bool {
 				var got []string
-				for _, said := range r.Node(0).Recall(t.Context(), "t", []byte("q")) {
+				for _, said := range r.Node(0).QueryPeers(t.Context(), "t", []byte("q")) {
 					got = append(got, fmt.Sprintf("%s=%s,%v", said.Node, said.Answer, said.Err == nil))
 				}
 				slices.Sort(got)
@@ -31,8 +31,8 @@ func TestRecallNamesWhoDoesNotAnswer(t *testing.T) {
 			})
 		}
 		remember(0)
-		r.Node(1).SetMemory("t", func(context.Context, []byte) ([]byte, error) { return nil, errors.New("unreadable") })
-		r.Node(2).SetMemory("other", func(context.Context, []byte) ([]byte, error) { return nil, nil })
+		r.Node(1).HandlePeerQuery("t", func(context.Context, []byte) ([]byte, error) { return nil, errors.New("unreadable") })
+		r.Node(2).HandlePeerQuery("other", func(context.Context, []byte) ([]byte, error) { return nil, nil })
 		recalls("n1=q1,true n2=,false n3=,false") // the last has none of this topic yet
 		remember(1)
 		remember(2)
@@ -41,7 +41,7 @@ func TestRecallNamesWhoDoesNotAnswer(t *testing.T) {
 		recalls("n1=q1,true n2=q2,true n3=,false")
 		release := make(chan struct{})
 		defer close(release)
-		r.Node(1).SetMemory("t", func(context.Context, []byte) ([]byte, error) { <-release; return nil, nil })
+		r.Node(1).HandlePeerQuery("t", func(context.Context, []byte) ([]byte, error) { <-release; return nil, nil })
 		recalls("n1=q1,true n2=,false n3=,false")
 	})
 }

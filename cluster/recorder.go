@@ -26,8 +26,8 @@ type Recorder interface {
 // with the same id has used.
 func (n *Node) Incarnation() []byte { return n.identity.Incarnation }
 
-// Watched runs a storage call under the disk watchdog, which terminates the process if the call hangs.
-func (n *Node) Watched(name string, call func() error) error {
+// WithWatchdog runs a storage call under the disk watchdog, which terminates the process if the call hangs.
+func (n *Node) WithWatchdog(name string, call func() error) error {
 	defer n.disk.Leave(n.disk.Enter(name))
 	return call()
 }

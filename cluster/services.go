@@ -31,21 +31,21 @@ func (n *Node) Membership() *Membership { return n.membership }
 // voters responds.
 func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Levels(ctx) }
 
-// SetMemory registers this node's handler for peer queries on a topic.
-func (n *Node) SetMemory(topic Topic, handler Memory) {
+// HandlePeerQuery registers this node's handler for peer queries on a topic.
+func (n *Node) HandlePeerQuery(topic Topic, handler PeerQueryHandler) {
 	n.queries.Handle(topic, handler)
 }
 
 // MemberIDs returns the ids of the region's members, including this node.
 func (n *Node) MemberIDs() []string { return n.queries.MemberIDs() }
 
-// Recall sends a peer query to all members concurrently, including this node, and waits at most two seconds.
-func (n *Node) Recall(ctx context.Context, topic Topic, query []byte) []Recalled {
+// QueryPeers sends a peer query to all members concurrently, including this node, and waits at most two seconds.
+func (n *Node) QueryPeers(ctx context.Context, topic Topic, query []byte) []PeerResponse {
 	return n.queries.QueryAll(ctx, topic, query)
 }
 
-// RecallAt sends a peer query to one member. Query and response must be smaller than transport.MaxMessage.
-func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
+// QueryPeer sends a peer query to one member. Query and response must be smaller than transport.MaxMessage.
+func (n *Node) QueryPeer(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
 	return n.queries.Query(ctx, id, topic, query)
 }
 

@@ -36,7 +36,7 @@ func TestStopAfterACommandThatIsTooLarge(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Node(0).Propose(ctx, clustertest.Describe(key, strings.Repeat("x", 1<<20))); !errors.Is(err, cluster.ErrRefused) {
+		if _, err := r.Node(0).Propose(ctx, clustertest.Describe(key, strings.Repeat("x", 1<<20))); !errors.Is(err, cluster.ErrRejected) {
 			t.Errorf("a command of 1 MiB: %v", err)
 		}
 		// The node writes on its own account as well, now and then.

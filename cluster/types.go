@@ -12,14 +12,14 @@ import (
 // TransferLeader, Revoke, Renew and ImportAuthority. They work on any node. See [Node.Membership].
 type Membership = membership.Membership
 
-// Survey is the desired and the actual membership at one index, with the status that each member has reported.
-type Survey = membership.Survey
+// MembershipView is the desired and the actual membership at one index, with the status that each member has reported.
+type MembershipView = membership.View
 
-// Certified is a member's response to a request to check or renew its certificates.
-type Certified = membership.Certified
+// CertificateResponse is a member's response to a request to check or renew its certificates.
+type CertificateResponse = membership.CertificateResponse
 
-// Import describes the import of a CA.
-type Import = membership.Import
+// CAImport describes the import of a CA.
+type CAImport = membership.CAImport
 
 // ErrRevokesItself means that a node was asked to revoke its own id. The caller must ask another node.
 var ErrRevokesItself = membership.ErrRevokesItself
@@ -36,11 +36,11 @@ func RaiseTo(level uint32) *storepb.Command_RaiseFeatureLevel { return featurele
 // Topic names a kind of peer query: a request for data that each node keeps for itself, outside the replicated state.
 type Topic = peerquery.Topic
 
-// Memory is a node's handler for the peer queries of one topic. See [Node.SetMemory].
-type Memory = peerquery.Handler
+// PeerQueryHandler is a node's handler for the peer queries of one topic. See [Node.HandlePeerQuery].
+type PeerQueryHandler = peerquery.Handler
 
-// Recalled is one member's response to a peer query. See [Node.Recall].
-type Recalled = peerquery.Response
+// PeerResponse is one member's response to a peer query. See [Node.QueryPeers].
+type PeerResponse = peerquery.Response
 
 // Event is something that happened to the region's data as a whole, such as a restore.
 type Event = events.Event

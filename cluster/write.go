@@ -26,7 +26,7 @@ const maxPendingWrites = 4096
 // Propose sets the origin's node, and fills in the command's id and version if they are empty.
 //
 // While there is no leader, Propose retries for up to Timing.Hold with the same id, so the command takes effect at most
-// once. ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRefused mean that the write was not started. ErrOutcomeUnknown
+// once. ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRejected mean that the write was not started. ErrOutcomeUnknown
 // means that it may have been.
 func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	if err := n.life.Err(); err != nil {
@@ -46,7 +46,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	}
 	c.Origin.Node = n.cfg.NodeID
 	if err := validateCommand(c); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 	if err := n.levels.Require(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (w *writer) proposeWithRetry(ctx context.Context, c *storepb.Command) (*sto
 	n := w.node
 	data, err := proto.Marshal(c)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 	retry := newRetryBackoff()
 	var errUnknown error // why an attempt's outcome is unknown

@@ -80,7 +80,7 @@ func (w *writer) send(leader *raftnode.Leader, batch []*proposal) []attempt {
 	)
 	switch {
 	case status.Code(err) == codes.PermissionDenied: // rejected before the handler ran
-		return all(attempt{outcome: outcomeRejected, reason: fmt.Errorf("%w: %w", ErrRefused, err)})
+		return all(attempt{outcome: outcomeRejected, reason: fmt.Errorf("%w: %w", ErrRejected, err)})
 	case err != nil && sent.Left():
 		return all(attempt{outcome: outcomeUnknown, reason: err})
 	case err != nil:
@@ -123,7 +123,7 @@ func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 	case outcomeDiskFull:
 		a.reason = &DiskFullError{Leader: leader, Node: p.Reason}
 	case outcomeRejected:
-		a.reason = fmt.Errorf("%w: %s", ErrRefused, p.Reason)
+		a.reason = fmt.Errorf("%w: %s", ErrRejected, p.Reason)
 	default:
 		return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("leader %s: %s", leader, p.Reason)}
 	}

@@ -294,14 +294,14 @@ func TestOversizedAndForeignCommandsAreRefused(t *testing.T) {
 		ctx := within(t, 30*time.Second)
 		for i := range r.Len() {
 			command := clustertest.Describe(crypto.NewKeyID(), string(make([]byte, 256<<10)))
-			if _, err := r.Node(i).Propose(ctx, command); !errors.Is(err, cluster.ErrRefused) {
+			if _, err := r.Node(i).Propose(ctx, command); !errors.Is(err, cluster.ErrRejected) {
 				t.Errorf("node %d, oversized: %v, want ErrRefused", i, err)
 			}
 		}
 		for i := range r.Len() {
 			command := clustertest.Describe(crypto.NewKeyID(), "")
 			command.Version = 99
-			if _, err := r.Node(i).Propose(ctx, command); !errors.Is(err, cluster.ErrRefused) {
+			if _, err := r.Node(i).Propose(ctx, command); !errors.Is(err, cluster.ErrRejected) {
 				t.Errorf("node %d, newer version: %v, want ErrRefused", i, err)
 			}
 		}

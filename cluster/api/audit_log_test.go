@@ -76,9 +76,11 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	return recorder
 }
 
-func (n *auditNode) Incarnation() []byte                         { return []byte("disk") }
-func (n *auditNode) SetMemory(t cluster.Topic, m cluster.Memory) { n.memories.Store(t, m) }
-func (n *auditNode) Watched(_ string, call func() error) error   { return call() }
+func (n *auditNode) Incarnation() []byte { return []byte("disk") }
+func (n *auditNode) HandlePeerQuery(t cluster.Topic, m cluster.PeerQueryHandler) {
+	n.memories.Store(t, m)
+}
+func (n *auditNode) WithWatchdog(_ string, call func() error) error { return call() }
 
 func (n *auditNode) Derive(p crypto.Purpose) (crypto.Secret, error) {
 	return n.region.keyring.Derive(p)
@@ -97,10 +99,10 @@ func (n *auditNode) MemberIDs() (ids []string) {
 	return ids
 }
 
-func (n *auditNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *auditNode) QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
 	for _, m := range n.members() {
 		if memory, ok := m.memories.Load(topic); ok && m.id == id {
-			return memory.(cluster.Memory)(ctx, question)
+			return memory.(cluster.PeerQueryHandler)(ctx, question)
 		}
 	}
 	return nil, errors.New("no answer")

@@ -57,9 +57,9 @@ type testRegion struct {
 	checkStored error    // of SelfCheck of a version that is in the state
 	ready       sync.Map // version id -> crypto.Cipher or *crypto.PrivateKey
 
-	fixed    *storepb.Result                    // that every write comes to
-	checking func()                             // runs in SelfCheck
-	memories map[cluster.Topic][]cluster.Memory // of its servers
+	fixed    *storepb.Result                              // that every write comes to
+	checking func()                                       // runs in SelfCheck
+	memories map[cluster.Topic][]cluster.PeerQueryHandler // of its servers
 	trails   []*auditNode
 	wraps    atomic.Int32
 
@@ -398,17 +398,17 @@ func (r *testRegion) fallBehind(tb testing.TB) {
 	r.behind = v
 }
 
-func (r *testRegion) SetMemory(topic cluster.Topic, m cluster.Memory) {
+func (r *testRegion) HandlePeerQuery(topic cluster.Topic, m cluster.PeerQueryHandler) {
 	if r.memories == nil {
-		r.memories = map[cluster.Topic][]cluster.Memory{}
+		r.memories = map[cluster.Topic][]cluster.PeerQueryHandler{}
 	}
 	r.memories[topic] = append(r.memories[topic], m)
 }
 
-func (r *testRegion) Recall(ctx context.Context, topic cluster.Topic, question []byte) (all []cluster.Recalled) {
+func (r *testRegion) QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) (all []cluster.PeerResponse) {
 	for i, m := range r.memories[topic] {
 		answer, err := m(ctx, question)
-		all = append(all, cluster.Recalled{Node: "hz-" + decimal(int64(i+1)), Answer: answer, Err: err})
+		all = append(all, cluster.PeerResponse{Node: "hz-" + decimal(int64(i+1)), Answer: answer, Err: err})
 	}
 	return all
 }

@@ -90,7 +90,7 @@ func New(cfg Config) (_ *Server, err error) {
 	if cfg.LastUsedFile != "" {
 		s.stopSaving = s.activity.Persist(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
-	cfg.Backend.SetMemory(access.Topic, s.activity.HandleQuery)
+	cfg.Backend.HandlePeerQuery(access.Topic, s.activity.HandleQuery)
 	s.uses = usage.Open(usage.Config{
 		Path:    cfg.UsageFile,
 		Process: cfg.Process,
@@ -99,7 +99,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Now:     cfg.Now,
 		Logger:  cfg.Logger,
 	})
-	cfg.Backend.SetMemory(usage.Topic, s.uses.HandleQuery)
+	cfg.Backend.HandlePeerQuery(usage.Topic, s.uses.HandleQuery)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }

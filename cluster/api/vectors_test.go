@@ -93,9 +93,9 @@ func (r noRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(*sto
 	}
 	return cluster.ErrUnavailable
 }
-func (noRegion) SetMemory(cluster.Topic, cluster.Memory)                          {}
-func (noRegion) Recall(context.Context, cluster.Topic, []byte) []cluster.Recalled { return nil }
-func (noRegion) Applied() uint64                                                  { return 7 }
+func (noRegion) HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)                  {}
+func (noRegion) QueryPeers(context.Context, cluster.Topic, []byte) []cluster.PeerResponse { return nil }
+func (noRegion) Applied() uint64                                                          { return 7 }
 func (noRegion) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
 	return nil, cluster.ErrUnavailable
 }

@@ -88,7 +88,7 @@ func TestWriteOutcomes(t *testing.T) {
 		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, protocol.CodeServiceUnavailableTemporary, 503, "node n8 among them"},
 		{cluster.ErrSealed, protocol.CodeServiceUnavailableTemporary, 503, "sealed"},
 		{cluster.ErrStopped, protocol.CodeServiceUnavailableTemporary, 503, "shutting down"},
-		{cluster.ErrRefused, protocol.CodeInternalFailure, 500, "inside the service"},
+		{cluster.ErrRejected, protocol.CodeInternalFailure, 500, "inside the service"},
 		{errors.New("secret detail"), protocol.CodeInternalFailure, 500, "inside the service"},
 	} {
 		h.proposeErr = tt.err

@@ -68,7 +68,7 @@ func (r *Recorder) ownCheckpoints() []auditlog.Checkpoint {
 // succeeded.
 func (r *Recorder) sendCheckpoints(ctx context.Context, id string, o checkpointOffer) bool {
 	request, _ := json.Marshal(o) // cannot fail for this type
-	response, err := r.node.RecallAt(ctx, id, topicCheckpoints, request)
+	response, err := r.node.QueryPeer(ctx, id, topicCheckpoints, request)
 	if err != nil { // the member is unreachable or sealed, or has no audit log
 		return false
 	}

@@ -31,12 +31,12 @@ const (
 type Node interface {
 	Incarnation() []byte
 	MemberIDs() []string
-	SetMemory(cluster.Topic, cluster.Memory)
-	RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error)
+	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)
+	QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error)
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
 	Derive(crypto.Purpose) (crypto.Secret, error)
-	// Watched runs a storage operation, and terminates the process if it hangs.
-	Watched(name string, call func() error) error
+	// WithWatchdog runs a storage operation, and terminates the process if it hangs.
+	WithWatchdog(name string, call func() error) error
 }
 
 // Config configures a [Recorder]. Start fills in the fields of the embedded Config that come from the node:
@@ -103,7 +103,7 @@ func (r *Recorder) Start(n Node) (err error) {
 	r.node = n
 	cfg.Incarnation = n.Incarnation()
 	cfg.Members = n.MemberIDs
-	cfg.Watchdog = n.Watched
+	cfg.Watchdog = n.WithWatchdog
 	cfg.Key = r.signingKey
 	r.log, err = auditlog.Open(cfg)
 	if err != nil {
@@ -117,7 +117,7 @@ func (r *Recorder) Start(n Node) (err error) {
 		return errors.Join(fmt.Errorf("audit trail: %w", err), r.log.Abort())
 	}
 	r.logError(r.log.Maintain())
-	n.SetMemory(topicCheckpoints, r.handleCheckpoints)
+	n.HandlePeerQuery(topicCheckpoints, r.handleCheckpoints)
 	r.registerReadHandlers()
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())

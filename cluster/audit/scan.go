@@ -72,8 +72,8 @@ func (r *Recorder) registerReadHandlers() {
 		endedStreams: map[auditlog.Stream]uint64{},
 		partlyRead:   map[auditlog.Kind]decompressedFile{},
 	}
-	r.node.SetMemory(topicScan, s.handleScan)
-	r.node.SetMemory(topicSign, r.handleSign)
+	r.node.HandlePeerQuery(topicScan, s.handleScan)
+	r.node.HandlePeerQuery(topicSign, r.handleSign)
 }
 
 // handleScan serves a scanRequest, and responds with one scanResult for each requested kind.

@@ -126,7 +126,7 @@ func queryMembers[T any](
 	for i, id := range ids {
 		wg.Go(func() {
 			var response []byte
-			response, errs[i] = n.RecallAt(ctx, id, topic, request)
+			response, errs[i] = n.QueryPeer(ctx, id, topic, request)
 			if errs[i] == nil {
 				responses[i], errs[i] = parse(response)
 			}

@@ -99,12 +99,14 @@ func (n *searchNode) MemberIDs() []string {
 	return slices.Sorted(maps.Keys(n.region.nodes))
 }
 
-func (n *searchNode) SetMemory(topic cluster.Topic, m cluster.Memory) { n.memories.Store(topic, m) }
+func (n *searchNode) HandlePeerQuery(topic cluster.Topic, m cluster.PeerQueryHandler) {
+	n.memories.Store(topic, m)
+}
 
-func (n *searchNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *searchNode) QueryPeer(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
 	if other := n.region.node(id); other != nil && !other.away.Load() {
 		if m, ok := other.memories.Load(topic); ok {
-			answer, err := m.(cluster.Memory)(ctx, question)
+			answer, err := m.(cluster.PeerQueryHandler)(ctx, question)
 			if len(answer) > 1<<20-1<<10 {
 				n.region.Errorf("an answer of %d bytes is too long for a message", len(answer))
 			}
@@ -123,7 +125,7 @@ func (n *searchNode) ReadWith(context.Context, cluster.ReadOptions, func(*store.
 
 func (n *searchNode) Derive(crypto.Purpose) (crypto.Secret, error) { return make([]byte, 32), nil }
 
-func (n *searchNode) Watched(_ string, call func() error) error { return call() }
+func (n *searchNode) WithWatchdog(_ string, call func() error) error { return call() }
 
 // write writes the records of count requests, each with padding extra bytes.
 func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) {

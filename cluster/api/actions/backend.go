@@ -40,8 +40,8 @@ type Backend interface {
 	// Membership gives access to the region's list of nodes.
 	Membership() *cluster.Membership
 	// These methods query all nodes for their node-local data on a topic, and register this node's handler for a topic.
-	Recall(ctx context.Context, topic cluster.Topic, question []byte) []cluster.Recalled
-	SetMemory(cluster.Topic, cluster.Memory)
+	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
+	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)
 	// Backups returns the node's source of backups.
 	Backups() *cluster.Backups
 }

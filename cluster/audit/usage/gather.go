@@ -15,7 +15,7 @@ import (
 // Region gives access to the replicated state, and queries all members.
 type Region interface {
 	State
-	Recall(ctx context.Context, topic cluster.Topic, question []byte) []cluster.Recalled
+	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
 }
 
 // Report is the merged usage counts of all nodes.
@@ -47,7 +47,7 @@ func (r *Report) IsCompleteSince(created time.Time) bool {
 // Gather queries all members and merges their counts.
 func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
-	replies := region.Recall(ctx, Topic, request)
+	replies := region.QueryPeers(ctx, Topic, request)
 	r := mergeResponses(replies)
 	// Read the membership after the responses, because a node may have been removed in the meantime.
 	return r, region.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
@@ -60,7 +60,7 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 		}
 		membership, err := v.DesiredMembership()
 		for _, s := range membership.GetSeats() {
-			queried := slices.ContainsFunc(replies, func(a cluster.Recalled) bool { return a.Node == s.Id })
+			queried := slices.ContainsFunc(replies, func(a cluster.PeerResponse) bool { return a.Node == s.Id })
 			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Unreachable, s.Id) {
 				r.Unreachable = append(r.Unreachable, s.Id)
 			}
@@ -73,7 +73,7 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 }
 
 // mergeResponses adds up the nodes' responses. A node without a valid response counts as unreachable.
-func mergeResponses(replies []cluster.Recalled) *Report {
+func mergeResponses(replies []cluster.PeerResponse) *Report {
 	r := new(Report)
 	s := newAggregator()
 	var since, removedAt int64

@@ -123,7 +123,7 @@ func (r *region) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*stor
 	return f(v)
 }
 
-func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (all []cluster.Recalled) {
+func (r *region) QueryPeers(ctx context.Context, _ cluster.Topic, question []byte) (all []cluster.PeerResponse) {
 	for i, n := range r.nodes {
 		answer, err := n.HandleQuery(ctx, question)
 		if len(answer) >= 1<<20 {
@@ -132,7 +132,7 @@ func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (
 		if n.silent {
 			answer, err = nil, errors.New("away")
 		}
-		all = append(all, cluster.Recalled{Node: fmt.Sprint("n", i), Answer: answer, Err: err})
+		all = append(all, cluster.PeerResponse{Node: fmt.Sprint("n", i), Answer: answer, Err: err})
 	}
 	if r.asked != nil {
 		r.asked()
@@ -335,8 +335,8 @@ func FuzzUsage(f *testing.F) {
 		if got, err := decodeStats(metaKey, data); err == nil && !bytes.Equal(encodeValue(metaKey, got.calls, uint64(got.last)), data) {
 			t.Errorf("%v is written otherwise", got)
 		}
-		mergeResponses([]cluster.Recalled{{Answer: data}})
-		if answer, err := c.HandleQuery(t.Context(), data); err == nil && len(mergeResponses([]cluster.Recalled{{Answer: answer}}).Unreachable) > 0 {
+		mergeResponses([]cluster.PeerResponse{{Answer: data}})
+		if answer, err := c.HandleQuery(t.Context(), data); err == nil && len(mergeResponses([]cluster.PeerResponse{{Answer: answer}}).Unreachable) > 0 {
 			t.Errorf("%s is not understood", answer)
 		}
 	})

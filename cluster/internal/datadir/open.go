@@ -324,7 +324,7 @@ func (d *Dir) quarantineAllSnapshots() error {
 			return err
 		}
 		d.floorTerm = max(d.floorTerm, newest.Term)
-		if err := d.quarantineSnapshot(newest.ID, newest.Index, "differing", nodeerr.ErrDiffers); err != nil {
+		if err := d.quarantineSnapshot(newest.ID, newest.Index, "differing", nodeerr.ErrStateDiffers); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@
 // Once a write has been acknowledged, no server of the region serves a state
 // from before it: a server has applied the write, or it rejects reads. While a
 // write is in flight one server may already show it and another not yet. A
-// response that passed [Node.MayAnswer] may leave late if the process is paused
+// response that passed [Node.MayServe] may leave late if the process is paused
 // after the check; its read then began before the write was acknowledged.
 //
 // # Idea

@@ -23,9 +23,9 @@ type lastGrant struct {
 // emptyGrantRetry is how soon a node asks again after a grant of length 0.
 const emptyGrantRetry = 5 * time.Millisecond
 
-// MayAnswer reports whether a response computed from a view at this index may be sent now (rule 8). Call it after the
+// MayServe reports whether a response computed from a view at this index may be sent now (rule 8). Call it after the
 // work, just before responding. It takes no lock unless the clocks have jumped.
-func (n *Node) MayAnswer(view uint64) bool {
+func (n *Node) MayServe(view uint64) bool {
 	now := n.cfg.Clock.Boot()
 	if n.clocksJumped(now) {
 		n.mu.Lock()
@@ -52,7 +52,7 @@ func (n *Node) CoversView(view uint64) bool {
 	return false
 }
 
-// Live reports whether some grant has not expired. If MayAnswer is false and Live is true, a newer view may be served.
+// Live reports whether some grant has not expired. If MayServe is false and Live is true, a newer view may be served.
 func (n *Node) Live() bool { return n.Expiry() > n.cfg.Clock.Boot() }
 
 // Expiry returns when the last grant expires, or Never if there is none.

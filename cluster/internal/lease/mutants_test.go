@@ -24,11 +24,11 @@ type edit struct{ file, old, new string }
 
 var mutants = []mistake{
 	{"lease checked before the work only", []edit{
-		{"sim_walk_test.go", "case !r.active:", "case !r.active && !s.lease.MayAnswer(s.fsm):\ncase !r.active:"},
-		{"sim_walk_test.go", "if s.lease.MayAnswer(r.view) {", "if true {"},
+		{"sim_walk_test.go", "case !r.active:", "case !r.active && !s.lease.MayServe(s.fsm):\ncase !r.active:"},
+		{"sim_walk_test.go", "if s.lease.MayServe(r.view) {", "if true {"},
 	}},
 	{"check compares the node's index, not the view's", []edit{
-		{"sim_walk_test.go", "s.lease.MayAnswer(r.view)", "s.lease.MayAnswer(s.fsm)"},
+		{"sim_walk_test.go", "s.lease.MayServe(r.view)", "s.lease.MayServe(s.fsm)"},
 	}},
 	{"no release wait", []edit{
 		{"release.go", "upTo = min(upTo, acked)", ""},

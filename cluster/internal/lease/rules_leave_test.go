@@ -8,7 +8,7 @@ import (
 func TestRule13StopIsClean(t *testing.T) {
 	s := leased(t)
 	left := s.servers[1].lease.Leave()
-	if s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+	if s.servers[1].lease.MayServe(s.servers[1].fsm) {
 		t.Error("answers after it has left")
 	}
 	if _, ok := s.servers[1].lease.Renew(); ok {

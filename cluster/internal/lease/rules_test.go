@@ -17,7 +17,7 @@ func leased(t *testing.T) *script {
 		}
 	}
 	for _, x := range s.servers {
-		if !x.lease.MayAnswer(x.fsm) {
+		if !x.lease.MayServe(x.fsm) {
 			t.Fatalf("%s holds no grant", x.id)
 		}
 	}
@@ -51,18 +51,18 @@ func TestRule1ClockJumpDropsEverything(t *testing.T) {
 			g, ok := s.servers[0].lease.OnRenew(simID(1), late)
 			s.must(ok, "no grant")
 			jump(s.servers[1])
-			if s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+			if s.servers[1].lease.MayServe(s.servers[1].fsm) {
 				t.Error("answers under a grant from before the jump")
 			}
 			s.servers[1].lease.OnGrant(g)
-			if s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+			if s.servers[1].lease.MayServe(s.servers[1].fsm) {
 				t.Error("takes a grant for a renewal from before the jump")
 			}
 			if at := s.servers[1].lease.NextRenewal(); at > s.servers[1].boot {
 				t.Error("does not renew at once")
 			}
 			s.renewal(1, 0)
-			if !s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+			if !s.servers[1].lease.MayServe(s.servers[1].fsm) {
 				t.Error("does not answer under a grant from after the jump")
 			}
 		})
@@ -70,7 +70,7 @@ func TestRule1ClockJumpDropsEverything(t *testing.T) {
 	t.Run("within the margin", func(t *testing.T) {
 		s := leased(t)
 		s.servers[1].wall += simMargin
-		if !s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+		if !s.servers[1].lease.MayServe(s.servers[1].fsm) {
 			t.Error("a movement of no more than the margin drops the grants")
 		}
 	})
@@ -78,7 +78,7 @@ func TestRule1ClockJumpDropsEverything(t *testing.T) {
 		s := leased(t)
 		s.servers[0].wall += time.Hour
 		s.servers[0].lease.SelfGrant()
-		if s.servers[0].lease.MayAnswer(s.servers[0].fsm) {
+		if s.servers[0].lease.MayServe(s.servers[0].fsm) {
 			t.Error("the leader grants itself a lease by echoes from before the jump")
 		}
 	})
@@ -101,7 +101,7 @@ func TestRule1PauseIsNoJump(t *testing.T) {
 	clock := &pausedClock{server: x}
 	x.lease.cfg.Clock = clock
 	clock.pause = 2 * simMargin
-	if !x.lease.MayAnswer(x.fsm) {
+	if !x.lease.MayServe(x.fsm) {
 		t.Error("a pause between two readings is taken for a jump of the clocks")
 	}
 	clock.pause = 2 * simMargin
@@ -165,7 +165,7 @@ func TestRule5NoAuthorityWithoutAQuorum(t *testing.T) {
 	s := leased(t)
 	s.tick(simLength)
 	s.servers[0].lease.SelfGrant()
-	if s.servers[0].lease.MayAnswer(s.servers[0].fsm) {
+	if s.servers[0].lease.MayServe(s.servers[0].fsm) {
 		t.Error("a leader answers although no quorum has echoed for a whole lease")
 	}
 }
@@ -199,17 +199,17 @@ func TestRule8EndAndViewBothCount(t *testing.T) {
 	s.renewal(1, 0)
 	x := s.servers[1]
 	s.tick(simLength - 1)
-	if !x.lease.MayAnswer(x.fsm) {
+	if !x.lease.MayServe(x.fsm) {
 		t.Error("refuses one unit before the end")
 	}
-	if x.lease.MayAnswer(x.fsm - 1) {
+	if x.lease.MayServe(x.fsm - 1) {
 		t.Error("answers from a view older than c, under an ended grant of lower c")
 	}
 	if !x.lease.Live() {
 		t.Error("a view that is too old must not look like a lease that is over")
 	}
 	s.tick(1)
-	if x.lease.MayAnswer(x.fsm) {
+	if x.lease.MayServe(x.fsm) {
 		t.Error("answers at the very end of its grant")
 	}
 }
@@ -284,7 +284,7 @@ func TestRule10SingleServerNeverWaits(t *testing.T) {
 			t.Fatalf("the write of a single server waits: %v", *outcome)
 		}
 		s.servers[0].lease.SelfGrant()
-		if !s.servers[0].lease.MayAnswer(s.servers[0].fsm) {
+		if !s.servers[0].lease.MayServe(s.servers[0].fsm) {
 			t.Fatal("a single server cannot answer")
 		}
 		s.servers[0].power() // once more after a restart
@@ -352,7 +352,7 @@ func TestRule16LaggardsGetNoLease(t *testing.T) {
 	s.replicate(0, 1)
 	s.applyAll(1)
 	s.renewal(1, 0)
-	if !s.servers[1].lease.MayAnswer(s.servers[1].fsm) {
+	if !s.servers[1].lease.MayServe(s.servers[1].fsm) {
 		t.Error("a server that has caught up gets no lease")
 	}
 }
@@ -365,7 +365,7 @@ func TestFirstLeaseBeforeAnyCommand(t *testing.T) {
 		}
 	}
 	for _, x := range s.servers {
-		if !x.lease.MayAnswer(x.fsm) {
+		if !x.lease.MayServe(x.fsm) {
 			t.Errorf("%s cannot answer in a region without a command", x.id)
 		}
 	}
@@ -392,7 +392,7 @@ func TestReadsGoOnThroughAnElection(t *testing.T) {
 	s.tick(simLength / 2) // the old leader is gone; two heartbeats later another is elected
 	s.lead(1, 2)
 	for _, n := range []int{1, 2} {
-		if !s.servers[n].lease.MayAnswer(s.servers[n].fsm) {
+		if !s.servers[n].lease.MayServe(s.servers[n].fsm) {
 			t.Errorf("%s refuses right after the election", s.servers[n].id)
 		}
 	}
@@ -402,7 +402,7 @@ func TestReadsGoOnThroughAnElection(t *testing.T) {
 	}
 	s.tick(simLength / 2)
 	for _, n := range []int{1, 2} {
-		if !s.servers[n].lease.MayAnswer(s.servers[n].fsm) {
+		if !s.servers[n].lease.MayServe(s.servers[n].fsm) {
 			t.Errorf("%s refuses under the new leader's grants", s.servers[n].id)
 		}
 	}
@@ -420,7 +420,7 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 	}
 }
 
-func BenchmarkMayAnswer(b *testing.B) {
+func BenchmarkMayServe(b *testing.B) {
 	s := newScript(b, 3, 3, 0)
 	for range 3 {
 		for n := range 3 {
@@ -430,7 +430,7 @@ func BenchmarkMayAnswer(b *testing.B) {
 	x := s.servers[1]
 	b.ReportAllocs()
 	for b.Loop() {
-		if !x.lease.MayAnswer(x.fsm) {
+		if !x.lease.MayServe(x.fsm) {
 			b.Fatal("refused")
 		}
 	}

@@ -262,7 +262,7 @@ func (s *server) read(slot int) {
 	case !r.opened:
 		r.opened, r.view = true, s.fsm
 	default:
-		if s.lease.MayAnswer(r.view) {
+		if s.lease.MayServe(r.view) {
 			w.stats.answers++
 			switch {
 			case r.view < r.need:
@@ -385,7 +385,7 @@ func settles(w *world) string {
 		w.round(l)
 	}
 	for _, s := range w.servers {
-		if l.role == leading && l.members.has(s.id) && !s.lease.MayAnswer(s.fsm) {
+		if l.role == leading && l.members.has(s.id) && !s.lease.MayServe(s.fsm) {
 			return fmt.Sprintf("%s cannot answer before the first write", s.id)
 		}
 	}
@@ -403,7 +403,7 @@ func settles(w *world) string {
 		return fmt.Sprintf("write %d is not released (%d is)", want, w.acked)
 	}
 	for _, s := range w.servers {
-		if l.members.has(s.id) && !s.lease.MayAnswer(s.fsm) {
+		if l.members.has(s.id) && !s.lease.MayServe(s.fsm) {
 			return fmt.Sprintf("%s cannot answer", s.id)
 		}
 	}

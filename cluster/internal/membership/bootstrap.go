@@ -32,7 +32,7 @@ func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) er
 	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(store.MembershipLevel)}); err != nil {
 		return err
 	}
-	if err := m.edit(ctx, false, func(s *Survey) error { return m.addBootstrapCAs(s, &f) }); err != nil {
+	if err := m.edit(ctx, false, func(s *View) error { return m.addBootstrapCAs(s, &f) }); err != nil {
 		return err
 	}
 	return id.Stable.Save(datadir.KeyBootstrapCAs, nil)
@@ -40,7 +40,7 @@ func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) er
 
 // addBootstrapCAs adds the CAs and this node's address and key to the desired membership, unless it already has a CA
 // for nodes.
-func (m *Membership) addBootstrapCAs(s *Survey, f *certs.BootstrapCAs) error {
+func (m *Membership) addBootstrapCAs(s *View, f *certs.BootstrapCAs) error {
 	if s.Nodes != nil {
 		return nil
 	}

@@ -16,8 +16,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// Certified is a member's response to a request to check or renew its certificates.
-type Certified struct {
+// CertificateResponse is a member's response to a request to check or renew its certificates.
+type CertificateResponse struct {
 	ID        string
 	Node, API *x509.Certificate // nil if unknown or absent
 	Error     string            // why the certificates may not have been renewed
@@ -25,8 +25,8 @@ type Certified struct {
 	response *clusterpb.CertifyResponse // nil if the member did not respond
 }
 
-// Import describes the import of a CA.
-type Import struct {
+// CAImport describes the import of a CA.
+type CAImport struct {
 	Authority      *authority.CA
 	Nodes, API     bool // which certificates the CA is to issue
 	ClientsTrustIt bool // clients already trust the CA, so the current API CA need not cross-sign it
@@ -36,7 +36,7 @@ type Import struct {
 // checkImportable returns an error if this member prevents the import of a CA. problem is the member's reason why it
 // could not renew its certificate. The first import needs every member to respond, because an absent one could not
 // reconnect afterwards.
-func (c *Certified) checkImportable(first bool, problem string) error {
+func (c *CertificateResponse) checkImportable(first bool, problem string) error {
 	switch {
 	case first && c.Node == nil:
 		return roster.Reject(
@@ -52,11 +52,11 @@ func (c *Certified) checkImportable(first bool, problem string) error {
 
 // certify asks members concurrently to check their certificates, against a state at least as new as this node's. force
 // makes them renew.
-func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force bool) []Certified {
+func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force bool) []CertificateResponse {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
 	request := &clusterpb.CertifyRequest{MinIndex: m.cfg.Applied(), Force: force}
-	all := make([]Certified, len(nodes))
+	all := make([]CertificateResponse, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() { all[i] = m.certifyOne(ctx, node.ID, request) })
@@ -65,8 +65,8 @@ func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force boo
 	return all
 }
 
-func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.CertifyRequest) Certified {
-	c := Certified{ID: id}
+func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.CertifyRequest) CertificateResponse {
+	c := CertificateResponse{ID: id}
 	var err error
 	if id == m.cfg.NodeID {
 		c.response, err = m.cfg.Certificates.Check(ctx, r)
@@ -84,7 +84,7 @@ func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.Cer
 }
 
 // Renew makes a member renew its certificates now, or all members if id is empty.
-func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certified, error) {
+func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]CertificateResponse, error) {
 	s, err := m.readSurvey(ctx)
 	switch {
 	case err != nil:
@@ -102,14 +102,14 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 	return m.certify(ctx, []roster.Node{s.Member(id)}, !dryRun), nil
 }
 
-// ImportAuthority makes a CA the region's, and has all members renew their certificates from it.
-func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified, error) {
+// ImportCA makes a CA the region's, and has all members renew their certificates from it.
+func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateResponse, error) {
 	if err := i.Authority.CheckUsable(m.cfg.Now()); err != nil {
 		return nil, roster.Reject("the authority will not do: %v", err)
 	}
 	var all []roster.Node
 	for again := true; again; {
-		err := m.edit(ctx, i.DryRun, func(s *Survey) (err error) {
+		err := m.edit(ctx, i.DryRun, func(s *View) (err error) {
 			all = s.Members
 			again, err = m.applyImport(s, i, m.certify(ctx, all, false))
 			return err
@@ -126,7 +126,7 @@ func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified
 // If the region had no CA, the members' keys must be pinned first, because a member may present a certificate from a
 // new CA only once all others know its key. In that case applyImport only adds the keys and returns again, and the
 // caller must commit s and call it once more.
-func (m *Membership) applyImport(s *Survey, i Import, results []Certified) (again bool, err error) {
+func (m *Membership) applyImport(s *View, i CAImport, results []CertificateResponse) (again bool, err error) {
 	nodes := s.Nodes
 	api := s.Api
 	if i.Nodes {
@@ -151,7 +151,7 @@ func (m *Membership) applyImport(s *Survey, i Import, results []Certified) (agai
 
 // prepareNodeCA checks that a can issue node certificates and that every member can renew, and returns its record. On
 // the first import it also pins the members' keys in s.
-func (m *Membership) prepareNodeCA(s *Survey, a *authority.CA, results []Certified) (*storepb.Authority, error) {
+func (m *Membership) prepareNodeCA(s *View, a *authority.CA, results []CertificateResponse) (*storepb.Authority, error) {
 	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(spec *storepb.Seat) bool { return spec.ArriveByMs != 0 }) {
 		return nil, roster.Reject("a node is joining: wait until it serves, or remove it (meridian cluster status)")
 	}
@@ -174,7 +174,7 @@ func (m *Membership) prepareNodeCA(s *Survey, a *authority.CA, results []Certifi
 
 // prepareAPICA checks that the imported CA can issue certificates for all API host names and that clients will still
 // trust the API, and returns its record.
-func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*storepb.Authority, error) {
+func (m *Membership) prepareAPICA(s *View, i CAImport, results []CertificateResponse) (*storepb.Authority, error) {
 	a := i.Authority
 	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: "the API"}
 	for _, c := range results {
@@ -194,7 +194,7 @@ func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*st
 		return nil, err
 	}
 	if !i.ClientsTrustIt &&
-		slices.ContainsFunc(results, func(c Certified) bool { return c.API != nil && !staysTrusted(c.API) }) {
+		slices.ContainsFunc(results, func(c CertificateResponse) bool { return c.API != nil && !staysTrusted(c.API) }) {
 		return nil, roster.Reject(
 			"clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
 				"give them the new root first and add --clients-trust-it, " +
@@ -211,7 +211,7 @@ func (m *Membership) prepareAPICA(s *Survey, i Import, results []Certified) (*st
 // crossSign has the current API CA cross-sign the next one, if it can. staysTrusted reports whether clients that trust
 // a given certificate will also trust those from next. previous is the encoded root of the current CA.
 func (m *Membership) crossSign(
-	s *Survey, next *authority.CA, probe authority.Subject,
+	s *View, next *authority.CA, probe authority.Subject,
 ) (staysTrusted func(*x509.Certificate) bool, previous []byte, err error) {
 	if s.Api == nil {
 		return next.Signed, nil, nil

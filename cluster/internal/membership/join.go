@@ -98,7 +98,7 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 	if err != nil {
 		return nil, err
 	}
-	err = j.membership.edit(ctx, false, func(s *Survey) error {
+	err = j.membership.edit(ctx, false, func(s *View) error {
 		j.membership.addStatuses(ctx, s)
 		id, err := s.Admit(a.Application, a.key())
 		if err == nil {
@@ -160,7 +160,7 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 }
 
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
-func (j *JoinServer) buildResponse(s *Survey, a *joinRequest, id string) (*join.Response, error) {
+func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Response, error) {
 	response := &join.Response{Node: id}
 	var errNode, errAPI, errSettings error
 	response.Nodes, errNode = j.nodeCertificate(s, a, id)
@@ -176,7 +176,7 @@ const ImportCAHint = "or first bring the authority in: meridian cluster authorit
 
 // nodeCertificate issues the new node's cluster certificate. If the region has no CA for nodes, it verifies the
 // certificate that the host presented instead.
-func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
+func (j *JoinServer) nodeCertificate(s *View, a *joinRequest, id string) (join.Issued, error) {
 	if s.Nodes != nil {
 		return j.cfg.Certificates.Issue(s.Roster, authority.Nodes, authority.Subject{
 			Key:    a.certificates[0].PublicKey,
@@ -203,7 +203,7 @@ func (j *JoinServer) nodeCertificate(s *Survey, a *joinRequest, id string) (join
 }
 
 // apiCertificate issues the new node's API certificate, unless the host brings its own.
-func (j *JoinServer) apiCertificate(s *Survey, a *joinRequest, id string) (join.Issued, error) {
+func (j *JoinServer) apiCertificate(s *View, a *joinRequest, id string) (join.Issued, error) {
 	switch {
 	case a.APIKey == nil:
 		return certs.ForExternalCert(s.Api)

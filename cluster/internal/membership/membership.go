@@ -74,9 +74,9 @@ type Config struct {
 // New returns the Membership of a node.
 func New(cfg Config) *Membership { return &Membership{cfg: cfg} }
 
-// Survey is the desired membership and Raft's configuration in one view of the state, with the status that each member
+// View is the desired membership and Raft's configuration in one view of the state, with the status that each member
 // has reported.
-type Survey struct {
+type View struct {
 	roster.Region
 	Statuses []protocol.MemberStatus // in the order of Members
 
@@ -85,7 +85,7 @@ type Survey struct {
 }
 
 // surveyFromView builds a Survey without the members' statuses.
-func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
+func (m *Membership) surveyFromView(v *store.View) (*View, error) {
 	committed, errDesired := v.DesiredMembership()
 	index, configuration, errConfiguration := v.Configuration()
 	if err := errors.Join(errDesired, errConfiguration); err != nil {
@@ -94,7 +94,7 @@ func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
 	if index == 0 {
 		return nil, nodeerr.ErrUnavailable
 	}
-	s := &Survey{committed: committed, configurationIndex: index}
+	s := &View{committed: committed, configurationIndex: index}
 	s.Roster = proto.CloneOf(committed)
 	s.Leader = m.cfg.Raft.CurrentLeader().ID
 	s.Now = m.cfg.Now()
@@ -105,7 +105,7 @@ func (m *Membership) surveyFromView(v *store.View) (*Survey, error) {
 }
 
 // readSurvey builds a Survey without statuses from an up-to-date view.
-func (m *Membership) readSurvey(ctx context.Context) (s *Survey, err error) {
+func (m *Membership) readSurvey(ctx context.Context) (s *View, err error) {
 	err = m.cfg.Read(ctx, func(v *store.View) (err error) {
 		s, err = m.surveyFromView(v)
 		return err
@@ -113,9 +113,9 @@ func (m *Membership) readSurvey(ctx context.Context) (s *Survey, err error) {
 	return s, err
 }
 
-// Survey returns the membership with the status of every member. It uses the local state, so it also works on a node
+// View returns the membership with the status of every member. It uses the local state, so it also works on a node
 // without a lease.
-func (m *Membership) Survey(ctx context.Context) (*Survey, error) {
+func (m *Membership) View(ctx context.Context) (*View, error) {
 	s, err := store.FromView(m.cfg.Store, m.surveyFromView)
 	if err == nil {
 		m.addStatuses(ctx, s)
@@ -124,7 +124,7 @@ func (m *Membership) Survey(ctx context.Context) (*Survey, error) {
 }
 
 // addStatuses asks the members for their status and marks those that are unreachable or unhealthy in s.
-func (m *Membership) addStatuses(ctx context.Context, s *Survey) {
+func (m *Membership) addStatuses(ctx context.Context, s *View) {
 	ctx, cancel := context.WithTimeout(ctx, max(2*m.cfg.Heartbeat, time.Second))
 	defer cancel()
 	var all []protocol.Peer
@@ -141,10 +141,10 @@ func (m *Membership) addStatuses(ctx context.Context, s *Survey) {
 // errConflict means that the desired membership has changed since it was read.
 var errConflict = errors.New("cluster: another change of the members came first")
 
-func (s *Survey) isEdited() bool { return !proto.Equal(s.Roster, s.committed) }
+func (s *View) isEdited() bool { return !proto.Equal(s.Roster, s.committed) }
 
 // commit writes the edited desired membership of s, and returns once this node has applied it.
-func (m *Membership) commit(ctx context.Context, s *Survey) error {
+func (m *Membership) commit(ctx context.Context, s *View) error {
 	s.Revision++
 	result, err := m.cfg.Propose(ctx, &storepb.Command{
 		Body: &storepb.Command_SetRoster{SetRoster: &storepb.SetRoster{Roster: s.Roster}},
@@ -166,7 +166,7 @@ func (m *Membership) commit(ctx context.Context, s *Survey) error {
 
 // edit reads the desired membership, lets change modify it, and commits the result. It starts over if another change
 // was committed first. With dryRun it commits nothing.
-func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*Survey) error) error {
+func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*View) error) error {
 	for {
 		s, err := m.readSurvey(ctx)
 		if err == nil {
@@ -195,7 +195,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 	token = join.Token{Region: m.cfg.Region, Address: m.cfg.Members.AddressOf(m.cfg.NodeID)}
 	copy(token.Authority[:], authority.Fingerprint(anchor))
 	rand.Read(token.Secret[:])
-	err = m.edit(ctx, dryRun, func(s *Survey) error {
+	err = m.edit(ctx, dryRun, func(s *View) error {
 		secret, err := m.tokenDigest(token.Secret[:])
 		if err == nil {
 			end, err = s.AddToken(secret, uses)
@@ -208,7 +208,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 // Assign sets the desired role of a member: voter, non-voter or leaving. It returns once that is committed; the leader
 // changes Raft's configuration afterwards.
 func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dryRun bool) error {
-	return m.edit(ctx, dryRun, func(s *Survey) error {
+	return m.edit(ctx, dryRun, func(s *View) error {
 		m.addStatuses(ctx, s)
 		return s.Assign(id, role)
 	})
@@ -219,7 +219,7 @@ func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dr
 func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Hold)
 	defer cancel()
-	s, err := m.Survey(ctx)
+	s, err := m.View(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -30,8 +30,8 @@ var (
 
 // Errors about the node's data.
 var (
-	// ErrDiffers means that a majority has a different state at the same index.
-	ErrDiffers = errors.New("cluster: the state differs from the other nodes'")
+	// ErrStateDiffers means that a majority has a different state at the same index.
+	ErrStateDiffers = errors.New("cluster: the state differs from the other nodes'")
 	// ErrReplaced means that the region knows this node id with a different data directory.
 	ErrReplaced = errors.New("cluster: this node id belongs to other data")
 	// ErrNotMember means that the region was formed without this node.

@@ -33,24 +33,24 @@ func (c *Dialer) TransportConfig(book *members.PeerList) transport.Config {
 	return t
 }
 
-// Sighting is a node that responded at an address.
-type Sighting struct {
+// ProbedNode is a node that responded at an address.
+type ProbedNode struct {
 	ID, Address string
 	Key         []byte // identifies the node's public key
 }
 
 // Probe dials addresses concurrently and returns the nodes there that claim to belong to a region of this name.
-func (c *Dialer) Probe(ctx context.Context, addresses []string) []Sighting {
-	all := make([]Sighting, len(addresses))
+func (c *Dialer) Probe(ctx context.Context, addresses []string) []ProbedNode {
+	all := make([]ProbedNode, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		wg.Go(func() {
 			id, key := c.Transport.Probe(ctx, c.Region, address)
-			all[i] = Sighting{id, address, key}
+			all[i] = ProbedNode{id, address, key}
 		})
 	}
 	wg.Wait()
-	return slices.DeleteFunc(all, func(s Sighting) bool { return s.ID == "" })
+	return slices.DeleteFunc(all, func(s ProbedNode) bool { return s.ID == "" })
 }
 
 // Statuses asks the given members for their status concurrently. The Dialer's own node is not running, and appears in

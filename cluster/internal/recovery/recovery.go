@@ -51,9 +51,9 @@ type Config struct {
 // indexes that clients remember from writes that were lost.
 const indexGap = 1 << 32
 
-// Succession is the report of a restore or a recovery. The result is a one-node region with the keys of the former
+// Report is the report of a restore or a recovery. The result is a one-node region with the keys of the former
 // region and a new data epoch.
-type Succession struct {
+type Report struct {
 	At       time.Time `json:"at"`
 	Index    uint64    `json:"index"`    // the former region's writes up to this index are kept
 	Complete time.Time `json:"complete"` // writes acknowledged after this time may be lost
@@ -77,7 +77,7 @@ const maxReportSize = 1 << 30
 
 // PendingReport returns the report that has not been shown yet because its command was interrupted or is still running.
 // It returns nil if there is none.
-func PendingReport(dir string) (s *Succession, err error) {
+func PendingReport(dir string) (s *Report, err error) {
 	for _, in := range []string{filepath.Join(dir, datadir.StagedDir, datadir.NewFilesDir), dir} {
 		text, err := bounded.ReadFile(filepath.Join(in, reportFile), maxReportSize)
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +94,7 @@ func RemoveReport(dir string) error { return os.RemoveAll(filepath.Join(dir, rep
 // newRegion builds the files and the report of the only node of a restored or recovered region.
 type newRegion struct {
 	cfg *Config
-	Succession
+	Report
 	desired     *roster.Region     // the membership of the new region
 	revocations backup.Revocations // those that happened after the source data
 
@@ -182,7 +182,7 @@ func (s *newRegion) build(ctx context.Context, dir string, fill func(*store.Stor
 		}
 	}
 	return cmp.Or(
-		writeJSON(filepath.Join(dir, reportFile), s.Succession),
+		writeJSON(filepath.Join(dir, reportFile), s.Report),
 		writeJSON(filepath.Join(dir, events.PendingFile), s.events()),
 		ctx.Err(),
 	)

@@ -153,8 +153,8 @@ func (s *Source) Close() error {
 	return errors.Join(s.log.Close(), os.RemoveAll(s.lock.Path(placeholderDir)), s.lock.Close())
 }
 
-// RollCall asks the other members for their log positions, using this node's certificate, and returns the Preflight.
-func (s *Source) RollCall(ctx context.Context) (*Preflight, error) {
+// Preflight asks the other members for their log positions, using this node's certificate, and returns the Preflight.
+func (s *Source) Preflight(ctx context.Context) (*Preflight, error) {
 	statuses, err := s.cfg.Dialer.Statuses(ctx, s.memberStore, s.members)
 	if err != nil {
 		return nil, err
@@ -195,7 +195,7 @@ func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.Revoc
 			return err
 		}
 		// The preflight runs last, because a lost node may have come back meanwhile.
-		preflight, err := s.RollCall(ctx)
+		preflight, err := s.Preflight(ctx)
 		if err != nil {
 			return err
 		}

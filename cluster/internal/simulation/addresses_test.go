@@ -19,7 +19,7 @@ func (r *region) copyOf(n *node) *node {
 
 func (r *region) awaitDuplicateExit(n *node) {
 	r.Helper()
-	r.await("the copy ends", func() bool { return errors.Is(n.exitError(), cluster.ErrCopy) })
+	r.await("the copy ends", func() bool { return errors.Is(n.exitError(), cluster.ErrDuplicateNode) })
 }
 
 func TestCopies(t *testing.T) {

@@ -58,19 +58,19 @@ func (r *region) lists() *backup.RevocationFile {
 }
 
 // continueWith starts the only node of a successor.
-func (r *region) continueWith(n *node) *cluster.Succession {
+func (r *region) continueWith(n *node) *cluster.RecoveryReport {
 	r.Helper()
 	r.former, r.era = append(r.former, r.nodes...), r.era+1
 	n.era = r.era
 	r.setNodes([]*node{n})
 	r.start(n)
 	r.awaitService(n)
-	untold, err := cluster.Untold(n.dir)
+	untold, err := cluster.PendingRecoveryReport(n.dir)
 	r.must(err)
 	return untold
 }
 
-func (r *region) restoreOn(id string, b savedBackup) (*node, *cluster.Succession) {
+func (r *region) restoreOn(id string, b savedBackup) (*node, *cluster.RecoveryReport) {
 	r.Helper()
 	n := r.newHost(id)
 	r.voters = nil

@@ -24,7 +24,7 @@ func (r *region) externalCA() *authority.CA {
 }
 
 func (r *region) importCA(at *node, a *authority.CA) error {
-	_, err := at.members().ImportAuthority(r.Context(), cluster.Import{Authority: a, Nodes: true, API: r.voters == nil})
+	_, err := at.members().ImportCA(r.Context(), cluster.CAImport{Authority: a, Nodes: true, API: r.voters == nil})
 	return err
 }
 

@@ -27,7 +27,7 @@ func (r *region) newHost(id string) *node {
 
 func (r *region) bootstrap() {
 	n := r.newHost("n1")
-	r.must(cluster.Found(r.Context(), n.config(), n.key.Public(), n.key.Public()))
+	r.must(cluster.Bootstrap(r.Context(), n.config(), n.key.Public(), n.key.Public()))
 	r.nodes = append(r.nodes, n)
 }
 
@@ -64,7 +64,7 @@ func (r *region) joinAndStart(n *node, token join.Token, edits ...func(*join.Req
 	r.Helper()
 	answer, err := r.requestJoin(n, token, edits...)
 	r.must(err)
-	r.must(cluster.Joined(n.config(), answer))
+	r.must(cluster.PrepareJoin(n.config(), answer))
 	r.setNodes(append(r.nodes, n))
 	r.start(n)
 	r.awaitService(n)

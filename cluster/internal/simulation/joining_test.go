@@ -158,7 +158,7 @@ func TestJoinerIsKilledAtEachStep(t *testing.T) {
 		for _, written := range []bool{false, true} {
 			answer, err := r.requestJoin(n2, token)
 			if r.must(err); written {
-				r.must(cluster.Joined(n2.config(), answer))
+				r.must(cluster.PrepareJoin(n2.config(), answer))
 			}
 			r.restart(n1)
 			r.awaitService(n1)
@@ -170,7 +170,7 @@ func TestJoinerIsKilledAtEachStep(t *testing.T) {
 		token = r.token(n1)
 		answer, err := r.requestJoin(lost, token)
 		r.must(err)
-		r.must(cluster.Joined(lost.config(), answer))
+		r.must(cluster.PrepareJoin(lost.config(), answer))
 		r.advance(2 * time.Second)
 		r.kill(n1, n2)
 		time.Sleep(roster.TokenLifetime - 10*time.Second)

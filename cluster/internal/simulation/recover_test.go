@@ -22,7 +22,7 @@ func (r *region) tryRecover(n *node, lost ...*node) error {
 	for _, l := range lost {
 		ids = append(ids, l.id)
 	}
-	s, err := cluster.OpenSurvivor(n.config(), false)
+	s, err := cluster.OpenRecoverySource(n.config(), false)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func TestRecoverWithoutTheLog(t *testing.T) {
 		r.kill(n)
 		r.must(os.Truncate(filepath.Join(n.dir, "raft.db"), 10_000))
 		r.checkRejected(r.tryRecover(n), "--without-log")
-		s, err := cluster.OpenSurvivor(n.config(), true)
+		s, err := cluster.OpenRecoverySource(n.config(), true)
 		r.must(err)
 		r.must(errors.Join(s.Recover(r.Context(), nil, nil), s.Close()))
 		r.continueWith(n)

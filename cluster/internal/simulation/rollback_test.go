@@ -70,7 +70,7 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 				if !r.listNames("", r.keys[0]) {
 					r.Fatal("the list was overwritten")
 				}
-				s, err := cluster.OpenSurvivor(n.configured(), false)
+				s, err := cluster.OpenRecoverySource(n.configured(), false)
 				r.must(err)
 				r.must(errors.Join(s.Recover(r.Context(), nil, r.lists()), s.Close()))
 				r.continueWith(n)
@@ -142,7 +142,7 @@ func TestWayBackAfterTheOnlyVotersClockJumpedAhead(t *testing.T) {
 		n.configure = nil
 		r.kill(n)
 		try := func(reset bool) error {
-			s, err := cluster.OpenSurvivor(n.config(), !reset)
+			s, err := cluster.OpenRecoverySource(n.config(), !reset)
 			r.must(err)
 			if reset {
 				s.ResetTime()

@@ -225,7 +225,7 @@ func TestStolenCertificateMakesNoJoinToken(t *testing.T) {
 		n := r.nodes[0]
 		token, thief := r.token(n), r.steal(n)
 		defer thief.Close()
-		s, err := n.members().Survey(r.Context())
+		s, err := n.members().View(r.Context())
 		r.must(err)
 		clear(token.Secret[:])
 		hash := sha256.Sum256(token.Secret[:])

@@ -63,7 +63,7 @@ func TestAccessKeyThatWasDeletedSinceDoesNotComeBack(t *testing.T) {
 				r.setUser(leader, "kept")
 				r.advance(time.Second)
 				r.kill(leader, second)
-				var told *cluster.Succession
+				var told *cluster.RecoveryReport
 				if way == "restore" {
 					n, told = r.restoreOn("new", r.check(b.file, r.lists()))
 				} else {
@@ -94,7 +94,7 @@ func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
 				r.await("it is deleted", func() bool { return r.key(n, key) == nil })
 				b := r.backUp(n, false)
 				r.kill(r.nodes...)
-				var told *cluster.Succession
+				var told *cluster.RecoveryReport
 				if way == "restore" {
 					n, told = r.restoreOn("new", b)
 				} else {

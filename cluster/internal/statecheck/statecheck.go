@@ -163,7 +163,7 @@ func (c *Checker) compare(ctx context.Context) {
 		c.cfg.Fail(
 			fmt.Errorf(
 				"%w at index %d, where a majority with %v agrees; it is fetched from them at the next start",
-				nodeerr.ErrDiffers, index, names,
+				nodeerr.ErrStateDiffers, index, names,
 			),
 		)
 	case differs && v == agreed:

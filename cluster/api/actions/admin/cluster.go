@@ -56,7 +56,7 @@ var describeClusterAction = actions.Action{
 }
 
 func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
-	s, err := c.Config().Backend.Membership().Survey(ctx)
+	s, err := c.Config().Backend.Membership().View(ctx)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 	return nil
 }
 
-func writeMember(c *actions.Call, s *cluster.Survey, m roster.Node, status *protocol.NodeStatus) {
+func writeMember(c *actions.Call, s *cluster.MembershipView, m roster.Node, status *protocol.NodeStatus) {
 	role := "non-voter"
 	if m.ID == s.Leader {
 		role = "leader"
@@ -277,7 +277,7 @@ func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error
 	if err != nil {
 		return actions.AsDryRunError(c.Action, c.Params, wire.Invalid("Certificates", err.Error()))
 	}
-	nodes, err := m.ImportAuthority(ctx, cluster.Import{
+	nodes, err := m.ImportCA(ctx, cluster.CAImport{
 		Authority:      a,
 		Nodes:          c.Param("For") != "api",
 		API:            c.Param("For") != "nodes",
@@ -289,7 +289,7 @@ func importCA(ctx context.Context, c *actions.Call, m *cluster.Membership) error
 }
 
 // writeRenewedCertificates writes the state of each node's certificates after a renewal.
-func writeRenewedCertificates(c *actions.Call, all []cluster.Certified) {
+func writeRenewedCertificates(c *actions.Call, all []cluster.CertificateResponse) {
 	none := new(x509.Certificate)
 	c.Response.List("Nodes", "Node")
 	for _, one := range all {

@@ -19,7 +19,7 @@ func queryNodes(
 ) (responses map[string]access.ActivityResponse, unreachable []string) {
 	question, _ := json.Marshal(q) // cannot fail for strings
 	responses = map[string]access.ActivityResponse{}
-	for _, r := range c.Config().Backend.Recall(ctx, access.Topic, question) {
+	for _, r := range c.Config().Backend.QueryPeers(ctx, access.Topic, question) {
 		var a access.ActivityResponse
 		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
 			unreachable = append(unreachable, r.Node)

@@ -37,7 +37,7 @@ func CheckFiles(l *config.Loaded) error {
 	report("seal.path", err)
 	report("node.data", checkDataDir(cfg.Node.Data))
 	if len(cfg.Bootstrap.Voters) == 0 {
-		report("bootstrap.voters", cluster.NeedLog(cfg.Node.Data))
+		report("bootstrap.voters", cluster.RequireLog(cfg.Node.Data))
 	}
 	if len(problems) > 0 {
 		return problems

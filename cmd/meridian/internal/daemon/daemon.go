@@ -149,7 +149,7 @@ func (s *server) run(ctx context.Context) (err error) {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
 	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootKeyUsage {
-		return queryRootUse(ctx, s.node.Recall, s.identities.IDs())
+		return queryRootUse(ctx, s.node.QueryPeers, s.identities.IDs())
 	}))
 	s.ops.setOpenNode(s.node)
 	defer func() { err = errors.Join(err, s.stop()) }()

@@ -42,8 +42,8 @@ const exitPermanentFailure = 78
 
 // permanentErrors are the errors with which a node rejects its data directory until an operator intervenes.
 var permanentErrors = []error{
-	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy,
-	cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
+	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrDuplicateNode,
+	cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogCorrupt,
 	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack,
 	store.ErrFeatureLevel, store.ErrUnknownCommand,
 }

@@ -21,7 +21,7 @@ func (s *server) reload() {
 	if s.certificate != nil {
 		s.certificate.Reload()
 	}
-	if err := s.node.ReloadAuthority(); err != nil {
+	if err := s.node.ReloadCA(); err != nil {
 		s.log.Error("The certificates between the nodes were not reloaded; the old ones stay.",
 			"event", "cluster_certificate_reload_failed", "error", err.Error())
 	}

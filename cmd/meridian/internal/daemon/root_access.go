@@ -63,7 +63,7 @@ func (s *server) storeRootKeysDigest(keys []access.RootKey) {
 // members that did not respond, and is nil if no member has the information.
 func queryRootUse(
 	ctx context.Context,
-	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.Recalled,
+	queryMembers func(context.Context, cluster.Topic, []byte) []cluster.PeerResponse,
 	ids []string,
 ) *cli.RootKeyUsage {
 	var use cli.RootKeyUsage

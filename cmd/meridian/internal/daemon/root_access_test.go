@@ -21,12 +21,12 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		memories[i].RecordUse("root", at(hour))
 		memories[i].RecordUse("a user's", at(9))
 	}
-	recall := func(_ context.Context, _ cluster.Topic, question []byte) (all []cluster.Recalled) {
+	recall := func(_ context.Context, _ cluster.Topic, question []byte) (all []cluster.PeerResponse) {
 		for _, m := range memories {
 			answer, err := m.HandleQuery(t.Context(), question)
-			all = append(all, cluster.Recalled{Answer: answer, Err: err})
+			all = append(all, cluster.PeerResponse{Answer: answer, Err: err})
 		}
-		return append(all, cluster.Recalled{Node: "n4", Err: errors.New("down")})
+		return append(all, cluster.PeerResponse{Node: "n4", Err: errors.New("down")})
 	}
 	want := &cli.RootKeyUsage{LastUsed: at(5), KnownSince: at(2), UnreachableNodes: []string{"n4"}}
 	if diff := cmp.Diff(want, queryRootUse(t.Context(), recall, []string{"root"})); diff != "" {

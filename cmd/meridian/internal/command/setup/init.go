@@ -75,7 +75,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	}
 	l, err := b.buildConfig(b.nodeName(), "region.id="+region, "region.account="+b.account, "access.root.id=root")
 	if err == nil {
-		err = cmp.Or(cluster.Unused(l.Config.Node.Data), b.checkStartable(&l.Config))
+		err = cmp.Or(cluster.CheckUnused(l.Config.Node.Data), b.checkStartable(&l.Config))
 	}
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 		return err
 	}
 	defer nodeConfig.Seal.Close()
-	return cluster.Found(ctx, nodeConfig, node.Public(), api.Public())
+	return cluster.Bootstrap(ctx, nodeConfig, node.Public(), api.Public())
 }
 
 // createFirstKey creates a key with the alias firstAlias, unless an interrupted init has already done so.

@@ -181,7 +181,7 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	if err := all.Write(); err != nil {
 		return err
 	}
-	if err := cluster.Joined(l.Config.NodeConfig(), response); err != nil {
+	if err := cluster.PrepareJoin(l.Config.NodeConfig(), response); err != nil {
 		return err
 	}
 	return j.commitConfig(l)

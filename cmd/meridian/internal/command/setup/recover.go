@@ -32,7 +32,7 @@ type recoverer struct {
 	confirm    cli.ConfirmFlags
 	in         io.Reader
 
-	preflight cluster.RollCall // the members' log positions, as shown to the operator
+	preflight cluster.RecoveryPreflight // the members' log positions, as shown to the operator
 }
 
 // NewRecoverCommand returns the `meridian recover` command.
@@ -126,12 +126,12 @@ func (r *recoverer) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cluster.ChangeOver(data)
+	return cluster.InstallStaged(data)
 }
 
 // isResumingRecovery reports whether an interrupted recover has already rebuilt the data without the nodes in --lost.
 func (r *recoverer) isResumingRecovery() (bool, error) {
-	pending, err := cluster.Untold(r.node.Node.Data)
+	pending, err := cluster.PendingRecoveryReport(r.node.Node.Data)
 	if pending == nil || len(r.lost) == 0 || r.confirm.DryRun {
 		return false, err
 	}
@@ -147,7 +147,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	if err != nil || len(status.Members) == 0 || r.resetTime {
 		return errRunning
 	}
-	if err := r.checkPreflight(cluster.NewRollCall(ctx, new(r.node.NodeConfig()), status.Members)); err != nil {
+	if err := r.checkPreflight(cluster.NewRecoveryPreflight(ctx, new(r.node.NodeConfig()), status.Members)); err != nil {
 		return err
 	}
 	if !r.systemd {
@@ -168,7 +168,7 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	if errKey == nil {
 		defer rootKey.Close()
 	}
-	source, err := cluster.OpenSurvivor(nodeConfig, r.withoutLog)
+	source, err := cluster.OpenRecoverySource(nodeConfig, r.withoutLog)
 	if err != nil {
 		return err
 	}
@@ -198,11 +198,11 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 }
 
 // checkAndConfirm runs the preflight check and asks for confirmation, unless stopNode has already done both.
-func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Survivor) error {
+func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.RecoverySource) error {
 	if r.preflight.Nodes != nil {
 		return nil
 	}
-	preflight, err := source.RollCall(ctx)
+	preflight, err := source.Preflight(ctx)
 	if err == nil {
 		err = r.checkPreflight(preflight)
 	}
@@ -214,7 +214,7 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Survivo
 
 // checkPreflight prints the members' log positions and returns an error unless they allow a recovery without the nodes
 // in --lost. In a dry run it prints the plan and returns errDryRun.
-func (r *recoverer) checkPreflight(preflight *cluster.RollCall) error {
+func (r *recoverer) checkPreflight(preflight *cluster.RecoveryPreflight) error {
 	r.preflight = *preflight
 	if r.IsHuman() && !r.Quiet {
 		r.printPreflight(preflight)

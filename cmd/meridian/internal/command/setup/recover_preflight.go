@@ -16,7 +16,7 @@ import (
 )
 
 // printPreflight prints a table of the members' last log entries and, if recovery is possible, its risks.
-func (r *recoverer) printPreflight(preflight *cluster.RollCall) {
+func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 	var rows [][]string
 	for _, h := range preflight.Nodes {
 		role := "non-voter"
@@ -53,7 +53,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RollCall) {
 
 // findNewerBackup returns the latest scheduled backup if it is ahead of this node's log, which happens when the other
 // members made it while this node was down. Otherwise it returns nil.
-func (r *recoverer) findNewerBackup(preflight *cluster.RollCall) *protocol.BackupInfo {
+func (r *recoverer) findNewerBackup(preflight *cluster.RecoveryPreflight) *protocol.BackupInfo {
 	all, err := readBackupDir(r.node.Backups.To, func(f backup.Dir) ([]protocol.BackupInfo, error) {
 		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: preflight.DataEpoch})
 	})

@@ -72,8 +72,8 @@ loses less.
 // configuration, it only moves the restored files into place.
 func (r *restorer) write(ctx context.Context) error {
 	if r.isResuming("backup restore", r.path, r.destroyed, r.replace, r.api) && !r.dryRun {
-		if pending, err := cluster.Untold(r.node.Node.Data); pending != nil || err != nil {
-			return cmp.Or(err, cluster.ChangeOver(r.node.Node.Data))
+		if pending, err := cluster.PendingRecoveryReport(r.node.Node.Data); pending != nil || err != nil {
+			return cmp.Or(err, cluster.InstallStaged(r.node.Node.Data))
 		}
 	}
 	if err := r.checkExistingNode(); err != nil {
@@ -171,7 +171,7 @@ func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Chec
 	}
 	if r.dryRun {
 		r.node = &l.Config
-		return r.printDryRun(restoredNodeView{Succession: &plan.Succession})
+		return r.printDryRun(restoredNodeView{Succession: &plan.Report})
 	}
 	release, err := r.lockStaging()
 	if err != nil {
@@ -184,7 +184,7 @@ func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Chec
 		func() error { return plan.Do(ctx, file.File) },
 		all.Write,
 		func() error { return r.commitConfig(l) },
-		func() error { return cluster.ChangeOver(r.node.Node.Data) },
+		func() error { return cluster.InstallStaged(r.node.Node.Data) },
 	} {
 		if err := step(); err != nil {
 			return cli.Wrap(cli.BackupError(file.Name, err),
@@ -210,7 +210,7 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*config.Loaded
 	}
 	l, err := r.buildConfig(id, values...)
 	if err == nil && r.node == nil {
-		err = cluster.Unused(l.Config.Node.Data)
+		err = cluster.CheckUnused(l.Config.Node.Data)
 	}
 	return l, err
 }

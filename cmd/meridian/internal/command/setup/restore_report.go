@@ -15,9 +15,9 @@ import (
 // restoredNodeView is the output of restore and recover.
 type restoredNodeView struct {
 	nodeView
-	DryRun     bool                `json:"dry_run"`
-	Holdings   []cluster.Holding   `json:"holdings,omitempty"` // recover only
-	Succession *cluster.Succession `json:"succession,omitempty"`
+	DryRun     bool                    `json:"dry_run"`
+	Holdings   []cluster.MemberLog     `json:"holdings,omitempty"` // recover only
+	Succession *cluster.RecoveryReport `json:"succession,omitempty"`
 }
 
 // printDryRun prints what a restore or recover would do, and returns errDryRun.
@@ -37,7 +37,7 @@ func (h *host) printDryRun(view restoredNodeView) error {
 // reported in the data directory. If the node is running, it also creates a join token.
 func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restoredNodeView) (err error) {
 	view.nodeView = h.view()
-	view.Succession, err = cluster.Untold(h.node.Node.Data)
+	view.Succession, err = cluster.PendingRecoveryReport(h.node.Node.Data)
 	if view.Succession == nil || err != nil {
 		return cmp.Or(err, errors.New("another command has finished this meanwhile: look at `meridian status`"))
 	}
@@ -71,12 +71,12 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 	if err != nil {
 		return err
 	}
-	return cluster.Told(h.node.Node.Data)
+	return cluster.RemoveRecoveryReport(h.node.Node.Data)
 }
 
 // printRestoreSummary prints the state that the region is back at, the later revocations that were applied again, and
 // what the operator must check.
-func printRestoreSummary(w io.Writer, s *cluster.Succession) {
+func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n",
 		cli.FormatCount(s.Keys, "key", "keys"), cli.FormatTime(s.Complete), s.Index)
 	printList(w, "Destroyed since, and taken out", s.Destroyed)
@@ -113,7 +113,7 @@ func printList[T any](w io.Writer, heading string, items []T) {
 	}
 }
 
-func differenceLines(s *cluster.Succession) (lines []string) {
+func differenceLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Differences {
 		line := fmt.Sprintf("%s %s: now %s, later %s",
 			d.Kind, d.Name, cmp.Or(d.Backup, "LOST"), cmp.Or(d.Region, "removed"))
@@ -122,14 +122,14 @@ func differenceLines(s *cluster.Succession) (lines []string) {
 	return lines
 }
 
-func trustLines(s *cluster.Succession) (lines []string) {
+func trustLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, item := range s.Trust {
 		lines = append(lines, cli.Printable(item.Kind+" "+item.Name+": "+item.Value))
 	}
 	return lines
 }
 
-func revocationLines(s *cluster.Succession) (lines []string) {
+func revocationLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, l := range s.Lockouts {
 		if l.Fate != "" {
 			lines = append(lines, cli.Printable("user "+l.User+"  "+l.Fate))
@@ -141,7 +141,7 @@ func revocationLines(s *cluster.Succession) (lines []string) {
 	return lines
 }
 
-func deletionLines(s *cluster.Succession) (lines []string) {
+func deletionLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Deletions {
 		line := d.Key.String() + "  on " + cli.FormatTime(d.Due)
 		if !d.Due.Equal(d.WasDue) {
