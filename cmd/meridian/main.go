@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/command"
 )
 
@@ -16,7 +16,7 @@ func main() {
 	// asks for.
 	syscall.Umask(0o077)
 	// Nearly every command holds a secret in memory, at least that of an access key.
-	if err := cli.Harden(); err != nil {
+	if err := process.Harden(); err != nil {
 		fmt.Fprintln(os.Stderr, "Warning: a core dump or a debugger may show what this process holds:", err)
 	}
 	os.Exit(command.Run(os.Args[1:]))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/devregion"
 )
@@ -35,7 +36,7 @@ func (f *ConfigFlags) Load() (*config.Loaded, error) {
 		File: f.File, Environ: os.Environ(), Set: f.Set, Ignore: clientVariables,
 	})
 	if errors.As(err, new(config.Problems)) {
-		return nil, UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	return l, err
 }
@@ -46,7 +47,7 @@ func (f *ConfigFlags) SetFileFromArgs(args []string) error {
 		return nil
 	}
 	if f.File != "" {
-		return UsageError("two configurations, %s and %s; give one", f.File, args[0])
+		return clierr.UsageError("two configurations, %s and %s; give one", f.File, args[0])
 	}
 	f.File = args[0]
 	return nil

@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // ConfirmFlags holds the flags of every destructive command: --yes, --reason and --dry-run.
@@ -45,9 +48,9 @@ func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 func (f *ConfirmFlags) Check(s *Session) error {
 	switch {
 	case f.Yes && f.Reason == "":
-		return UsageError("--yes needs --reason TEXT")
-	case !f.Yes && !f.DryRun && !s.Explain && !IsTerminal(s.In):
-		return UsageError("this wants a confirmation: run it on a terminal, or give --yes --reason TEXT")
+		return clierr.UsageError("--yes needs --reason TEXT")
+	case !f.Yes && !f.DryRun && !s.Explain && !cliout.IsTerminal(s.In):
+		return clierr.UsageError("this wants a confirmation: run it on a terminal, or give --yes --reason TEXT")
 	}
 	return nil
 }
@@ -55,7 +58,7 @@ func (f *ConfirmFlags) Check(s *Session) error {
 // CheckOptional is like Check for a change that scripts may make without confirmation. The user is prompted only if
 // stdin is a terminal.
 func (f *ConfirmFlags) CheckOptional(s *Session) error {
-	f.skipPrompt = !f.Yes && !IsTerminal(s.In)
+	f.skipPrompt = !f.Yes && !cliout.IsTerminal(s.In)
 	if f.skipPrompt {
 		return nil
 	}
@@ -67,7 +70,7 @@ func (f *ConfirmFlags) shouldPrompt() bool { return !f.Yes && !f.DryRun && !f.sk
 // showsPreview reports whether a preview is printed. It always precedes a prompt. Otherwise it needs table output
 // without --quiet, and either a dry run or a terminal on stderr.
 func (f *ConfirmFlags) showsPreview(s *Session) bool {
-	return f.shouldPrompt() || !s.Quiet && s.IsHuman() && (f.DryRun || IsTerminal(s.Err))
+	return f.shouldPrompt() || !s.Quiet && s.IsHuman() && (f.DryRun || cliout.IsTerminal(s.Err))
 }
 
 // NeedsPreview reports whether the data for a preview should be fetched. Skipping it also avoids waiting for
@@ -120,7 +123,7 @@ func (s *Session) ConfirmByTyping(name, action string) error {
 		return err
 	}
 	if line != name {
-		return Fail(ExitFailed, errors.New("that is something else; nothing was changed"))
+		return clierr.Fail(clierr.ExitFailed, errors.New("that is something else; nothing was changed"))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/term"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -72,7 +73,7 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		t.AccessKeyID = cmp.Or(f.accessKeyID, envID)
 		t.KeySource = keySourceFlags
 		if t.AccessKeyID == "" {
-			return UsageError("--access-key-secret-file needs --access-key-id")
+			return clierr.UsageError("--access-key-secret-file needs --access-key-id")
 		}
 		secret, err := f.readSecret(t.AccessKeyID == envID, envSecret, in)
 		t.Secret = secret
@@ -81,7 +82,7 @@ func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 		return nil
 	case f.profile == "" && envID != "":
 		if envSecret == "" {
-			return UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
+			return clierr.UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
 		}
 		t.AccessKeyID = envID
 		t.Secret = crypto.Secret(envSecret)
@@ -119,7 +120,7 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 	case f.secretFile != "":
 		file, err := os.Open(f.secretFile)
 		if err != nil {
-			return nil, UsageError("--access-key-secret-file: %w", err)
+			return nil, clierr.UsageError("--access-key-secret-file: %w", err)
 		}
 		defer file.Close()
 		return ReadSecretFrom(file, f.secretFile)
@@ -131,11 +132,11 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 		secret, err := term.ReadPassword(int(tty.Fd()))
 		fmt.Fprintln(os.Stderr)
 		if err == nil && len(secret) == 0 {
-			err = UsageError("no secret was entered")
+			err = clierr.UsageError("no secret was entered")
 		}
 		return secret, err
 	}
-	return nil, UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) "+
+	return nil, clierr.UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) "+
 		"or ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
 }
 
@@ -144,9 +145,9 @@ func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
 	secret, err := textfile.ReadSecret(r, name, maxSecretBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, UsageError("%w: want one line with the secret", err)
+		return nil, clierr.UsageError("%w: want one line with the secret", err)
 	case err == nil && len(secret) == 0:
-		return nil, UsageError("%s: want one line with the secret", name)
+		return nil, clierr.UsageError("%s: want one line with the secret", name)
 	}
 	return secret, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // preferExplicitKey replaces a dev instance's root access key with the access key from the environment or a profile, if
@@ -33,7 +34,7 @@ func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Re
 	}
 	if err != nil {
 		warning := fmt.Sprintf("Warning: signing as root of the dev region %s: %v", t.Known.ID, err)
-		fmt.Fprintln(os.Stderr, Printable(warning))
+		fmt.Fprintln(os.Stderr, cliout.Printable(warning))
 		return
 	}
 	*t = explicit

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -17,13 +18,13 @@ func AddContext(params map[string]string, name string, pairs []string) error {
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
-			return UsageError("context %q: want NAME=VALUE", pair)
+			return clierr.UsageError("context %q: want NAME=VALUE", pair)
 		}
 		if !utf8.ValidString(pair) {
-			return UsageError("context %q: not UTF-8", pair)
+			return clierr.UsageError("context %q: not UTF-8", pair)
 		}
 		if _, duplicate := context[key]; duplicate {
-			return UsageError("context: %q is given twice", key)
+			return clierr.UsageError("context: %q is given twice", key)
 		}
 		context[key] = value
 	}
@@ -32,7 +33,7 @@ func AddContext(params map[string]string, name string, pairs []string) error {
 		return err
 	}
 	if _, err := crypto.ParseContext(text); err != nil {
-		return UsageError("context: %w", err)
+		return clierr.UsageError("context: %w", err)
 	}
 	params[name] = string(text)
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -63,7 +64,7 @@ func (t *Target) readCAVariable() (err error) {
 	}
 	t.caText, err = base64.StdEncoding.DecodeString(text)
 	if err != nil || len(pemCertificates(t.caText)) == 0 {
-		return UsageError("%s: want the Base64 of a PEM certificate; a file is named by MERIDIAN_CA_FILE", caVariable)
+		return clierr.UsageError("%s: want the Base64 of a PEM certificate; a file is named by MERIDIAN_CA_FILE", caVariable)
 	}
 	t.CA = t.caText
 	return nil

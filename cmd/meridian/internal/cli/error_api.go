@@ -13,13 +13,14 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // CallError converts the error of an API call into an error with an exit code and a one-line message that says what
 // failed, why, and what to do. node names the node that responded, and keySource says where the access key came from.
 // Other errors, and errors that already have an exit code, are returned unchanged.
 func CallError(err error, node, keySource string, now time.Time) error {
-	if err == nil || HasExitCode(err) {
+	if err == nil || clierr.HasExitCode(err) {
 		return err
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok {
@@ -34,20 +35,20 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		default:
 			text += " (request " + apiErr.RequestID + ")"
 		}
-		return Fail(apiErrorExitCode(apiErr), &explainedError{text, apiErr})
+		return clierr.Fail(apiErrorExitCode(apiErr), &explainedError{text, apiErr})
 	}
 	if text, ok := wrongPortText(err); ok {
-		return Fail(ExitFailed, &explainedError{text, err})
+		return clierr.Fail(clierr.ExitFailed, &explainedError{text, err})
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
-		return Fail(ExitInterrupted, errors.New("interrupted"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return Fail(ExitUnavailable, fmt.Errorf(
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"no answer came, so whether this was done is unknown: look before you repeat it (%w)", err))
 	}
 	if isNetworkError(err) {
-		return Fail(ExitUnavailable, fmt.Errorf(
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"no node answers: %w. Check --endpoint and that the servers run%s", err, PortHint(err)))
 	}
 	return err
@@ -67,9 +68,9 @@ func (r *explainedError) Unwrap() error { return r.cause }
 func apiErrorExitCode(e *client.Error) int {
 	switch code := e.Code; {
 	case code == protocol.CodeInvalidParameter && isCiphertextRejected(e), code == protocol.CodeInvalidKeyMaterial:
-		return ExitVerification
+		return clierr.ExitVerification
 	case code == protocol.CodeInvalidActionNotFound, code == "HTTP" && e.Status < http.StatusInternalServerError:
-		return ExitFailed
+		return clierr.ExitFailed
 	case strings.HasPrefix(code, "InvalidAccessKeyId"),
 		strings.HasPrefix(code, "InvalidTimeStamp"),
 		code == "SignatureDoesNotMatch",
@@ -77,22 +78,22 @@ func apiErrorExitCode(e *client.Error) int {
 		code == protocol.CodeIncompleteSignature,
 		code == protocol.CodeInvalidSecurityToken,
 		code == protocol.CodeInvalidSignatureMethod:
-		return ExitDenied
+		return clierr.ExitDenied
 	case code == protocol.CodeMissingParameter,
 		code == protocol.CodeInvalidParameter,
 		code == protocol.CodeValidationError,
 		code == protocol.CodeUnsupportedAlias,
 		code == protocol.CodeMalformedPolicyDocument:
-		return ExitUsage
+		return clierr.ExitUsage
 	case e.Status == http.StatusNotFound:
-		return ExitNotFound
+		return clierr.ExitNotFound
 	case e.Status == http.StatusForbidden, e.Status == http.StatusUnauthorized:
-		return ExitDenied
+		return clierr.ExitDenied
 	case e.Status == http.StatusServiceUnavailable, e.Status == http.StatusTooManyRequests,
 		e.Status == http.StatusBadGateway, e.Status == http.StatusGatewayTimeout:
-		return ExitUnavailable
+		return clierr.ExitUnavailable
 	}
-	return ExitFailed
+	return clierr.ExitFailed
 }
 
 // IsPermissionDenied reports whether a call failed because the caller lacks a permission.

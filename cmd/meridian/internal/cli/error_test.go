@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // What a refusal says, and the exit code that goes with it.
@@ -28,91 +29,91 @@ func TestRefusals(t *testing.T) {
 		{"clock ahead", client.Error{Code: "InvalidTimeStamp.Expired", Status: 400, Details: protocol.ErrorDetails{ServerTime: "2026-11-24T08:00:00Z"},
 			RequestID: "r",
 			Message:   "Timestamp is more than 15 minutes from the clock of this node (2026-11-24T08:00:00Z)."},
-			ExitDenied, "Your clock is 16 min ahead of hz-1 (limit 15). Nothing is wrong with the key pair (request r)"},
+			clierr.ExitDenied, "Your clock is 16 min ahead of hz-1 (limit 15). Nothing is wrong with the key pair (request r)"},
 		{"clock behind", client.Error{Code: "InvalidTimeStamp.Expired", Status: 400, Details: protocol.ErrorDetails{ServerTime: "2026-11-24T09:00:00Z"},
 			Message: "x-acs-date is more than 15 minutes from the clock of this node (2026-11-24T09:00:00Z)."},
-			ExitDenied, "Your clock is 44 min behind hz-1 (limit 15). Nothing is wrong with the key pair"},
+			clierr.ExitDenied, "Your clock is 44 min behind hz-1 (limit 15). Nothing is wrong with the key pair"},
 		{"unknown access key", client.Error{Code: "InvalidAccessKeyId.NotFound", Status: 404, Endpoint: "https://h:1"},
-			ExitDenied, "hz-1 does not know the access key (from the environment). Check the key and the endpoint https://h:1"},
+			clierr.ExitDenied, "hz-1 does not know the access key (from the environment). Check the key and the endpoint https://h:1"},
 		{"no permission", client.Error{Code: "Forbidden.NoPermission", Status: 403, Message: "acs:ram::1:user/a may not do kms:Decrypt on x."},
-			ExitDenied, "Denied: acs:ram::1:user/a may not do kms:Decrypt on x"},
+			clierr.ExitDenied, "Denied: acs:ram::1:user/a may not do kms:Decrypt on x"},
 		{"no permission in RAM", client.Error{Code: "NoPermission", Status: 403, RequestID: "r", Message: "a may not do ram:GetUser on x.", Recommend: "meridian explain r"},
-			ExitDenied, "Denied: a may not do ram:GetUser on x. Whoever may read policies sees why: meridian explain r"},
+			clierr.ExitDenied, "Denied: a may not do ram:GetUser on x. Whoever may read policies sees why: meridian explain r"},
 		{"no key", client.Error{Code: "Forbidden.KeyNotFound", Status: 404, Message: "There is no key k in region r."},
-			ExitNotFound, "There is no key k in region r. Those there are: meridian key list"},
+			clierr.ExitNotFound, "There is no key k in region r. Those there are: meridian key list"},
 		{"disabled", client.Error{Code: "Rejected.Disabled", Status: 409, Details: protocol.ErrorDetails{KeyID: id},
 			Message: "Key " + id + " is Disabled since x by y.", RequestID: "r"},
-			ExitFailed, "Key " + id + " is Disabled since x by y. meridian key enable " + id + " (request r)"},
+			clierr.ExitFailed, "Key " + id + " is Disabled since x by y. meridian key enable " + id + " (request r)"},
 		{"pending deletion", client.Error{Code: "Rejected.PendingDeletion", Status: 409, Details: protocol.ErrorDetails{KeyID: id},
 			Message: "Key " + id + " is waiting to be deleted."},
-			ExitFailed, "Key " + id + " is waiting to be deleted. meridian key undelete " + id},
+			clierr.ExitFailed, "Key " + id + " is waiting to be deleted. meridian key undelete " + id},
 		{"pending import", client.Error{Code: "Rejected.PendingImport", Status: 409, Details: protocol.ErrorDetails{KeyID: id},
 			Message: "Key " + id + " has no key material; import it.", Recommend: "x"},
-			ExitFailed, "Key " + id + " has no key material; import it: meridian key import " + id},
+			clierr.ExitFailed, "Key " + id + " has no key material; import it: meridian key import " + id},
 		{"protected", client.Error{Code: "Rejected.DeletionProtection", Status: 409, Details: protocol.ErrorDetails{KeyID: id},
 			Message: "Deletion protection of key " + id + " is on.", Recommend: "x"},
-			ExitFailed, "Deletion protection of key " + id + " is on. meridian key protect " + id + " --off"},
+			clierr.ExitFailed, "Deletion protection of key " + id + " is on. meridian key protect " + id + " --off"},
 		{"no version", client.Error{Code: "Forbidden.KeyVersionNotFound", Status: 404, Details: protocol.ErrorDetails{KeyID: id},
 			Message: "Key " + id + " has no version v."},
-			ExitNotFound, "Key " + id + " has no version v. Those there are: meridian key versions " + id},
+			clierr.ExitNotFound, "Key " + id + " has no version v. Those there are: meridian key versions " + id},
 		{"too low a level", client.Error{Code: "UnsupportedOperation", Status: 400, Details: protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow},
 			Message: "This needs feature level 4, the region has 3."},
-			ExitFailed, "This needs feature level 4, the region has 3. Once all its nodes run this build: meridian cluster upgrade"},
+			clierr.ExitFailed, "This needs feature level 4, the region has 3. Once all its nodes run this build: meridian cluster upgrade"},
 		{"no export", client.Error{Code: "Forbidden.ExportNotAllowed", Status: 403, Message: "Export to this public key is not allowed: it belongs to no pinned peer region."},
-			ExitDenied, "Export to this public key is not allowed: it belongs to no pinned peer region. meridian region trust pins the transport key of a region, anew after a rotation; other public keys need peers or export.allow of the configuration"},
+			clierr.ExitDenied, "Export to this public key is not allowed: it belongs to no pinned peer region. meridian region trust pins the transport key of a region, anew after a rotation; other public keys need peers or export.allow of the configuration"},
 		{"own material", client.Error{Code: "Unsupported.Origin", Status: 400, Details: protocol.ErrorDetails{KeyOrigin: "Aliyun_KMS"},
 			Message: "Key " + id + " has origin Aliyun_KMS; GetParametersForImport is not possible then."},
-			ExitFailed, "Key " + id + " has origin Aliyun_KMS; GetParametersForImport is not possible then. Material is imported into keys made by meridian key create --origin external"},
+			clierr.ExitFailed, "Key " + id + " has origin Aliyun_KMS; GetParametersForImport is not possible then. Material is imported into keys made by meridian key create --origin external"},
 		{"imported material", client.Error{Code: "Unsupported.Origin", Status: 400, Details: protocol.ErrorDetails{KeyOrigin: "EXTERNAL"},
 			Message: "Key " + id + " has origin EXTERNAL; CreateKeyVersion is not possible then."},
-			ExitFailed, "Key " + id + " has origin EXTERNAL; CreateKeyVersion is not possible then. Its material is what was imported: make another key, and move the alias to it by meridian alias retarget"},
+			clierr.ExitFailed, "Key " + id + " has origin EXTERNAL; CreateKeyVersion is not possible then. Its material is what was imported: make another key, and move the alias to it by meridian alias retarget"},
 		{"no token", client.Error{Code: "InvalidImportToken", Status: 400, Message: "The import token is unknown, used, or of another key."},
-			ExitFailed, "The import token is unknown, used, or of another key. A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"},
+			clierr.ExitFailed, "The import token is unknown, used, or of another key. A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"},
 		{"old token", client.Error{Code: "ExpiredImportToken", Status: 400, Message: "The import token expired at t."},
-			ExitFailed, "The import token expired at t. A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"},
+			clierr.ExitFailed, "The import token expired at t. A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"},
 		{"other material", client.Error{Code: "InvalidKeyMaterial", Status: 400, Message: "The key material is not usable: it is not the material that the key had before.", RequestID: "r"},
-			ExitVerification, "The key material is not usable: it is not the material that the key had before (request r)"},
+			clierr.ExitVerification, "The key material is not usable: it is not the material that the key had before (request r)"},
 		{"policy", client.Error{Code: "MalformedPolicyDocument", Status: 400, Message: "The value of Policy is not allowed: it has no Statement."},
-			ExitUsage, "The value of Policy is not allowed: it has no Statement"},
+			clierr.ExitUsage, "The value of Policy is not allowed: it has no Statement"},
 		{"state", client.Error{Code: "Rejected.StateModifiedFailed", Status: 409, Message: "Key " + id + " is Enabled; CancelKeyDeletion is not possible then."},
-			ExitFailed, "Key " + id + " is Enabled; CancelKeyDeletion is not possible then"},
+			clierr.ExitFailed, "Key " + id + " is Enabled; CancelKeyDeletion is not possible then"},
 		{"too soon", client.Error{Code: "Rejected.UnsupportedOperation", Status: 400, Details: protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent},
 			Message: "CreateKeyVersion is not possible with this key: the newest version of key " + id + " is younger than 168h0m0s."},
-			ExitFailed, "CreateKeyVersion is not possible with this key: the newest version of key " + id + " is younger than 168h0m0s; limits.version_interval of the region says how young"},
+			clierr.ExitFailed, "CreateKeyVersion is not possible with this key: the newest version of key " + id + " is younger than 168h0m0s; limits.version_interval of the region says how young"},
 		{"other spec", client.Error{Code: "UnsupportedOperation", Status: 400, Message: "Encrypt is not possible here: key " + id + " is of spec EC_P256."},
-			ExitFailed, "Encrypt is not possible here: key " + id + " is of spec EC_P256"},
+			clierr.ExitFailed, "Encrypt is not possible here: key " + id + " is of spec EC_P256"},
 		{"asymmetric ciphertext", client.Error{Code: "InvalidParameter", Status: 400, Details: protocol.ErrorDetails{Parameter: "CiphertextBlob", Reason: protocol.ReasonInvalidAsymmetricCiphertext},
 			Message: "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."},
-			ExitVerification, "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm"},
+			clierr.ExitVerification, "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm"},
 		{"blob", client.Error{Code: "InvalidParameter", Status: 400, Details: protocol.ErrorDetails{Parameter: "CiphertextBlob", Reason: protocol.ReasonInvalidCiphertext},
 			RequestID: "r",
 			Message:   "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours."},
-			ExitVerification, "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours (request r)"},
+			clierr.ExitVerification, "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours (request r)"},
 		{"other region", client.Error{Code: "InvalidParameter.WrongRegion", Status: 400, Details: protocol.ErrorDetails{Parameter: "CiphertextBlob", Region: "a", OwnerRegion: "b"},
 			Message: "This blob was sealed in b by key k version v. This region, a, can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region a"},
-			ExitFailed, "This blob was sealed in b by key k version v. This region, a, can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region a; or all that are stored: meridian migrate plan INPUT --from b --to a"},
+			clierr.ExitFailed, "This blob was sealed in b by key k version v. This region, a, can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region a; or all that are stored: meridian migrate plan INPUT --from b --to a"},
 		{"another's name for a key", client.Error{Code: "InvalidParameter.WrongRegion", Status: 400, Details: protocol.ErrorDetails{Parameter: "KeyId", Region: "a", OwnerRegion: "b"},
 			Message: "KeyId belongs to region b; this is a."},
-			ExitFailed, "KeyId belongs to region b; this is a"},
+			clierr.ExitFailed, "KeyId belongs to region b; this is a"},
 		{"parameter", client.Error{Code: "InvalidParameter", Status: 400, Message: "The value of PendingWindowInDays is not allowed: it is not a number.", Recommend: "Take a number."},
-			ExitUsage, "The value of PendingWindowInDays is not allowed: it is not a number. Take a number [InvalidParameter]"},
+			clierr.ExitUsage, "The value of PendingWindowInDays is not allowed: it is not a number. Take a number [InvalidParameter]"},
 		{"unavailable", client.Error{Code: "ServiceUnavailableTemporary", Status: 503, Message: "This node cannot answer now: it is sealed."},
-			ExitUnavailable, "This node cannot answer now: it is sealed. Another node may answer, or this one in a moment; meridian status says what is wrong"},
+			clierr.ExitUnavailable, "This node cannot answer now: it is sealed. Another node may answer, or this one in a moment; meridian status says what is wrong"},
 		{"throttled", client.Error{Code: "Rejected.Throttling", Status: 429, Message: "Too many requests: x.", Recommend: "Wait."},
-			ExitUnavailable, "Too many requests: x. Wait [Rejected.Throttling]"},
+			clierr.ExitUnavailable, "Too many requests: x. Wait [Rejected.Throttling]"},
 		{"unknown action", client.Error{Code: "InvalidAction.NotFound", Status: 404, Message: "There is no action X.", Endpoint: "https://h:1"},
-			ExitFailed, "There is no action X. The endpoint https://h:1 may be another version"},
+			clierr.ExitFailed, "There is no action X. The endpoint https://h:1 may be another version"},
 		{"no API", client.Error{Code: "HTTP", Status: 502, Message: "https://h:1 answered with status 502 and no error of the API"},
-			ExitUnavailable, "https://h:1 answered with status 502 and no error of the API. Check --endpoint, or the file of regions: the API is on listen.api, port 9410 unless configured"},
+			clierr.ExitUnavailable, "https://h:1 answered with status 502 and no error of the API. Check --endpoint, or the file of regions: the API is on listen.api, port 9410 unless configured"},
 		{"another listener", client.Error{Code: "HTTP", Status: 404, Details: protocol.ErrorDetails{Reason: protocol.ReasonOpsListener},
 			Endpoint: "http://h:2", Message: "http://h:2 answered with status 404 and no error of the API: " + OpsNotFoundText},
-			ExitFailed, "http://h:2 answered with status 404 and no error of the API: " + strings.TrimSuffix(OpsNotFoundText, ".") + ". That is port 9410 unless configured; this one is for meridian status --ops http://h:2"},
+			clierr.ExitFailed, "http://h:2 answered with status 404 and no error of the API: " + strings.TrimSuffix(OpsNotFoundText, ".") + ". That is port 9410 unless configured; this one is for meridian status --ops http://h:2"},
 		{"several lines", client.Error{Code: "InternalFailure", Status: 500, Message: "An error\n inside."},
-			ExitFailed, "An error inside [InternalFailure]"},
+			clierr.ExitFailed, "An error inside [InternalFailure]"},
 	} {
 		err := CallError(&tc.refusal, "hz-1", "the environment", now)
-		if err.Error() != tc.text || ExitCode(err) != tc.exit {
-			t.Errorf("%s: exit code %d and\n  %s\nwant %d and\n  %s", tc.name, ExitCode(err), err, tc.exit, tc.text)
+		if err.Error() != tc.text || clierr.ExitCode(err) != tc.exit {
+			t.Errorf("%s: exit code %d and\n  %s\nwant %d and\n  %s", tc.name, clierr.ExitCode(err), err, tc.exit, tc.text)
 		}
 	}
 }
@@ -138,8 +139,8 @@ func TestSignatureMismatch(t *testing.T) {
 			t.Errorf("%s: from nowhere: %s", tc.name, err)
 		}
 		err := CallError(e, "hz-1", "profile x", time.Now())
-		if err.Error() != tc.text || ExitCode(err) != ExitDenied {
-			t.Errorf("%s: exit code %d and\n  %s\nwant\n  %s", tc.name, ExitCode(err), err, tc.text)
+		if err.Error() != tc.text || clierr.ExitCode(err) != clierr.ExitDenied {
+			t.Errorf("%s: exit code %d and\n  %s\nwant\n  %s", tc.name, clierr.ExitCode(err), err, tc.text)
 		}
 	}
 }
@@ -152,18 +153,18 @@ func TestErrorsWithoutAnAnswer(t *testing.T) {
 		exit int
 		text string
 	}{
-		{"refused", fmt.Errorf("https://h:1: %w", refused), ExitUnavailable, "no node answers: https://h:1: dial tcp: connection refused. Check"},
-		{"unknown outcome", fmt.Errorf("https://h:1: %w: reset", client.ErrOutcomeUnknown), ExitUnavailable, "whether this was done is unknown"},
-		{"authority", fmt.Errorf("x: %w", x509.UnknownAuthorityError{}), ExitFailed, "--ca FILE or MERIDIAN_CA_FILE, or ca_file in a file of regions"},
-		{"plain HTTP", errors.New("http: server gave HTTP response to HTTPS client"), ExitFailed, "does not speak TLS"},
-		{"interrupted", context.Canceled, ExitInterrupted, "interrupted"},
-		{"no port", &client.TransportError{Endpoint: "https://h", Err: refused}, ExitUnavailable, "it names no port: https://h:9410 is where a node listens unless configured"},
-		{"timeout", context.DeadlineExceeded, ExitUnavailable, "no node answers"},
-		{"usage", UsageError("x"), ExitUsage, "x"},
+		{"refused", fmt.Errorf("https://h:1: %w", refused), clierr.ExitUnavailable, "no node answers: https://h:1: dial tcp: connection refused. Check"},
+		{"unknown outcome", fmt.Errorf("https://h:1: %w: reset", client.ErrOutcomeUnknown), clierr.ExitUnavailable, "whether this was done is unknown"},
+		{"authority", fmt.Errorf("x: %w", x509.UnknownAuthorityError{}), clierr.ExitFailed, "--ca FILE or MERIDIAN_CA_FILE, or ca_file in a file of regions"},
+		{"plain HTTP", errors.New("http: server gave HTTP response to HTTPS client"), clierr.ExitFailed, "does not speak TLS"},
+		{"interrupted", context.Canceled, clierr.ExitInterrupted, "interrupted"},
+		{"no port", &client.TransportError{Endpoint: "https://h", Err: refused}, clierr.ExitUnavailable, "it names no port: https://h:9410 is where a node listens unless configured"},
+		{"timeout", context.DeadlineExceeded, clierr.ExitUnavailable, "no node answers"},
+		{"usage", clierr.UsageError("x"), clierr.ExitUsage, "x"},
 	} {
 		err := CallError(tc.err, "", "", time.Now())
-		if !strings.Contains(err.Error(), tc.text) || ExitCode(err) != tc.exit {
-			t.Errorf("%s: exit code %d and %q, want %d and %q", tc.name, ExitCode(err), err, tc.exit, tc.text)
+		if !strings.Contains(err.Error(), tc.text) || clierr.ExitCode(err) != tc.exit {
+			t.Errorf("%s: exit code %d and %q, want %d and %q", tc.name, clierr.ExitCode(err), err, tc.exit, tc.text)
 		}
 	}
 	if CallError(nil, "", "", time.Now()) != nil {
@@ -180,9 +181,9 @@ func TestReportError(t *testing.T) {
 	}{
 		{nil, 0, ""},
 		{errors.New("x"), 1, "meridian: x\n"},
-		{UsageError("x %d", 1), 2, "meridian: x 1\n"},
-		{fmt.Errorf("a: %w", Fail(ExitNotFound, errors.New("b"))), 3, "meridian: a: b\n"},
-		{Fail(7, nil), 7, ""},
+		{clierr.UsageError("x %d", 1), 2, "meridian: x 1\n"},
+		{fmt.Errorf("a: %w", clierr.Fail(clierr.ExitNotFound, errors.New("b"))), 3, "meridian: a: b\n"},
+		{clierr.Fail(7, nil), 7, ""},
 		{errors.Join(errors.New("a"), errors.New("b")), 1, "meridian: a; b\n"},
 	} {
 		var b strings.Builder

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -15,7 +16,7 @@ import (
 func checkFlagValues(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) { err = cmp.Or(err, checkFlagValue(f)) })
 	if pathErr := config.CheckPath(firstEnv(DirVariable)); pathErr != nil {
-		return UsageError("%s: %w", DirVariable, pathErr)
+		return clierr.UsageError("%s: %w", DirVariable, pathErr)
 	}
 	return err
 }
@@ -31,11 +32,11 @@ func checkFlagValue(f *pflag.Flag) error {
 		case "TIME", "WHEN", "HOURS", "NUMBER", "BYTES", "I/N":
 			// An unset variable in a script must not remove a limit, an interval or an expiry.
 			if strings.TrimSpace(value) == "" {
-				return UsageError("--%s is empty: give it a value, or leave the flag out", f.Name)
+				return clierr.UsageError("--%s is empty: give it a value, or leave the flag out", f.Name)
 			}
 		case "DIR", "FOLDER", "FILE":
 			if err := config.CheckPath(value); err != nil {
-				return UsageError("--%s: %w", f.Name, err)
+				return clierr.UsageError("--%s: %w", f.Name, err)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -90,10 +91,10 @@ func pemCertificates(text []byte) (all [][]byte) {
 // hostError explains a failure to read the files of this host's node.
 func hostError(err error) error {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) {
-		return Fail(ExitDenied, fmt.Errorf("you may not read %s, of this host's node: run this with sudo, "+
+		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("you may not read %s, of this host's node: run this with sudo, "+
 			"or give --endpoint, --ca and an access key (--access-key-id)", pathErr.Path))
 	}
-	return UsageError("this host's node: %w", err)
+	return clierr.UsageError("this host's node: %w", err)
 }
 
 // findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR, then the dev
@@ -102,7 +103,7 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 	dir := firstEnv(DirVariable)
 	if dir != "" {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, UsageError("%s names %s, which is not there: name the --dir of meridian init or join",
+			return nil, nil, clierr.UsageError("%s names %s, which is not there: name the --dir of meridian init or join",
 				DirVariable, dir)
 		}
 		if h, err := loadHostNode(); h != nil || err != nil {
@@ -118,7 +119,7 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 	if h, err := loadHostNode(); h != nil || err != nil {
 		return h, nil, err
 	}
-	return nil, nil, UsageError(
+	return nil, nil, clierr.UsageError(
 		"%w: give --endpoint or MERIDIAN_ENDPOINT, or start one here: meridian dev. There is no node in %s",
 		ErrNoEndpoint, strings.Join(NodeDirs(), " or "))
 }

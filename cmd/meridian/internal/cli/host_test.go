@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
@@ -92,7 +93,7 @@ func TestWhomAHostCalls(t *testing.T) {
 
 func TestClosedFolderIsNamed(t *testing.T) {
 	err := hostError(&fs.PathError{Op: "open", Path: SystemDir, Err: fs.ErrPermission})
-	if ExitCode(err) != ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
+	if clierr.ExitCode(err) != clierr.ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
 		t.Error(err)
 	}
 }

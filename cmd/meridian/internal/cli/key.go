@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
 
@@ -78,7 +80,7 @@ func (k Key) Write(w io.Writer) {
 		used = k.Use.FormatLastUse(k.Use.LastUse)
 		gaps = k.Use.Gaps()
 	}
-	Fields(w,
+	cliout.Fields(w,
 		"key", k.ID,
 		"arn", k.ARN,
 		"aliases", strings.Join(k.Aliases, ", "),
@@ -139,7 +141,7 @@ func (k Key) Preview(w io.Writer, ref string, lines ...string) {
 	if k.Use != nil {
 		pairs = append(pairs, k.Use.previewFields()...)
 	}
-	Fields(w, append(pairs, lines...)...)
+	cliout.Fields(w, append(pairs, lines...)...)
 }
 
 // The range and the default of the waiting period of ScheduleKeyDeletion, in days.
@@ -153,7 +155,7 @@ const (
 // real request would.
 func RejectStates(k Key, action string, states ...string) error {
 	if slices.Contains(states, k.State) {
-		return Fail(ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, action))
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, action))
 	}
 	return nil
 }
@@ -161,7 +163,7 @@ func RejectStates(k Key, action string, states ...string) error {
 // CheckUnprotected returns an error if the key has deletion protection.
 func CheckUnprotected(k Key) error {
 	if k.DeletionProtection == "Enabled" {
-		return Fail(ExitFailed, fmt.Errorf(
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s is protected from being deleted; take that away first: meridian key protect %s --off", k.ID, k.ID))
 	}
 	return nil

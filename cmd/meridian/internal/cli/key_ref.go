@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -38,13 +39,13 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	case isIDPrefix(ref) && s.isInteractive():
 		return s.findByIDPrefix(ctx, ref)
 	case isIDPrefix(ref):
-		return "", UsageError("%q is no whole key id; a unique beginning is enough only on a terminal", ref)
+		return "", clierr.UsageError("%q is no whole key id; a unique beginning is enough only on a terminal", ref)
 	}
 	text := fmt.Sprintf("%q names no key: want alias/NAME, a key id or an ARN", ref)
 	if _, err := s.Describe(ctx, "alias/"+ref); err == nil && !s.Explain {
 		text += "; did you mean alias/" + ref + "?"
 	}
-	return "", UsageError("%s", text)
+	return "", clierr.UsageError("%s", text)
 }
 
 // KeyID is like KeyRef for actions that do not accept aliases: it resolves an alias to its key's id.
@@ -97,10 +98,10 @@ func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, er
 	case s.Explain:
 		return Placeholder("KeyId", prefix+"…"), nil
 	case len(found) == 0:
-		return "", Fail(ExitNotFound,
+		return "", clierr.Fail(clierr.ExitNotFound,
 			fmt.Errorf("no key id begins with %s; those there are: meridian key list", prefix))
 	case len(found) > 1:
-		return "", UsageError("%s is the beginning of several key ids: %s", prefix, strings.Join(found, ", "))
+		return "", clierr.UsageError("%s is the beginning of several key ids: %s", prefix, strings.Join(found, ", "))
 	}
 	return found[0], nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 const (
@@ -215,13 +216,13 @@ func formatAgo(at string) string {
 	case d < 48*time.Hour:
 		return fmt.Sprintf("%d h ago", d/time.Hour)
 	default:
-		return fmt.Sprintf("%d d ago (%s)", d/(24*time.Hour), FormatDate(at))
+		return fmt.Sprintf("%d d ago (%s)", d/(24*time.Hour), cliout.FormatDate(at))
 	}
 }
 
 // formatCalls describes a number of calls and the time of the last one.
 func formatCalls(n int64, last string) string {
-	return FormatCount(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
+	return cliout.FormatCount(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
 }
 
 // previewFields returns the usage as label and value pairs for a preview.
@@ -242,7 +243,7 @@ func (u *KeyUsage) previewFields() []string {
 			return c.Principal[strings.LastIndexAny(c.Principal, ":/")+1:] + ": " + formatCalls(c.Calls, c.LastUsedDate)
 		})...)
 	case u.Calls > 0:
-		pairs = append(pairs, label, FormatCount(uint64(u.Calls), "call", "calls"))
+		pairs = append(pairs, label, cliout.FormatCount(uint64(u.Calls), "call", "calls"))
 	case u.IsComplete():
 		pairs = append(pairs, label, "none")
 	default:

@@ -10,6 +10,8 @@ import (
 
 	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/policy"
 )
 
@@ -60,10 +62,10 @@ func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) erro
 	const notChecked = "the regions, accounts, keys and users that the policy names could not all be checked"
 	switch {
 	case f.Strict && findings > 0:
-		count := FormatCount(uint64(findings), "finding", "findings")
-		return Fail(ExitVerification, fmt.Errorf("--strict: %s; nothing was changed", count))
+		count := cliout.FormatCount(uint64(findings), "finding", "findings")
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("--strict: %s; nothing was changed", count))
 	case f.Strict && incomplete != nil:
-		return Wrap(incomplete, "--strict: %s: ", notChecked)
+		return clierr.Wrap(incomplete, "--strict: %s: ", notChecked)
 	case incomplete != nil:
 		s.Warn("Warning: %s: %s", notChecked, PreviewErrorText(incomplete))
 	}
@@ -82,7 +84,7 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 		return func(name string) bool {
 			if _, known := found[name]; !known {
 				err := lookUp(name)
-				found[name] = ExitCode(err) != ExitNotFound && ExitCode(err) != ExitUsage
+				found[name] = clierr.ExitCode(err) != clierr.ExitNotFound && clierr.ExitCode(err) != clierr.ExitUsage
 				if found[name] {
 					incomplete = cmp.Or(incomplete, err)
 				}

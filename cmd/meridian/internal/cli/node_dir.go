@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -67,5 +68,5 @@ func FindConfig(dir string) (string, error) {
 	case 1:
 		return found[0], nil
 	}
-	return "", UsageError("%s has several nodes: %s", dir, strings.Join(found, ", "))
+	return "", clierr.UsageError("%s has several nodes: %s", dir, strings.Join(found, ", "))
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/policy"
 )
 
@@ -116,9 +118,9 @@ func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, chan
 	if err == nil {
 		return new(body.Diff()), nil
 	}
-	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !IsTerminal(s.In)
+	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !cliout.IsTerminal(s.In)
 	if onlyGuard && !IsPermissionDenied(err) && !isUnknownAction(err) {
-		return nil, Wrap(err, "nothing was changed, because the check of who loses a permission failed "+
+		return nil, clierr.Wrap(err, "nothing was changed, because the check of who loses a permission failed "+
 			"(--yes --reason TEXT makes the change without it): ")
 	}
 	return &PermissionDiff{Unknown: PreviewErrorText(err), Differences: []PermissionChange{}}, ctx.Err()
@@ -135,7 +137,7 @@ func (r *PermissionDiff) MayReduceAccess() bool {
 // keys in use, and gains last.
 func (r *PermissionDiff) Preview(w io.Writer) {
 	if r.Unknown != "" {
-		fmt.Fprintln(w, Printable("who gains and loses what is not known: "+r.Unknown))
+		fmt.Fprintln(w, cliout.Printable("who gains and loses what is not known: "+r.Unknown))
 		return
 	}
 	weight := func(d PermissionChange) int {
@@ -167,14 +169,14 @@ func (r *PermissionDiff) Write(w io.Writer) {
 			pairs = append(pairs, r.usageFields(d)...)
 			counted = true
 		}
-		fmt.Fprintln(w, Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
-		Fields(w, pairs...)
+		fmt.Fprintln(w, cliout.Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
+		cliout.Fields(w, pairs...)
 	}
 	if len(r.Differences) == 0 {
 		fmt.Fprintln(w, "no user gains or loses anything on what exists now")
 	}
 	if counted {
-		Fields(w, "not counted", r.Gaps())
+		cliout.Fields(w, "not counted", r.Gaps())
 	}
 }
 

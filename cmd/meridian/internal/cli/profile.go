@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -44,7 +45,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, UsageError("profile: %w", err)
+		return nil, clierr.UsageError("profile: %w", err)
 	}
 	name := f.profile
 	if name == "" {
@@ -60,7 +61,7 @@ func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 		Profiles []cliProfile `json:"profiles"`
 	}
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, UsageError("%s: not a profile file of the official CLI: %v", path, jsonProblem(err))
+		return nil, clierr.UsageError("%s: not a profile file of the official CLI: %v", path, jsonProblem(err))
 	}
 	if name == "" {
 		name = file.Current
@@ -73,13 +74,13 @@ func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 		}
 		switch {
 		case p.Mode != "AK" && p.Mode != "":
-			return nil, UsageError("%s: profile %s has mode %s; access keys (mode AK) are served", path, name, p.Mode)
+			return nil, clierr.UsageError("%s: profile %s has mode %s; access keys (mode AK) are served", path, name, p.Mode)
 		case p.AccessKeyID == "" || p.AccessKeySecret == "":
-			return nil, UsageError("%s: profile %s has no access key", path, name)
+			return nil, clierr.UsageError("%s: profile %s has no access key", path, name)
 		}
 		return &p, nil
 	}
-	return nil, UsageError("%s: there is no profile %q; it has %s", path, name, strings.Join(names, ", "))
+	return nil, clierr.UsageError("%s: there is no profile %q; it has %s", path, name, strings.Join(names, ", "))
 }
 
 // jsonProblem describes a JSON error without quoting the input, which may contain a secret.

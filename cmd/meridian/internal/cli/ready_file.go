@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/renameio/v2"
 
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -33,7 +34,7 @@ func (f *ReadyFile) Alive() bool {
 }
 
 // errDevDied means that the dev file exists but its process does not.
-var errDevDied = Fail(ExitUnavailable, errors.New(
+var errDevDied = clierr.Fail(clierr.ExitUnavailable, errors.New(
 	"the dev instance has died without taking its announcement back; start it again with: meridian dev"))
 
 // ReadyRegion is one region of a ReadyFile. Endpoints (https://host:port) and HTTPEndpoints (http://host:port) are in

@@ -11,12 +11,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // APICommand holds the flags that all commands that call the API share, and runs those commands in a Session.
 type APICommand struct {
 	Flags   ClientFlags
-	Output  PrinterFlags
+	Output  cliout.PrinterFlags
 	Explain bool // --explain-api
 }
 
@@ -31,7 +34,7 @@ func (v *APICommand) AddTo(c *cobra.Command) {
 // Session is the state of one run of a command that calls the API. Its request methods retry while the region throttles
 // them, and convert errors with CallError. Under --explain-api, they print each request instead of sending it.
 type Session struct {
-	*Printer
+	*cliout.Printer
 	In              io.Reader
 	Client          *client.Client
 	Target          *Target
@@ -50,7 +53,7 @@ func Placeholder(field, source string) string { return "{" + field + " of " + so
 // the exit code ExitInterrupted.
 func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
-		ctx, stop := Interruptible(c.Context())
+		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
 		s, err := v.newSession(ctx, c)
 		if err != nil {
@@ -62,8 +65,8 @@ func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string)
 			return nil
 		}
 		if err != nil && ctx.Err() != nil {
-			if ExitCode(err) != ExitInterrupted {
-				err = Fail(ExitInterrupted, fmt.Errorf("interrupted: %w", err))
+			if clierr.ExitCode(err) != clierr.ExitInterrupted {
+				err = clierr.Fail(clierr.ExitInterrupted, fmt.Errorf("interrupted: %w", err))
 			}
 		}
 		return err
@@ -81,7 +84,7 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	}
 	cl, err := client.New(t.Config)
 	if err != nil {
-		return nil, UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	return &Session{
 		Printer:         v.Output.Printer(c),
@@ -137,7 +140,7 @@ func (s *Session) CallError(err error, node string) error {
 func (s *Session) WithTarget(t *Target) (*Session, error) {
 	cl, err := client.New(t.Config)
 	if err != nil {
-		return nil, UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	other := *s
 	other.Client = cl
@@ -146,7 +149,7 @@ func (s *Session) WithTarget(t *Target) (*Session, error) {
 }
 
 // isInteractive reports whether stdin or stdout is a terminal.
-func (s *Session) isInteractive() bool { return IsTerminal(s.In) || IsTerminal(s.Out) }
+func (s *Session) isInteractive() bool { return cliout.IsTerminal(s.In) || cliout.IsTerminal(s.Out) }
 
 // ResponseInfo identifies the response that a printed result came from. Results embed it.
 type ResponseInfo struct {

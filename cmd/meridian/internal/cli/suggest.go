@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // commandSynonyms maps a command's name to the words that people are likely to type instead.
@@ -33,7 +35,7 @@ func UnknownCommand(c *cobra.Command, word string) error {
 	if likely := Suggestions(c, word); len(likely) > 0 {
 		text += ", did you mean " + strings.Join(likely, " or ") + "?"
 	}
-	return UsageError("%s; see %s --help", text, c.CommandPath())
+	return clierr.UsageError("%s; see %s --help", text, c.CommandPath())
 }
 
 // Suggestions returns the paths of the subcommands of c that resemble word. If there are none, it returns the commands

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -82,17 +83,17 @@ func (f *ClientFlags) baseTarget() (*Target, error) {
 	var ok bool
 	t.Signature, ok = f.Scheme()
 	if !ok {
-		return nil, UsageError("--signature %q: want v3, v1 or v1-sha256", f.Signature)
+		return nil, clierr.UsageError("--signature %q: want v3, v1 or v1-sha256", f.Signature)
 	}
 	switch f.consistency {
 	case "default", "":
 	case "linearizable":
 		t.Linearizable = true
 	default:
-		return nil, UsageError("--consistency %q: want default or linearizable", f.consistency)
+		return nil, clierr.UsageError("--consistency %q: want default or linearizable", f.consistency)
 	}
 	if f.Timeout <= 0 {
-		return nil, UsageError("--timeout must be above zero")
+		return nil, clierr.UsageError("--timeout must be above zero")
 	}
 	return t, nil
 }
@@ -122,7 +123,7 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 	}
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
+		return nil, clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
 			"or give --access-key-id and --access-key-secret-file, or --profile", err)
 	}
 	if err == nil && !v.Explain {
@@ -149,11 +150,11 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
 	case len(f.Endpoints) > 0 && f.RegionsFile != "":
-		return UsageError("--endpoint and --regions exclude each other")
+		return clierr.UsageError("--endpoint and --regions exclude each other")
 	case f.RegionsFile != "":
 		file, err := ReadRegionsFile(f.RegionsFile)
 		if err != nil {
-			return UsageError("--regions: %w", err)
+			return clierr.UsageError("--regions: %w", err)
 		}
 		return t.useRegionOfFile(file, f.Region, f.RegionsFile)
 	case len(f.Endpoints) > 0:
@@ -176,7 +177,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		}
 		u, err := url.Parse(e)
 		if err != nil || !isEndpointURL(u) {
-			return UsageError("endpoint %q: want https://HOST:PORT or http://HOST:PORT, and nothing behind",
+			return clierr.UsageError("endpoint %q: want https://HOST:PORT or http://HOST:PORT, and nothing behind",
 				redactEndpoint(u, typed))
 		}
 		t.Endpoints[i] = strings.TrimSuffix(e, "/")
@@ -192,7 +193,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		t.caFile = f.ca // each region has its own CA
 		return t.useRegionOfFile(dev, f.Region, "the dev instance")
 	}
-	return UsageError("--region chooses among the regions of --regions, of the dev instance, " +
+	return clierr.UsageError("--region chooses among the regions of --regions, of the dev instance, " +
 		"or that this host's node trusts; an endpoint names one by itself")
 }
 
@@ -249,11 +250,11 @@ func (t *Target) readCA() error {
 	}
 	pem, err := textfile.ReadFile(t.caFile, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
-		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. `+
+		return clierr.UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. `+
 			`If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
 	}
 	if err != nil {
-		return UsageError("CA: %w", err)
+		return clierr.UsageError("CA: %w", err)
 	}
 	t.CA = pem
 	if len(t.caText) > 0 {
@@ -299,7 +300,7 @@ func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 		}
 		ids = append(ids, r.ID)
 	}
-	return nil, Fail(ExitNotFound, fmt.Errorf("%s has no region %q; it has %s", source, id, strings.Join(ids, ", ")))
+	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s has no region %q; it has %s", source, id, strings.Join(ids, ", ")))
 }
 
 // matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and CA

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
@@ -138,7 +139,7 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 	writeDev(t, home)
 	f := newClientFlags()
 	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); ExitCode(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
+	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
 		t.Errorf("%v", err)
 	}
 }
@@ -153,7 +154,7 @@ func TestBadProfiles(t *testing.T) {
 		{`{"current":"a","profiles":[{"name":"a","mode":"AK","access_key_secret":"geheim"}]}`, "", "has no access key"},
 	} {
 		_, err := parseProfiles([]byte(tc.text), "config.json", tc.name)
-		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "geheim") || ExitCode(err) != ExitUsage {
+		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "geheim") || clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%s: %v, want %q", tc.text, err, tc.want)
 		}
 	}

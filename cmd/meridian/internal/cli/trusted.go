@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // Trust lists the destinations to which a region allows data keys to be exported.
@@ -71,7 +72,7 @@ func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Rea
 	defer s.Client.Close()
 	trust, err := s.Trust(ctx)
 	if err != nil {
-		return nil, Wrap(err, "asking for trusted regions: ")
+		return nil, clierr.Wrap(err, "asking for trusted regions: ")
 	}
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
@@ -96,7 +97,7 @@ func (t *Target) lacksKeyFileFor(id string) bool {
 func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io.Reader) (*Target, error) {
 	pinned := trust.Find(id)
 	if pinned == nil {
-		return nil, Fail(ExitNotFound, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"region %s trusts no region %q (meridian region list). With a HOST of that one: %s",
 			trust.Region, id, TrustCommand))
 	}
@@ -106,12 +107,12 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	if !f.hasKeyFlags() {
 		d.AccessKey, err = keyFile.read()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, UsageError("the access key of region %s: %w", id, err)
+			return nil, clierr.UsageError("the access key of region %s: %w", id, err)
 		}
 	}
 	t := home.ForRegion(&d, string(keyFile))
 	if err = f.findAccessKey(t, in); errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
+		return nil, clierr.UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
 			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustCommand)
 	}
 	return t, err
@@ -133,7 +134,7 @@ func (f *ClientFlags) resolveTrusted(ctx context.Context, local *Target, in io.R
 	return targets[0], nil
 }
 
-var errExplainTrusted = UsageError(
+var errExplainTrusted = clierr.UsageError(
 	"--explain-api sends nothing, so it can't ask where another region is: give --endpoint or --regions")
 
 // ResolveRegions returns a target for each id. Each must name the home region or a region that it trusts; "" stands for
@@ -174,7 +175,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		return f.targetsFromFile(ctx, home.File, in, ids)
 	}
 	if err := f.findCredentials(home, in); errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError(
+		return nil, clierr.UsageError(
 			"%w for MERIDIAN_ENDPOINT: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET", err)
 	} else if err != nil {
 		return nil, err
@@ -211,7 +212,7 @@ func (f *ClientFlags) targetsFromFile(
 			return nil, err
 		}
 		if err := f.findCredentials(t, in); errors.Is(err, ErrNoAccessKey) {
-			return nil, UsageError("%w for region %s: give it access_key_id and access_key_secret "+
+			return nil, clierr.UsageError("%w for region %s: give it access_key_id and access_key_secret "+
 				"in the file of regions, or set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
 				"or make a profile of the official command line", err, id)
 		} else if err != nil {

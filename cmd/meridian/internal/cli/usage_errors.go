@@ -6,17 +6,20 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // ReportError prints err on w as one line, unless its message is empty, and returns the exit code for the process.
 func ReportError(w io.Writer, err error) int {
 	if err == nil {
-		return ExitOK
+		return clierr.ExitOK
 	}
 	if text := err.Error(); text != "" {
-		fmt.Fprintln(w, "meridian: "+Printable(strings.ReplaceAll(text, "\n", "; ")))
+		fmt.Fprintln(w, "meridian: "+cliout.Printable(strings.ReplaceAll(text, "\n", "; ")))
 	}
-	return ExitCode(err)
+	return clierr.ExitCode(err)
 }
 
 // MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error.
@@ -25,7 +28,7 @@ func MarkUsageErrors(root *cobra.Command) {
 		if words := c.Flags().Args(); len(words) > 0 && isGroup(c) {
 			return UnknownCommand(c, words[0]) // the flag probably belongs to the misspelled subcommand
 		}
-		return UsageError("%w; see %s --help", err, c.CommandPath())
+		return clierr.UsageError("%w; see %s --help", err, c.CommandPath())
 	})
 	wrapArgValidators(root)
 }
@@ -64,10 +67,10 @@ func wrapArgValidators(c *cobra.Command) {
 			if err == nil {
 				return checkFlagValues(c)
 			}
-			if HasExitCode(err) {
+			if clierr.HasExitCode(err) {
 				return err
 			}
-			return UsageError("%w; see %s --help", err, c.CommandPath())
+			return clierr.UsageError("%w; see %s --help", err, c.CommandPath())
 		}
 	}
 	for _, sub := range c.Commands() {

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 func newManCommand() *cobra.Command {
@@ -29,11 +31,11 @@ func newManCommand() *cobra.Command {
 			root := c.Root()
 			root.DisableAutoGenTag = true
 			header := &doc.GenManHeader{
-				Section: "1", Source: "meridian " + cli.Release, Manual: "Meridian", Date: &time.Time{},
+				Section: "1", Source: "meridian " + process.Release, Manual: "Meridian", Date: &time.Time{},
 			}
 			if dir != "" {
 				if len(args) > 0 {
-					return cli.UsageError("--dir writes all pages; leave out %q", strings.Join(args, " "))
+					return clierr.UsageError("--dir writes all pages; leave out %q", strings.Join(args, " "))
 				}
 				if err := os.MkdirAll(dir, 0o755); err != nil {
 					return err
@@ -42,7 +44,7 @@ func newManCommand() *cobra.Command {
 			}
 			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
-				return cli.Fail(cli.ExitNotFound,
+				return clierr.Fail(clierr.ExitNotFound,
 					fmt.Errorf("there is no verb %q; see %s --help", strings.Join(args, " "), root.Name()))
 			}
 			header.Title = strings.ToUpper(strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
@@ -62,7 +64,7 @@ func newManCommand() *cobra.Command {
 // showManPage displays a page with man if the output is a terminal and man is installed. Otherwise it prints the roff
 // source.
 func showManPage(c *cobra.Command, page []byte) error {
-	if man, err := exec.LookPath("man"); err == nil && cli.IsTerminal(c.OutOrStdout()) {
+	if man, err := exec.LookPath("man"); err == nil && cliout.IsTerminal(c.OutOrStdout()) {
 		show := exec.CommandContext(c.Context(), man, "-l", "-")
 		show.Stdin = bytes.NewReader(page)
 		show.Stdout = os.Stdout

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/command/audit"
 	"meridian/cmd/meridian/internal/command/backup"
 	"meridian/cmd/meridian/internal/command/bench"
@@ -42,7 +43,7 @@ stdin or in a file.
 Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not found,
 4 denied, 5 unavailable or sealed, 6 verification failed, 7 some rows failed,
 130 interrupted (the same command goes on).`,
-		Version:       cli.Version(),
+		Version:       process.Version(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}

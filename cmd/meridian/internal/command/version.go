@@ -9,18 +9,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // versionView is the result of `meridian version`.
 type versionView struct {
-	cli.Build
+	process.Build
 	Go       string `json:"go"`
 	Platform string `json:"platform"` // OS/architecture
 	FIPS140  bool   `json:"fips140"`  // whether Go's FIPS 140-3 module is on
 }
 
 func newVersionCommand() *cobra.Command {
-	var o cli.PrinterFlags
+	var o cliout.PrinterFlags
 	c := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
@@ -32,7 +34,7 @@ recorded it: 'go build' and 'go install' do so in a checkout, 'go run' with
 			if err := o.Check(c); err != nil {
 				return err
 			}
-			v := versionView{cli.ThisBuild(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, fips140.Enabled()}
+			v := versionView{process.ThisBuild(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, fips140.Enabled()}
 			return o.Printer(c).Value(v, func(w io.Writer) {
 				if o.Quiet {
 					fmt.Fprintln(w, v.Version)

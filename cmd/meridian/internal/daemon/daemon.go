@@ -19,6 +19,9 @@ import (
 	"meridian/cluster/api"
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store"
 )
@@ -44,7 +47,7 @@ func Run(ctx context.Context, opts Options) error {
 	if err != nil {
 		return failOnConfigError(err)
 	}
-	ctx, stop := cli.Interruptible(ctx)
+	ctx, stop := process.Interruptible(ctx)
 	defer stop()
 	return runServer(ctx, l, opts, hangup)
 }
@@ -95,7 +98,7 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 	s.log = newLogger(queue, s.cfg.Log.Format, s.level, "region", s.cfg.Region.ID, "node", s.cfg.Node.ID)
 	s.systemd.log = s.log
 	s.log.Info("The server starts.",
-		"event", "server_starting", "version", cli.Version(), "build", cli.ThisBuild(), "pid", os.Getpid())
+		"event", "server_starting", "version", process.Version(), "build", process.ThisBuild(), "pid", os.Getpid())
 
 	err := checkCertificates(l)
 	if err == nil {
@@ -103,11 +106,11 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 	}
 	if err != nil && ctx.Err() == nil {
 		s.systemd.notifyFailed(err)
-		if cli.IsTerminal(opts.Log) {
+		if cliout.IsTerminal(opts.Log) {
 			return err // printed like the error of any other command
 		}
 		s.log.Error("The server failed.", "event", "server_failed", "error", joinLines(err))
-		return cli.Fail(exitCode(err), nil)
+		return clierr.Fail(exitCode(err), nil)
 	}
 	s.log.Info("The server has stopped.", "event", "server_stopped")
 	return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"meridian/cluster"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store"
 )
 
@@ -64,12 +64,12 @@ func exitCode(err error) int {
 	if isPermanent(err) && isUnderSystemd() {
 		return exitPermanentFailure
 	}
-	return cli.ExitCode(err)
+	return clierr.ExitCode(err)
 }
 
 // failOnConfigError reports a configuration that could not be loaded to systemd, and returns the error with its exit
 // code.
 func failOnConfigError(err error) error {
 	err = configError{err}
-	return cli.Fail(exitCode(err), errors.Join(err, sdNotify(failedStatus(err))))
+	return clierr.Fail(exitCode(err), errors.Join(err, sdNotify(failedStatus(err))))
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // newRegistry returns a metrics registry with the Go runtime, process and build collectors.
@@ -16,13 +16,13 @@ func newRegistry() *prometheus.Registry {
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		collectors.NewBuildInfoCollector(),
-		newBuildInfoMetric(cli.ThisBuild()),
+		newBuildInfoMetric(process.ThisBuild()),
 	)
 	return r
 }
 
 // newBuildInfoMetric returns a gauge whose value is always 1 and whose labels describe the build.
-func newBuildInfoMetric(b cli.Build) prometheus.Collector {
+func newBuildInfoMetric(b process.Build) prometheus.Collector {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "meridian_build_info", Help: "1; the labels tell which build runs.",
 		ConstLabels: prometheus.Labels{

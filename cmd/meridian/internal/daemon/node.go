@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/join"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto/seal"
 	"meridian/store/bounded"
@@ -32,7 +32,7 @@ func (s *server) formingStatus() protocol.NodeStatus {
 // clusterConfig builds the node's configuration and connects its callbacks to this server.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c := s.cfg.NodeConfig()
-	c.Build = cli.Version()
+	c.Build = process.Version()
 	c.Restored = s.restored
 	c.Seal = provider
 	c.Logger = s.log

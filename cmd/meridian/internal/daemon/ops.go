@@ -21,6 +21,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/share"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -213,7 +214,7 @@ func writeText(w http.ResponseWriter, text string) {
 // to fail, so the members are queried concurrently with it.
 func (o *opsServer) handleStatus(w http.ResponseWriter, r *http.Request) {
 	response := cli.OpsStatus{
-		Version: cli.Version(),
+		Version: process.Version(),
 		Status:  o.startupStatus.Load(),
 		Members: []protocol.MemberStatus{},
 	}

@@ -1,7 +1,7 @@
 package daemon
 
 import (
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/crypto"
 )
 
@@ -18,7 +18,7 @@ func keyMemoryLocked() (bool, error) {
 // prepareProcess applies the process-wide settings: memory hardening and garbage collector tuning. It warns if key
 // material could be written to swap.
 func (s *server) prepareProcess() {
-	if err := cli.HardenPermanently(); err != nil {
+	if err := process.HardenPermanently(); err != nil {
 		s.log.Warn("The process's memory is not protected as it should be.",
 			"event", "hardening_failed", "error", err.Error())
 	}
@@ -28,7 +28,7 @@ func (s *server) prepareProcess() {
 			"event", "swap_enabled", "devices", devices)
 	}
 	s.warnIfKeyMemoryUnlocked(keyMemoryLocked())
-	cli.TuneMemory(s.cfg.Memory)
+	process.TuneMemory(s.cfg.Memory)
 	limitHeapGrowth(s.cfg.Memory.GOGC)
 }
 

@@ -5,13 +5,13 @@ import (
 	"os"
 	"strings"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // swapInUse returns the swap devices that this process's memory could be written to. It returns nil if there are none
 // or the process's cgroup forbids swapping.
 func swapInUse() []string {
-	if limit, err := cli.ReadCgroup("memory.swap.max"); err == nil && limit == "0" {
+	if limit, err := process.ReadCgroup("memory.swap.max"); err == nil && limit == "0" {
 		return nil
 	}
 	f, err := os.Open("/proc/swaps")

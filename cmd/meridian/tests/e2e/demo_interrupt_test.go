@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -35,8 +35,8 @@ func TestDemoInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = demo.Wait() // its exit code is looked at below
-	if code := demo.ProcessState.ExitCode(); code != cli.ExitInterrupted {
-		t.Errorf("exit code %d, want %d", code, cli.ExitInterrupted)
+	if code := demo.ProcessState.ExitCode(); code != clierr.ExitInterrupted {
+		t.Errorf("exit code %d, want %d", code, clierr.ExitInterrupted)
 	}
 	if strings.Contains(out.String(), "steps are right") {
 		t.Error("the demo ran to its end")

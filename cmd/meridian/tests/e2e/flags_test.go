@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/command"
 )
 
@@ -32,7 +32,7 @@ func checkOnly(path, flag, value string) error {
 	}
 	c.SetErr(io.Discard)
 	if err := c.ParseFlags([]string{"--" + flag + "=" + value}); err != nil {
-		return cli.UsageError("%w", err)
+		return clierr.UsageError("%w", err)
 	}
 	for args := range 3 { // whichever number it takes
 		if err = c.ValidateArgs(slices.Repeat([]string{"x"}, args)); err == nil || strings.Contains(err.Error(), "--"+flag) {
@@ -58,7 +58,7 @@ func TestEmptyLimitsAndURLsAsDirectoriesAreUsageErrors(t *testing.T) {
 		for _, value := range values {
 			tried[f.Name] = true
 			err := checkOnly(c.CommandPath(), f.Name, value)
-			if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--"+f.Name) {
+			if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--"+f.Name) {
 				t.Errorf("%s --%s=%q: %v", c.CommandPath(), f.Name, value, err)
 			}
 		}

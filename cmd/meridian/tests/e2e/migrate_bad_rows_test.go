@@ -16,7 +16,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -174,7 +174,7 @@ func failing(t *testing.T, into any, args []string) {
 	t.Helper()
 	out, err := exec.Command(harness.Binary, args...).Output()
 	var exit *exec.ExitError
-	if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailedRows {
+	if !errors.As(err, &exit) || exit.ExitCode() != clierr.ExitFailedRows {
 		t.Fatalf("%.200s: %v, want exit code 7: %s", strings.Join(args, " "), err, out)
 	}
 	if err := json.Unmarshal(out, into); err != nil {

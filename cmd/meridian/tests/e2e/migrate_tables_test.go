@@ -28,7 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/client"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/crypto"
 )
@@ -59,17 +59,17 @@ func TestTablesAreMoved(t *testing.T) {
 			columns := append(db, "--table", "app_keys", "--key", "id", "--column", "wrapped", "--context-column", "sealed_in")
 			moveTable(t, app, folder, slices.Concat(args, columns))
 			app.check(d.client(ready.Regions[1]), ready.Regions[1].ID)
-			if out := says(t, cli.ExitOK, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
+			if out := says(t, clierr.ExitOK, slices.Concat([]string{"key", "census"}, columns)...); !strings.Contains(out, ready.Regions[1].ID) || strings.Contains(out, ready.Regions[0].ID) {
 				t.Errorf("the census: %s", out)
 			}
 			verify := slices.Concat([]string{"migrate", "verify", "--journal", filepath.Join(folder, "first"), "--sample", "200"}, args, db)
 			if *movedWay == "standard" {
 				verify = append(verify, "--open")
 			}
-			if said := says(t, cli.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run had --column "wrapped"`) {
+			if said := says(t, clierr.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run had --column "wrapped"`) {
 				t.Errorf("verify of another column: %s", said)
 			}
-			t.Logf("verify: %s", strings.TrimSpace(says(t, cli.ExitOK, verify...)))
+			t.Logf("verify: %s", strings.TrimSpace(says(t, clierr.ExitOK, verify...)))
 			app.rollBack(folder, db)
 		})
 	}
@@ -108,7 +108,7 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 			kills++
 			continue
 		}
-		if code != cli.ExitOK && code != cli.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
+		if code != clierr.ExitOK && code != clierr.ExitFailedRows { // rows that were changed twice, or deleted, meanwhile
 			t.Fatalf("start %d: %d: %s", start, code, said)
 		}
 		first, _, _ := strings.Cut(said, `"failures"`)
@@ -120,7 +120,7 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 	}
 	stop()
 	code, said := runMover(t, filepath.Join(folder, "second"), args, nil)
-	if code != cli.ExitOK {
+	if code != clierr.ExitOK {
 		t.Fatalf("the second run: %d: %s", code, said)
 	}
 	var v struct {
@@ -165,7 +165,7 @@ func runMover(t *testing.T, journal string, args []string, killNow func() bool) 
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		return cli.ExitOK, out.String()
+		return clierr.ExitOK, out.String()
 	case !errors.As(err, &exit):
 		t.Fatal(err)
 	}
@@ -355,9 +355,9 @@ func (a *application) check(to *client.Client, region string) {
 func (a *application) rollBack(folder string, db []string) {
 	a.t.Helper()
 	verb := []string{"migrate", "rollback", "--journal"}
-	says(a.t, cli.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second"), "--dry-run"}, db)...)
-	says(a.t, cli.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second")}, db)...)
-	first := says(a.t, cli.ExitFailedRows, slices.Concat(verb, []string{filepath.Join(folder, "first")}, db)...)
+	says(a.t, clierr.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second"), "--dry-run"}, db)...)
+	says(a.t, clierr.ExitOK, slices.Concat(verb, []string{filepath.Join(folder, "second")}, db)...)
+	first := says(a.t, clierr.ExitFailedRows, slices.Concat(verb, []string{filepath.Join(folder, "first")}, db)...)
 	a.t.Logf("the first run taken back: %s", strings.SplitN(first, "\n", 2)[0])
 	rows, err := a.db.Query("SELECT id, wrapped FROM app_keys")
 	if err != nil {

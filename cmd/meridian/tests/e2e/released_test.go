@@ -15,6 +15,7 @@ import (
 
 	"meridian/cluster/clustertest"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/internal/devregion"
@@ -196,7 +197,7 @@ func (r *releasedRegions) compareAnswers(only ...string) {
 		}
 		args := append(slices.Clone(before.Run), "--regions", r.file, "--output", "json")
 		if slices.ContainsFunc(before.Run, func(arg string) bool { return slices.Contains(destroyed, arg) }) {
-			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == cli.ExitNotFound }) {
+			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == clierr.ExitNotFound }) {
 				r.T.Errorf("%q: the key had to be destroyed by now", before.Run)
 			}
 			continue

@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster/clustertest"
 	"meridian/cluster/join"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -35,11 +35,11 @@ func TestReleasedUsers(t *testing.T) {
 
 		second := r.Layout.Regions[1]
 		encrypt := "encrypt alias/aes text --context app=pay"
-		r.exitsAs("app", second, encrypt, cli.ExitDenied)
+		r.exitsAs("app", second, encrypt, clierr.ExitDenied)
 		r.says("imported into "+second.ID, "user", "import", filepath.Join("users", "export.json"),
 			"--regions", r.file, "--region", second.ID, "--yes", "--reason", "test")
-		r.exitsAs("app", second, encrypt, cli.ExitOK)
-		r.exitsAs("app", second, "encrypt alias/aes text", cli.ExitDenied)
+		r.exitsAs("app", second, encrypt, clierr.ExitOK)
+		r.exitsAs("app", second, "encrypt alias/aes text", clierr.ExitDenied)
 	})
 }
 
@@ -117,17 +117,17 @@ func (r *releasedRegions) checkPermissions() {
 		user, command string
 		want          int
 	}{
-		{"app", "encrypt alias/aes text --context app=pay", cli.ExitOK},
-		{"app", "encrypt alias/aes text --context app=other", cli.ExitDenied},
-		{"app", "encrypt alias/sm4 text --context app=pay", cli.ExitDenied},
-		{"reader", "alias list", cli.ExitOK},
-		{"reader", "encrypt alias/aes text", cli.ExitDenied},
-		{"denied", "encrypt alias/aes text", cli.ExitOK},
-		{"denied", "encrypt alias/guarded text", cli.ExitDenied}, // by the key's policy
+		{"app", "encrypt alias/aes text --context app=pay", clierr.ExitOK},
+		{"app", "encrypt alias/aes text --context app=other", clierr.ExitDenied},
+		{"app", "encrypt alias/sm4 text --context app=pay", clierr.ExitDenied},
+		{"reader", "alias list", clierr.ExitOK},
+		{"reader", "encrypt alias/aes text", clierr.ExitDenied},
+		{"denied", "encrypt alias/aes text", clierr.ExitOK},
+		{"denied", "encrypt alias/guarded text", clierr.ExitDenied}, // by the key's policy
 		// These three could use the key when the backup was saved.
-		{"disabled", "encrypt alias/aes text", cli.ExitDenied},
-		{"deleted", "encrypt alias/aes text", cli.ExitDenied},
-		{"inactive", "encrypt alias/aes text", cli.ExitDenied},
+		{"disabled", "encrypt alias/aes text", clierr.ExitDenied},
+		{"deleted", "encrypt alias/aes text", clierr.ExitDenied},
+		{"inactive", "encrypt alias/aes text", clierr.ExitDenied},
 	} {
 		r.exitsAs(c.user, r.Layout.Regions[0], c.command, c.want)
 	}

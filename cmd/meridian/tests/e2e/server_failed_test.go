@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -38,8 +38,8 @@ func TestServerFailureIsSaidOnce(t *testing.T) {
 	var out bytes.Buffer
 	server := exec.CommandContext(t.Context(), harness.Binary, "server", "--config", node.ConfigFile)
 	server.Stdout, server.Stderr = &out, &out
-	if err := server.Run(); server.ProcessState == nil || server.ProcessState.ExitCode() != cli.ExitFailed {
-		t.Errorf("ended with %v, want exit code %d", err, cli.ExitFailed)
+	if err := server.Run(); server.ProcessState == nil || server.ProcessState.ExitCode() != clierr.ExitFailed {
+		t.Errorf("ended with %v, want exit code %d", err, clierr.ExitFailed)
 	}
 	said := 0
 	for line := range strings.Lines(out.String()) {

@@ -18,7 +18,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store"
@@ -56,29 +56,29 @@ func TestRefusalsThatLast(t *testing.T) {
 	defer taken.Close()
 
 	// While the node runs: what passes once it, or whoever has the port, is gone.
-	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "another process uses this data folder", other("log.level=info")...)
-	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "address already in use", other("listen.ops.address="+taken.Addr().String())...)
+	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "another process uses this data folder", other("log.level=info")...)
+	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "address already in use", other("listen.ops.address="+taken.Addr().String())...)
 
-	expectEnding(t, node, exitRefused, cli.ExitUsage, "limits.plaintext is 9000", "--set", "limits.plaintext=9000")
-	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "listen.api.tls.cert", "--set", "listen.api.tls.cert="+file("none.crt"))
-	expectEnding(t, node, exitRefused, cli.ExitFailed, "access.root.secret", other("access.root.secret=file://"+file("none"))...)
+	expectEnding(t, node, exitRefused, clierr.ExitUsage, "limits.plaintext is 9000", "--set", "limits.plaintext=9000")
+	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "listen.api.tls.cert", "--set", "listen.api.tls.cert="+file("none.crt"))
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "access.root.secret", other("access.root.secret=file://"+file("none"))...)
 	if err := os.WriteFile(file("open.key"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chmod(file("open.key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	expectEnding(t, node, exitRefused, cli.ExitFailed, "others than its owner may use it", other("seal.path="+file("open.key"))...)
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "others than its owner may use it", other("seal.path="+file("open.key"))...)
 
 	r.Stop(node)
-	expectEnding(t, node, exitRefused, cli.ExitFailed, "the data folder belongs elsewhere", "--set", "region.account=2")
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "the data folder belongs elsewhere", "--set", "region.account=2")
 	log := filepath.Join(node.DataDir, "raft.db")
 	appendNewerCommand(t, log)
-	expectEnding(t, node, exitRefused, cli.ExitFailed, "needs a newer version of Meridian")
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "needs a newer version of Meridian")
 	if err := os.Remove(log); err != nil {
 		t.Fatal(err)
 	}
-	expectEnding(t, node, exitRefused, cli.ExitFailed, "the Raft log is missing")
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "the Raft log is missing")
 }
 
 // appendNewerCommand puts a command of a later build behind a log's last entry.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
 )
@@ -70,7 +70,7 @@ func measureVerb(b *testing.B, verb string, args ...string) span {
 		b.Fatal(err)
 	}
 	defer watchMemory(b, verb, c.Process.Pid)()
-	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cli.FormatNumber(manyKeys+1)+" keys")) {
+	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cliout.FormatNumber(manyKeys+1)+" keys")) {
 		b.Fatalf("%s: %v\n%s", verb, err, &out)
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "s-"+verb)

@@ -12,6 +12,8 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // checkpointsView is the result of `meridian audit checkpoint`.
@@ -75,7 +77,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 			} else {
 				s.Warn(
 					"There is %s: its checkpoints are the last that the others hold, of %s.",
-					unreachableText([]string{node}), cli.FormatTime(all[i].Time),
+					unreachableText([]string{node}), cliout.FormatTime(all[i].Time),
 				)
 			}
 		}
@@ -89,7 +91,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 // parseCheckpoints parses signed checkpoint notes. It fails if there are none, or unless one key signed them all.
 func parseCheckpoints(notes []string) (all []auditlog.Checkpoint, err error) {
 	if len(notes) == 0 {
-		return nil, cli.Fail(cli.ExitUnavailable, errors.New(
+		return nil, clierr.Fail(clierr.ExitUnavailable, errors.New(
 			"no node has signed its audit trail; meridian status says what is wrong",
 		))
 	}
@@ -100,7 +102,7 @@ func parseCheckpoints(notes []string) (all []auditlog.Checkpoint, err error) {
 			err = fmt.Errorf("%s and %s are signed by different keys", all[0].Stream, c.Stream)
 		}
 		if err != nil {
-			return nil, cli.Fail(cli.ExitVerification, fmt.Errorf("the answer is not to be trusted: %w", err))
+			return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf("the answer is not to be trusted: %w", err))
 		}
 	}
 	return all, nil

@@ -16,6 +16,8 @@ import (
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // filterFlags are the flags with which search and tail select audit records.
@@ -58,15 +60,15 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 // params validates the flags and returns them as parameters of SearchAuditTrail.
 func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
-		return nil, cli.UsageError("--file %q: want changes or uses", f.file)
+		return nil, clierr.UsageError("--file %q: want changes or uses", f.file)
 	}
 	names, err := actions.AuditActions(strings.Join(f.actions, ","))
 	if err != nil {
-		return nil, cli.UsageError("--action: %w", err)
+		return nil, clierr.UsageError("--action: %w", err)
 	}
 	outcome, err := actions.AuditOutcome(string(f.outcome))
 	if err != nil {
-		return nil, cli.UsageError("--outcome: %w", err)
+		return nil, clierr.UsageError("--outcome: %w", err)
 	}
 	params := map[string]string{
 		"Who":        strings.Join(f.users, ","),
@@ -91,13 +93,13 @@ func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]st
 
 // addTimeParam parses text, the value of --since or --until, and stores it in params[name]. It does nothing if text is
 // empty, and warns if the time is probably not the one that the user meant.
-func addTimeParam(p *cli.Printer, params map[string]string, name, text string) error {
+func addTimeParam(p *cliout.Printer, params map[string]string, name, text string) error {
 	if text == "" {
 		return nil
 	}
 	t, ok := parseTime(text, time.Now())
 	if !ok {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--%s %q: want how long ago, such as 90m, 24h or 30d, or a time from 1970 on, "+
 				"such as 2026-12-25 or 2026-12-25T08:00:00Z",
 			strings.ToLower(name), text,

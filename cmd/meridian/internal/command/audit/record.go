@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // auditRecord is one line of the audit log. The fields are those of a request record; they serve the table and the JSON
@@ -109,7 +109,7 @@ func (l *auditRecord) keyText() string {
 		keys[use.Key] = true
 	}
 	if len(keys) > 1 {
-		return cli.FormatCount(uint64(len(keys)), "key", "keys")
+		return cliout.FormatCount(uint64(len(keys)), "key", "keys")
 	} else if len(keys) == 1 {
 		return cmp.Or(l.Alias, l.Keys[0].Key)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // defaultLimit is the default of --limit for the output formats that are buffered, which are all except jsonl.
@@ -53,7 +54,7 @@ of lines that are out of reach, because they were evicted or went with a removed
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if limit < 0 {
-			return cli.UsageError("--limit is a number of lines, or 0 for all")
+			return clierr.UsageError("--limit is a number of lines, or 0 for all")
 		} else if !c.Flags().Changed("limit") && s.Format != "jsonl" {
 			limit = defaultLimit
 		}
@@ -65,7 +66,7 @@ of lines that are out of reach, because they were evicted or went with a removed
 			return err
 		}
 		if until != "" && params["Until"] <= params["Since"] {
-			return cli.UsageError("--until %s is not after --since %s", until, filter.since)
+			return clierr.UsageError("--until %s is not after --since %s", until, filter.since)
 		}
 		params["OnlyRequests"] = fmt.Sprint(!all)
 		params["BestEffort"] = "true"
@@ -234,9 +235,9 @@ func hasCorruptGap(gaps []auditGap) bool {
 func incompleteResultError(unreachable []string, corrupt bool) error {
 	switch {
 	case len(unreachable) > 0:
-		return cli.Fail(cli.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
+		return clierr.Fail(clierr.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
 	case corrupt:
-		return cli.Fail(cli.ExitVerification, errors.New("the result is incomplete: lines are damaged or missing"))
+		return clierr.Fail(clierr.ExitVerification, errors.New("the result is incomplete: lines are damaged or missing"))
 	}
 	return nil
 }

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"io"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // writeTable writes records as a table. Under --quiet only the first column is printed, so it holds the request id or
 // the record id instead of the time.
-func writeTable(p *cli.Printer, w io.Writer, lines []auditRecord) {
+func writeTable(p *cliout.Printer, w io.Writer, lines []auditRecord) {
 	var rows [][]string
 	for _, l := range lines {
 		row := l.row()
@@ -17,7 +17,7 @@ func writeTable(p *cli.Printer, w io.Writer, lines []auditRecord) {
 			row[0] = cmp.Or(l.Request, l.Line)
 		}
 		for i := range row {
-			row[i] = cli.Printable(row[i])
+			row[i] = cliout.Printable(row[i])
 		}
 		rows = append(rows, row)
 	}

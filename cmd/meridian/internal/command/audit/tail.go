@@ -20,6 +20,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/textfile"
 )
 
@@ -89,7 +90,7 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if after == "-" {
 		text, err := textfile.Read(in, "stdin", audit.MaxPageBytes)
 		if err != nil {
-			return "", cli.UsageError("--after: %w: want one line", err)
+			return "", clierr.UsageError("--after: %w: want one line", err)
 		}
 		after = string(text)
 	}
@@ -97,19 +98,19 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if strings.HasPrefix(after, "{") {
 		var l struct{ Cursor string }
 		if json.Unmarshal([]byte(after), &l) != nil {
-			return "", cli.UsageError(
+			return "", clierr.UsageError(
 				"--after: this is not one whole line. If it was cut, remove it and give the one before",
 			)
 		}
 		after = l.Cursor
 		if after == "" {
-			return "", cli.UsageError(
+			return "", clierr.UsageError(
 				`--after: the line has no "cursor". Give one that meridian audit tail has printed, or begin with --since`,
 			)
 		}
 	}
 	if _, err := audit.ParseCursor(after); err != nil {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			`--after: want a line that meridian audit tail has printed, or the value of its "cursor"`,
 		)
 	}
@@ -159,7 +160,7 @@ func isRetryable(err error) bool {
 	if apiErr, ok := errors.AsType[*client.Error](err); ok {
 		return apiErr.Status >= http.StatusInternalServerError || apiErr.Status == http.StatusTooManyRequests
 	}
-	return cli.ExitCode(err) == cli.ExitUnavailable
+	return clierr.ExitCode(err) == clierr.ExitUnavailable
 }
 
 // catchUp prints pages until it reaches the end of the log. It reports whether it saw any request other than an audit

@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 const tailedChain = "a.00000001.mjk0"
@@ -61,7 +63,7 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 	}))
 	t.Cleanup(node.Close)
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
-	s, err := (&cli.Session{Printer: &cli.Printer{PrinterFlags: cli.PrinterFlags{Format: "table"}, Out: stdout, Err: stderr}}).
+	s, err := (&cli.Session{Printer: &cliout.Printer{PrinterFlags: cliout.PrinterFlags{Format: "table"}, Out: stdout, Err: stderr}}).
 		WithTarget(&cli.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +82,7 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 		pauses = append(pauses, d.Seconds())
 		return time.After(0)
 	}}
-	if err := follower.run(t.Context(), newSearchPager(s, map[string]string{})); cli.ExitCode(err) != cli.ExitDenied {
+	if err := follower.run(t.Context(), newSearchPager(s, map[string]string{})); clierr.ExitCode(err) != clierr.ExitDenied {
 		t.Errorf("it ends with %v", err)
 	}
 	if want := []float64{1, 2, 3, 4, 5, 5, 1}; !slices.Equal(pauses, want) {
@@ -115,7 +117,7 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 		whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)+1): "want one line",
 	} {
 		got, err := parseAfterFlag("-", strings.NewReader(after))
-		if want == "" && got != cursor || want != "" && (cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want)) {
+		if want == "" && got != cursor || want != "" && (clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60q: %q, %v", after, got, err)
 		}
 	}
@@ -146,7 +148,7 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 	if err := found.fetchAll(t.Context(), newSearchPager(s, map[string]string{})); err != nil {
 		t.Fatal(err)
 	}
-	if err := found.finish(); cli.ExitCode(err) != cli.ExitVerification {
+	if err := found.finish(); clierr.ExitCode(err) != clierr.ExitVerification {
 		t.Errorf("it ends with %v", err)
 	}
 	const want = `TIME (UTC)           WHO  FROM  ACTION      KEY  OUTCOME  REQUEST  DETAILS
@@ -167,7 +169,7 @@ func FuzzTailedTexts(f *testing.F) {
 		parseTime(text, time.Now())
 		if l, err := parseRecord(text); err == nil {
 			var table bytes.Buffer
-			if writeTable(new(cli.Printer), &table, []auditRecord{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
+			if writeTable(new(cliout.Printer), &table, []auditRecord{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
 				t.Errorf("%q", table.String())
 			}
 		}

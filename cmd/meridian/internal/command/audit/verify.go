@@ -17,6 +17,8 @@ import (
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/verify"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/textfile"
 )
 
@@ -65,11 +67,11 @@ for in the folders. Without a folder the region is asked, which needs meridian:S
 		case err != nil:
 			return err
 		case len(dirs) == 0 && len(checkpointFiles) > 0:
-			return cli.UsageError("--checkpoint proves files: give the folders of the trail too")
+			return clierr.UsageError("--checkpoint proves files: give the folders of the trail too")
 		case len(dirs) == 0:
 			return v.Run(view.searchRegion)(c, nil)
 		case v.Explain:
-			return cli.UsageError("--explain-api: with a folder no request is sent")
+			return clierr.UsageError("--explain-api: with a folder no request is sent")
 		}
 		if err := view.verifyDirs(c.Context(), dirs, checkpointFiles); err != nil {
 			return err
@@ -89,14 +91,14 @@ func (v *verifyView) classifyArgs(args []string) (dirs []string, err error) {
 		info, err := os.Stat(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, cli.UsageError("%q is not there: give the folder of a trail, or a report", path)
+			return nil, clierr.UsageError("%q is not there: give the folder of a trail, or a report", path)
 		case err != nil:
 			return nil, err
 		case info.IsDir():
 			dirs = append(dirs, path)
 			continue
 		case !info.Mode().IsRegular():
-			return nil, cli.UsageError("%q is neither a folder nor a file", path)
+			return nil, clierr.UsageError("%q is neither a folder nor a file", path)
 		}
 		digest, err := reportDigest(path)
 		if err != nil {
@@ -120,12 +122,12 @@ func reportDigest(path string) (string, error) {
 		return "", err
 	}
 	if notes, _ := auditlog.ParseCheckpoints(prefix); len(notes) > 0 {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"%q has checkpoints: give it as --checkpoint FILE, beside the folders of the trail", path,
 		)
 	}
 	if strings.HasPrefix(string(prefix), `{"line":"`) || strings.HasSuffix(path, ".jsonl.zst") {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"%q has lines of a trail, which are verified together: give the folder of its node", path,
 		)
 	}
@@ -142,7 +144,7 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	for _, path := range checkpointFiles {
 		all, err := readCheckpointFile(path)
 		if err != nil {
-			return cli.UsageError("--checkpoint %q: %w; want what meridian audit checkpoint has printed", path, err)
+			return clierr.UsageError("--checkpoint %q: %w; want what meridian audit checkpoint has printed", path, err)
 		}
 		o.Checkpoints = append(o.Checkpoints, all...)
 	}
@@ -152,11 +154,11 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	result, err := verify.Dirs(ctx, dirs, o)
 	switch {
 	case errors.Is(err, verify.ErrNoAuditLog):
-		return cli.UsageError("%w; a node has it in the folder audit of its data, or in audit.dir", err)
+		return clierr.UsageError("%w; a node has it in the folder audit of its data, or in audit.dir", err)
 	case errors.Is(err, verify.ErrDuplicateChain):
-		return cli.UsageError("%w; verify one copy at a time", err)
+		return clierr.UsageError("%w; verify one copy at a time", err)
 	case errors.Is(err, verify.ErrMixedKeys):
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("%w: they are of two regions, or one is forged", err))
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("%w: they are of two regions, or one is forged", err))
 	case err != nil:
 		return err
 	}
@@ -204,14 +206,14 @@ func (v *verifyView) isTrusted(r verify.ReportRecord) bool { return r.Proved || 
 
 // finish decides which reports are recorded and prints the result. It returns an error if the log fails verification or
 // a report has no trusted record.
-func (v *verifyView) finish(p *cli.Printer) error {
+func (v *verifyView) finish(p *cliout.Printer) error {
 	var unrecorded []string
 	for i, r := range v.Reports {
 		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.ReportRecord) bool {
 			return record.Digest == r.Digest && v.isTrusted(record)
 		})
 		if !v.Reports[i].Recorded {
-			unrecorded = append(unrecorded, cli.Printable(r.File))
+			unrecorded = append(unrecorded, cliout.Printable(r.File))
 		}
 	}
 	if err := p.Value(v, func(w io.Writer) { v.write(p, w) }); err != nil {
@@ -219,19 +221,19 @@ func (v *verifyView) finish(p *cli.Printer) error {
 	}
 	switch reports := strings.Join(unrecorded, ", "); {
 	case v.Faults > 0:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
-			"the trail does not verify: %s", cli.FormatCount(uint64(v.Faults), "fault", "faults"),
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
+			"the trail does not verify: %s", cliout.FormatCount(uint64(v.Faults), "fault", "faults"),
 		))
 	case reports != "" && len(v.UnreachableNodes) > 0:
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"no record of %s was found, but there is %s", reports, unreachableText(v.UnreachableNodes),
 		))
 	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"no record of %s is proved: take a checkpoint after it, and copy the folders again", reports,
 		))
 	case reports != "":
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"this trail has no record of %s: the file was changed, or recorded elsewhere, or never", reports,
 		))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 func TestVerify(t *testing.T) {
@@ -41,20 +42,20 @@ func TestVerify(t *testing.T) {
 		{"golden", 0, `(?s)/changes +1-\d+ +2026-12-01T08:00:00Z +- +\d+ +0 +0\n.*note  removed: n3.*Key: cn-test\+.*only the trail's own word`},
 		{"golden --checkpoint golden.txt", 0, `No fault in \d+ lines. Older changes were removed: .* Your checkpoint proves \d+ lines.\n$`},
 		{"golden --checkpoint golden/" + n1 + "/CHECKPOINTS --checkpoint golden.txt -q", 0, `^$`},
-		{"cut -q", cli.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: a whole file.*\nmeridian: the trail does not verify: 1 fault\n$`},
-		{"cut --output jsonl", cli.ExitVerification, `"faults":1,"findings":\[{"kind":"missing","fault":true,"stream":"` + n1 + `/uses","first":1,"last":5,`},
+		{"cut -q", clierr.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: a whole file.*\nmeridian: the trail does not verify: 1 fault\n$`},
+		{"cut --output jsonl", clierr.ExitVerification, `"faults":1,"findings":\[{"kind":"missing","fault":true,"stream":"` + n1 + `/uses","first":1,"last":5,`},
 		{"report golden --checkpoint golden.txt", 0, `report was recorded by dora at 2026-12-04T08:01:00Z, in n3.*/changes/\d+. Your checkpoint proves that line.`},
 		{"report golden", 0, `A checkpoint of the trail's own covers that line.`},
-		{"report golden --checkpoint early.txt", cli.ExitVerification, `no record of report is proved`},
-		{"report changed golden", cli.ExitVerification, `no record of changed: `},
-		{"empty", cli.ExitUsage, `empty: no audit trail is in it`},
-		{"nowhere", cli.ExitUsage, `"nowhere" is not there`},
-		{"golden cut", cli.ExitUsage, `given twice: .*one copy at a time`},
-		{"golden golden.txt", cli.ExitUsage, `give it as --checkpoint`},
-		{"golden/" + n1 + "/uses-000000000001-20261201T080000Z.jsonl.zst", cli.ExitUsage, `give the folder of its node`},
-		{"golden --checkpoint report", cli.ExitUsage, `not a signed checkpoint`},
-		{"golden --checkpoint nothing", cli.ExitUsage, `it is empty`},
-		{"report --checkpoint golden.txt", cli.ExitUsage, `give the folders`},
+		{"report golden --checkpoint early.txt", clierr.ExitVerification, `no record of report is proved`},
+		{"report changed golden", clierr.ExitVerification, `no record of changed: `},
+		{"empty", clierr.ExitUsage, `empty: no audit trail is in it`},
+		{"nowhere", clierr.ExitUsage, `"nowhere" is not there`},
+		{"golden cut", clierr.ExitUsage, `given twice: .*one copy at a time`},
+		{"golden golden.txt", clierr.ExitUsage, `give it as --checkpoint`},
+		{"golden/" + n1 + "/uses-000000000001-20261201T080000Z.jsonl.zst", clierr.ExitUsage, `give the folder of its node`},
+		{"golden --checkpoint report", clierr.ExitUsage, `not a signed checkpoint`},
+		{"golden --checkpoint nothing", clierr.ExitUsage, `it is empty`},
+		{"report --checkpoint golden.txt", clierr.ExitUsage, `give the folders`},
 	} {
 		var printed bytes.Buffer
 		c := newVerifyCommand()

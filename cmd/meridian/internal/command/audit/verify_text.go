@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"meridian/cluster/audit/verify"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // write prints the result as text. Under --quiet it prints only the findings that fail verification.
-func (v *verifyView) write(p *cli.Printer, w io.Writer) {
+func (v *verifyView) write(p *cliout.Printer, w io.Writer) {
 	if len(v.Streams) > 0 && !p.Quiet {
 		var rows [][]string
 		for _, s := range v.Streams {
@@ -31,7 +31,7 @@ func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 		return
 	}
 	if v.Omitted > 0 {
-		fmt.Fprintf(w, "and %s more\n", cli.FormatNumber(uint64(v.Omitted)))
+		fmt.Fprintf(w, "and %s more\n", cliout.FormatNumber(uint64(v.Omitted)))
 	}
 	if len(v.Streams) > 0 {
 		v.writeVerdict(w)
@@ -41,7 +41,7 @@ func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 			if r.Digest == report.Digest {
 				text := fmt.Sprintf("%s was recorded by %s at %s, in %s. %s",
 					report.File, r.Who, r.Time.Format(time.RFC3339), r.RecordID, v.evidenceText(r))
-				fmt.Fprintln(w, cli.Printable(text))
+				fmt.Fprintln(w, cliout.Printable(text))
 			}
 		}
 	}
@@ -78,20 +78,20 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 		}
 	}
 	if v.Key != "" {
-		fmt.Fprintln(w, "Key:", cli.Printable(v.Key))
+		fmt.Fprintln(w, "Key:", cliout.Printable(v.Key))
 	}
 	if v.Faults > 0 {
 		return
 	}
-	fmt.Fprintf(w, "No fault in %s. ", cli.FormatCount(lines, "line", "lines"))
+	fmt.Fprintf(w, "No fault in %s. ", cliout.FormatCount(lines, "line", "lines"))
 	if uncovered > 0 {
-		fmt.Fprintf(w, "No checkpoint covers %s. ", cli.FormatCount(uncovered, "last line", "last lines"))
+		fmt.Fprintf(w, "No checkpoint covers %s. ", cliout.FormatCount(uncovered, "last line", "last lines"))
 	}
 	if v.Trimmed {
 		fmt.Fprint(w, "Older changes were removed: compare SINCE with what is to be kept. ")
 	}
 	if v.Checkpoint {
-		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cli.FormatCount(proved, "line", "lines"))
+		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cliout.FormatCount(proved, "line", "lines"))
 	} else {
 		fmt.Fprintln(w, "Without --checkpoint that is only the trail's own word.")
 	}

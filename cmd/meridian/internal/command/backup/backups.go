@@ -10,7 +10,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewCommand returns the `meridian backup` command, with restore added to its subcommands.
@@ -68,15 +68,15 @@ func newBackupView(file string, m *backup.Manifest, bytes int64) backupView {
 
 // summary describes the backup in one line. outcome follows the file name, for example "is saved".
 func (v backupView) summary(outcome string) string {
-	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cli.FormatTime(v.Time), v.Index,
-		cli.FormatCount(v.Keys, "key", "keys"),
-		cli.FormatCount(v.Versions, "version", "versions"),
-		cli.FormatCount(v.Aliases, "alias", "aliases"))
+	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cliout.FormatTime(v.Time), v.Index,
+		cliout.FormatCount(v.Keys, "key", "keys"),
+		cliout.FormatCount(v.Versions, "version", "versions"),
+		cliout.FormatCount(v.Aliases, "alias", "aliases"))
 	if v.Users > 0 {
-		text += ", " + cli.FormatCount(v.Users, "user", "users") +
-			", " + cli.FormatCount(v.AccessKeys, "access key", "access keys")
+		text += ", " + cliout.FormatCount(v.Users, "user", "users") +
+			", " + cliout.FormatCount(v.AccessKeys, "access key", "access keys")
 	}
-	return cli.Printable(text)
+	return cliout.Printable(text)
 }
 
 // staleWarning returns a warning if the backup was taken on a node without a leader, and "" otherwise.
@@ -85,5 +85,5 @@ func (v backupView) staleWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("%s had no leader, so its state may have been %v old: writes after %s may be missing",
-		cli.Printable(v.Node), max(0, v.Time.Sub(v.StaleSince)).Round(time.Second), cli.FormatTime(v.StaleSince))
+		cliout.Printable(v.Node), max(0, v.Time.Sub(v.StaleSince)).Round(time.Second), cliout.FormatTime(v.StaleSince))
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/backup"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // offlineBackup is an opened and verified backup, for the commands that work without a server.
 type offlineBackup struct {
-	*cli.Printer
-	file    *cli.Backup
+	*cliout.Printer
+	file    *backupfile.Backup
 	checked *backup.Checked
 	start   time.Time
 }
@@ -24,7 +25,7 @@ type offlineBackup struct {
 // offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run.
 func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) error) *cobra.Command {
 	var (
-		output             cli.PrinterFlags
+		output             cliout.PrinterFlags
 		rootKey, destroyed string
 	)
 	output.AddTo(c)
@@ -37,7 +38,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 			return err
 		}
 		o := &offlineBackup{Printer: output.Printer(c), start: time.Now()}
-		o.file, err = cli.OpenBackup(c.Context(), args[0], rootKey)
+		o.file, err = backupfile.OpenBackup(c.Context(), args[0], rootKey)
 		if err != nil {
 			return err
 		}
@@ -48,7 +49,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		}
 		defer o.checked.Close()
 		if err := o.checked.UnwrapError(); err != nil {
-			return cli.BackupError(o.file.Name, err)
+			return backupfile.BackupError(o.file.Name, err)
 		}
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is whole, but older than the backup: a restore would not use it\n", destroyed)

@@ -10,6 +10,8 @@ import (
 
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store"
 )
 
@@ -48,12 +50,12 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 		return view, err
 	}
 	defer stream.Close()
-	name, file, err := cli.OpenFile(path)
+	name, file, err := backupfile.OpenFile(path)
 	if err != nil {
 		return view, err
 	}
 	defer file.Close()
-	saved := diffSource{wrapError: func(err error) error { return cli.BackupError(name, err) }}
+	saved := diffSource{wrapError: func(err error) error { return backupfile.BackupError(name, err) }}
 	current := diffSource{wrapError: streamError}
 	if err := cmp.Or(saved.open(ctx, file), current.open(ctx, stream)); err != nil {
 		return view, err
@@ -89,20 +91,20 @@ func (s *diffSource) Next() (store.Record, error) {
 	return r, err
 }
 
-func (v diffView) show(p *cli.Printer) error {
+func (v diffView) show(p *cliout.Printer) error {
 	if len(v.Differences) == 0 && p.IsHuman() && !p.Quiet {
 		_, err := fmt.Fprintf(p.Out,
 			"the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
-			cli.FormatTime(v.Backup.Time), v.Region.Region)
+			cliout.FormatTime(v.Backup.Time), v.Region.Region)
 		return err
 	}
 	header := []string{"NAME", "KIND", "BACKUP", "REGION"}
-	return cli.Rows(p, v, v.Differences, header, func(d backup.Difference) []string {
+	return cliout.Rows(p, v, v.Differences, header, func(d backup.Difference) []string {
 		return []string{
-			cli.Printable(d.Name),
+			cliout.Printable(d.Name),
 			d.Kind,
-			cli.Printable(cmp.Or(d.Backup, "missing")),
-			cli.Printable(cmp.Or(d.Region, "missing")),
+			cliout.Printable(cmp.Or(d.Backup, "missing")),
+			cliout.Printable(cmp.Or(d.Region, "missing")),
 		}
 	})
 }

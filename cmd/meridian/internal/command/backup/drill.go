@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 type drillView struct {
@@ -31,11 +33,11 @@ its API encrypts and decrypts with each key, or signs and verifies; keys that ar
 are enabled for that. The node calls nobody, so this may run beside the region.`,
 		Example: "  meridian backup drill hz.backup --root-key root.key",
 	}, func(ctx context.Context, o *offlineBackup) error {
-		ctx, stop := cli.Interruptible(ctx)
+		ctx, stop := process.Interruptible(ctx)
 		defer stop()
 		view, err := drill(ctx, o, cmp.Or(scratch, os.TempDir()))
 		if err != nil {
-			return cli.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
+			return backupfile.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
 		}
 		if o.checked.Roster.Api == nil {
 			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, "+
@@ -64,12 +66,12 @@ func drill(ctx context.Context, o *offlineBackup, parentDir string) (view drillV
 }
 
 func (v drillView) write(w io.Writer) {
-	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cli.FormatNumber(v.Decrypted), cli.FormatNumber(v.Signed))
+	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cliout.FormatNumber(v.Decrypted), cliout.FormatNumber(v.Signed))
 	if v.WithoutMaterial > 0 {
-		used += ", " + cli.FormatNumber(v.WithoutMaterial) + " without material"
+		used += ", " + cliout.FormatNumber(v.WithoutMaterial) + " without material"
 	}
 	fmt.Fprintln(w, v.Backup.summary("passed the drill"))
-	cli.Fields(w,
+	cliout.Fields(w,
 		"restored", fmt.Sprintf("in %.1f s, until the node served", v.Restore),
 		"keys used", used,
 		"stale", v.Backup.staleWarning(),

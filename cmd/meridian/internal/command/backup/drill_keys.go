@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -92,7 +93,7 @@ func exerciseKey(ctx context.Context, s *cli.Session, k *store.Key, check func(*
 	}
 	if !check(t) {
 		cause := cmp.Or(t.err, errors.New("its answer is wrong"))
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cause))
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cause))
 	}
 	return nil
 }

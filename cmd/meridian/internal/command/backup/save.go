@@ -13,6 +13,9 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store"
 )
 
@@ -37,8 +40,8 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	switch path := args[0]; {
 	case path != "-" && !s.Explain:
 		view, err = saveFile(ctx, s, path)
-	case cli.IsTerminal(s.Out) && !s.Explain:
-		return cli.UsageError("a backup is not for a terminal: name a file, or a command behind |")
+	case cliout.IsTerminal(s.Out) && !s.Explain:
+		return clierr.UsageError("a backup is not for a terminal: name a file, or a command behind |")
 	default:
 		view, err = download(ctx, s, "stdout", s.Out, func(backup.Origin) error { return nil })
 		s.Out = s.Err
@@ -69,7 +72,7 @@ func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView
 		err = p.Commit(path)
 	}
 	if err != nil {
-		err = cli.Wrap(err, "nothing was saved: ")
+		err = clierr.Wrap(err, "nothing was saved: ")
 	}
 	return view, err
 }
@@ -101,7 +104,7 @@ func download(
 // provide a current one.
 func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
-	if err != nil && cli.ExitCode(err) == cli.ExitUnavailable {
+	if err != nil && clierr.ExitCode(err) == clierr.ExitUnavailable {
 		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
@@ -114,7 +117,7 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 // streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
 	if errors.Is(err, client.ErrDownloadInterrupted) {
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w: its log may say why; try again, or at another node", err))
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("%w: its log may say why; try again, or at another node", err))
 	}
-	return cli.BackupError("what the node has sent", err)
+	return backupfile.BackupError("what the node has sent", err)
 }

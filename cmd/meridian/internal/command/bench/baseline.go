@@ -20,6 +20,8 @@ import (
 
 	"meridian/cluster/api/baseline"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/loadgen"
 	"meridian/crypto"
@@ -41,19 +43,19 @@ func newBaselineServerCommand() *cobra.Command {
 // and returns when in reaches EOF.
 func serveBaseline(in io.Reader, out io.Writer) error {
 	if fips140.Enforced() {
-		return cli.UsageError("the ceiling server checks one HMAC-SHA1, which GODEBUG=fips140=only forbids")
+		return clierr.UsageError("the ceiling server checks one HMAC-SHA1, which GODEBUG=fips140=only forbids")
 	}
 	lines := bufio.NewReader(in)
 	line, err := lines.ReadSlice('\n')
 	if err != nil {
-		return cli.UsageError("this verb is for meridian bench --ceiling alone")
+		return clierr.UsageError("this verb is for meridian bench --ceiling alone")
 	}
 	var key loadgen.BaselineKey
 	if err := json.Unmarshal(line, &key); err != nil {
-		return cli.UsageError("this verb is for meridian bench --ceiling alone")
+		return clierr.UsageError("this verb is for meridian bench --ceiling alone")
 	}
-	signal.Ignore(os.Interrupt)              // the parent handles Ctrl-C and then closes stdin
-	cli.TuneMemory(config.Defaults().Memory) // like the real server, so that only the work differs
+	signal.Ignore(os.Interrupt)                  // the parent handles Ctrl-C and then closes stdin
+	process.TuneMemory(config.Defaults().Memory) // like the real server, so that only the work differs
 	h, err := baseline.New(key.ID, crypto.Secret(key.Secret))
 	if err != nil {
 		return err
@@ -84,7 +86,7 @@ func sumCPU(pids []int) (total time.Duration, err error) {
 	for _, pid := range pids {
 		d, err := loadgen.ProcessCPUTime(pid)
 		if errors.Is(err, fs.ErrNotExist) {
-			return 0, cli.Fail(cli.ExitUnavailable,
+			return 0, clierr.Fail(clierr.ExitUnavailable,
 				fmt.Errorf("process %d, whose CPU time is to be measured, is gone", pid))
 		}
 		if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -29,7 +30,7 @@ func newBaselineRSACommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			number, err := strconv.Atoi(args[0])
 			if err != nil || number < 1 {
-				return cli.UsageError("%q is no number of decryptions", args[0])
+				return clierr.UsageError("%q is no number of decryptions", args[0])
 			}
 			return measureRSA(number, c.OutOrStdout())
 		},
@@ -38,7 +39,7 @@ func newBaselineRSACommand() *cobra.Command {
 
 // measureRSA runs number decryptions and prints the rate per CPU second.
 func measureRSA(number int, out io.Writer) error {
-	cli.TuneMemory(config.Defaults().Memory) // like the real server
+	process.TuneMemory(config.Defaults().Memory) // like the real server
 	pair, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err

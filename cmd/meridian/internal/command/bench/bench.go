@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 const (
@@ -92,20 +93,20 @@ at the end; on the dev instance it is alias/demo.`,
 func (f *benchFlags) check() error {
 	switch {
 	case f.connections < 1 || f.connections > maxConnections:
-		return cli.UsageError("--connections is %d; take 1 to %d", f.connections, maxConnections)
+		return clierr.UsageError("--connections is %d; take 1 to %d", f.connections, maxConnections)
 	case f.count < 0 || f.duration < 0 || f.rate < 0:
-		return cli.UsageError("--count, --duration and --rate cannot be negative")
+		return clierr.UsageError("--count, --duration and --rate cannot be negative")
 	case f.count > 0 && f.duration > 0:
-		return cli.UsageError("--count and --duration exclude each other")
+		return clierr.UsageError("--count and --duration exclude each other")
 	case f.baseline && fips140.Enforced():
-		return cli.UsageError("--ceiling compares with a server that checks one HMAC-SHA1, " +
+		return clierr.UsageError("--ceiling compares with a server that checks one HMAC-SHA1, " +
 			"which GODEBUG=fips140=only forbids; run meridian bench without it, the server may keep it")
 	case f.baseline && f.rate > 0:
-		return cli.UsageError("--ceiling loads as hard as it can; leave --rate out")
+		return clierr.UsageError("--ceiling loads as hard as it can; leave --rate out")
 	case f.baseline && f.rounds < 1:
-		return cli.UsageError("--rounds must be 1 at least")
+		return clierr.UsageError("--rounds must be 1 at least")
 	case len(f.sizes) == 0:
-		return cli.UsageError("--size is empty")
+		return clierr.UsageError("--size is empty")
 	}
 	if f.count == 0 && f.duration == 0 {
 		f.duration = defaultBenchTime
@@ -158,11 +159,11 @@ func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; the figures are of what was done until then"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the figures are of what was done until then"))
 	case report.Failed > 0:
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
 	case report.Unsent > 0:
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf(
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
 			"%d calls were due and could not be started: the rate is more than the connections carry", report.Unsent))
 	}
 	return nil

@@ -8,7 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -20,7 +21,7 @@ func TestBenchCases(t *testing.T) {
 	}
 	var got []string
 	for _, c := range cases {
-		got = append(got, strings.Join([]string{c.action.name, strings.Repeat("*", c.weight), cli.FormatNumber(uint64(c.size))}, " "))
+		got = append(got, strings.Join([]string{c.action.name, strings.Repeat("*", c.weight), cliout.FormatNumber(uint64(c.size))}, " "))
 	}
 	want := []string{"Encrypt *** 32", "Encrypt *** 4 096", "GenerateDataKey * 32", "ListKeys ** 0"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -30,7 +31,7 @@ func TestBenchCases(t *testing.T) {
 		t.Errorf("notes %q", notes)
 	}
 	for _, actions := range [][]string{{"encrypt"}, {"Encrypt=x"}, {"Encrypt", "Encrypt=2"}, {""}} {
-		if _, err := parseCases(actions, []int{32}, nil); cli.ExitCode(err) != cli.ExitUsage {
+		if _, err := parseCases(actions, []int{32}, nil); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%v: %v", actions, err)
 		}
 	}

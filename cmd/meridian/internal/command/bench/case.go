@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -82,7 +82,7 @@ func benchActionNames() []string {
 func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
 		if size < 1 || size > protocol.MaxPlaintextBytes {
-			return nil, cli.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintextBytes)
+			return nil, clierr.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintextBytes)
 		}
 	}
 	var cases []benchCase
@@ -92,16 +92,16 @@ func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, 
 		if weighted {
 			n, err := strconv.Atoi(weightText)
 			if err != nil || n < 1 || n > 1000 {
-				return nil, cli.UsageError("--actions %q: a weight is a number from 1 to 1000", text)
+				return nil, clierr.UsageError("--actions %q: a weight is a number from 1 to 1000", text)
 			}
 			weight = n
 		}
 		i := slices.IndexFunc(benchActions, func(a benchAction) bool { return a.name == name })
 		if i < 0 {
-			return nil, cli.UsageError("--actions: %q is not one of %s", name, strings.Join(benchActionNames(), ", "))
+			return nil, clierr.UsageError("--actions: %q is not one of %s", name, strings.Join(benchActionNames(), ", "))
 		}
 		if slices.ContainsFunc(cases, func(c benchCase) bool { return c.action.name == name }) {
-			return nil, cli.UsageError("--actions: %s is given twice", name)
+			return nil, clierr.UsageError("--actions: %s is given twice", name)
 		}
 		a := benchActions[i]
 		if !a.sized {
@@ -117,7 +117,7 @@ func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, 
 		}
 	}
 	if len(cases) == 0 {
-		return nil, cli.UsageError("no action of %s can have the size %v", strings.Join(actions, ", "), sizes)
+		return nil, clierr.UsageError("no action of %s can have the size %v", strings.Join(actions, ", "), sizes)
 	}
 	return cases, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // progressBar shows the progress of a run on a terminal. Its methods do nothing on a nil receiver.
@@ -24,7 +24,7 @@ type progressBar struct {
 // startBar starts a progress bar that runs up to count or, if that is zero, for duration. It returns nil if no bar is
 // to be shown. done is the counter of completed calls; if it is nil, the caller advances the bar with step.
 func (b *benchRun) startBar(name string, duration time.Duration, count int64, done *atomic.Int64) *progressBar {
-	if b.Quiet || b.NoProgress || !cli.IsTerminal(b.Err) {
+	if b.Quiet || b.NoProgress || !cliout.IsTerminal(b.Err) {
 		return nil
 	}
 	total := count
@@ -32,7 +32,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		total = duration.Milliseconds()
 	}
 	bar := &progressBar{
-		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.ProgressRefreshInterval)),
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cliout.ProgressRefreshInterval)),
 		end:      make(chan struct{}),
 	}
 	start := time.Now()
@@ -40,7 +40,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		if done == nil {
 			return ""
 		}
-		return fmt.Sprintf("  %s/s", cli.FormatNumber(uint64(float64(done.Load())/max(time.Since(start).Seconds(), 0.001))))
+		return fmt.Sprintf("  %s/s", cliout.FormatNumber(uint64(float64(done.Load())/max(time.Since(start).Seconds(), 0.001))))
 	}
 	bar.bar = bar.progress.AddBar(total,
 		mpb.BarRemoveOnComplete(),
@@ -51,7 +51,7 @@ func (b *benchRun) startBar(name string, duration time.Duration, count int64, do
 		return bar
 	}
 	bar.ticking.Go(func() {
-		tick := time.NewTicker(cli.ProgressRefreshInterval)
+		tick := time.NewTicker(cliout.ProgressRefreshInterval)
 		defer tick.Stop()
 		for {
 			select {

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -193,7 +194,7 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 		var failures []string
 		for _, c := range r.Cases {
 			row := []string{
-				c.Action, strconv.Itoa(c.Size), cli.FormatNumber(uint64(c.Calls)), cli.FormatNumber(uint64(c.Rate + 0.5)),
+				c.Action, strconv.Itoa(c.Size), cliout.FormatNumber(uint64(c.Calls)), cliout.FormatNumber(uint64(c.Rate + 0.5)),
 				inMilliseconds(c.P50), inMilliseconds(c.P99), inMilliseconds(c.P999), inMilliseconds(c.Max),
 				strconv.FormatInt(c.Failed, 10),
 			}
@@ -217,7 +218,7 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 		}
 		fmt.Fprintln(w)
 		for _, text := range failures {
-			fmt.Fprintln(w, "! "+cli.Printable(text))
+			fmt.Fprintln(w, "! "+cliout.Printable(text))
 		}
 	}
 }

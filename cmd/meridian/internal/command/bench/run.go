@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/loadgen"
 )
 
@@ -41,7 +42,7 @@ func (b *benchRun) runOnce(ctx context.Context, report *benchReport) error {
 	result, err := loadgen.Run(ctx, cfg)
 	bar.stop()
 	if ctx.Err() != nil && (err != nil || result.Calls() == 0) {
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted before any call"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted before any call"))
 	}
 	if err != nil {
 		return b.loadError(err)

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
 )
@@ -37,7 +38,7 @@ func (b *benchRun) resolveEndpoints(v *cli.APICommand) error {
 	for _, text := range b.urls {
 		u, err := url.Parse(text)
 		if err != nil {
-			return cli.UsageError("endpoint: %w", err)
+			return clierr.UsageError("endpoint: %w", err)
 		}
 		e := loadgen.Endpoint{Address: u.Host}
 		port := "80"
@@ -73,7 +74,7 @@ func (b *benchRun) findProcesses() error {
 		}
 	}
 	if len(b.serverPIDs) == 0 {
-		return cli.UsageError("--ceiling measures the server's processes, on this machine: name them with --pid")
+		return clierr.UsageError("--ceiling measures the server's processes, on this machine: name them with --pid")
 	}
 	_, err := sumCPU(b.serverPIDs)
 	return err
@@ -108,10 +109,10 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		}
 		var response struct{ Plaintext string }
 		if _, err := b.Send(ctx, c.action.name, c.params, &response); err != nil {
-			return cleanUp, cli.Wrap(err, "%s: ", c.action.name)
+			return cleanUp, clierr.Wrap(err, "%s: ", c.action.name)
 		}
 		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
-			return cleanUp, cli.Fail(cli.ExitVerification, errors.New("another plaintext came back than was encrypted"))
+			return cleanUp, clierr.Fail(clierr.ExitVerification, errors.New("another plaintext came back than was encrypted"))
 		}
 	}
 	return cleanUp, nil
@@ -130,7 +131,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 	case !needsKey:
 		return "", nil, nil
 	case b.key != "" && writes:
-		return "", nil, cli.UsageError("--actions with a write are done to a key made for them; leave --key out")
+		return "", nil, clierr.UsageError("--actions with a write are done to a key made for them; leave --key out")
 	case b.key != "":
 		key, err := b.KeyRef(ctx, b.key)
 		return key, nil, err

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -16,7 +16,7 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, to
 	if kept {
 		data = "is kept in " + l.Dir
 	}
-	fmt.Fprintf(w, "meridian %s dev mode: data %s. Never for production.\n\n", cli.Version(), data)
+	fmt.Fprintf(w, "meridian %s dev mode: data %s. Never for production.\n\n", process.Version(), data)
 	width := 0
 	for _, r := range l.Regions {
 		width = max(width, len(r.ID))

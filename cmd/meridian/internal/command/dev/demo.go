@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -31,11 +33,11 @@ Every step is checked and printed with region, node, request id and time. The
 exit code is 0 only if all are right. Nothing is left behind.`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			ctx, stop := cli.Interruptible(c.Context())
+			ctx, stop := process.Interruptible(c.Context())
 			defer stop()
 			err := runDemo(ctx, c.OutOrStdout())
 			if err != nil && ctx.Err() != nil {
-				return cli.Fail(cli.ExitInterrupted, errors.New("the demo was interrupted"))
+				return clierr.Fail(clierr.ExitInterrupted, errors.New("the demo was interrupted"))
 			}
 			return err
 		},
@@ -57,7 +59,7 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	d := &demo{servers: cluster, out: out}
 	fmt.Fprintf(
 		out, "meridian %s demo: two regions of three servers each, every server a process of its own on 127.0.0.1.\n\n",
-		cli.Version(),
+		process.Version(),
 	)
 	stepStart := time.Now()
 	startCtx, cancel := context.WithTimeout(ctx, readyTimeout)

@@ -15,7 +15,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/crypto"
 	"meridian/store/bounded"
@@ -124,7 +124,7 @@ func runDemoRows(ctx context.Context, method *remote.Native, input, output strin
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header:  journal.Header{Method: journal.MethodNative, From: from.ID, To: to.ID, Input: input, Output: output},
 		Journal: output + ".journal", Store: migrate.NewFiles(file, output, demoFormat), Method: method,
-		Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
+		Tool: process.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
 		err = fmt.Errorf("of %d data keys %d were moved", last.Rows, last.Counts.Moved)

@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // devOptions are the flags of `meridian dev`.
@@ -53,12 +55,12 @@ Never for production: the access key is public.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			o.command = args
 			if c.ArgsLenAtDash() == 0 && len(args) == 0 {
-				return cli.UsageError("no command behind --")
+				return clierr.UsageError("no command behind --")
 			}
 			if err := o.check(); err != nil {
 				return err
 			}
-			ctx, stop := cli.Interruptible(c.Context())
+			ctx, stop := process.Interruptible(c.Context())
 			defer stop()
 			return runDev(ctx, o, c.OutOrStdout(), c.ErrOrStderr())
 		},
@@ -84,16 +86,16 @@ Never for production: the access key is public.`,
 // check validates the flags before anything is started.
 func (o *devOptions) check() error {
 	if o.nodes < 1 || o.nodes > 9 {
-		return cli.UsageError("--nodes is %d; take 1 to 9", o.nodes)
+		return clierr.UsageError("--nodes is %d; take 1 to 9", o.nodes)
 	}
 	if o.regions < 1 || o.regions > 9 {
-		return cli.UsageError("--regions is %d; take 1 to 9", o.regions)
+		return clierr.UsageError("--regions is %d; take 1 to 9", o.regions)
 	}
 	if o.port < 0 || o.port > 65535 {
-		return cli.UsageError("--port is %d; a port is a number up to 65535", o.port)
+		return clierr.UsageError("--port is %d; a port is a number up to 65535", o.port)
 	}
 	if o.restart < 0 {
-		return cli.UsageError("--restart cannot be negative")
+		return clierr.UsageError("--restart cannot be negative")
 	}
 	return nil
 }

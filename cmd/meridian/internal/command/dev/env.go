@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -34,7 +36,7 @@ func newDevEnvCommand() *cobra.Command {
 			}
 			for _, pair := range cli.Environ(r) {
 				name, value, _ := strings.Cut(pair, "=")
-				fmt.Fprintf(c.OutOrStdout(), "export %s=%s\n", name, cli.ShellQuote(value))
+				fmt.Fprintf(c.OutOrStdout(), "export %s=%s\n", name, cliout.ShellQuote(value))
 			}
 			return nil
 		},
@@ -47,8 +49,8 @@ func newDevEnvCommand() *cobra.Command {
 func runningDevRegion(id string) (*cli.ReadyRegion, error) {
 	f, err := cli.ReadDevFile()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Fail(
-			cli.ExitUnavailable, errors.New("no dev instance is running; start one with: meridian dev"),
+		return nil, clierr.Fail(
+			clierr.ExitUnavailable, errors.New("no dev instance is running; start one with: meridian dev"),
 		)
 	}
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -51,7 +53,7 @@ func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error
 	defer d.stop(d.err)
 	if err := d.serve(ctx); err != nil {
 		if ctx.Err() != nil {
-			return cli.Fail(cli.ExitInterrupted, errors.New("stopped before the servers were ready"))
+			return clierr.Fail(clierr.ExitInterrupted, errors.New("stopped before the servers were ready"))
 		}
 		return err
 	}
@@ -157,7 +159,7 @@ func (d *devRun) chooseDevFile() string {
 	fmt.Fprintf(
 		d.err,
 		"Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n",
-		cli.DevFileVariable, cli.ShellQuote(private),
+		cli.DevFileVariable, cliout.ShellQuote(private),
 	)
 	return private
 }
@@ -265,9 +267,9 @@ func runCommand(ctx context.Context, command, environ []string) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &exit):
-		return cli.Fail(exitCode(exit), nil)
+		return clierr.Fail(exitCode(exit), nil)
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
-		return cli.Fail(127, fmt.Errorf("%s: there is no such program", command[0]))
+		return clierr.Fail(127, fmt.Errorf("%s: there is no such program", command[0]))
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // aliasList is the result of `meridian alias list`.
@@ -38,7 +40,7 @@ func parseAliasName(text string) (string, error) {
 	case strings.HasPrefix(text, "alias/"):
 		return text, nil
 	}
-	return "", cli.UsageError("%q is no alias: each begins with alias/", text)
+	return "", clierr.UsageError("%q is no alias: each begins with alias/", text)
 }
 
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command calls
@@ -91,10 +93,10 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	old, err := s.Describe(ctx, name)
 	switch {
 	case subcommand == "create" && err == nil:
-		return cli.Fail(cli.ExitFailed, fmt.Errorf(
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"%s exists already and names key %s; nothing was done", name, old.ID,
 		))
-	case subcommand == "create" && cli.ExitCode(err) == cli.ExitNotFound:
+	case subcommand == "create" && clierr.ExitCode(err) == clierr.ExitNotFound:
 		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
 		return err
@@ -131,7 +133,7 @@ func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 				return cli.ErrExplained
 			}
 			header := []string{"ALIAS", "KEY"}
-			return cli.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a cli.Alias) []string {
+			return cliout.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a cli.Alias) []string {
 				return []string{a.Name, a.KeyID}
 			})
 		}),

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -85,7 +86,7 @@ func resolveAsymmetricKey(
 // lookup. It returns other errors unchanged.
 func suggestFlagIfDenied(err error, subject string) error {
 	if cli.IsPermissionDenied(err) {
-		return cli.Wrap(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
+		return clierr.Wrap(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
 	}
 	return err
 }
@@ -100,7 +101,7 @@ func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
 	if !cli.SpecAlgorithm(k.Spec).Symmetric() {
 		kind = "for " + strings.ToLower(k.Usage)
 	}
-	return "", cli.Fail(cli.ExitFailed, fmt.Errorf(
+	return "", clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 		"key %s (%s) is %s and cannot %s; one that can: "+
 			"meridian key create --spec RSA_2048 --usage %s",
 		k.ID, k.Spec, kind, u.operation, u.operation))

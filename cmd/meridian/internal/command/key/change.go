@@ -13,6 +13,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // changeResult is the result of a command that changes a key or an alias, and of every dry run.
@@ -160,7 +162,7 @@ get it back for three days more. Then what was encrypted under it is lost for go
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {
-			return cli.UsageError("--days is %d; take %d to %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
+			return clierr.UsageError("--days is %d; take %d to %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
 		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
@@ -173,7 +175,7 @@ get it back for three days more. Then what was encrypted under it is lost for go
 			deleteAt:  deleteAt,
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
-				"  destroyed", cli.FormatDate(deleteAt) + ", with all that is encrypted under it",
+				"  destroyed", cliout.FormatDate(deleteAt) + ", with all that is encrypted under it",
 				"  until then", "meridian key undelete",
 			},
 			invalidStates: []string{"PendingDeletion"},

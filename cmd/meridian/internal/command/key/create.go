@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/typo"
 )
 
@@ -85,7 +86,7 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 	var err error
 	if f.alias != "" {
 		if !cli.IsAliasRef(f.alias) {
-			return nil, cli.UsageError("--alias %q: want alias/NAME", f.alias)
+			return nil, clierr.UsageError("--alias %q: want alias/NAME", f.alias)
 		}
 		f.alias, err = parseAliasName(f.alias)
 		if err != nil {
@@ -146,17 +147,17 @@ func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	wantsSign := params["KeyUsage"] == usageChoices[1].apiValue
 	switch {
 	case wantsEncrypt && !encrypts, wantsSign && !signs:
-		return cli.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
+		return clierr.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
 	case params["Origin"] == cli.OriginExternal && !algorithm.Symmetric():
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--origin external: keys of spec %s cannot be imported; those of Aliyun_AES_256 and Aliyun_SM4 can", spec,
 		)
 	case f.rotation == "":
 		return nil
 	case params["Origin"] == cli.OriginExternal:
-		return cli.UsageError("--rotate-every: a key of origin external is not rotated; import another one")
+		return clierr.UsageError("--rotate-every: a key of origin external is not rotated; import another one")
 	case !algorithm.Symmetric():
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--rotate-every: keys of spec %s do not rotate by themselves; meridian key rotate makes a version", spec,
 		)
 	}
@@ -188,7 +189,7 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		protectParams := map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}
 		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, protectParams, nil)
 		if err != nil {
-			return k, cli.Wrap(err,
+			return k, clierr.Wrap(err,
 				"key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID,
 			)
 		}

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // checkAliasUnused fails if the alias already exists, so that `key create` stops before it creates a key. An empty
@@ -22,10 +23,10 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 	case s.Explain:
 		return err
 	case err == nil:
-		return cli.Fail(cli.ExitFailed, fmt.Errorf(
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"%s is taken, by key %s; nothing was made. Point it at another key: meridian alias retarget", alias, k.ID,
 		))
-	case cli.ExitCode(err) == cli.ExitNotFound:
+	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		return nil
 	}
 	return err
@@ -35,8 +36,8 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 // between. It schedules the key for deletion, so that a failed command leaves no half result. If the outcome of
 // CreateAlias is unknown, it keeps the key. The returned error wraps cause and says what happened to the key.
 func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause error) error {
-	if cli.ExitCode(cause) == cli.ExitUnavailable || cli.ExitCode(cause) == cli.ExitInterrupted || ctx.Err() != nil {
-		return cli.Wrap(cause,
+	if clierr.ExitCode(cause) == clierr.ExitUnavailable || clierr.ExitCode(cause) == clierr.ExitInterrupted || ctx.Err() != nil {
+		return clierr.Wrap(cause,
 			"key %s was made, and whether %s names it is unknown (see: "+
 				"meridian key describe %s; name it: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
@@ -48,12 +49,12 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 		if apiErr, ok := errors.AsType[*client.Error](err); ok {
 			reason = apiErr.Code
 		}
-		return cli.Wrap(cause,
+		return clierr.Wrap(cause,
 			"key %s was made without %s and could not be put away (%s); meridian key delete %s does that. No alias: ",
 			id, alias, reason, id,
 		)
 	}
-	return cli.Wrap(cause,
+	return clierr.Wrap(cause,
 		"key %s was made, could not be called %s, and is deleted in %d days (keep it: "+
 			"meridian key undelete %s). No alias: ",
 		id, alias, cli.MinDeletionDays, id)

@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/bounded"
 )
 
@@ -151,7 +153,7 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 			return err
 		}
 		if asymmetric.hasAlgorithmOrVersion() && asymmetric.key == "" {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"--algorithm and --version are for a ciphertext of an asymmetric key, which --key names",
 			)
 		}
@@ -193,12 +195,12 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 // confirmTerminalOutput asks the user before a plaintext is written to a terminal, and fails if the user declines. It
 // does not ask if the output goes elsewhere or --yes is given.
 func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
-	if f.out != "" || !cli.IsTerminal(s.Out) || yes || s.Explain {
+	if f.out != "" || !cliout.IsTerminal(s.Out) || yes || s.Explain {
 		return nil
 	}
 	show, err := askTerminal(s, "Show the plaintext on this terminal?")
 	if err == nil && !show {
-		err = cli.Fail(cli.ExitFailed, errors.New("nothing was decrypted; --out FILE or a pipe takes the plaintext"))
+		err = clierr.Fail(clierr.ExitFailed, errors.New("nothing was decrypted; --out FILE or a pipe takes the plaintext"))
 	}
 	return err
 }
@@ -255,7 +257,7 @@ func addRawFlag(c *cobra.Command, raw *bool) {
 // may carry the command's data, so the reply is read from /dev/tty.
 func askTerminal(s *cli.Session, question string) (bool, error) {
 	in := s.In
-	if !cli.IsTerminal(in) {
+	if !cliout.IsTerminal(in) {
 		tty, err := os.Open("/dev/tty")
 		if err != nil {
 			return false, nil // no terminal to ask on

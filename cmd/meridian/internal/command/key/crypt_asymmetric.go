@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // asymmetricFlags select the key, algorithm and key version for asymmetric encryption or decryption.
@@ -35,7 +36,7 @@ func isUnsupportedOperation(err error) bool {
 }
 
 // errAsymmetricContext rejects --context with an asymmetric key: only symmetric keys bind an encryption context.
-var errAsymmetricContext = cli.UsageError("an asymmetric key takes no --context")
+var errAsymmetricContext = clierr.UsageError("an asymmetric key takes no --context")
 
 // encrypt takes the parameters of an Encrypt request and encrypts their plaintext with AsymmetricEncrypt.
 func (f *asymmetricFlags) encrypt(
@@ -133,7 +134,7 @@ func (f *asymmetricFlags) tryVersions(
 	if err != nil {
 		return cryptoResult{}, err
 	}
-	err = cli.Fail(cli.ExitNotFound, errors.New("the key has no version"))
+	err = clierr.Fail(clierr.ExitNotFound, errors.New("the key has no version"))
 	for _, version := range versions {
 		var result cryptoResult
 		result, err = call(key, version, scheme)

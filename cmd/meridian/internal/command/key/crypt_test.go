@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -33,7 +34,7 @@ func TestBlobOf(t *testing.T) {
 		"\n ":                        "only blanks",
 		`{"ciphertext_blob":"AAAA"}`: "looks like JSON",
 	} {
-		if _, err := decodeBlob([]byte(data)); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
+		if _, err := decodeBlob([]byte(data)); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
 			t.Errorf("%q: %v, want %q", data, err, want)
 		}
 	}
@@ -49,7 +50,7 @@ func TestAddContext(t *testing.T) {
 		t.Errorf("%s: %v %v", params["EncryptionContext"], c.Pairs(), err)
 	}
 	for _, pairs := range [][]string{{"a"}, {"=b"}, {"a=1", "a=1"}, {"a=\xff"}} {
-		if err := cli.AddContext(map[string]string{}, "x", pairs); cli.ExitCode(err) != cli.ExitUsage {
+		if err := cli.AddContext(map[string]string{}, "x", pairs); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%q: %v", pairs, err)
 		}
 	}

@@ -16,6 +16,8 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
@@ -49,9 +51,9 @@ func (f *dataFlags) read(s *cli.Session, arg []string, label string, limit int) 
 	data, err := bounded.Read(input, label, limit)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, cli.UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	case err == nil && len(data) == 0:
-		return nil, cli.UsageError("%s is empty", label)
+		return nil, clierr.UsageError("%s is empty", label)
 	}
 	return data, err
 }
@@ -62,7 +64,7 @@ func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadClo
 	case len(arg) == 0:
 		return openInput(s, f.in, label)
 	case f.in != "":
-		return nil, cli.UsageError("%s is given twice, as an argument and by --in", label)
+		return nil, clierr.UsageError("%s is given twice, as an argument and by --in", label)
 	}
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
@@ -91,7 +93,7 @@ func readInputWith(
 	defer input.Close()
 	data, err := read(input, label, limit)
 	if err != nil {
-		return nil, cli.UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	return data, nil
 }
@@ -110,11 +112,11 @@ func openInput(s *cli.Session, path, label string) (io.ReadCloser, error) {
 	if path != "" && path != "-" {
 		file, err := os.Open(path)
 		if err != nil {
-			return nil, cli.UsageError("--in: %w", err)
+			return nil, clierr.UsageError("--in: %w", err)
 		}
 		return file, nil
 	}
-	if cli.IsTerminal(s.In) {
+	if cliout.IsTerminal(s.In) {
 		s.Hint("Type %s; Ctrl-D ends it.", label)
 	}
 	return io.NopCloser(s.In), nil
@@ -132,7 +134,7 @@ func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 	}
 	blob, err := decodeBlob(data)
 	if err == nil && crypto.IsBase64OfBlob(blob) {
-		return nil, cli.UsageError("the ciphertext is Base64-encoded twice: decode it once (base64 -d)")
+		return nil, clierr.UsageError("the ciphertext is Base64-encoded twice: decode it once (base64 -d)")
 	}
 	return blob, err
 }
@@ -150,7 +152,7 @@ func decodeBlob(data []byte) ([]byte, error) {
 	if err == nil {
 		return blob, nil
 	}
-	return nil, cli.UsageError(
+	return nil, clierr.UsageError(
 		"the ciphertext is no Base64: %s. Wanted is what meridian encrypt wrote, or the CiphertextBlob of an answer",
 		base64Problem(string(text)),
 	)
@@ -250,7 +252,7 @@ func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) er
 		return errors.New("the answer's plaintext is no Base64")
 	}
 	defer crypto.Secret(plaintext).Wipe()
-	if f.out == "" && cli.IsTerminal(s.Out) && !bytes.HasSuffix(plaintext, []byte("\n")) {
+	if f.out == "" && cliout.IsTerminal(s.Out) && !bytes.HasSuffix(plaintext, []byte("\n")) {
 		plaintext = append(plaintext, '\n') // so that the shell's prompt starts on a new line
 		defer clear(plaintext)              // append may have made a copy
 	}
@@ -283,5 +285,5 @@ func plaintextTooLongError(serverErr error) error {
 	if apiErr, ok := errors.AsType[*client.Error](serverErr); ok && apiErr.Details.Parameter == "Plaintext" {
 		reason = apiErr.Message
 	}
-	return cli.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)
+	return clierr.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)
 }

@@ -9,6 +9,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
 
@@ -93,7 +95,7 @@ func (f *datakeyFlags) buildRequest(
 	}
 	switch {
 	case f.size != 0 && specGiven:
-		return "", nil, cli.UsageError("--spec and --bytes exclude each other")
+		return "", nil, clierr.UsageError("--spec and --bytes exclude each other")
 	case f.size != 0:
 		params["NumberOfBytes"] = strconv.Itoa(f.size)
 	default:
@@ -113,17 +115,17 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	stdout := f.data.out == "" || f.data.out == "-"
 	switch {
 	case f.plaintext && s.IsHuman():
-		return cli.UsageError("--plaintext needs --output json, yaml or jsonl; --plaintext-out FILE writes the bytes")
+		return clierr.UsageError("--plaintext needs --output json, yaml or jsonl; --plaintext-out FILE writes the bytes")
 	case f.export.publicKeyFile != "" && (f.plaintext || f.plaintextOut != ""):
-		return cli.UsageError("--to-public and --plaintext exclude each other: what is exported is not shown")
+		return clierr.UsageError("--to-public and --plaintext exclude each other: what is exported is not shown")
 	case f.export.publicKeyFile == "" && (f.exportedOut != "" || f.export.algorithm != ""):
-		return cli.UsageError("--exported-out and --algorithm need --to-public FILE")
+		return clierr.UsageError("--exported-out and --algorithm need --to-public FILE")
 	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.IsHuman():
-		return cli.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
+		return clierr.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
 	case (f.plaintextOut == "-" || f.exportedOut == "-") && stdout:
-		return cli.UsageError("stdout cannot take both; give --out FILE for the ciphertext")
-	case f.plaintextOut == "-" && cli.IsTerminal(s.Out):
-		return cli.UsageError("a data key is no text for a terminal; give --plaintext-out FILE or a pipe")
+		return clierr.UsageError("stdout cannot take both; give --out FILE for the ciphertext")
+	case f.plaintextOut == "-" && cliout.IsTerminal(s.Out):
+		return clierr.UsageError("a data key is no text for a terminal; give --plaintext-out FILE or a pipe")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/typo"
 )
@@ -32,7 +33,7 @@ var exportSpecs = []string{"RSA_2048", "EC_SM2"}
 // WrappingAlgorithm in params.
 func (f *exportFlags) addParams(params map[string]string) error {
 	if f.publicKeyFile == "" {
-		return cli.UsageError("--to-public FILE is missing")
+		return clierr.UsageError("--to-public FILE is missing")
 	}
 	der, err := readSmallFile("--to-public", f.publicKeyFile)
 	if err != nil {
@@ -40,7 +41,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 	}
 	der, err = parsePublicKeyFile(normalizeIfText(der))
 	if err != nil {
-		return cli.UsageError("--to-public: %s %w", f.publicKeyFile, err)
+		return clierr.UsageError("--to-public: %s %w", f.publicKeyFile, err)
 	}
 	for _, spec := range exportSpecs {
 		_, err = crypto.ParsePublicKey(cli.SpecAlgorithm(spec), der)
@@ -56,7 +57,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		params["WrappingAlgorithm"] = scheme
 		return err
 	}
-	return cli.UsageError(
+	return clierr.UsageError(
 		"--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)",
 		f.publicKeyFile, typo.OrList(exportSpecs),
 	)

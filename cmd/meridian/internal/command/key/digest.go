@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/textfile"
 )
@@ -37,7 +38,7 @@ func (f *messageFlags) readsStdin() bool {
 func (f *messageFlags) explicitDigest() ([]byte, error) {
 	switch {
 	case f.in != "" && (f.digest != "" || f.digestFile != ""), f.digest != "" && f.digestFile != "":
-		return nil, cli.UsageError("--in, --digest and --digest-file exclude each other")
+		return nil, clierr.UsageError("--in, --digest and --digest-file exclude each other")
 	case f.digest != "":
 		return parseDigest("--digest", []byte(f.digest))
 	case f.digestFile != "":
@@ -51,7 +52,7 @@ func (f *messageFlags) explicitDigest() ([]byte, error) {
 		}
 		text, err := textfile.Normalize(data)
 		if err != nil {
-			return nil, cli.UsageError("--digest-file: %s %w", f.digestFile, err)
+			return nil, clierr.UsageError("--digest-file: %s %w", f.digestFile, err)
 		}
 		first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))
 		return parseDigest("--digest-file", first)
@@ -69,9 +70,9 @@ func parseDigest(flag string, text []byte) ([]byte, error) {
 	digest, err := hex.DecodeString(string(text))
 	switch {
 	case err != nil:
-		return nil, cli.UsageError("%s: want a digest of %d bytes in hex", flag, crypto.DigestBytes)
+		return nil, clierr.UsageError("%s: want a digest of %d bytes in hex", flag, crypto.DigestBytes)
 	case len(digest) != crypto.DigestBytes:
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"%s: the digest is %d bytes; every algorithm here signs one of %d", flag, len(digest), crypto.DigestBytes,
 		)
 	}

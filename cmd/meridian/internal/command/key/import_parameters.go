@@ -19,6 +19,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 	"meridian/store/bounded"
 )
@@ -110,7 +112,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 	}
 	if !s.Explain {
 		if err := os.MkdirAll(f.parametersDir, 0o700); err != nil {
-			return cli.UsageError("--parameters-only: %w", err)
+			return clierr.UsageError("--parameters-only: %w", err)
 		}
 	}
 	p, err := fetchImportParameters(ctx, s, k.ID, r.scheme)
@@ -139,7 +141,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		return err
 	}
 	return s.Value(view, func(w io.Writer) {
-		cli.Fields(w,
+		cliout.Fields(w,
 			"key", k.ID,
 			"public key", view.PublicKey,
 			"import token", view.Token,
@@ -151,7 +153,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 				"\nEncrypt the material under it, as by\n  openssl pkeyutl -encrypt -pubin -inkey %s -in "+
 					"material -out wrapped %s\nand import it by\n  meridian key import %s --wrapped wrapped "+
 					"--import-token %s\n",
-				cli.ShellQuote(view.PublicKey), opensslOptions(r.scheme), k.ID, cli.ShellQuote(view.Token))
+				cliout.ShellQuote(view.PublicKey), opensslOptions(r.scheme), k.ID, cliout.ShellQuote(view.Token))
 		}
 	})
 }
@@ -178,7 +180,7 @@ func readWrapped(path string) ([]byte, error) {
 	}
 	decoded, err := decodeBlob(data)
 	if err != nil || len(decoded) != wrappedBytes {
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"--wrapped: want the %d bytes that encryption under the public key gives, or their Base64; %s has %d bytes",
 			wrappedBytes, path, len(data),
 		)
@@ -194,7 +196,7 @@ func readToken(path string) (string, error) {
 	}
 	token := strings.Join(strings.Fields(string(normalizeIfText(data))), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
-		return "", cli.UsageError("--import-token: %s is no Base64; want the file that --parameters-only wrote", path)
+		return "", clierr.UsageError("--import-token: %s is no Base64; want the file that --parameters-only wrote", path)
 	}
 	return token, nil
 }
@@ -206,7 +208,7 @@ const maxSmallFile = 64 << 10
 func readSmallFile(flag, path string) ([]byte, error) {
 	data, err := bounded.ReadFile(path, maxSmallFile)
 	if err != nil {
-		return nil, cli.UsageError("%s: %w", flag, err)
+		return nil, clierr.UsageError("%s: %w", flag, err)
 	}
 	return data, nil
 }

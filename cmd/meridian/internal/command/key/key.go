@@ -11,6 +11,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewCommand returns `meridian key` with its subcommands. extra holds the constructors of further subcommands, which
@@ -70,7 +72,7 @@ func newKeyListCommand(v *cli.APICommand) *cobra.Command {
 func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	for _, state := range states {
 		if !slices.Contains([]string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}, state) {
-			return cli.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
+			return clierr.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
 		}
 	}
 	keys, err := describeAllKeys(ctx, s)
@@ -100,14 +102,14 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
 	})
 	header := []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}
-	return cli.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k cli.Key) []string {
+	return cliout.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k cli.Key) []string {
 		return []string{
 			k.ID,
 			cmp.Or(k.State, "?"),
 			cmp.Or(k.Spec, "?"),
-			cmp.Or(cli.FormatDate(k.Created), "?"),
+			cmp.Or(cliout.FormatDate(k.Created), "?"),
 			joinShort(k.Aliases, 3),
-			cli.Printable(truncate(k.Description, 40)),
+			cliout.Printable(truncate(k.Description, 40)),
 		}
 	})
 }

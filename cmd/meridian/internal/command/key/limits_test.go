@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
 
@@ -72,7 +74,7 @@ func TestCheckRotation(t *testing.T) {
 		"6d": false, "731d": false, "167h": false, "17521h": false, "604799s": false, "63072001s": false,
 		"": false, "d": false, "30": false, "07d": false, "-7d": false, "7.5d": false, "7 d": false, "7w": false, "99999999999d": false, "2147483647d": false,
 	} {
-		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && cli.ExitCode(err) != cli.ExitUsage {
+		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -95,7 +97,7 @@ func TestParseExpiry(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"2026-11-27", "2026-11-28T12:00:00Z", "0d", "0s", "-1h", "soon", "d", "1.5d", "99999d", "2027-02-30", "2027-12-31 12:00"} {
-		if at, err := parseExpiry(text, now); cli.ExitCode(err) != cli.ExitUsage {
+		if at, err := parseExpiry(text, now); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%q: %s, %v", text, at, err)
 		}
 	}
@@ -125,7 +127,7 @@ func TestGivenDigest(t *testing.T) {
 		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
 		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
 	} {
-		if got, err := f.explicitDigest(); cli.ExitCode(err) != cli.ExitUsage {
+		if got, err := f.explicitDigest(); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%s: %x, %v", name, got, err)
 		}
 	}
@@ -135,14 +137,14 @@ func TestGivenDigest(t *testing.T) {
 // material in the longest form.
 func TestInputLimits(t *testing.T) {
 	s := func(text string) *cli.Session {
-		return &cli.Session{In: strings.NewReader(text), Printer: &cli.Printer{Err: os.Stderr}}
+		return &cli.Session{In: strings.NewReader(text), Printer: &cliout.Printer{Err: os.Stderr}}
 	}
 	policy := `{"Sid":"` + strings.Repeat("x", maxPolicyBytes-len(`{"Sid":""}`)) + `"}`
 	var file dataFlags
 	if got, err := file.readPolicy(s(policy)); err != nil || got != policy {
 		t.Errorf("a policy of %d bytes: %v", len(policy), err)
 	}
-	if _, err := file.readPolicy(s(policy + " ")); cli.ExitCode(err) != cli.ExitUsage {
+	if _, err := file.readPolicy(s(policy + " ")); clierr.ExitCode(err) != clierr.ExitUsage {
 		t.Errorf("a policy of %d bytes: %v", len(policy)+1, err)
 	}
 	material := materialFlags{format: "hex"}
@@ -150,7 +152,7 @@ func TestInputLimits(t *testing.T) {
 	if got, err := material.read(s(text), "Aliyun_AES_256"); err != nil || len(got) != 32 {
 		t.Errorf("material in a text of %d bytes: %d bytes, %v", len(text), len(got), err)
 	}
-	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "longer than") {
+	if _, err := material.read(s(" "+text), "Aliyun_AES_256"); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("material in a text of %d bytes: %v", len(text)+1, err)
 	}
 	path := filepath.Join(t.TempDir(), "file")
@@ -162,7 +164,7 @@ func TestInputLimits(t *testing.T) {
 			t.Errorf("a file of %d bytes: %d bytes, %v", size, len(data), err)
 		}
 		signature := strings.Repeat("\x00", size)
-		if data, err := readSignature(s(signature), "-", false); good && (err != nil || string(data) != signature) || !good && cli.ExitCode(err) != cli.ExitUsage {
+		if data, err := readSignature(s(signature), "-", false); good && (err != nil || string(data) != signature) || !good && clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("a signature of %d bytes on stdin: %d bytes, %v", size, len(data), err)
 		}
 	}
@@ -172,10 +174,10 @@ func TestInputLimits(t *testing.T) {
 func TestHexadecimalDigitsAreNoMaterial(t *testing.T) {
 	read := func(format, text, spec string) (crypto.Secret, error) {
 		f := materialFlags{format: format}
-		return f.read(&cli.Session{In: strings.NewReader(text), Printer: &cli.Printer{Err: os.Stderr}}, spec)
+		return f.read(&cli.Session{In: strings.NewReader(text), Printer: &cliout.Printer{Err: os.Stderr}}, spec)
 	}
 	for spec, digits := range map[string]string{"Aliyun_AES_256": strings.Repeat("0aF9", 8), "Aliyun_SM4": strings.Repeat("ab", 8)} {
-		if _, err := read("raw", digits, spec); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "--format hex") {
+		if _, err := read("raw", digits, spec); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--format hex") {
 			t.Errorf("%s: %d digits: %v", spec, len(digits), err)
 		}
 		if got, err := read("raw", digits[1:]+"g", spec); err != nil || len(got) != len(digits) {
@@ -189,8 +191,8 @@ func TestMaterialIsNotRepeated(t *testing.T) {
 	const text = "geheimgeheimgeheimgeheimgeheim!"
 	for _, format := range materialFormats {
 		f := materialFlags{format: format}
-		_, err := f.read(&cli.Session{In: strings.NewReader(text), Printer: &cli.Printer{Err: os.Stderr}}, "Aliyun_AES_256")
-		if cli.ExitCode(err) != cli.ExitUsage || strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "'g'") {
+		_, err := f.read(&cli.Session{In: strings.NewReader(text), Printer: &cliout.Printer{Err: os.Stderr}}, "Aliyun_AES_256")
+		if clierr.ExitCode(err) != clierr.ExitUsage || strings.Contains(err.Error(), "geheim") || strings.Contains(err.Error(), "'g'") {
 			t.Errorf("%s: %v", format, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys and
@@ -47,7 +48,7 @@ func describeKeysOneByOne(ctx context.Context, s *cli.Session) ([]cli.Key, error
 			switch {
 			case err == nil:
 				keys[i] = k
-			case cli.ExitCode(err) == cli.ExitNotFound:
+			case clierr.ExitCode(err) == clierr.ExitNotFound:
 				keys[i] = cli.Key{}
 			case !cli.IsPermissionDenied(err):
 				return err

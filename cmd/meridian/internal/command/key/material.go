@@ -13,6 +13,8 @@ import (
 	"golang.org/x/term"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 	"meridian/store/textfile"
 	"meridian/store/typo"
@@ -41,9 +43,9 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	want := cli.SpecAlgorithm(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
-		return nil, cli.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))
+		return nil, clierr.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))
 	case want == 0:
-		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"keys of spec %s take no material that this program knows of", spec,
 		))
 	}
@@ -59,14 +61,14 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	switch digits := isHexDigits(text); {
 	case len(material) == want && f.format == "raw" && digits:
 		material.Wipe()
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"the material is %d hexadecimal digits, which stand for %d bytes: --format hex reads them", want, want/2,
 		)
 	case len(material) == want:
 		return material, nil
 	}
 	defer material.Wipe()
-	return nil, cli.UsageError(
+	return nil, clierr.UsageError(
 		"the material is %d bytes; a key of spec %s takes %d%s", len(material), spec, want, f.lengthHint(text, want),
 	)
 }
@@ -78,9 +80,9 @@ func isHexDigits(text []byte) bool {
 
 // readText reads the material without decoding it. On a terminal it prompts and turns echo off.
 func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
-	switch typed := cli.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
+	switch typed := cliout.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
 	case typed && f.format == "raw":
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"key material is no text for a terminal; give --in FILE or a pipe, or --format hex or base64",
 		)
 	case typed:
@@ -99,7 +101,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	}
 	lines, err := textfile.Normalize(text)
 	if err != nil {
-		return nil, cli.UsageError("the material %w", err)
+		return nil, clierr.UsageError("the material %w", err)
 	}
 	defer clear(lines)
 	bare := slices.DeleteFunc(lines, func(b byte) bool { return b == '\n' })
@@ -107,7 +109,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 		material := make(crypto.Secret, hex.DecodedLen(len(bare)))
 		if _, err := hex.Decode(material, bare); err != nil {
 			material.Wipe()
-			return nil, cli.UsageError("the material is no hex") // the decoder's error would quote the material
+			return nil, clierr.UsageError("the material is no hex") // the decoder's error would quote the material
 		}
 		return material, nil
 	}
@@ -115,7 +117,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	n, err := base64.StdEncoding.Strict().Decode(material, bare)
 	if err != nil {
 		material.Wipe()
-		return nil, cli.UsageError("the material is no Base64")
+		return nil, clierr.UsageError("the material is no Base64")
 	}
 	return material[:n], nil
 }

@@ -12,6 +12,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // maxPolicyBytes is the API's limit on the length of a key policy (see SetKeyPolicy in the API reference).
@@ -54,8 +56,8 @@ func newKeyPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 			}
 			for line := range strings.Lines(pretty.String()) {
 				line = strings.TrimSuffix(line, "\n")
-				if cli.IsTerminal(s.Out) {
-					line = cli.Printable(line)
+				if cliout.IsTerminal(s.Out) {
+					line = cliout.Printable(line)
 				}
 				fmt.Fprintln(w, line)
 			}
@@ -179,7 +181,7 @@ func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
 	case err != nil:
 		return "", err
 	case !json.Valid(text):
-		return "", cli.UsageError("the policy is no JSON: %w", json.Unmarshal(text, new(any)))
+		return "", clierr.UsageError("the policy is no JSON: %w", json.Unmarshal(text, new(any)))
 	}
 	return string(bytes.TrimSpace(text)), nil
 }

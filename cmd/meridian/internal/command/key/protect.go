@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 func newKeyProtectCommand(v *cli.APICommand) *cobra.Command {
@@ -25,7 +26,7 @@ material.`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if off && description != "" {
-			return cli.UsageError("--description says why a key is protected; leave it out with --off")
+			return clierr.UsageError("--description says why a key is protected; leave it out with --off")
 		}
 		id, err := s.KeyID(ctx, key)
 		if err != nil {

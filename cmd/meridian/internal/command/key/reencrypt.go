@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -51,7 +52,7 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if f.dropContext && len(f.toContexts) > 0 {
-			return cli.UsageError("--to-context and --drop-context exclude each other")
+			return clierr.UsageError("--to-context and --drop-context exclude each other")
 		}
 		if err := f.checkSourceFlags(); err != nil {
 			return err
@@ -86,13 +87,13 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 func (f *reencryptFlags) checkSourceFlags() error {
 	switch {
 	case f.source.key == "" && f.source.hasAlgorithmOrVersion():
-		return cli.UsageError("--from-version and --from-algorithm need --from-key KEY")
+		return clierr.UsageError("--from-version and --from-algorithm need --from-key KEY")
 	case f.source.key != "" && f.toRegion != "":
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--from-key is of the region that encrypts again; leave out --to-region, and name the region by --region",
 		)
 	case f.source.key != "" && (len(f.contexts) > 0 || f.dropContext):
-		return cli.UsageError(
+		return clierr.UsageError(
 			"what an asymmetric key encrypted has no context; --to-context gives the new ciphertext one",
 		)
 	}
@@ -183,11 +184,11 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	}
 	encryptParams["Plaintext"] = "AA=="
 	if err := sendDryRun(ctx, to, protocol.ActionEncrypt, encryptParams); err != nil {
-		return cli.Wrap(err, "destination %s: ", f.toRegion)
+		return clierr.Wrap(err, "destination %s: ", f.toRegion)
 	}
 	if f.dryRun {
 		if err := sendDryRun(ctx, from, protocol.ActionDecrypt, decryptParams); err != nil {
-			return cli.Wrap(err, "source: ")
+			return clierr.Wrap(err, "source: ")
 		}
 		return s.Value(changeResult{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
 			fmt.Fprintf(w, "would encrypt it again in %s; nothing was done\n", f.toRegion)
@@ -195,13 +196,13 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 	}
 	var decrypted, encrypted cryptoResponse
 	if _, err := from.Call(ctx, protocol.ActionDecrypt, decryptParams, &decrypted); err != nil {
-		return cli.Wrap(err, "source: ")
+		return clierr.Wrap(err, "source: ")
 	}
 	defer decrypted.Plaintext.Wipe()
 	encryptParams["Plaintext"] = decrypted.Plaintext.Param()
 	resp, err := to.Call(ctx, protocol.ActionEncrypt, encryptParams, &encrypted)
 	if err != nil {
-		return cli.Wrap(err, "destination %s: ", f.toRegion)
+		return clierr.Wrap(err, "destination %s: ", f.toRegion)
 	}
 	return f.data.writeBlob(s, encrypted.result(resp), f.raw)
 }

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // Bounds of the automatic rotation interval (see UpdateRotationPolicy in the API reference).
@@ -35,7 +36,7 @@ func checkRotationInterval(flag, text string) error {
 			return nil
 		}
 	}
-	return cli.UsageError("%s %q: want a number of days, such as 90d, from 7d to 730d", flag, text)
+	return clierr.UsageError("%s %q: want a number of days, such as 90d, from 7d to 730d", flag, text)
 }
 
 // rotateFlags are the flags of `meridian key rotate`.
@@ -64,7 +65,7 @@ by itself.`,
 		case f.every == "" && !f.off:
 			return f.rotate(ctx, s, key)
 		case f.every != "" && f.off:
-			return cli.UsageError("--every and --off exclude each other")
+			return clierr.UsageError("--every and --off exclude each other")
 		case f.every != "":
 			if err := checkRotationInterval("--every", f.every); err != nil {
 				return err
@@ -129,7 +130,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 		case err != nil:
 			return err
 		case cli.SpecAlgorithm(k.Spec) != 0 && !cli.SpecAlgorithm(k.Spec).Symmetric():
-			return cli.Fail(cli.ExitFailed, fmt.Errorf(
+			return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 				"key %s is of spec %s, and such keys do not rotate by themselves", k.ID, k.Spec,
 			))
 		}
@@ -144,7 +145,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
 	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
-		err = cli.Fail(cli.ExitFailed, fmt.Errorf("key %s has origin EXTERNAL, and such a key has one version", k.ID))
+		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s has origin EXTERNAL, and such a key has one version", k.ID))
 	}
 	return k, err
 }

@@ -11,6 +11,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // maxTags is the API's limit on the tags of a key (see TagResource in the API reference).
@@ -36,11 +38,11 @@ func parseTags(pairs []string) ([]tagView, error) {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
 		case !ok || name == "":
-			return nil, cli.UsageError("tag %q: want NAME=VALUE", pair)
+			return nil, clierr.UsageError("tag %q: want NAME=VALUE", pair)
 		case !utf8.ValidString(pair):
-			return nil, cli.UsageError("tag %q: not UTF-8", pair)
+			return nil, clierr.UsageError("tag %q: not UTF-8", pair)
 		case slices.ContainsFunc(tags, func(t tagView) bool { return t.Name == name }):
-			return nil, cli.UsageError("tag %q is given twice", name)
+			return nil, clierr.UsageError("tag %q is given twice", name)
 		}
 		tags = append(tags, tagView{name, value})
 	}
@@ -78,7 +80,7 @@ older value; --remove NAME takes one off. A key has up to 20 tags.`,
 		}
 		for _, t := range tags {
 			if slices.Contains(remove, t.Name) {
-				return cli.UsageError("tag %q is both set and removed", t.Name)
+				return clierr.UsageError("tag %q is both set and removed", t.Name)
 			}
 		}
 		id, err := s.KeyID(ctx, args[0])
@@ -122,8 +124,8 @@ func listTags(ctx context.Context, s *cli.Session, id string) error {
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	return cli.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t tagView) []string {
-		return []string{cli.Printable(t.Name), cli.Printable(t.Value)}
+	return cliout.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t tagView) []string {
+		return []string{cliout.Printable(t.Name), cliout.Printable(t.Value)}
 	})
 }
 
@@ -148,7 +150,7 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 		return slices.Contains(remove, t.Name) || isReplaced
 	})
 	if n := len(kept) + len(set); n > maxTags {
-		return cli.Fail(cli.ExitFailed, fmt.Errorf("key %s would have %d tags; it can have %d", id, n, maxTags))
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s would have %d tags; it can have %d", id, n, maxTags))
 	}
 	return printDryRunOutcome(s, "tagged", id)
 }
@@ -169,7 +171,7 @@ func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 		resp, err := s.Send(ctx, protocol.ActionTagResource, params, nil)
 		switch {
 		case err != nil && len(remove) > 0:
-			return cli.Wrap(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
+			return clierr.Wrap(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
 		case err != nil:
 			return err
 		}

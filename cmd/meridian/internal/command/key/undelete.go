@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // deletedKeyList is the result of `meridian key deleted`: the soft-deleted keys that can still be restored.
@@ -49,8 +50,8 @@ func newKeyDeletedCommand(v *cli.APICommand) *cobra.Command {
 			return cli.ErrExplained
 		}
 		header := []string{"KEY", "DELETED", "KEPT UNTIL", "DESCRIPTION"}
-		return cli.Rows(s.Printer, deletedKeyList{all}, all, header, func(k deletedKey) []string {
-			return []string{k.ID, cli.FormatDate(k.Deleted), k.Until, cli.Printable(truncate(k.Description, 40))}
+		return cliout.Rows(s.Printer, deletedKeyList{all}, all, header, func(k deletedKey) []string {
+			return []string{k.ID, cliout.FormatDate(k.Deleted), k.Until, cliout.Printable(truncate(k.Description, 40))}
 		})
 	})
 	return c

@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
@@ -21,7 +22,7 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if !c.Flags().Changed("description") {
-			return cli.UsageError(`--description TEXT is missing; "" takes the description away`)
+			return clierr.UsageError(`--description TEXT is missing; "" takes the description away`)
 		}
 		id, err := s.KeyID(ctx, key)
 		if err != nil {

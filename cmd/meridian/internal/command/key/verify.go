@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
 )
 
@@ -42,7 +43,7 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 	// The global flag --signature selects how requests are signed, and is easily mistaken for --signature-file.
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if _, ok := v.Flags.Scheme(); !ok {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"--signature %q: it says how requests are signed; the signature to check is --signature-file %s",
 				v.Flags.Signature, v.Flags.Signature,
 			)
@@ -84,7 +85,7 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 // that the message already comes from stdin.
 func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error) {
 	if path == "" {
-		return nil, cli.UsageError("--signature-file FILE is missing")
+		return nil, clierr.UsageError("--signature-file FILE is missing")
 	}
 	if path != "-" {
 		data, err := readSmallFile("--signature-file", path)
@@ -94,11 +95,11 @@ func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error)
 		return decodeSignature(data)
 	}
 	if stdinTaken {
-		return nil, cli.UsageError("--signature-file - and the message cannot both come from stdin")
+		return nil, clierr.UsageError("--signature-file - and the message cannot both come from stdin")
 	}
 	data, err := bounded.Read(s.In, "stdin", maxSmallFile)
 	if err != nil {
-		return nil, cli.UsageError("--signature-file -: %w", err)
+		return nil, clierr.UsageError("--signature-file -: %w", err)
 	}
 	return decodeSignature(data)
 }
@@ -113,9 +114,9 @@ func decodeSignature(data []byte) ([]byte, error) {
 	case err == nil && len(signature) > 0:
 		return signature, nil
 	case len(text) == 0:
-		return nil, cli.UsageError("--signature-file: it is empty")
+		return nil, clierr.UsageError("--signature-file: it is empty")
 	case isText(data):
-		return nil, cli.UsageError("--signature-file: it is no Base64: %s", base64Problem(text))
+		return nil, clierr.UsageError("--signature-file: it is no Base64: %s", base64Problem(text))
 	}
 	return data, nil
 }
@@ -172,7 +173,7 @@ func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error
 	if err != nil || result.Valid {
 		return err
 	}
-	return cli.Fail(cli.ExitVerification, fmt.Errorf(
+	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 		"the signature is wrong: key %s did not sign this by %s, with %s",
 		result.KeyID, result.Algorithm, describeVersions(v.versions),
 	))

@@ -8,6 +8,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // versionList is the result of `meridian key versions`.
@@ -36,7 +38,7 @@ func newKeyVersionsCommand(v *cli.APICommand) *cobra.Command {
 		}
 		result := versionList{k.ID, versions, len(versions)}
 		header := []string{"VERSION", "CREATED", ""}
-		return cli.Rows(s.Printer, result, versions, header, func(v cli.KeyVersion) []string {
+		return cliout.Rows(s.Printer, result, versions, header, func(v cli.KeyVersion) []string {
 			if v.Primary {
 				return []string{v.ID, v.Created, "primary"}
 			}
@@ -58,7 +60,7 @@ func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) 
 	case s.Explain:
 		return cli.Placeholder("KeyVersionId", protocol.ActionListKeyVersions), nil
 	case len(newest) == 0:
-		return "", cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		return "", clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"key %s has no version yet; import its material: meridian key import %s", key, key,
 		))
 	}

@@ -10,6 +10,8 @@ import (
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewCensusCommand is `meridian key census`.
@@ -43,18 +45,18 @@ nothing: how many data keys still hang on a version shows before it is given up.
 		err := p.Value(census, func(w io.Writer) {
 			var cells [][]string
 			for _, n := range census.Counts {
-				cells = append(cells, []string{n.Key, n.Version, n.Region, cli.FormatNumber(uint64(n.Blobs))})
+				cells = append(cells, []string{n.Key, n.Version, n.Region, cliout.FormatNumber(uint64(n.Blobs))})
 			}
 			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
 			if census.NotBlobs > 0 {
 				fmt.Fprintf(
-					w, "%s of %s rows hold no ciphertext of Meridian\n", cli.FormatNumber(uint64(census.NotBlobs)),
-					cli.FormatNumber(uint64(census.Rows)),
+					w, "%s of %s rows hold no ciphertext of Meridian\n", cliout.FormatNumber(uint64(census.NotBlobs)),
+					cliout.FormatNumber(uint64(census.Rows)),
 				)
 			}
 		})
 		if err == nil && census.Unreadable > 0 {
-			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf(
+			err = clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
 				"%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable,
 				census.Rows, census.FirstError,
 			))
@@ -74,13 +76,13 @@ func countAll(
 ) error {
 	switch {
 	case table.given() && len(args) > 0:
-		return cli.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
+		return clierr.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
 	case table.given() && dir.given():
-		return cli.UsageError("the ciphertexts are in the folder of --dir or in the table of --db, not in both")
+		return clierr.UsageError("the ciphertexts are in the folder of --dir or in the table of --db, not in both")
 	case table.given():
 		return table.count(c, census)
 	case dir.given() && len(args) > 0:
-		return cli.UsageError(
+		return clierr.UsageError(
 			"%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0],
 		)
 	case dir.given():
@@ -93,12 +95,12 @@ func countAll(
 		return err
 	}
 	if len(args) == 0 {
-		return cli.UsageError("name files, a folder with --dir, or a table with --db")
+		return clierr.UsageError("name files, a folder with --dir, or a table with --db")
 	}
 	for _, path := range args {
 		switch err := files.count(c, census, path); {
 		case rowfile.IsFormatError(err): // same exit code as when only some rows are unreadable
-			return cli.Fail(cli.ExitFailedRows, err)
+			return clierr.Fail(clierr.ExitFailedRows, err)
 		case err != nil:
 			return err
 		}
@@ -118,7 +120,7 @@ func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) e
 		err = census.Add(rows)
 	}
 	if err != nil {
-		return cli.Wrap(err, "%s: ", path)
+		return clierr.Wrap(err, "%s: ", path)
 	}
 	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/crypto"
 )
 
@@ -52,7 +54,7 @@ func (f *dirFlags) given() bool { return f.dir != "" }
 func checkNoDirFlags(c *cobra.Command) error {
 	for _, name := range []string{"glob", "context", "to-key"} {
 		if c.Flags().Changed(name) {
-			return cli.UsageError("--%s: say which folder with --dir", name)
+			return clierr.UsageError("--%s: say which folder with --dir", name)
 		}
 	}
 	return nil
@@ -66,7 +68,7 @@ func (f *dirFlags) check(c *cobra.Command) error {
 	}
 	for _, name := range fileFlags {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"--%s is for files of rows; those of --dir hold one ciphertext each, and keep their contexts", name,
 			)
 		}
@@ -77,15 +79,15 @@ func (f *dirFlags) check(c *cobra.Command) error {
 // checkDir checks that the directory exists and that the pattern is valid.
 func (f *dirFlags) checkDir() error {
 	if info, err := os.Stat(f.dir); err != nil {
-		return cli.UsageError("--dir: %w", err)
+		return clierr.UsageError("--dir: %w", err)
 	} else if !info.IsDir() {
-		return cli.UsageError("--dir: %s is no folder", f.dir)
+		return clierr.UsageError("--dir: %s is no folder", f.dir)
 	}
 	if f.glob == "" {
-		return cli.UsageError("--glob PATTERN says which files of --dir, such as '*.dek'")
+		return clierr.UsageError("--glob PATTERN says which files of --dir, such as '*.dek'")
 	}
 	if _, err := path.Match(f.glob, ""); err != nil {
-		return cli.UsageError("--glob %q: %w", f.glob, err)
+		return clierr.UsageError("--glob %q: %w", f.glob, err)
 	}
 	f.dir = filepath.Clean(f.dir) // DIR/ and DIR must identify the same run
 	return nil
@@ -101,7 +103,7 @@ func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
 	var err error
 	cfg.Context, err = crypto.ParseContext([]byte(params["context"]))
 	if err != nil {
-		return cfg, cli.UsageError("--context: %w", err)
+		return cfg, clierr.UsageError("--context: %w", err)
 	}
 	return cfg, nil
 }
@@ -121,14 +123,14 @@ func openDir(cfg rowdir.Config) (*rowdir.Dir, error) {
 
 // count adds the directory's files to the census.
 func (f *dirFlags) count(c *cobra.Command, census *report.Census) error {
-	ctx, stop := cli.Interruptible(c.Context())
+	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	files, err := openDir(rowdir.Config{Dir: f.dir, Glob: f.glob})
 	if err != nil {
-		return cli.UsageError("--dir: %w", err)
+		return clierr.UsageError("--dir: %w", err)
 	}
 	if err := errors.Join(census.Add(files.Rows(ctx)), files.Close()); err != nil {
-		return cli.Wrap(err, "%s: ", f.dir)
+		return clierr.Wrap(err, "%s: ", f.dir)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // openDirOfRun opens the directory that a run has changed in place.
@@ -21,7 +21,7 @@ func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Dir, error) {
 		Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1,
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"%w: the journal names the folder as it was given to the run, so start this where that was started", err,
 		))
 	}
@@ -49,7 +49,7 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 	}
 	before, err := openDir(cfg)
 	if err != nil {
-		return nil, nil, cli.UsageError("--dir: %w", err)
+		return nil, nil, clierr.UsageError("--dir: %w", err)
 	}
 	if f.out == "" {
 		pairs, err := before.Pairs(undoFile)
@@ -61,7 +61,7 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 	cfg.Dir = f.out
 	moved, err := openDir(cfg)
 	if err != nil {
-		return nil, nil, errors.Join(cli.UsageError("--out: %w", err), before.Close())
+		return nil, nil, errors.Join(clierr.UsageError("--out: %w", err), before.Close())
 	}
 	// opened read-only
 	return rowdir.Pair(before, moved, shard), func() { _, _ = before.Close(), moved.Close() }, nil
@@ -76,15 +76,15 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	options := f.dir.options()
 	switch {
 	case !journal.IsDirRun(h):
-		return undoFile, cli.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
+		return undoFile, clierr.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
 	case h.Output != "":
-		return undoFile, cli.UsageError("the run wrote another folder: say --out %s", h.Output)
+		return undoFile, clierr.UsageError("the run wrote another folder: say --out %s", h.Output)
 	case filepath.Clean(h.Input) != filepath.Clean(f.dir.dir):
-		return undoFile, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.dir.dir)
+		return undoFile, clierr.UsageError("the journal is of %q, and --dir is %q", h.Input, f.dir.dir)
 	case h.Options[journal.OptionGlob] != options[journal.OptionGlob]:
-		return undoFile, cli.UsageError("the run had --glob %q", h.Options[journal.OptionGlob])
+		return undoFile, clierr.UsageError("the run had --glob %q", h.Options[journal.OptionGlob])
 	case h.Options[journal.OptionContext] != options[journal.OptionContext]:
-		return undoFile, cli.UsageError("the run had another --context")
+		return undoFile, clierr.UsageError("the run had another --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved
 	return undo.FileOf(f.journal, h, history), nil

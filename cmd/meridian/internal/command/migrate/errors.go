@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/migrate/runfile"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // callError gives the error of a call to either region its exit code and a hint for the user.
@@ -27,7 +29,7 @@ func (f *regionFlags) callError(err error) error {
 		if noResponse.Last != nil {
 			hint = cli.PortHint(noResponse.Last)
 		}
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 			"%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s",
 			noResponse, hint,
 		))
@@ -38,7 +40,7 @@ func (f *regionFlags) callError(err error) error {
 }
 
 // warnUnresponsive returns a callback that reports an unresponsive region on standard error, or nil with --quiet.
-func warnUnresponsive(p *cli.Printer) func(*remote.NoResponseError) {
+func warnUnresponsive(p *cliout.Printer) func(*remote.NoResponseError) {
 	if p.Quiet {
 		return nil
 	}
@@ -47,7 +49,7 @@ func warnUnresponsive(p *cli.Printer) func(*remote.NoResponseError) {
 		if noResponse.Last != nil {
 			reason = ": " + noResponse.Last.Error()
 		}
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
 			"region %s does not answer, and is asked on%s", noResponse.Region, reason,
 		)))
 	}

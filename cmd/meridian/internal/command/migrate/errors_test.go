@@ -22,7 +22,8 @@ import (
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/runfile"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // Whichever the way, a region that does not answer ends a command with exit code 5 and the addresses that were asked.
@@ -44,8 +45,8 @@ func TestMigrateWithoutARegion(t *testing.T) {
 		case "skip-key":
 			f.allowPlaintext, f.skip = true, []string{"alias/old"}
 		}
-		_, err := f.open(t.Context(), &cobra.Command{}, &cli.Printer{Err: io.Discard})
-		if err == nil || cli.ExitCode(err) != cli.ExitUnavailable || !strings.Contains(err.Error(), "region cn-a did not answer") || !strings.Contains(err.Error(), "asked were "+address) {
+		_, err := f.open(t.Context(), &cobra.Command{}, &cliout.Printer{Err: io.Discard})
+		if err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable || !strings.Contains(err.Error(), "region cn-a did not answer") || !strings.Contains(err.Error(), "asked were "+address) {
 			t.Errorf("%s: %v", way, err)
 		}
 	}
@@ -56,14 +57,14 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	f := &regionFlags{keySources: map[string]string{"cn-a": "the file of regions", "cn-b": "profile b"}}
 	refused := &client.Error{Code: "InvalidAccessKeyId.NotFound", Status: 404, Endpoint: "https://h:1"}
 	err := f.callError(fmt.Errorf("reading: %w", &remote.RegionError{Region: "cn-b", Err: refused}))
-	if want := "cn-b does not know the access key (from profile b). Check the key and the endpoint https://h:1"; err.Error() != want || cli.ExitCode(err) != cli.ExitDenied {
+	if want := "cn-b does not know the access key (from profile b). Check the key and the endpoint https://h:1"; err.Error() != want || clierr.ExitCode(err) != clierr.ExitDenied {
 		t.Errorf("%v, want %s", err, want)
 	}
-	if err := f.callError(&remote.RegionError{Region: "cn-a", Err: context.Canceled}); cli.ExitCode(err) != cli.ExitInterrupted {
+	if err := f.callError(&remote.RegionError{Region: "cn-a", Err: context.Canceled}); clierr.ExitCode(err) != clierr.ExitInterrupted {
 		t.Errorf("%v", err)
 	}
 	noResponse := &remote.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
-	if err := f.callError(noResponse); cli.ExitCode(err) != cli.ExitUnavailable || strings.Contains(err.Error(), "last error") {
+	if err := f.callError(noResponse); clierr.ExitCode(err) != clierr.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
 	noResponse.Last = errors.New("https://h: connection refused")
@@ -75,13 +76,13 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 // Who waits for a region is told, unless nothing is to be told.
 func TestTellOfSilence(t *testing.T) {
 	var said bytes.Buffer
-	tell := warnUnresponsive(&cli.Printer{Err: &said})
+	tell := warnUnresponsive(&cliout.Printer{Err: &said})
 	tell(&remote.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
 	tell(&remote.NoResponseError{Region: "cn-b"})
 	if want := "region cn-a does not answer, and is asked on: https://h:1: refused\\u001b\nregion cn-b does not answer, and is asked on\n"; said.String() != want {
 		t.Errorf("%q", said.String())
 	}
-	if warnUnresponsive(&cli.Printer{Err: &said, PrinterFlags: cli.PrinterFlags{Quiet: true}}) != nil {
+	if warnUnresponsive(&cliout.Printer{Err: &said, PrinterFlags: cliout.PrinterFlags{Quiet: true}}) != nil {
 		t.Error("it is told where nothing is to be")
 	}
 }
@@ -99,7 +100,7 @@ func TestMigrateWithoutAnAnswerAtTheStart(t *testing.T) {
 	f := methodFlags{transport: "alias/transport", regions: regionFlags{
 		regionsFile: writeRegions(t, node.URL), from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Minute, startTimeout: 500 * time.Millisecond,
 	}}
-	if _, err := f.open(t.Context(), &cobra.Command{}, &cli.Printer{Err: io.Discard}); err == nil || cli.ExitCode(err) != cli.ExitUnavailable {
+	if _, err := f.open(t.Context(), &cobra.Command{}, &cliout.Printer{Err: io.Discard}); err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable {
 		t.Errorf("%v", err)
 	}
 }
@@ -109,12 +110,12 @@ func TestRunInUse(t *testing.T) {
 	f := &runFlags{resultFlags: resultFlags{out: "out"}}
 	for _, in := range []error{runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse} {
 		err := f.report(f.output.Printer(&cobra.Command{}), journal.MethodNative, journal.Checkpoint{Rows: 5}, fmt.Errorf("out.journal: %w", in))
-		if cli.ExitCode(err) != cli.ExitUsage || err.Error() != "out.journal: "+in.Error() {
-			t.Errorf("%v, exit code %d", err, cli.ExitCode(err))
+		if clierr.ExitCode(err) != clierr.ExitUsage || err.Error() != "out.journal: "+in.Error() {
+			t.Errorf("%v, exit code %d", err, clierr.ExitCode(err))
 		}
 	}
-	if err := rollbackError(&undo.Result{}, runfile.ErrInUse); cli.ExitCode(err) != cli.ExitUsage {
-		t.Errorf("rollback: %v, exit code %d", err, cli.ExitCode(err))
+	if err := rollbackError(&undo.Result{}, runfile.ErrInUse); clierr.ExitCode(err) != clierr.ExitUsage {
+		t.Errorf("rollback: %v, exit code %d", err, clierr.ExitCode(err))
 	}
 }
 

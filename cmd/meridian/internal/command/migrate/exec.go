@@ -11,7 +11,8 @@ import (
 
 	"meridian/cluster/migrate/program"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 )
 
@@ -37,7 +38,7 @@ func (f *execFlags) addTo(c *cobra.Command) {
 
 // newStore returns the row store for the program. It warns about environment variables that are withheld.
 func (f *execFlags) newStore(
-	c *cobra.Command, p *cli.Printer, columns rowfile.Columns, secrets []crypto.Secret,
+	c *cobra.Command, p *cliout.Printer, columns rowfile.Columns, secrets []crypto.Secret,
 ) (*program.Exec, error) {
 	env, withheld, err := f.environment(os.Environ(), secrets)
 	if err != nil {
@@ -45,7 +46,7 @@ func (f *execFlags) newStore(
 	}
 	if len(withheld) > 0 && !p.Quiet {
 		names := strings.Join(withheld, ",")
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
 			"the program does not get %s, which holds a secret; --exec-env NAME,... "+
 				"names the variables that it gets instead",
 			names,
@@ -57,12 +58,12 @@ func (f *execFlags) newStore(
 }
 
 // warnStalled returns a callback that reports a stalled program on standard error, or nil with --quiet.
-func warnStalled(p *cli.Printer) func(program.Stall) {
+func warnStalled(p *cliout.Printer) func(program.Stall) {
 	if p.Quiet {
 		return nil
 	}
 	return func(s program.Stall) {
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
 			"%s has not answered for row %d for %s, and is waited for", s.Program, s.Row, s.Waited.Round(time.Second),
 		)))
 	}
@@ -82,10 +83,10 @@ func (f *execFlags) given() bool { return f.command != "" }
 // flags.
 func (f *execFlags) check(fileFlags ...string) error {
 	if !f.given() && f.pass != nil {
-		return cli.UsageError("--exec-env: say which program with --exec")
+		return clierr.UsageError("--exec-env: say which program with --exec")
 	}
 	if f.given() && strings.Join(fileFlags, "") != "" {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--exec: the program gets the rows, as JSON lines; leave out --out, --compression and --format",
 		)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -18,7 +19,7 @@ var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {
-			return nil, nil, cli.UsageError("--exec-env: the environment has no %s", name)
+			return nil, nil, clierr.UsageError("--exec-env: the environment has no %s", name)
 		}
 	}
 	env = []string{} // not nil, which would inherit the whole environment

@@ -10,7 +10,8 @@ import (
 	"strings"
 
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // maxShownFailures is the number of failures that table output lists.
@@ -24,14 +25,14 @@ func writeFailures(w io.Writer, list []journal.Failure, omitted int64, hint stri
 		fmt.Fprintln(w, failureLine(failure))
 	}
 	if more := int64(len(list)-len(shown)) + omitted; more > 0 {
-		fmt.Fprintf(w, "and %s more: %s\n", cli.FormatNumber(uint64(more)), hint)
+		fmt.Fprintf(w, "and %s more: %s\n", cliout.FormatNumber(uint64(more)), hint)
 	}
 }
 
 // jsonHint returns the hint that JSON output lists more failures.
 func jsonHint(list []journal.Failure, omitted int64) string {
 	if omitted > 0 {
-		return fmt.Sprintf("--output json names the first %s", cli.FormatNumber(uint64(len(list))))
+		return fmt.Sprintf("--output json names the first %s", cliout.FormatNumber(uint64(len(list))))
 	}
 	return "--output json names them"
 }
@@ -43,7 +44,7 @@ func failureLine(f journal.Failure) string {
 		position = fmt.Sprintf("row %d", f.Row)
 	}
 	parts := []string{position, f.ID, f.Code + ":", f.Reason}
-	return cli.Printable(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " "))
+	return cliout.Printable(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " "))
 }
 
 // failureStream prints failures as they are found, without holding them in memory. A nil stream prints nothing.
@@ -55,12 +56,12 @@ type failureStream struct {
 
 // streamFailures returns a stream to standard output if wanted is true, and otherwise nil. flag is the name of the
 // flag, for the error message.
-func streamFailures(p *cli.Printer, flag string, wanted bool) (*failureStream, error) {
+func streamFailures(p *cliout.Printer, flag string, wanted bool) (*failureStream, error) {
 	switch {
 	case !wanted:
 		return nil, nil
 	case p.Format == "json", p.Format == "yaml":
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"--%s names rows one by one, and --output %s is one object: want table, or jsonl, "+
 				"which has a line for each of them before that of the result",
 			flag, p.Format,

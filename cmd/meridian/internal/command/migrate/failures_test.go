@@ -11,7 +11,8 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // journalOf writes the journal of a run, done, in which so many rows have failed.
@@ -65,7 +66,7 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 			}
 		}
 		short := migrateSays(t, "status", journalPath)
-		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.FormatNumber(uint64(failed-maxShownFailures)), journalPath)
+		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cliout.FormatNumber(uint64(failed-maxShownFailures)), journalPath)
 		if !strings.HasSuffix(short, "line 21 id19 Code: a reason\n"+advice) {
 			t.Errorf("%d failed:\n%s\nwant at its end\n%s", failed, short, advice)
 		}
@@ -106,7 +107,7 @@ func TestFailedRowsThatCannotBeWritten(t *testing.T) {
 	for _, failed := range []int{1, 10_000} { // fewer than a buffer has, and more
 		for _, format := range []string{"table", "jsonl"} {
 			s := &failureStream{out: bufio.NewWriter(full{}), json: format == "jsonl"}
-			if err := writeStatus(&cli.Printer{PrinterFlags: cli.PrinterFlags{Format: format}, Out: full{}}, journalOf(t, failed), s); !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
+			if err := writeStatus(&cliout.Printer{PrinterFlags: cliout.PrinterFlags{Format: format}, Out: full{}}, journalOf(t, failed), s); !errors.Is(err, errFull) || errors.As(err, new(interface{ ExitCode() int })) {
 				t.Errorf("%d rows, %s: %v", failed, format, err)
 			}
 		}
@@ -120,7 +121,7 @@ func TestListFailedIsNoObject(t *testing.T) {
 		c.SetOut(&bytes.Buffer{})
 		c.SetErr(&bytes.Buffer{})
 		c.SetArgs([]string{"status", journalOf(t, 1), "--list-failed", "--output", format})
-		if err := c.Execute(); cli.ExitCode(err) != cli.ExitUsage {
+		if err := c.Execute(); clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%s: %v", format, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // stdStream is the file name that means standard input or output.
@@ -58,9 +58,9 @@ func openError(ctx context.Context, what string, err error) error {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; nothing was done"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; nothing was done"))
 	}
-	return cli.UsageError("%s: %w", what, err)
+	return clierr.UsageError("%s: %w", what, err)
 }
 
 // openRowFile opens a file of rows.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // What is read patiently is what there is, up to its end or its error.
@@ -60,7 +60,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := openInput(ctx, &cobra.Command{}, fifo); err == nil || cli.ExitCode(err) != cli.ExitInterrupted {
+	if _, err := openInput(ctx, &cobra.Command{}, fifo); err == nil || clierr.ExitCode(err) != clierr.ExitInterrupted {
 		t.Errorf("nobody writes: %v", err)
 	}
 	writer, err := os.OpenFile(fifo, os.O_RDWR, 0) // also for what is left behind
@@ -84,7 +84,7 @@ func TestInputOfAFIFO(t *testing.T) {
 	if _, err := in.Read(make([]byte, 1)); !errors.Is(err, context.Canceled) {
 		t.Errorf("a silent writer: %v", err)
 	}
-	if _, err := openInput(t.Context(), &cobra.Command{}, fifo+".none"); err == nil || cli.ExitCode(err) != cli.ExitUsage {
+	if _, err := openInput(t.Context(), &cobra.Command{}, fifo+".none"); err == nil || clierr.ExitCode(err) != clierr.ExitUsage {
 		t.Errorf("no file: %v", err)
 	}
 }

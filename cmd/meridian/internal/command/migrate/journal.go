@@ -6,7 +6,7 @@ import (
 
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // checkJournal requires --journal for a table or a program, which has no output file to derive the journal's name from.
@@ -15,11 +15,11 @@ func (f *runFlags) checkJournal() error {
 	case f.journal != "":
 		return nil
 	case f.table.given():
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.Path("FILE"),
 		)
 	case f.program.given():
-		return cli.UsageError("--exec needs --journal FILE: there is no output beside which it could be")
+		return clierr.UsageError("--exec needs --journal FILE: there is no output beside which it could be")
 	}
 	return nil
 }
@@ -36,7 +36,7 @@ func observeJournal(
 	path string, each func(journal.Failure) error,
 ) (journal.Header, journal.History, journal.RunStatus, error) {
 	if path == "" {
-		return journal.Header{}, journal.History{}, journal.RunStatus{}, cli.UsageError("--journal FILE says which run")
+		return journal.Header{}, journal.History{}, journal.RunStatus{}, clierr.UsageError("--journal FILE says which run")
 	}
 	header, history, status, err := journal.Observe(path, each)
 	return header, history, status, journalError(path, err)
@@ -48,9 +48,9 @@ func journalError(path string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return cli.Fail(cli.ExitNotFound, err)
+		return clierr.Fail(clierr.ExitNotFound, err)
 	case errors.As(err, new(*fs.PathError)): // permission denied, or a directory
-		return cli.UsageError("%w", err)
+		return clierr.UsageError("%w", err)
 	}
-	return cli.Wrap(err, "%s: ", path)
+	return clierr.Wrap(err, "%s: ", path)
 }

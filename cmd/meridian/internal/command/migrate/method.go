@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // plannableMethod is a transfer method that can also plan a run.
@@ -97,19 +99,19 @@ func (f *methodFlags) chosen() string {
 func (f *methodFlags) check(moves bool) error {
 	switch method := f.chosen(); {
 	case method != "" && !slices.Contains(methodNames, method):
-		return cli.UsageError("--way %q: want native, standard or plaintext", method)
+		return clierr.UsageError("--way %q: want native, standard or plaintext", method)
 	case method == journal.MethodPlaintext && !f.allowPlaintext && moves:
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may",
 		)
 	case method != journal.MethodPlaintext && f.allowPlaintext:
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", method,
 		)
 	case method != journal.MethodStandard && f.transport != "":
-		return cli.UsageError("--transport-key is for the standard way, not for --way %s", method)
+		return clierr.UsageError("--transport-key is for the standard way, not for --way %s", method)
 	case method == journal.MethodStandard && f.transport == "":
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; " +
 				"meridian key create --spec RSA_2048 --usage encrypt makes one",
 		)
@@ -118,17 +120,17 @@ func (f *methodFlags) check(moves bool) error {
 }
 
 // open connects to both regions and sets up the transfer method and the rules.
-func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer) (*transfer, error) {
+func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Printer) (*transfer, error) {
 	mapping, err := remote.ParseMapping(f.mapping)
 	if err == nil && f.regions.from != "" {
 		err = mapping.CheckSource(f.regions.from)
 	}
 	if err != nil {
-		return nil, cli.UsageError("--map: %w", err)
+		return nil, clierr.UsageError("--map: %w", err)
 	}
 	contexts, err := migrate.ParseContextRules(f.contexts)
 	if err != nil {
-		return nil, cli.UsageError("--map-context: %w", err)
+		return nil, clierr.UsageError("--map-context: %w", err)
 	}
 	from, to, err := f.regions.open(ctx, c)
 	if err != nil {
@@ -153,7 +155,7 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer
 	skip, err := from.KeyIDs(startCtx, f.skip)
 	if err != nil {
 		w.Close()
-		return nil, cli.Wrap(f.regions.callError(err), "--skip-key: ")
+		return nil, clierr.Wrap(f.regions.callError(err), "--skip-key: ")
 	}
 	w.rules = migrate.Rules{Region: from.ID, Skip: skip, Contexts: contexts}
 	if len(contexts) > 0 {
@@ -170,7 +172,7 @@ func (f *methodFlags) identify(ctx context.Context, w *transfer) error {
 	for _, r := range []*remote.Region{w.from, w.to} {
 		switch err := r.Identify(ctx); {
 		case errors.Is(err, remote.ErrAnotherRegion):
-			return cli.UsageError("%w", err)
+			return clierr.UsageError("%w", err)
 		case err != nil:
 			return f.regions.callError(err)
 		}
@@ -189,10 +191,10 @@ func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.M
 	}
 	transport, err := remote.FindTransport(ctx, w.to, f.transport)
 	if errors.Is(err, remote.ErrNoTransportKey) {
-		return cli.UsageError("--transport-key: %w", err)
+		return clierr.UsageError("--transport-key: %w", err)
 	}
 	if err != nil {
-		return cli.Wrap(f.regions.callError(err), "transport key: ")
+		return clierr.Wrap(f.regions.callError(err), "transport key: ")
 	}
 	w.plannableMethod = remote.NewStandard(w.from, w.to, transport, mapping)
 	w.options["transport key"] = transport.Key
@@ -205,9 +207,9 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
 	switch {
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
-		return cli.UsageError("%w; the standard way needs --transport-key KEY, an RSA_2048 key of %s", err, w.to.ID)
+		return clierr.UsageError("%w; the standard way needs --transport-key KEY, an RSA_2048 key of %s", err, w.to.ID)
 	case err != nil:
-		return cli.Wrap(f.regions.callError(err), "transport key: ")
+		return clierr.Wrap(f.regions.callError(err), "transport key: ")
 	}
 	w.plannableMethod = native
 	w.name = journal.MethodNative
@@ -215,7 +217,7 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 }
 
 // warnOfPlaintext prints a warning if the plaintext method is in use.
-func (f *methodFlags) warnOfPlaintext(p *cli.Printer) {
+func (f *methodFlags) warnOfPlaintext(p *cliout.Printer) {
 	if f.chosen() == journal.MethodPlaintext {
 		fmt.Fprintln(
 			p.Err,

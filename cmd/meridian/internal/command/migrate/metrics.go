@@ -10,7 +10,8 @@ import (
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // metricsFlag names the Prometheus textfile for a run's metrics.
@@ -27,7 +28,7 @@ func (f *metricsFlag) addTo(c *cobra.Command) {
 // metricsFile writes the metrics of a run. A nil metricsFile writes nothing.
 type metricsFile struct {
 	path     string
-	printer  *cli.Printer
+	printer  *cliout.Printer
 	regions  []migrate.TrafficSource
 	registry *prometheus.Registry
 	failed   bool // a write error has been reported
@@ -38,7 +39,7 @@ type metricsFile struct {
 
 // start writes the initial metrics and hooks into cfg.Progress to rewrite them at each checkpoint. A write error is
 // fatal now, but only a warning once the run has started.
-func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, error) {
+func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFile, error) {
 	if f.path == "" {
 		return nil, nil
 	}
@@ -67,7 +68,7 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 		"last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.",
 	)
 	if err := m.write(); err != nil {
-		return nil, cli.UsageError("--metrics-textfile: %w", err)
+		return nil, clierr.UsageError("--metrics-textfile: %w", err)
 	}
 	next := cfg.Progress
 	cfg.Progress = func(c journal.Checkpoint) {

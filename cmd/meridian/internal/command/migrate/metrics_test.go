@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // Metrics that cannot be written any more are told once, and do not stop the run.
@@ -23,7 +23,7 @@ func TestMetricsFileIsLost(t *testing.T) {
 	var said bytes.Buffer
 	before := 0
 	cfg := migrate.Config{Progress: func(journal.Checkpoint) { before++ }}
-	m, err := f.start(&cli.Printer{Err: &said}, &cfg)
+	m, err := f.start(&cliout.Printer{Err: &said}, &cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate/remote"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 )
 
@@ -62,14 +63,14 @@ func (f *regionFlags) addTo(c *cobra.Command) {
 func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
 	switch {
 	case f.from == "" || f.to == "":
-		return nil, nil, cli.UsageError("name both regions: --from ID --to ID")
+		return nil, nil, clierr.UsageError("name both regions: --from ID --to ID")
 	case f.from == f.to:
-		return nil, nil, cli.UsageError("--from and --to are one region")
+		return nil, nil, clierr.UsageError("--from and --to are one region")
 	}
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
 	if errors.Is(err, cli.ErrNoEndpoint) {
-		return nil, nil, cli.UsageError(
+		return nil, nil, clierr.UsageError(
 			"run this on a host of a region that trusts the other (meridian region trust), " +
 				"or give --regions FILE that describes both, or start a dev instance that runs them",
 		)
@@ -97,7 +98,7 @@ func (f *regionFlags) newRegion(id string, t *cli.Target) (*remote.Region, error
 	f.secrets = append(f.secrets, t.Secret)
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {
-		return nil, cli.UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	if f.startTimeout > 0 {
 		r.StartTimeout = f.startTimeout

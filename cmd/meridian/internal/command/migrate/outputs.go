@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // resultFlags describe a run's output and journal. The run and verify commands share them.
@@ -30,7 +30,7 @@ func (f *resultFlags) parseShard() (migrate.Shard, error) {
 	}
 	s, err := migrate.ParseShard(f.shard)
 	if err != nil {
-		return s, cli.UsageError("--shard: %w", err)
+		return s, clierr.UsageError("--shard: %w", err)
 	}
 	return s, nil
 }
@@ -61,7 +61,7 @@ func (f *resultFlags) setDefaultDirJournal(dir *dirFlags) error {
 		return err
 	}
 	if filepath.Dir(abs) == abs {
-		return cli.UsageError("--journal FILE keeps how far the run is; beside %s there is no place for it", abs)
+		return clierr.UsageError("--journal FILE keeps how far the run is; beside %s there is no place for it", abs)
 	}
 	f.journal = abs + ".journal"
 	return nil
@@ -73,7 +73,7 @@ func (f *resultFlags) checkDir(dir *dirFlags) error {
 		return nil
 	}
 	if f.toStdout() {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--out -: the files of --dir go to a folder, or without --out they are replaced where they are",
 		)
 	}
@@ -92,9 +92,9 @@ func (f *resultFlags) checkOrder(rows *sourceFlags) error {
 	case !f.unordered:
 		return nil
 	case !rows.inFile():
-		return cli.UsageError("--unordered is for files of rows: those of --dir, --db and --exec stay where they are")
+		return clierr.UsageError("--unordered is for files of rows: those of --dir, --db and --exec stay where they are")
 	case slices.Contains(columns, rowfile.ColumnInputRow):
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--unordered writes the number of a row as %s: no --col-* can have that name", rowfile.ColumnInputRow,
 		)
 	}

@@ -16,7 +16,7 @@ import (
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // namedFile is a path from the command line with the flag or argument that it belongs to.
@@ -27,7 +27,7 @@ func checkDistinct(files []namedFile) error {
 	for i, a := range files {
 		for _, b := range files[:i] {
 			if sameFile(a.path, b.path) {
-				return cli.UsageError("%s and %s are one file, %s: give them different names", b.use, a.use, a.path)
+				return clierr.UsageError("%s and %s are one file, %s: give them different names", b.use, a.use, a.path)
 			}
 		}
 	}
@@ -82,12 +82,12 @@ func (f *runFlags) checkPaths(input string) error {
 // checkDirs rejects an output inside --dir, and a journal or metrics file inside either directory of data keys.
 func (f *runFlags) checkDirs(written []namedFile) error {
 	if f.out != "" && isInside(f.out, f.dir.dir) {
-		return cli.UsageError("--out: %w: %s is in %s", rowdir.ErrInside, f.out, f.dir.dir)
+		return clierr.UsageError("--out: %w: %s is in %s", rowdir.ErrInside, f.out, f.dir.dir)
 	}
 	for _, dir := range []string{f.dir.dir, f.out} {
 		for _, file := range written {
 			if file.path != "" && dir != "" && isInside(file.path, dir) {
-				return cli.UsageError("%s: %s is in %s, whose files are data keys", file.use, file.path, dir)
+				return clierr.UsageError("%s: %s is in %s, whose files are data keys", file.use, file.path, dir)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (f *runFlags) checkDirs(written []namedFile) error {
 		return nil
 	}
 	if err := checkWriteAccess(filepath.Clean(f.out)); err != nil {
-		return cli.UsageError("--out: %w", err)
+		return clierr.UsageError("--out: %w", err)
 	}
 	return nil
 }
@@ -107,10 +107,10 @@ func checkWritable(files []namedFile) error {
 			continue
 		}
 		if info, err := os.Stat(f.path); err == nil && info.IsDir() {
-			return cli.UsageError("%s: %s is a folder; give the name of a file", f.use, f.path)
+			return clierr.UsageError("%s: %s is a folder; give the name of a file", f.use, f.path)
 		}
 		if err := checkWriteAccess(filepath.Clean(f.path)); err != nil {
-			return cli.UsageError("%s: %w", f.use, err)
+			return clierr.UsageError("%s: %w", f.use, err)
 		}
 	}
 	return nil
@@ -147,17 +147,17 @@ func (f *runFlags) checkOut(input string) error {
 	switch info, err := os.Stat(f.out); {
 	case errors.Is(err, fs.ErrNotExist): // expected for a new run
 	case err != nil:
-		return cli.UsageError("--out: %w", err)
+		return clierr.UsageError("--out: %w", err)
 	case info.IsDir():
-		return cli.UsageError("--out: %s is a folder; give the name of a file", f.out)
+		return clierr.UsageError("--out: %s is a folder; give the name of a file", f.out)
 	case !info.Mode().IsRegular():
-		return cli.UsageError("--out: %s is no regular file; --out - writes to standard output", f.out)
+		return clierr.UsageError("--out: %s is no regular file; --out - writes to standard output", f.out)
 	}
 	_, inner := rowfile.CompressionOf(f.out)
 	format := f.formatOf(input)
 	ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), "."))
 	if format != "" && ext != format && slices.Contains([]string{"jsonl", "csv", "tsv"}, ext) {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, format,
 		)
 	}
@@ -185,7 +185,7 @@ func checkMetricsFile(path string) error {
 			"%s holds something else than metrics of a run, and would be replaced: give another name", path,
 		)
 	}
-	return cli.UsageError("--metrics-textfile: %w", err)
+	return clierr.UsageError("--metrics-textfile: %w", err)
 }
 
 // readStart returns up to the first 4 KiB of a regular file.

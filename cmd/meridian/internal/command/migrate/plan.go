@@ -14,7 +14,9 @@ import (
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // planView is the output of `meridian migrate plan`.
@@ -28,7 +30,7 @@ type planView struct {
 type planFlags struct {
 	method methodFlags
 	sourceFlags
-	output  cli.PrinterFlags
+	output  cliout.PrinterFlags
 	listBad bool
 }
 
@@ -70,7 +72,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
+	ctx, stop := process.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
 	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
@@ -93,7 +95,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	warnUntrackedIDs(p, rows)
 	if err != nil {
 		if ctx.Err() != nil {
-			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; nothing was done"))
+			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; nothing was done"))
 		}
 		return f.method.regions.callError(err)
 	}
@@ -102,7 +104,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if plan.Failing > 0 {
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows would fail", plan.Failing, plan.Rows))
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows would fail", plan.Failing, plan.Rows))
 	}
 	return nil
 }
@@ -145,7 +147,7 @@ func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func(
 	}
 	dir, err := openDir(cfg)
 	if err != nil {
-		return nil, nil, cli.UsageError("--dir: %w", err)
+		return nil, nil, clierr.UsageError("--dir: %w", err)
 	}
 	return dir.Rows(ctx), dir.Close, nil
 }
@@ -153,27 +155,27 @@ func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func(
 func (v planView) table(w io.Writer) {
 	skipped := ""
 	if v.Skipped > 0 {
-		skipped = fmt.Sprintf("skipped %s, ", cli.FormatNumber(uint64(v.Skipped)))
+		skipped = fmt.Sprintf("skipped %s, ", cliout.FormatNumber(uint64(v.Skipped)))
 	}
 	notTried := ""
 	if v.Others > 0 {
-		notTried = fmt.Sprintf(", not tried %s", cli.FormatNumber(uint64(v.Others)))
+		notTried = fmt.Sprintf(", not tried %s", cliout.FormatNumber(uint64(v.Others)))
 	}
-	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cli.FormatNumber(uint64(v.Rows)),
-		cli.FormatNumber(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.FormatNumber(uint64(v.Kept)), skipped, cli.FormatNumber(uint64(v.Failing)), notTried, v.Method)
-	p := &cli.Printer{Out: w}
+	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cliout.FormatNumber(uint64(v.Rows)),
+		cliout.FormatNumber(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cliout.FormatNumber(uint64(v.Kept)), skipped, cliout.FormatNumber(uint64(v.Failing)), notTried, v.Method)
+	p := &cliout.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
 		cells = append(cells, []string{
-			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.FormatNumber(uint64(g.Rows)), g.State, g.To,
-			cmp.Or(cli.Printable(g.Problem), "ok"),
+			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cliout.FormatNumber(uint64(g.Rows)), g.State, g.To,
+			cmp.Or(cliout.Printable(g.Problem), "ok"),
 		})
 	}
 	if v.Others > 0 {
 		reason := fmt.Sprintf(
-			"not tried: %s groups are told apart, and these rows are of others", cli.FormatNumber(uint64(len(v.Groups))),
+			"not tried: %s groups are told apart, and these rows are of others", cliout.FormatNumber(uint64(len(v.Groups))),
 		)
-		cells = append(cells, []string{"others", "", cli.FormatNumber(uint64(v.Others)), "", "", reason})
+		cells = append(cells, []string{"others", "", cliout.FormatNumber(uint64(v.Others)), "", "", reason})
 	}
 	if len(cells) > 0 {
 		p.Table(w, []string{"SOURCE KEY", "VERSION", "ROWS", "STATE", "DESTINATION", "CHECK"}, cells)
@@ -181,7 +183,7 @@ func (v planView) table(w io.Writer) {
 	writeFailures(w, v.Failures, v.Omitted, "--list-bad names them")
 	if v.Estimate.Calls > 0 {
 		fmt.Fprintf(
-			w, "about %s calls and %s\n", cli.FormatNumber(uint64(v.Estimate.Calls)),
+			w, "about %s calls and %s\n", cliout.FormatNumber(uint64(v.Estimate.Calls)),
 			max(v.Estimate.Duration.Round(time.Second), time.Second),
 		)
 	}
@@ -194,5 +196,5 @@ func summarizeNames(names []string) string {
 	if len(names) <= maxNames {
 		return strings.Join(names, " ")
 	}
-	return fmt.Sprintf("%s and %s more", strings.Join(names[:maxNames], " "), cli.FormatNumber(uint64(len(names)-maxNames)))
+	return fmt.Sprintf("%s and %s more", strings.Join(names[:maxNames], " "), cliout.FormatNumber(uint64(len(names)-maxNames)))
 }

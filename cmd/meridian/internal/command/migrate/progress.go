@@ -13,14 +13,14 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // progressBar shows a run's progress on a terminal. A nil progressBar shows nothing.
 type progressBar struct {
 	progress *mpb.Progress
 	bar      *mpb.Bar
-	p        *cli.Printer
+	p        *cliout.Printer
 	stderr   io.Writer // the original standard error, restored by stop
 }
 
@@ -29,12 +29,12 @@ const progressInterval = 10 * time.Second
 
 // startProgressBar sets cfg.Progress to update a bar, or a spinner if the size of the input is unknown. Without a
 // terminal it prints a progress line periodically instead, and returns nil.
-func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *progressBar {
+func startProgressBar(p *cliout.Printer, input *rowInput, cfg *migrate.Config) *progressBar {
 	var rate rateTracker
 	if p.Quiet || p.NoProgress {
 		return nil
 	}
-	if !cli.IsTerminal(p.Err) {
+	if !cliout.IsTerminal(p.Err) {
 		next := time.Now().Add(progressInterval)
 		cfg.Progress = func(c journal.Checkpoint) {
 			rate.add(time.Now(), c, input.progress(c.Rows))
@@ -49,7 +49,7 @@ func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *pro
 	var state atomic.Pointer[string]
 	state.Store(new(string))
 	b := &progressBar{
-		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.ProgressRefreshInterval)), p: p,
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cliout.ProgressRefreshInterval)), p: p,
 		stderr: p.Err,
 	}
 	p.Err = b.progress // other messages appear above the bar
@@ -76,7 +76,7 @@ func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *pro
 
 // progressLine describes a run's progress and rate in one line.
 func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.TrafficSource, rate *rateTracker) string {
-	parts := []string{"rows " + cli.FormatNumber(uint64(c.Rows))}
+	parts := []string{"rows " + cliout.FormatNumber(uint64(c.Rows))}
 	if input.size > 0 {
 		parts = append(parts, fmt.Sprintf("%d %% of the input", 100*input.read.Load()/input.size))
 	}
@@ -84,8 +84,8 @@ func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.Traff
 		parts = append(parts, text)
 	}
 	parts = append(
-		parts, "failed "+cli.FormatNumber(uint64(c.Counts.Failed)),
-		"throttled "+cli.FormatNumber(uint64(countThrottled(regions))),
+		parts, "failed "+cliout.FormatNumber(uint64(c.Counts.Failed)),
+		"throttled "+cliout.FormatNumber(uint64(countThrottled(regions))),
 	)
 	return strings.Join(parts, ", ")
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // rateWindow is the period over which the rate is averaged. It is short so that the rate soon reflects a resume or
@@ -40,7 +40,7 @@ func (r *rateTracker) text(size int64) string {
 	first := r.points[0]
 	last := r.points[len(r.points)-1]
 	took := last.at.Sub(first.at)
-	text := cli.FormatNumber(uint64(float64(last.rows-first.rows)/took.Seconds())) + "/s"
+	text := cliout.FormatNumber(uint64(float64(last.rows-first.rows)/took.Seconds())) + "/s"
 	if size > 0 && last.input != first.input {
 		perByte := float64(took) / float64(last.input-first.input)
 		text += fmt.Sprintf(", %s left", time.Duration(perByte*float64(max(size-last.input, 0))).Round(time.Second))

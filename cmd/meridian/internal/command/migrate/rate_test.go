@@ -11,7 +11,7 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // The rate is that of the last seconds: what a run that goes on only compares, and what it did long ago, does not count.
@@ -53,7 +53,7 @@ func TestPlainProgress(t *testing.T) {
 		var said bytes.Buffer
 		cfg := &migrate.Config{}
 		input := &rowInput{size: 1000}
-		bar := startProgressBar(&cli.Printer{Err: &said}, input, cfg)
+		bar := startProgressBar(&cliout.Printer{Err: &said}, input, cfg)
 		for range 25 { // seconds
 			time.Sleep(time.Second)
 			input.read.Add(10)
@@ -67,7 +67,7 @@ func TestPlainProgress(t *testing.T) {
 	})
 	var said bytes.Buffer
 	cfg := &migrate.Config{}
-	for _, p := range []*cli.Printer{{PrinterFlags: cli.PrinterFlags{Quiet: true}, Err: &said}, {PrinterFlags: cli.PrinterFlags{NoProgress: true}, Err: &said}} {
+	for _, p := range []*cliout.Printer{{PrinterFlags: cliout.PrinterFlags{Quiet: true}, Err: &said}, {PrinterFlags: cliout.PrinterFlags{NoProgress: true}, Err: &said}} {
 		if startProgressBar(p, &rowInput{}, cfg); cfg.Progress != nil {
 			t.Error("somebody is told who does not want to be")
 		}

@@ -11,12 +11,14 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/store/durable"
 )
 
 func newReportCommand() *cobra.Command {
-	var output cli.PrinterFlags
+	var output cliout.PrinterFlags
 	var out string
 	var record recordFlags
 	failures := 100
@@ -41,9 +43,9 @@ kms:RecordReport. Without it no region is asked.`,
 			return err
 		}
 		if failures < 0 || failures > journal.MaxListed {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"--failures is 0 to %d; meridian migrate status %s --list-failed names all", journal.MaxListed,
-				cli.ShellQuote(args[0]),
+				cliout.ShellQuote(args[0]),
 			)
 		}
 		if err := record.check(); err != nil {
@@ -52,7 +54,7 @@ kms:RecordReport. Without it no region is asked.`,
 		if err := checkWritable([]namedFile{{"--out", out}}); err != nil {
 			return err
 		}
-		ctx, stop := cli.Interruptible(c.Context())
+		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
 		header, history, status, err := observeJournal(args[0], nil)
 		if err != nil {
@@ -68,11 +70,11 @@ kms:RecordReport. Without it no region is asked.`,
 		runReport, err := report.New(ctx, args[0], header, history, failures)
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
+			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 		case err != nil:
 			return err
 		}
-		runReport.Tool = cli.Version()
+		runReport.Tool = process.Version()
 		runReport.RunStatus = status
 		p := output.Printer(c)
 		text, err := reportText(*p, runReport)
@@ -95,7 +97,7 @@ kms:RecordReport. Without it no region is asked.`,
 }
 
 // reportText renders a report in the printer's output format.
-func reportText(p cli.Printer, runReport report.Report) ([]byte, error) {
+func reportText(p cliout.Printer, runReport report.Report) ([]byte, error) {
 	var text bytes.Buffer
 	p.Out = &text
 	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // writing to memory cannot fail

@@ -14,6 +14,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // recordFlags select the region in whose audit log a report's digest is recorded.
@@ -34,7 +36,7 @@ func (f *recordFlags) addTo(c *cobra.Command) {
 
 func (f *recordFlags) check() error {
 	if !f.wanted && cmp.Or(f.region, f.regionsFile) != "" {
-		return cli.UsageError("--region and --regions say where --record goes: give that too")
+		return clierr.UsageError("--region and --regions say where --record goes: give that too")
 	}
 	return nil
 }
@@ -42,7 +44,7 @@ func (f *recordFlags) check() error {
 // record sends the report's SHA-256 to the region. It is called after the report has been written, so that the audit
 // log never vouches for a report that does not exist.
 func (f *recordFlags) record(
-	ctx context.Context, c *cobra.Command, p *cli.Printer, header journal.Header, runReport []byte,
+	ctx context.Context, c *cobra.Command, p *cliout.Printer, header journal.Header, runReport []byte,
 ) error {
 	sum := sha256.Sum256(runReport)
 	region := cmp.Or(f.region, header.To)
@@ -52,11 +54,11 @@ func (f *recordFlags) record(
 	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == "InvalidVersion") {
 		err = fmt.Errorf(
 			"it is another service, or an older build, without an audit trail; --region %s names another",
-			cli.ShellQuote(header.From),
+			cliout.ShellQuote(header.From),
 		)
 	}
 	if err != nil {
-		return cli.Wrap(err, "the report is written, but not recorded in %s: ", region)
+		return clierr.Wrap(err, "the report is written, but not recorded in %s: ", region)
 	}
 	p.Warn("Recorded in the audit trail of %s: SHA-256 %s, request %s.", region, digest, resp.RequestID)
 	return nil
@@ -69,7 +71,7 @@ func (f *recordFlags) send(
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
-		return resp, cli.UsageError(
+		return resp, clierr.UsageError(
 			"run this on a host of that region or of one that trusts it, or give --regions FILE that describes it",
 		)
 	} else if err != nil {

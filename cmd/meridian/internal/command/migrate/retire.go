@@ -14,6 +14,8 @@ import (
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key version.
@@ -97,15 +99,15 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
 	case f.version == "":
-		return cli.UsageError("--version says which version to retire: its id, or its number from the oldest, 1")
+		return clierr.UsageError("--version says which version to retire: its id, or its number from the oldest, 1")
 	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--census FILE names the files in which ciphertexts are kept, --dir a folder of them, and --db a table",
 		)
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
-		return cli.UsageError("--pending-days is %d; take %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
+		return clierr.UsageError("--pending-days is %d; take %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
 	case f.Yes && f.Reason == "":
-		return cli.UsageError("--yes needs --reason TEXT")
+		return clierr.UsageError("--yes needs --reason TEXT")
 	}
 	if err := errors.Join(f.rows.check(), f.checkDir(c), f.table.check(c)); err != nil {
 		return err
@@ -143,7 +145,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
 func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
 	if a := cli.SpecAlgorithm(k.Spec); a == 0 || !a.Symmetric() {
-		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it",
 			k.ID, k.Spec,
 		))
@@ -154,7 +156,7 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 			continue
 		}
 		if len(versions) > 1 && v.ID == k.PrimaryVersion {
-			return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+			return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 				"version %d of key %s seals what is encrypted now; rotate the key first: meridian key rotate %s",
 				number, k.ID, k.ID,
 			))
@@ -164,7 +166,7 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 			At: time.Now().UTC().Format(time.RFC3339),
 		}, nil
 	}
-	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 		"key %s has no version %s; it has %d: meridian key versions %s", k.ID, f.version, len(versions), k.ID,
 	))
 }
@@ -185,7 +187,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		var census report.Census
 		switch err := f.rows.count(c, &census, path); {
 		case rowfile.IsFormatError(err):
-			return cli.UsageError("%w", err)
+			return clierr.UsageError("%w", err)
 		case err != nil:
 			return err
 		}
@@ -213,24 +215,24 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	}
 	switch {
 	case r.Ciphertexts > 0:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian "+
 				"migrate, meridian reencrypt)",
-			r.Number, r.Key, cli.FormatNumber(uint64(r.Ciphertexts)), cli.FormatNumber(uint64(r.Rows)), strings.Join(found, ", "),
+			r.Number, r.Key, cliout.FormatNumber(uint64(r.Ciphertexts)), cliout.FormatNumber(uint64(r.Rows)), strings.Join(found, ", "),
 		))
 
 	case len(r.empty) > 0: // for example, a pattern that matches no file
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%s: no rows are in it, so it does not tell whether version %d of key %s is needed; "+
 				"leave it out if that is right, and name a place that has ciphertexts",
 			strings.Join(r.empty, ", "), r.Number, r.Key,
 		))
 
 	case r.Unreadable > 0 && !f.unreadable:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%s of %s rows hold no ciphertext that can be read, so nobody knows whether they need version %d of key "+
 				"%s; --allow-unreadable if they are no ciphertexts",
-			cli.FormatNumber(uint64(r.Unreadable)), cli.FormatNumber(uint64(r.Rows)), r.Number, r.Key,
+			cliout.FormatNumber(uint64(r.Unreadable)), cliout.FormatNumber(uint64(r.Rows)), r.Number, r.Key,
 		))
 
 	}
@@ -247,7 +249,7 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 	for _, n := range census.Counts {
 		if n.Key == r.Key && n.Version == r.Version {
 			r.Ciphertexts += n.Blobs
-			found = append(found, fmt.Sprintf("%s in %s", cli.FormatNumber(uint64(n.Blobs)), source))
+			found = append(found, fmt.Sprintf("%s in %s", cliout.FormatNumber(uint64(n.Blobs)), source))
 		}
 	}
 	return found
@@ -264,7 +266,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
 	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
-		"  census", r.censusSummary(), "  destroyed", cli.FormatDate(at)+"; until then: meridian key undelete"); err != nil {
+		"  census", r.censusSummary(), "  destroyed", cliout.FormatDate(at)+"; until then: meridian key undelete"); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
@@ -294,7 +296,7 @@ func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *r
 	}
 	versions, err := s.Versions(ctx, key)
 	if err == nil && (len(versions) != 1 || versions[0].ID != r.Version) {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"key %s has another version since the census began, which it did not look for: start again", key,
 		))
 	}
@@ -307,9 +309,9 @@ func (r *retirement) censusSummary() string {
 	if r.hasNonFiles {
 		noun = "places"
 	}
-	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cli.FormatNumber(uint64(r.Rows)))
+	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cliout.FormatNumber(uint64(r.Rows)))
 	if r.Unreadable > 0 {
-		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cli.FormatNumber(uint64(r.Unreadable)))
+		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cliout.FormatNumber(uint64(r.Unreadable)))
 	}
 	return text
 }
@@ -321,7 +323,7 @@ func (r *retirement) statement(w io.Writer) {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
-	cli.Fields(
+	cliout.Fields(
 		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
 		strings.Join(r.Census, ", "), "  last use", r.Use.FormatVersionUse(r.Version),
 	)
@@ -331,7 +333,7 @@ func (r *retirement) statement(w io.Writer) {
 			w,
 			"\nIt was the only version: the key is unusable now and destroyed on %s. Until then: "+
 				"meridian key undelete %s\n",
-			cli.FormatDate(r.DeleteAt), r.Key,
+			cliout.FormatDate(r.DeleteAt), r.Key,
 		)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")

@@ -12,7 +12,9 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/runfile"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // rollbackView is the output of `meridian migrate rollback`.
@@ -57,7 +59,7 @@ type rollbackFlags struct {
 	journal string
 	table   tableFlags
 	dryRun  bool
-	output  cli.PrinterFlags
+	output  cliout.PrinterFlags
 }
 
 func (f *rollbackFlags) run(c *cobra.Command) error {
@@ -68,7 +70,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := cli.Interruptible(c.Context())
+	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	to, end, err := f.openRestorer(ctx, header)
 	if err != nil {
@@ -89,7 +91,7 @@ func (f *rollbackFlags) openRestorer(
 ) (to undo.Restorer, end func() error, err error) {
 	switch {
 	case journal.IsTableRun(h) && !f.table.given():
-		return nil, nil, cli.UsageError("--db URL says where the table is")
+		return nil, nil, clierr.UsageError("--db URL says where the table is")
 	case journal.IsTableRun(h) || f.table.given():
 		t, err := f.table.openFromHeader(ctx, h)
 		if err != nil {
@@ -97,11 +99,11 @@ func (f *rollbackFlags) openRestorer(
 		}
 		return t, t.Close, nil
 	case h.Output != "":
-		return nil, nil, cli.UsageError(
+		return nil, nil, clierr.UsageError(
 			"this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input,
 		)
 	case !journal.IsDirRun(h):
-		return nil, nil, cli.UsageError(
+		return nil, nil, clierr.UsageError(
 			"this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input,
 		)
 	}
@@ -113,7 +115,7 @@ func (f *rollbackFlags) openRestorer(
 }
 
 // rollbackProgress returns a callback that prints a progress line periodically, or nil if progress is turned off.
-func rollbackProgress(p *cli.Printer) func(undo.Result) {
+func rollbackProgress(p *cliout.Printer) func(undo.Result) {
 	if p.Quiet || p.NoProgress {
 		return nil
 	}
@@ -130,22 +132,22 @@ func rollbackProgress(p *cli.Printer) func(undo.Result) {
 func rollbackError(r *undo.Result, err error) error {
 	switch {
 	case errors.Is(err, runfile.ErrDirInUse), errors.Is(err, runfile.ErrInUse):
-		return cli.UsageError("%w", err)
+		return clierr.UsageError("%w", err)
 	case r == nil, errors.Is(err, journal.ErrOtherRun):
 		return err
 	case errors.Is(err, context.Canceled):
-		err = cli.Fail(cli.ExitInterrupted, errors.New("stopped; the same command goes on"))
+		err = clierr.Fail(clierr.ExitInterrupted, errors.New("stopped; the same command goes on"))
 	}
-	return cli.Wrap(err, "after %s rows were put back: ", cli.FormatNumber(uint64(r.Restored)))
+	return clierr.Wrap(err, "after %s rows were put back: ", cliout.FormatNumber(uint64(r.Restored)))
 }
 
-func (f *rollbackFlags) report(p *cli.Printer, r *undo.Result) error {
+func (f *rollbackFlags) report(p *cliout.Printer, r *undo.Result) error {
 	v := rollbackView{Journal: f.journal, DryRun: f.dryRun, Result: *r}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
 	if r.Left > 0 {
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d rows are not as before the run", r.Left))
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d rows are not as before the run", r.Left))
 	}
 	return nil
 }
@@ -156,13 +158,13 @@ func (v rollbackView) table(w io.Writer) {
 		done = "would be put back"
 	}
 	fmt.Fprintf(
-		w, "changes %s: %s %s, as before already %s, ", cli.FormatNumber(uint64(v.Changes)), done,
-		cli.FormatNumber(uint64(v.Restored)), cli.FormatNumber(uint64(v.AsBefore)),
+		w, "changes %s: %s %s, as before already %s, ", cliout.FormatNumber(uint64(v.Changes)), done,
+		cliout.FormatNumber(uint64(v.Restored)), cliout.FormatNumber(uint64(v.AsBefore)),
 	)
 	if v.Repeated > 0 {
-		fmt.Fprintf(w, "noted twice %s, ", cli.FormatNumber(uint64(v.Repeated)))
+		fmt.Fprintf(w, "noted twice %s, ", cliout.FormatNumber(uint64(v.Repeated)))
 	}
-	fmt.Fprintf(w, "left as they are %s\n", cli.FormatNumber(uint64(v.Left)))
+	fmt.Fprintf(w, "left as they are %s\n", cliout.FormatNumber(uint64(v.Left)))
 	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	if v.DryRun {
 		fmt.Fprintln(w, "Nothing was written.")

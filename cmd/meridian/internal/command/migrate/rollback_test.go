@@ -12,7 +12,8 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/runfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // The journal says where a run has changed something, and a run that changed nothing in its input is named as that.
@@ -32,7 +33,7 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 	} {
 		f := &rollbackFlags{}
 		_, _, err := f.openRestorer(t.Context(), c.header)
-		if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), c.says) {
+		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", c.what, err)
 		}
 	}
@@ -44,7 +45,7 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitCode(err) != cli.ExitNotFound {
+	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); clierr.ExitCode(err) != clierr.ExitNotFound {
 		t.Errorf("a folder that is gone: %v", err)
 	}
 }
@@ -52,20 +53,20 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 // Who comes to a folder that another run has is told so as one who has mistaken a command line.
 func TestFolderInUse(t *testing.T) {
 	inUse := fmt.Errorf("keys: %w", runfile.ErrDirInUse)
-	p := &cli.Printer{Out: io.Discard, Err: io.Discard}
+	p := &cliout.Printer{Out: io.Discard, Err: io.Discard}
 	for what, err := range map[string]error{
 		"a run":                   (&runFlags{}).report(p, journal.MethodNative, journal.Checkpoint{}, inUse),
 		"a rollback":              rollbackError(nil, inUse),
 		"a run that begins again": restartInUse(t, p),
 	} {
-		if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), "start again when it has ended") {
+		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "start again when it has ended") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 }
 
 // restartInUse begins again where the folder of the output is locked.
-func restartInUse(t *testing.T, p *cli.Printer) error {
+func restartInUse(t *testing.T, p *cliout.Printer) error {
 	t.Helper()
 	out := t.TempDir()
 	dir, err := os.Open(out)

@@ -14,7 +14,8 @@ import (
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // rowFlags say how files of rows are parsed.
@@ -57,14 +58,14 @@ func (f *rowFlags) columnFlags() map[string]*string {
 // overwritten as the other.
 func (f *rowFlags) check() error {
 	if f.ids < 0 {
-		return cli.UsageError("--compare-ids is 0 or more")
+		return clierr.UsageError("--compare-ids is 0 or more")
 	}
 	flagOf := map[string]string{}
 	flags := f.columnFlags()
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		column := *flags[name]
 		if other := flagOf[column]; other != "" && column != "" {
-			return cli.UsageError("--%s and --%s are one column, %q: give them different names", other, name, column)
+			return clierr.UsageError("--%s and --%s are one column, %q: give them different names", other, name, column)
 		}
 		flagOf[column] = name
 	}
@@ -113,11 +114,11 @@ func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Form
 }
 
 // warnUntrackedIDs warns if duplicate detection reached its limit.
-func warnUntrackedIDs(p *cli.Printer, rows rowfile.Format) {
+func warnUntrackedIDs(p *cliout.Printer, rows rowfile.Format) {
 	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
 		fmt.Fprintf(
 			p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n",
-			cli.FormatNumber(uint64(u.Untracked)),
+			cliout.FormatNumber(uint64(u.Untracked)),
 		)
 	}
 }
@@ -178,6 +179,6 @@ func newFormat(format string, r io.Reader, columns rowfile.Columns) (rowfile.For
 	case "tsv":
 		return rowfile.NewCSV(r, '\t', columns)
 	default:
-		return nil, cli.UsageError("--format %q: want jsonl, csv or tsv", format)
+		return nil, clierr.UsageError("--format %q: want jsonl, csv or tsv", format)
 	}
 }

@@ -18,7 +18,9 @@ import (
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -27,7 +29,7 @@ type runFlags struct {
 	method methodFlags
 	sourceFlags
 	resultFlags
-	output      cli.PrinterFlags
+	output      cliout.PrinterFlags
 	window      windowFlag
 	metrics     metricsFlag
 	parallel    int
@@ -137,8 +139,8 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
 		return err
 	}
-	cli.TuneMemory(runMemory())
-	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
+	process.TuneMemory(runMemory())
+	ctx, stop := process.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
 	rows, err := f.table.openIfGiven(ctx)
 	if err != nil {
@@ -164,7 +166,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		input.countRows(rows.Rows())
 	}
 	cfg := migrate.Config{
-		Header: f.header(path, transfer), Journal: f.journalPath(), Method: transfer, Tool: cli.Version(),
+		Header: f.header(path, transfer), Journal: f.journalPath(), Method: transfer, Tool: process.Version(),
 		Parallel: f.parallel,
 		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
 		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
@@ -234,20 +236,20 @@ func (f *runFlags) check(c *cobra.Command) error {
 	compressions := []rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}
 	switch {
 	case f.out == "" && f.inFile():
-		return cli.UsageError("--out FILE says where the rows go")
+		return clierr.UsageError("--out FILE says where the rows go")
 	case f.parallel < 1 || f.parallel > 1024:
-		return cli.UsageError("--parallel is 1 to 1024")
+		return clierr.UsageError("--parallel is 1 to 1024")
 	case f.restart && f.toStdout():
-		return cli.UsageError("--restart: a run to standard output begins anew in any case")
+		return clierr.UsageError("--restart: a run to standard output begins anew in any case")
 	case !slices.Contains(compressions, rowfile.Compression(f.compression)):
-		return cli.UsageError("--compression %q: want gzip, zstd or none", f.compression)
+		return clierr.UsageError("--compression %q: want gzip, zstd or none", f.compression)
 	case f.toStdout() && f.journal != "":
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--journal: rows that went to standard output cannot be taken back, so such a run has no journal; " +
 				"it begins anew",
 		)
 	case f.toStdout() && f.output.Format != "table":
-		return cli.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
+		return clierr.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
 	}
 	return errors.Join(
 		f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(),
@@ -276,7 +278,7 @@ func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, 
 }
 
 // newExecStore returns the row store for --exec.
-func (f *runFlags) newExecStore(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.RowStore, error) {
+func (f *runFlags) newExecStore(c *cobra.Command, p *cliout.Printer, shard migrate.Shard) (migrate.RowStore, error) {
 	e, err := f.program.newStore(c, p, f.columns, f.method.regions.secrets)
 	if err != nil {
 		return nil, err
@@ -302,22 +304,22 @@ func parseMaxFailures(text string) (rows int64, rate float64, err error) {
 			return rows, 0, nil
 		}
 	}
-	return 0, 0, cli.UsageError(
+	return 0, 0, clierr.UsageError(
 		"--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text,
 	)
 }
 
 // archiveIfRestart renames the files of the earlier run if --restart is set.
-func (f *runFlags) archiveIfRestart(p *cli.Printer) error {
+func (f *runFlags) archiveIfRestart(p *cliout.Printer) error {
 	if !f.restart {
 		return nil
 	}
 	names, err := migrate.ArchiveRun(f.journalPath(), f.out)
 	if isUsageError(err) {
-		return cli.UsageError("--restart: %w", err)
+		return clierr.UsageError("--restart: %w", err)
 	}
 	if err != nil {
-		return cli.Wrap(err, "--restart: ")
+		return clierr.Wrap(err, "--restart: ")
 	}
 	if len(names) > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "set aside: %s\n", strings.Join(names, ", "))
@@ -355,7 +357,7 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 }
 
 // report prints the result of a run, or turns its error into one that says how far the run got and how to continue.
-func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint, runErr error) error {
+func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
 		err := f.method.regions.callError(runErr)
 		advice := "the same command goes on"
@@ -364,13 +366,13 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		}
 		switch {
 		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
-			return cli.Fail(cli.ExitInterrupted, fmt.Errorf(
-				"stopped after %s rows%s; %s", cli.FormatNumber(uint64(last.Rows)), f.orMore(), advice,
+			return clierr.Fail(clierr.ExitInterrupted, fmt.Errorf(
+				"stopped after %s rows%s; %s", cliout.FormatNumber(uint64(last.Rows)), f.orMore(), advice,
 			))
 		case isUsageError(runErr):
-			return cli.UsageError("%w", runErr)
+			return clierr.UsageError("%w", runErr)
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
-			err = cli.Fail(cli.ExitFailedRows, runErr)
+			err = clierr.Fail(clierr.ExitFailedRows, runErr)
 		case errors.Is(runErr, journal.ErrCorrupt):
 			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
 		case errors.Is(runErr, undo.ErrCorrupt):
@@ -380,18 +382,18 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		}
 		switch {
 		case f.toStdout():
-			return cli.Wrap(err, "after %s rows: ", cli.FormatNumber(uint64(last.Rows)))
+			return clierr.Wrap(err, "after %s rows: ", cliout.FormatNumber(uint64(last.Rows)))
 		case !f.isResumable(last, runErr):
 			return err
 		case last.Rows == 0 && f.out != "":
 			return err
 		case f.out == "":
-			return cli.Wrap(
-				err, "after %s rows%s; the same command goes on: ", cli.FormatNumber(uint64(last.Rows)), f.orMore(),
+			return clierr.Wrap(
+				err, "after %s rows%s; the same command goes on: ", cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
 			)
 		}
-		return cli.Wrap(
-			err, "after %s rows, which are safe; the same command goes on: ", cli.FormatNumber(uint64(last.Rows)),
+		return clierr.Wrap(
+			err, "after %s rows, which are safe; the same command goes on: ", cliout.FormatNumber(uint64(last.Rows)),
 		)
 	}
 	header := journal.Header{Output: f.out, Method: method}
@@ -411,7 +413,7 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		fmt.Fprintln(p.Err, "there were no rows to move: look whether the input is the one that was meant")
 	}
 	if v.Failed > 0 {
-		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
 	}
 	return nil
 }

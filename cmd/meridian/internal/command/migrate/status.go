@@ -6,11 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 func newStatusCommand() *cobra.Command {
-	var output cli.PrinterFlags
+	var output cliout.PrinterFlags
 	listFailed := false
 	c := &cobra.Command{
 		Use:   "status JOURNAL",
@@ -40,7 +40,7 @@ func newStatusCommand() *cobra.Command {
 }
 
 // writeStatus prints the status of a run. If failures is not nil, it first streams every failed row.
-func writeStatus(p *cli.Printer, journalPath string, failures *failureStream) error {
+func writeStatus(p *cliout.Printer, journalPath string, failures *failureStream) error {
 	header, history, status, err := observeJournal(journalPath, failures.callback())
 	if err := failures.flush(); err != nil {
 		return err

@@ -17,6 +17,9 @@ import (
 	"meridian/cluster/migrate/table"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // tableFlags select a database table that holds data keys.
@@ -54,11 +57,11 @@ func (f *tableFlags) check(c *cobra.Command) error {
 		{"column", f.spec.Blob, "names the column with the ciphertext"},
 	} {
 		if n.value == "" {
-			return cli.UsageError("--%s %s", n.name, n.is)
+			return clierr.UsageError("--%s %s", n.name, n.is)
 		}
 	}
 	if err := f.spec.Check(); err != nil {
-		return cli.UsageError("%w", err)
+		return clierr.UsageError("%w", err)
 	}
 	return nil
 }
@@ -68,7 +71,7 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
 		for _, n := range f.named() {
 			if c.Flags().Changed(n.flag) {
-				return cli.UsageError("--%s: say which database with --db", n.flag)
+				return clierr.UsageError("--%s: say which database with --db", n.flag)
 			}
 		}
 		return nil
@@ -79,11 +82,11 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	}
 	for _, name := range otherFlags {
 		if c.Flags().Changed(name) {
-			return cli.UsageError("--%s does not go with --db: the rows are in its table", name)
+			return clierr.UsageError("--%s does not go with --db: the rows are in its table", name)
 		}
 	}
 	if c.Flags().Changed("map-context") {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--map-context does not go with --db: the application reads contexts from the table, " +
 				"where they stay as they are",
 		)
@@ -94,10 +97,10 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 // args rejects a second source of rows besides the table.
 func (f *tableFlags) args(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return cli.UsageError("%s: rows come from INPUT or from the table of --db, not from both", args[0])
+		return clierr.UsageError("%s: rows come from INPUT or from the table of --db, not from both", args[0])
 	}
 	if c.Flags().Changed("dir") {
-		return cli.UsageError("rows come from --dir or from the table of --db, not from both")
+		return clierr.UsageError("rows come from --dir or from the table of --db, not from both")
 	}
 	return checkNoDirFlags(c)
 }
@@ -110,7 +113,7 @@ func (f *tableFlags) open(ctx context.Context) (*table.Table, error) {
 	}
 	source, err := table.ParseSource(text)
 	if err != nil {
-		return nil, cli.UsageError("--db: %w", err)
+		return nil, clierr.UsageError("--db: %w", err)
 	}
 	t, err := table.Open(ctx, source, f.spec)
 	return t, tableError(err)
@@ -130,21 +133,21 @@ func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := strings.TrimRight(os.Getenv(name), "\r\n")
 		if value == "" {
-			return "", cli.UsageError("--db: the environment has no %s", name)
+			return "", clierr.UsageError("--db: the environment has no %s", name)
 		}
 		return value, nil
 	}
 	if path, ok := strings.CutPrefix(text, "file://"); ok {
 		file, err := os.Open(path)
 		if err != nil {
-			return "", cli.UsageError("--db: %w", err)
+			return "", clierr.UsageError("--db: %w", err)
 		}
 		defer file.Close()
 		value, err := cli.ReadSecretFrom(file, path)
 		return string(value), err
 	}
 	if table.HasPassword(text) {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"--db: a command line is no place for a password, everybody on this machine can read it. " +
 				"Put the URL into a file or a variable: --db file://PATH or --db env://NAME",
 		)
@@ -157,17 +160,17 @@ func tableError(err error) error {
 	var dbErr *table.Error
 	switch {
 	case errors.Is(err, context.Canceled):
-		return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped: %w", err))
+		return clierr.Fail(clierr.ExitInterrupted, fmt.Errorf("stopped: %w", err))
 	case errors.Is(err, table.ErrUnsupported), errors.Is(err, undo.ErrRolledBack):
-		return cli.Fail(cli.ExitUsage, err)
+		return clierr.Fail(clierr.ExitUsage, err)
 	case errors.Is(err, table.ErrNoTable):
-		return cli.Fail(cli.ExitNotFound, err)
+		return clierr.Fail(clierr.ExitNotFound, err)
 	case errors.As(err, &dbErr) && dbErr.Denied:
-		return cli.Fail(cli.ExitDenied, err)
+		return clierr.Fail(clierr.ExitDenied, err)
 	case errors.As(err, &dbErr) && dbErr.Transient:
-		return cli.Fail(cli.ExitUnavailable, err)
+		return clierr.Fail(clierr.ExitUnavailable, err)
 	case errors.As(err, &dbErr):
-		return cli.Fail(cli.ExitFailed, err)
+		return clierr.Fail(clierr.ExitFailed, err)
 	}
 	return err
 }
@@ -211,15 +214,15 @@ func (f *tableFlags) named() []tableFlag {
 // the condition, because the undo log already says which rows the run changed.
 func (f *tableFlags) applyHeader(h journal.Header) error {
 	if !journal.IsTableRun(h) {
-		return cli.UsageError("--db: the run was over %q, and not over a table", h.Input)
+		return clierr.UsageError("--db: the run was over %q, and not over a table", h.Input)
 	}
 	for _, n := range f.named() {
 		switch recorded := h.Options[n.option]; {
 		case *n.value == "" || *n.value == recorded:
 		case recorded == "":
-			return cli.UsageError("--%s: the run had none; leave it out, the journal says all of the table", n.flag)
+			return clierr.UsageError("--%s: the run had none; leave it out, the journal says all of the table", n.flag)
 		default:
-			return cli.UsageError(
+			return clierr.UsageError(
 				"--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, recorded,
 			)
 		}
@@ -243,7 +246,7 @@ func (f *tableFlags) openForPlan(ctx context.Context) (rows rowfile.Format, end 
 
 // count adds the table's rows to the census.
 func (f *tableFlags) count(c *cobra.Command, census *report.Census) error {
-	ctx, stop := cli.Interruptible(c.Context())
+	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	t, err := f.open(ctx)
 	if err != nil {
@@ -299,7 +302,7 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 	}
 	if t.Name() != header.Input {
 		return nil, errors.Join(
-			cli.UsageError("the journal is of %q, and --db has %q", header.Input, t.Name()), t.Close(),
+			clierr.UsageError("the journal is of %q, and --db has %q", header.Input, t.Name()), t.Close(),
 		)
 	}
 	return t, nil
@@ -307,7 +310,7 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 
 // reportUncompared prints and returns the number of rows of an in-place run that could not be compared, because another
 // writer changed them or the run's change is not there.
-func (f *verifyFlags) reportUncompared(p *cli.Printer, pairs migrate.Pairs) int64 {
+func (f *verifyFlags) reportUncompared(p *cliout.Printer, pairs migrate.Pairs) int64 {
 	changes, ok := pairs.(interface {
 		Changed() int64
 		NotApplied() int64
@@ -319,11 +322,11 @@ func (f *verifyFlags) reportUncompared(p *cli.Printer, pairs migrate.Pairs) int6
 	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(
-			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.FormatNumber(uint64(changed)),
+			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cliout.FormatNumber(uint64(changed)),
 		)
 	}
 	if notApplied > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.FormatNumber(uint64(notApplied)))
+		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cliout.FormatNumber(uint64(notApplied)))
 	}
 	return changed + notApplied
 }

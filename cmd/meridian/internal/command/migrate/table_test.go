@@ -8,12 +8,12 @@ import (
 
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/table"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // Who ends a command while it waits for a table has interrupted it, and the database has not failed.
 func TestTableInterrupted(t *testing.T) {
-	if err := tableError(fmt.Errorf("reading: %w", context.Canceled)); cli.ExitCode(err) != cli.ExitInterrupted {
+	if err := tableError(fmt.Errorf("reading: %w", context.Canceled)); clierr.ExitCode(err) != clierr.ExitInterrupted {
 		t.Errorf("%v", err)
 	}
 }
@@ -49,7 +49,7 @@ func TestTableOfAJournal(t *testing.T) {
 	} {
 		f := tableFlags{db: "env://DB", spec: given}
 		_, err := f.openFromHeader(t.Context(), h)
-		if cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), says) {
+		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), says) {
 			t.Errorf("%+v: %v, want %s", given, err, says)
 		}
 	}

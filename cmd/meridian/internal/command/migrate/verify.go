@@ -15,7 +15,9 @@ import (
 	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // verifyFlags are the flags of `meridian migrate verify`.
@@ -23,7 +25,7 @@ type verifyFlags struct {
 	method methodFlags
 	sourceFlags
 	resultFlags
-	output   cli.PrinterFlags
+	output   cliout.PrinterFlags
 	parallel int
 	sample   int64
 	all      bool
@@ -92,7 +94,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	if err := f.check(c); err != nil {
 		return err
 	}
-	ctx, stop := cli.Interruptible(c.Context())
+	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	transfer, err := f.method.open(ctx, c, f.output.Printer(c))
 	if err != nil {
@@ -102,9 +104,9 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	verifier, ok := transfer.plannableMethod.(remote.Verifier)
 	switch {
 	case !ok:
-		return cli.UsageError("--way %s: want native or standard", transfer.name)
+		return clierr.UsageError("--way %s: want native or standard", transfer.name)
 	case transfer.name == journal.MethodStandard && !f.open:
-		return cli.UsageError(
+		return clierr.UsageError(
 			"the standard way brings data keys in clear into the memory of this process: say --open if they may",
 		)
 	}
@@ -129,9 +131,9 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	err = tableError(err)
 	switch {
 	case errors.Is(err, migrate.ErrRowMismatch):
-		return cli.Fail(cli.ExitVerification, err)
+		return clierr.Fail(clierr.ExitVerification, err)
 	case err != nil && ctx.Err() != nil:
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	case err != nil:
 		return f.method.regions.callError(err)
 	}
@@ -143,17 +145,17 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 func (f *verifyFlags) check(c *cobra.Command) error {
 	switch {
 	case f.out == "" && !f.table.given() && !f.dir.given():
-		return cli.UsageError("--out FILE is what the run has written")
+		return clierr.UsageError("--out FILE is what the run has written")
 	case f.toStdout():
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--out: give the file in which the output of the run was kept; standard input is INPUT - alone",
 		)
 	case f.shard != "" && (f.table.given() || f.dir.given() && f.out == ""):
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--shard: what a run has replaced, in one shard or in all, is in the undo file of its journal; leave it out",
 		)
 	case f.sample < 0:
-		return cli.UsageError("--sample is 0 or more")
+		return clierr.UsageError("--sample is 0 or more")
 	}
 	return errors.Join(
 		f.rowFlags.check(), f.table.checkConflicts(c), f.method.check(false), f.resultFlags.check(&f.sourceFlags),
@@ -163,7 +165,7 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 
 // applyJournal takes the settings of a run over files from its journal, if there is one, and warns if the run is not
 // done.
-func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cli.Printer) error {
+func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Printer) error {
 	if f.table.given() || f.dir.given() {
 		return nil
 	}
@@ -185,14 +187,14 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cli.Print
 		f.columns.Numbered = true
 	}
 	if last := history.Last(); !last.Done && !p.Quiet {
-		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cli.FormatNumber(uint64(last.Rows)))
+		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cliout.FormatNumber(uint64(last.Rows)))
 	}
 	return nil
 }
 
 // recordExposure records in the journal that this process will have the run's data keys in plaintext. It only warns if
 // the journal is missing, locked or read-only.
-func (f *verifyFlags) recordExposure(p *cli.Printer) error {
+func (f *verifyFlags) recordExposure(p *cliout.Printer) error {
 	err := journal.RecordExposure(f.journalPath())
 	reason := ""
 	switch {
@@ -282,23 +284,23 @@ func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 
 // report prints the result of a verification. It fails if data keys differ, or if fewer moved rows were found than the
 // journal records. uncompared counts moved rows that were changed since.
-func (f *verifyFlags) report(p *cli.Printer, v *remote.Verification, uncompared int64) error {
+func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, uncompared int64) error {
 	err := p.Value(*v, func(w io.Writer) {
 		fmt.Fprintf(
-			w, "rows %s: moved %s, compared %s, equal %s\n", cli.FormatNumber(uint64(v.Rows)), cli.FormatNumber(uint64(v.Moved)),
-			cli.FormatNumber(uint64(v.Checked)), cli.FormatNumber(uint64(v.Equal)),
+			w, "rows %s: moved %s, compared %s, equal %s\n", cliout.FormatNumber(uint64(v.Rows)), cliout.FormatNumber(uint64(v.Moved)),
+			cliout.FormatNumber(uint64(v.Checked)), cliout.FormatNumber(uint64(v.Equal)),
 		)
 		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	})
 	if err == nil && v.Equal != v.Checked {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked,
 		))
 	}
 	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
-			cli.FormatNumber(uint64(f.movedBefore)), cli.FormatNumber(uint64(found)),
+			cliout.FormatNumber(uint64(f.movedBefore)), cliout.FormatNumber(uint64(found)),
 		))
 
 	}

@@ -8,7 +8,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/undo"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // runView is the output of `meridian migrate run` and `meridian migrate status`.
@@ -60,24 +60,24 @@ func newRunView(journalPath string, header journal.Header, last journal.Checkpoi
 
 func (v runView) table(w io.Writer) {
 	fmt.Fprintf(
-		w, "rows %s: moved %s, kept %s, ", cli.FormatNumber(uint64(v.Rows)), cli.FormatNumber(uint64(v.Moved)),
-		cli.FormatNumber(uint64(v.Kept)),
+		w, "rows %s: moved %s, kept %s, ", cliout.FormatNumber(uint64(v.Rows)), cliout.FormatNumber(uint64(v.Moved)),
+		cliout.FormatNumber(uint64(v.Kept)),
 	)
 	if v.Skipped > 0 {
-		fmt.Fprintf(w, "skipped %s, ", cli.FormatNumber(uint64(v.Skipped)))
+		fmt.Fprintf(w, "skipped %s, ", cliout.FormatNumber(uint64(v.Skipped)))
 	}
-	fmt.Fprintf(w, "failed %s", cli.FormatNumber(uint64(v.Failed)))
+	fmt.Fprintf(w, "failed %s", cliout.FormatNumber(uint64(v.Failed)))
 	if v.Throttled > 0 {
-		fmt.Fprintf(w, ", throttled %s", cli.FormatNumber(uint64(v.Throttled)))
+		fmt.Fprintf(w, ", throttled %s", cliout.FormatNumber(uint64(v.Throttled)))
 	}
 	if v.Others > 0 {
-		fmt.Fprintf(w, ", of other shards %s", cli.FormatNumber(uint64(v.Others)))
+		fmt.Fprintf(w, ", of other shards %s", cliout.FormatNumber(uint64(v.Others)))
 	}
 	if v.Method == journal.MethodPlaintext {
 		fmt.Fprint(w, ", in the plaintext way")
 	}
 	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))
 	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf(
-		"meridian migrate status %s --list-failed", cli.ShellQuote(v.Journal),
+		"meridian migrate status %s --list-failed", cliout.ShellQuote(v.Journal),
 	))
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // windowFlag is --window, the daily period during which a run may work.
@@ -31,14 +32,14 @@ func (w *windowFlag) parse() (err error) {
 	}
 	w.window, err = migrate.ParseWindow(w.text)
 	if err != nil {
-		return cli.UsageError("--window %w", err)
+		return clierr.UsageError("--window %w", err)
 	}
 	return nil
 }
 
 // waitFunc returns a [migrate.Config.BeforeBatch] hook that pauses the run outside the window, or nil if there is no
 // window.
-func (w *windowFlag) waitFunc(p *cli.Printer) func(context.Context) error {
+func (w *windowFlag) waitFunc(p *cliout.Printer) func(context.Context) error {
 	if w.text == "" {
 		return nil
 	}

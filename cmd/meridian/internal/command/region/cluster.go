@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewClusterCommand returns `meridian cluster` with its subcommands.
@@ -136,13 +137,13 @@ func (view *featureLevelView) write(w io.Writer, dryRun bool) {
 	if len(view.OlderNodes) > 0 {
 		fmt.Fprintf(w,
 			"older builds run on %s: upgrade them first for a higher one\n",
-			cli.Printable(strings.Join(view.OlderNodes, ", ")),
+			cliout.Printable(strings.Join(view.OlderNodes, ", ")),
 		)
 	}
 	if len(view.UnreachableNodes) > 0 {
 		fmt.Fprintf(w,
 			"no answer from %s: upgrade them before they start again\n",
-			cli.Printable(strings.Join(view.UnreachableNodes, ", ")),
+			cliout.Printable(strings.Join(view.UnreachableNodes, ", ")),
 		)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/authority"
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // certificatesView is the result of `meridian cluster renew` and `cluster authority import`: when each member's
@@ -52,7 +54,7 @@ func (view *certificatesView) reissue(
 	for _, n := range body.Nodes.Node {
 		view.Nodes = append(view.Nodes, nodeCertificates(n))
 		rows = append(rows, []string{
-			n.NodeID, cmp.Or(cli.FormatDate(n.CertificateEnd), "–"), cmp.Or(cli.FormatDate(n.APICertificateEnd), "–"),
+			n.NodeID, cmp.Or(cliout.FormatDate(n.CertificateEnd), "–"), cmp.Or(cliout.FormatDate(n.APICertificateEnd), "–"),
 		})
 		if n.CertificateError != "" {
 			failed = append(failed, n.NodeID+" ("+n.CertificateError+")")
@@ -107,7 +109,7 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		params, err := readCAParams(cert, key)
 		if err != nil {
-			return cli.UsageError("%w", err)
+			return clierr.UsageError("%w", err)
 		}
 		params["For"] = use
 		params["ClientsTrustIt"] = strconv.FormatBool(trusted)

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 func newRevokeCommand(v *cli.APICommand) *cobra.Command {
@@ -31,7 +32,7 @@ The node itself ends too. Its host comes back with a new key, under a new id, by
 		view := roleView{ID: args[0], Role: "removed", DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "NeverJoined": strconv.FormatBool(neverJoined)})
 		if !flags.DryRun && !s.Explain {
-			ask := !flags.Yes && cli.IsTerminal(s.In)
+			ask := !flags.Yes && cliout.IsTerminal(s.In)
 			s, err = prepareRemoval(ctx, s, protocol.ActionRevokeNode, params, ask)
 			if err != nil {
 				return err

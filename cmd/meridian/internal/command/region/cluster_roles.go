@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // roleChangeTimeout bounds the wait for the leader to apply a committed role change.
@@ -69,7 +71,7 @@ func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) 
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			s, err = prepareRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cli.IsTerminal(s.In))
+			s, err = prepareRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cliout.IsTerminal(s.In))
 			if err != nil {
 				return err
 			}
@@ -139,7 +141,7 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Membe
 		}
 		if time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
 			cause := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has been given another role since")))
-			return nil, cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+			return nil, clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
 				"it is decided and goes on by itself, as `meridian cluster status` will show, but was not seen to end: %v",
 				cause,
 			))

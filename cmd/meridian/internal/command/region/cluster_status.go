@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // newMembersCommand returns `meridian cluster status`.
@@ -27,9 +28,9 @@ is what "meridian status" says.`,
 			return err
 		}
 		header := []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}
-		err = cli.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
+		err = cliout.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
 			state := strings.TrimSuffix(cmp.Or(m.Problem, "keeps up")+"; "+m.Pending, "; ")
-			return []string{m.ID, m.Role, cli.Printable(m.Address), certificateExpiryText(m), state}
+			return []string{m.ID, m.Role, cliout.Printable(m.Address), certificateExpiryText(m), state}
 		})
 		if err == nil && s.IsHuman() && !s.Quiet {
 			writeAdvice(s.Out, members)
@@ -42,7 +43,7 @@ is what "meridian status" says.`,
 // certificateExpiryText says when the first of a member's certificates expires, and whether the operator has to renew
 // it by hand.
 func certificateExpiryText(m cli.Member) string {
-	expiry := cli.FormatDate(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
+	expiry := cliout.FormatDate(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
 	switch {
 	case expiry == "":
 		return "–"
@@ -84,7 +85,7 @@ func replaceNodeHint(id string) string {
 func renewalFailureText(id, reason string) string {
 	return fmt.Sprintf(
 		"%s has not renewed a certificate: %s. Mend that, then: meridian cluster renew %[1]s",
-		id, cli.Printable(reason),
+		id, cliout.Printable(reason),
 	)
 }
 

@@ -11,6 +11,9 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 )
 
 // NewStatusCommand returns `meridian status`. With --ops the command opens no API session, so that it needs neither an
@@ -52,7 +55,7 @@ way is waited for, a node that hangs is not.`,
 		if err := v.Output.Check(c); err != nil {
 			return err
 		}
-		ctx, stop := cli.Interruptible(c.Context())
+		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
 		return printStatus(ctx, v.Output.Printer(c), []statusTarget{{opsURLs: ops}}, check)
 	}
@@ -65,7 +68,7 @@ way is waited for, a node that hangs is not.`,
 }
 
 // printStatus fetches the status of all regions concurrently and prints it, on one line if check is set.
-func printStatus(ctx context.Context, p *cli.Printer, regions []statusTarget, check bool) error {
+func printStatus(ctx context.Context, p *cliout.Printer, regions []statusTarget, check bool) error {
 	view := statusView{Regions: make([]regionStatus, len(regions))}
 	var wg sync.WaitGroup
 	for i, r := range regions {
@@ -73,7 +76,7 @@ func printStatus(ctx context.Context, p *cli.Printer, regions []statusTarget, ch
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	}
 	if check {
 		return view.printCheck(p)

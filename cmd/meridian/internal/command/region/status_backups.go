@@ -6,7 +6,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // backupsStatus describes the scheduled backups of a region.
@@ -71,7 +71,7 @@ func (b *backupsStatus) summary() string {
 	}
 	text := fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
 	if b.Unbacked > 0 {
-		text += "; " + cli.FormatCount(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
+		text += "; " + cliout.FormatCount(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
 	}
 	return text
 }

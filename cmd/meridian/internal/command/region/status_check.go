@@ -6,19 +6,20 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // checkExitCodes maps a region's state to the exit code of `status --check`. A worse state has a higher code.
 var checkExitCodes = map[string]int{
-	stateOK:          cli.ExitOK,
-	stateDegraded:    cli.ExitFailed,
-	stateUnavailable: cli.ExitUnavailable,
+	stateOK:          clierr.ExitOK,
+	stateDegraded:    clierr.ExitFailed,
+	stateUnavailable: clierr.ExitUnavailable,
 }
 
 // printCheck implements `status --check`. It prints all regions on one line, the worst first, and returns an error with
 // the worst region's exit code unless that region is at full strength.
-func (view statusView) printCheck(p *cli.Printer) error {
+func (view statusView) printCheck(p *cliout.Printer) error {
 	order := slices.Clone(view.Regions)
 	slices.SortStableFunc(order, func(a, b regionStatus) int {
 		return checkExitCodes[b.State] - checkExitCodes[a.State]
@@ -33,8 +34,8 @@ func (view statusView) printCheck(p *cli.Printer) error {
 		}
 		fmt.Fprintln(w, strings.Join(parts, " | "))
 	})
-	if code := checkExitCodes[order[0].State]; err == nil && code != cli.ExitOK {
-		return cli.Fail(code, nil) // the printed line already gives the reason
+	if code := checkExitCodes[order[0].State]; err == nil && code != clierr.ExitOK {
+		return clierr.Fail(code, nil) // the printed line already gives the reason
 	}
 	return err
 }
@@ -44,7 +45,7 @@ func (view statusView) printCheck(p *cli.Printer) error {
 func (r *regionStatus) checkSummary(short bool) string {
 	text := r.State + " " + r.name()
 	if short {
-		return cli.Printable(text)
+		return cliout.Printable(text)
 	}
 	parts := []string{strings.Join(r.serviceSummary(), ", ")}
 	if len(r.Problems) > 0 {
@@ -54,5 +55,5 @@ func (r *regionStatus) checkSummary(short bool) string {
 	if more := len(r.Problems) - 1; more > 0 {
 		text += fmt.Sprintf(" (and %d more: meridian status)", more)
 	}
-	return cli.Printable(text)
+	return cliout.Printable(text)
 }

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // opsListener starts a fake ops listener that serves the status that the function returns.
@@ -92,7 +93,7 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 	screen := func() string {
 		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		var out strings.Builder
-		view.write(&out, &cli.Printer{Out: &out})
+		view.write(&out, &cliout.Printer{Out: &out})
 		return out.String()
 	}
 	text := screen()

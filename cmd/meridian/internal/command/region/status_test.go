@@ -7,6 +7,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // serving returns the status of a healthy voter that serves all calls.
@@ -232,7 +233,7 @@ func TestCausesOfSilenceAreShort(t *testing.T) {
 
 func TestGrouped(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0", 999: "999", 1000: "1 000", 184220: "184 220", 1234567: "1 234 567"} {
-		if got := cli.FormatNumber(n); got != want {
+		if got := cliout.FormatNumber(n); got != want {
 			t.Errorf("%d is %q, want %q", n, got, want)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // statusView is the result of `meridian status`.
@@ -92,7 +94,7 @@ const (
 )
 
 // print prints the status of all regions. It returns an error if any region rejects reads or writes.
-func (view statusView) print(p *cli.Printer) error {
+func (view statusView) print(p *cliout.Printer) error {
 	err := p.Value(view, func(w io.Writer) {
 		for i, r := range view.Regions {
 			if i > 0 {
@@ -106,7 +108,7 @@ func (view statusView) print(p *cli.Printer) error {
 	}
 	for _, r := range view.Regions {
 		if r.State == stateUnavailable {
-			return cli.Fail(cli.ExitUnavailable, errors.New("region "+r.name()+": "+r.worstProblem()))
+			return clierr.Fail(clierr.ExitUnavailable, errors.New("region "+r.name()+": "+r.worstProblem()))
 		}
 	}
 	return nil
@@ -204,18 +206,18 @@ func votersText(n int) string {
 }
 
 // write prints the region's status screen.
-func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
-	head := []string{"region   " + cli.Printable(r.name())}
+func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
+	head := []string{"region   " + cliout.Printable(r.name())}
 	if r.Voters > 0 {
 		head = append(head, votersText(r.Voters))
 	}
 	fmt.Fprintln(w, strings.Join(append(head, r.serviceSummary()...), "   "))
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
-		fmt.Fprintf(w, "backup   %s\n", cli.Printable(r.Backups.summary()))
+		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.summary()))
 	}
 	if r.Root != nil {
-		fmt.Fprintf(w, "root     access key %s\n", cli.Printable(rootUseText(r.Root)))
+		fmt.Fprintf(w, "root     access key %s\n", cliout.Printable(rootUseText(r.Root)))
 	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
 		fmt.Fprintf(w,
@@ -232,21 +234,21 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 		r.writeNodes(w, p)
 	}
 	if len(r.Peers) > 0 {
-		fmt.Fprintf(w, "\nregions  %s\n", cli.Printable(strings.Join(r.Peers, ", ")))
+		fmt.Fprintf(w, "\nregions  %s\n", cliout.Printable(strings.Join(r.Peers, ", ")))
 	}
 	for i, text := range r.Problems {
 		if i == 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintf(w, "! %s\n", cli.Printable(text))
+		fmt.Fprintf(w, "! %s\n", cliout.Printable(text))
 	}
 }
 
 // rootUseText says when root's access key was last used, and names the nodes that could not be asked.
 func rootUseText(use *cli.RootKeyUsage) string {
-	text := "last used " + cli.FormatTime(use.LastUsed)
+	text := "last used " + cliout.FormatTime(use.LastUsed)
 	if use.LastUsed.IsZero() {
-		text = "not used since " + cli.FormatTime(use.KnownSince)
+		text = "not used since " + cliout.FormatTime(use.KnownSince)
 	}
 	if len(use.UnreachableNodes) > 0 {
 		text += " (no answer from " + strings.Join(use.UnreachableNodes, ", ") + ")"
@@ -254,7 +256,7 @@ func rootUseText(use *cli.RootKeyUsage) string {
 	return text
 }
 
-func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
+func (r *regionStatus) writeNodes(w io.Writer, p *cliout.Printer) {
 	var cells [][]string
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
@@ -264,20 +266,20 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
 		if n.Error == "" {
 			latency = strconv.FormatFloat(n.LatencyMillis, 'f', 1, 64) + " ms"
 			if n.Applied > 0 {
-				applied = cli.FormatNumber(n.Applied)
+				applied = cliout.FormatNumber(n.Applied)
 			}
 			if n.Role != "leader" && r.Source == "ops" {
-				lag = cli.FormatNumber(n.Lag)
+				lag = cliout.FormatNumber(n.Lag)
 			}
 		}
 		cells = append(cells, []string{
-			cli.Printable(n.ID),
+			cliout.Printable(n.ID),
 			n.Role,
-			cli.Printable(n.Address),
+			cliout.Printable(n.Address),
 			applied,
 			lag,
 			latency,
-			cli.Printable(cmp.Or(n.Build, "–")),
+			cliout.Printable(cmp.Or(n.Build, "–")),
 			n.stateText(),
 		})
 	}

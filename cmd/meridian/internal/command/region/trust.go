@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // trustView is the result of `meridian region trust`.
@@ -74,7 +76,7 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 	}
 	if claimed.AccessKeyID == "" {
 		if f.both || claimed.TransportKey == "" {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"the other region has to be asked, which takes an access key of it: describe it --with-access-key, " +
 					"or give --other-access-key-id and --other-secret-file",
 			)
@@ -103,21 +105,21 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	d, err := remote.RegionDescriptor(ctx)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"no authority that is trusted here vouches for %s: give --other-ca FILE, the ca.crt of that region's hosts",
 			claimed.Endpoints[0],
 		))
 	case err != nil:
-		return nil, cli.Wrap(err, "the other region: ")
+		return nil, clierr.Wrap(err, "the other region: ")
 	case remote.Explain:
 		d.ID = cli.Placeholder("RegionId", protocol.ActionGetTransportKey)
 		d.TransportKey = cli.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
 	case cmp.Or(claimed.ID, d.ID) != d.ID:
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"the endpoints of %s answer as %s: describe it anew", claimed.ID, d.ID,
 		))
 	case cmp.Or(claimed.TransportKey, d.TransportKey) != d.TransportKey:
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%s has another transport key than its description says: describe it anew", d.ID,
 		))
 	}
@@ -161,7 +163,7 @@ func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 			continue
 		}
 		if err != nil {
-			return cli.Wrap(err, "%sregion %s: ", progress, p.Region)
+			return clierr.Wrap(err, "%sregion %s: ", progress, p.Region)
 		}
 		progress = fmt.Sprintf("%s trusts %s, and the same command does the rest; ", p.Region, p.Trusts.ID)
 	}
@@ -169,7 +171,7 @@ func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 }
 
 func (view trustView) write(w io.Writer) {
-	local := cli.Printable(view.Pins[0].Region)
+	local := cliout.Printable(view.Pins[0].Region)
 	other := view.Pins[0].Trusts.ID
 	trusts := "trusts"
 	is := "is"
@@ -180,8 +182,8 @@ func (view trustView) write(w io.Writer) {
 		last = "nothing was done"
 	}
 	for _, p := range view.Pins {
-		fmt.Fprintln(w, cli.Printable(p.Region), trusts, p.Trusts.ID)
-		cli.Fields(w, "  transport key", p.Trusts.TransportKey, "  endpoints", strings.Join(p.Trusts.Endpoints, ", "))
+		fmt.Fprintln(w, cliout.Printable(p.Region), trusts, p.Trusts.ID)
+		cliout.Fields(w, "  transport key", p.Trusts.TransportKey, "  endpoints", strings.Join(p.Trusts.Endpoints, ", "))
 	}
 	if view.AccessKeyFile != "" {
 		fmt.Fprintf(w, "the access key of %s %s kept on this host alone, in %s\n", other, is, view.AccessKeyFile)

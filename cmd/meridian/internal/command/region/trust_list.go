@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // regionsView is the result of `meridian region list`.
@@ -48,7 +49,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 			s.Hint("To trust the region of a HOST: %s", cli.TrustCommand)
 		}
 		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}
-		return cli.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
+		return cliout.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
 	})
 	return c
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // otherRegionFlags are the --other-* flags of `region trust`. They supply or override details of the other region that
@@ -31,7 +32,7 @@ func (f *otherRegionFlags) addTo(c *cobra.Command) {
 // TLS. localID is the id of this region, and in is stdin.
 func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.RegionDescriptor, error) {
 	if (f.accessKeyID == "") != (f.secretFile == "") {
-		return nil, cli.UsageError("--other-access-key-id and --other-secret-file go together")
+		return nil, clierr.UsageError("--other-access-key-id and --other-secret-file go together")
 	}
 	r, err := f.pickRegion(source, localID, in)
 	if err != nil {
@@ -47,7 +48,7 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 	}
 	d, err := r.Descriptor()
 	if err == nil && slices.ContainsFunc(d.Endpoints, cli.LacksTLS) {
-		return nil, cli.UsageError("nobody vouches for a region without TLS: name its endpoints as https://HOST:PORT")
+		return nil, clierr.UsageError("nobody vouches for a region without TLS: name its endpoints as https://HOST:PORT")
 	}
 	return d, err
 }
@@ -67,20 +68,20 @@ func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cl
 		file, err = cli.ReadRegionsFile(source)
 	}
 	if err != nil {
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"%w; want what meridian region describe prints in the other region, or its https://HOST:PORT", err,
 		)
 	}
 	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == localID })
 	switch {
 	case len(file.Regions) == 0:
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"%s describes %s, which is this region: describe the other one. "+
 				"Two regions need different ids (meridian init --region)",
 			source, localID,
 		)
 	case len(file.Regions) > 1 && f.region == "":
-		return nil, cli.UsageError("%s has several other regions: choose one with --other-region ID", source)
+		return nil, clierr.UsageError("%s has several other regions: choose one with --other-region ID", source)
 	}
 	return cli.PickRegion(file, f.region, source)
 }
@@ -89,7 +90,7 @@ func (f *otherRegionFlags) readSecret(in io.Reader) (string, error) {
 	if f.secretFile != "-" {
 		file, err := os.Open(f.secretFile)
 		if err != nil {
-			return "", cli.UsageError("--other-secret-file: %w", err)
+			return "", clierr.UsageError("--other-secret-file: %w", err)
 		}
 		defer file.Close()
 		in = file

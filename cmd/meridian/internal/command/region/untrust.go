@@ -11,6 +11,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // untrustView is the result of `meridian region untrust`.
@@ -58,9 +60,9 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	case s.Explain:
 		return nil
 	case unknown && slices.Contains(trust.Peers, id):
-		return cli.Fail(cli.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
+		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
 	case unknown:
-		return cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"region %s trusts no region %q. Those there are: meridian region list", trust.Region, id,
 		))
 	case view.AccessKeyFile != "" && !dryRun:
@@ -90,7 +92,7 @@ func (view untrustView) write(w io.Writer) {
 		done = "%s would no longer trust %s; nothing was done\n"
 		removed = "would remove"
 	}
-	fmt.Fprintf(w, done, cli.Printable(view.Region), view.Untrusted)
+	fmt.Fprintf(w, done, cliout.Printable(view.Region), view.Untrusted)
 	if view.AccessKeyFile != "" {
 		fmt.Fprintln(w, removed, view.AccessKeyFile)
 	}

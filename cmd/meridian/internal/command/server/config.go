@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/daemon"
 )
@@ -35,7 +36,7 @@ place. Nothing is changed.`,
 				return err
 			}
 			if flags.File == "" {
-				return cli.UsageError("which configuration? meridian config check FILE")
+				return clierr.UsageError("which configuration? meridian config check FILE")
 			}
 			l, err := flags.Load()
 			if err != nil {
@@ -67,12 +68,12 @@ func newConfigShowCommand() *cobra.Command {
 			}
 			if defaults {
 				if flags.File != "" || origin {
-					return cli.UsageError("--defaults stands alone: it shows what holds without any file")
+					return clierr.UsageError("--defaults stands alone: it shows what holds without any file")
 				}
 				return config.WriteDefaults(c.OutOrStdout())
 			}
 			if flags.File == "" {
-				return cli.UsageError("which configuration? meridian config show FILE, or --defaults")
+				return clierr.UsageError("which configuration? meridian config show FILE, or --defaults")
 			}
 			l, err := flags.Load()
 			if err != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/daemon"
 )
 
@@ -43,7 +45,7 @@ when another start would end the same way.`,
 				var err error
 				flags.File, err = cli.HostConfig()
 				if errors.Is(err, fs.ErrNotExist) {
-					return cli.UsageError("which configuration? meridian server --config FILE")
+					return clierr.UsageError("which configuration? meridian server --config FILE")
 				} else if err != nil {
 					return err
 				}
@@ -61,7 +63,7 @@ when another start would end the same way.`,
 // Run does the work of `meridian server --config FILE` on behalf of another command, until ctx is done.
 func Run(ctx context.Context, file string, log io.Writer) error {
 	flags := &cli.ConfigFlags{File: file}
-	if cli.IsTerminal(log) { // keep the calling command's output from scrolling away
+	if cliout.IsTerminal(log) { // keep the calling command's output from scrolling away
 		flags.Set = []string{"log.level=warn"}
 	}
 	return daemon.Run(ctx, daemon.Options{LoadConfig: flags.Load, Log: log})

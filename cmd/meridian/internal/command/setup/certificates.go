@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/transport"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // keyPair is a private key with its certificate. chainPEM is nil unless the operator supplied the certificate.
@@ -21,14 +21,14 @@ type keyPair struct {
 // readKeyPair reads the files of --USE-cert and --USE-key, and rejects an expired certificate.
 func readKeyPair(use, certFile, keyFile string) (p keyPair, err error) {
 	if certFile == "" || keyFile == "" {
-		return p, cli.UsageError("--%s-cert and --%[1]s-key go together", use)
+		return p, clierr.UsageError("--%s-cert and --%[1]s-key go together", use)
 	}
 	p.tlsCert, err = transport.LoadPair(certFile, keyFile)
 	if err == nil && time.Now().After(p.tlsCert.Leaf.NotAfter) {
 		err = fmt.Errorf("%s has run out: have a new one made, or set this host's clock", certFile)
 	}
 	if err != nil {
-		return p, cli.UsageError("--%s-cert: %w", use, err)
+		return p, clierr.UsageError("--%s-cert: %w", use, err)
 	}
 	p.chainPEM, p.keyPEM, err = authority.EncodePair(p.tlsCert)
 	return p, err

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/store/bounded"
@@ -42,7 +42,7 @@ func (h *host) stagedKey(name string) (install.Key, error) {
 
 // readRootKey returns the content of the --root-key file and the ID of the key in it.
 func (h *host) readRootKey(ctx context.Context) (text []byte, id string, err error) {
-	k, err := cli.ReadRootKey(h.rootKey)
+	k, err := backupfile.ReadRootKey(h.rootKey)
 	if err != nil {
 		return nil, "", err
 	}

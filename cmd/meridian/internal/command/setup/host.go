@@ -17,6 +17,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 )
@@ -31,9 +33,9 @@ type host struct {
 	port                        int
 	set                         []string
 	noStart                     bool
-	output                      cli.PrinterFlags
+	output                      cliout.PrinterFlags
 
-	*cli.Printer
+	*cliout.Printer
 	server       ServerFunc
 	configHeader string         // the first line of the configuration that this command writes
 	systemd      bool           // the node is run by systemd
@@ -62,13 +64,13 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9
 func (h *host) checkFlags() error {
 	switch ip := net.ParseIP(h.address); {
 	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostNamePattern.MatchString(h.address)):
-		return cli.UsageError("--address %q: want the name or IP address by which others reach this host, "+
+		return clierr.UsageError("--address %q: want the name or IP address by which others reach this host, "+
 			"and nothing else; a port goes into --port", h.address)
 	case h.name != "" && !cluster.ValidNodeID(h.name):
-		return cli.UsageError(
+		return clierr.UsageError(
 			"--name %q: take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", h.name)
 	case h.port < 0 || h.port > 65533:
-		return cli.UsageError("--port %d: it is the first of three, from 1 to 65533", h.port)
+		return clierr.UsageError("--port %d: it is the first of three, from 1 to 65533", h.port)
 	}
 	return nil
 }
@@ -151,7 +153,7 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*config.Loaded,
 	settings := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings(), h.set)
 	l, err := config.Load(config.Options{Dir: h.dir, Set: settings})
 	if err != nil {
-		return nil, cli.UsageError("%w", err)
+		return nil, clierr.UsageError("%w", err)
 	}
 	return l, nil
 }
@@ -172,11 +174,11 @@ var reservedSettings = []struct{ prefix, advice string }{
 func (h *host) checkStartable(cfg *config.Config) error {
 	for _, r := range reservedSettings {
 		if i := slices.IndexFunc(h.set, func(s string) bool { return strings.HasPrefix(s, r.prefix) }); i >= 0 {
-			return cli.UsageError("--set %s: %s", h.set[i], r.advice)
+			return clierr.UsageError("--set %s: %s", h.set[i], r.advice)
 		}
 	}
 	if cfg.Listen.API.Address == "" || cfg.Listen.Ops.Address == "" {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"listen.api.address and listen.ops.address tell whether the node serves: leave them on until it does")
 	}
 	if h.node != nil && cluster.InUse(h.node.Node.Data) {

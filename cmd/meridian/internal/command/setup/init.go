@@ -14,6 +14,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/crypto"
@@ -46,7 +47,7 @@ configuration. Then it starts the node, waits until it can decrypt, makes a firs
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if b.address == "" {
-				return cli.UsageError("how do other hosts reach this one? meridian init --address HOST")
+				return clierr.UsageError("how do other hosts reach this one? meridian init --address HOST")
 			}
 			return b.run(c, b.write, b.report)
 		},
@@ -70,7 +71,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	// The default name is random, because two regions with the same name could not transfer data keys to each other.
 	region := cmp.Or(b.region, "region-"+strings.ToLower(rand.Text()[:6]))
 	if !crypto.ValidRegion(region) {
-		return cli.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens",
+		return clierr.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens",
 			region, crypto.MaxRegionBytes)
 	}
 	l, err := b.buildConfig(b.nodeName(), "region.id="+region, "region.account="+b.account, "access.root.id=root")
@@ -123,7 +124,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 // createFirstKey creates a key with the alias firstAlias, unless an interrupted init has already done so.
 func createFirstKey(ctx context.Context, s *cli.Session) error {
 	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
-	if cli.ExitCode(err) != cli.ExitNotFound {
+	if clierr.ExitCode(err) != clierr.ExitNotFound {
 		return err
 	}
 	var created struct{ KeyMetadata struct{ KeyId string } }
@@ -151,7 +152,7 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			err = createFirstKey(ctx, s)
 		}
 		if err != nil {
-			return cli.Wrap(err, "the region is made, and the same command goes on to its first key and token: ")
+			return clierr.Wrap(err, "the region is made, and the same command goes on to its first key and token: ")
 		}
 		view.Token = token
 		view.Key = firstAlias

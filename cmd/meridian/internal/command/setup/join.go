@@ -13,6 +13,8 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
 )
 
@@ -49,7 +51,7 @@ where there are any, give it on stdin.
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := j.readToken(args[0], c.InOrStdin()); err != nil {
-				return cli.UsageError("%w", err)
+				return clierr.UsageError("%w", err)
 			}
 			return j.run(c, j.write, j.report)
 		},
@@ -138,7 +140,7 @@ func (j *joiner) write(ctx context.Context) error {
 		return err
 	}
 	if err := j.installNode(ctx, req, response); err != nil {
-		return cli.Wrap(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
+		return clierr.Wrap(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
 	}
 	return nil
 }
@@ -151,7 +153,7 @@ func (j *joiner) detectAddress() error {
 	}
 	conn, err := net.Dial("udp", j.token.Address) // sends nothing
 	if err != nil {
-		return cli.UsageError("how do other hosts reach this one? Give --address HOST (%w)", err)
+		return clierr.UsageError("how do other hosts reach this one? Give --address HOST (%w)", err)
 	}
 	j.address = conn.LocalAddr().(*net.UDPAddr).IP.String()
 	return conn.Close()
@@ -203,7 +205,7 @@ func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 		view.write(w, j.dir)
 		fmt.Fprintf(w, "\n%s\n", next)
 		for _, problem := range view.Problems {
-			fmt.Fprintln(w, "!", cli.Printable(problem))
+			fmt.Fprintln(w, "!", cliout.Printable(problem))
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
 	"meridian/cluster/wait"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store"
 )
@@ -65,7 +65,7 @@ func (req *joinRequest) applyCertificates() (err error) {
 			err = fmt.Errorf("it names %s, and --name %s: leave --name out", id, r.Name)
 		}
 		if err != nil {
-			return cli.UsageError("--node-cert: %w", err)
+			return clierr.UsageError("--node-cert: %w", err)
 		}
 		r.Name = id
 		r.AnyName = false
@@ -105,7 +105,7 @@ func (j *joiner) sendRequest(ctx context.Context, req *joinRequest, address stri
 			return response, err
 		}
 		if time.Now().After(deadline) || wait.Sleep(ctx, time.Second, nil) != nil {
-			return nil, cli.Fail(cli.ExitUnavailable, err)
+			return nil, clierr.Fail(clierr.ExitUnavailable, err)
 		}
 	}
 }

@@ -17,6 +17,9 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
 )
 
@@ -83,7 +86,7 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 	if r.flags.File == "" {
 		r.flags.File, err = cli.HostConfig()
 		if errors.Is(err, fs.ErrNotExist) {
-			return cli.UsageError("which node has survived? On its host: meridian recover --config FILE. " +
+			return clierr.UsageError("which node has survived? On its host: meridian recover --config FILE. " +
 				"If none has: meridian backup restore")
 		}
 	}
@@ -163,7 +166,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 // place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	nodeConfig := r.node.NodeConfig()
-	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
+	rootKey, errKey := backupfile.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
 	nodeConfig.Seal = rootKey.Provider
 	if errKey == nil {
 		defer rootKey.Close()
@@ -192,7 +195,7 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 		err = fmt.Errorf("%w, or give --destroyed none", err)
 	}
 	if err != nil {
-		return cli.Wrap(err, "%s is as it was, and stopped: ", r.node.Node.ID)
+		return clierr.Wrap(err, "%s is as it was, and stopped: ", r.node.Node.ID)
 	}
 	return nil
 }
@@ -230,7 +233,7 @@ func (r *recoverer) checkPreflight(preflight *cluster.RecoveryPreflight) error {
 
 // askConfirmation makes the operator type the node's ID, unless --yes is set or the input is not a terminal.
 func (r *recoverer) askConfirmation() error {
-	if r.confirm.Yes || !cli.IsTerminal(r.in) {
+	if r.confirm.Yes || !cliout.IsTerminal(r.in) {
 		return nil
 	}
 	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID, "go on with it alone")

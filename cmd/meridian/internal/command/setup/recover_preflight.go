@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/wait"
-	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // printPreflight prints a table of the members' last log entries and, if recovery is possible, its risks.
@@ -31,7 +31,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 			log += " (newest)"
 		}
 		state, _, _ := strings.Cut(h.State, ". ") // drop the advice that follows the first sentence
-		rows = append(rows, []string{h.ID, role, h.Address, log, cli.Printable(state)})
+		rows = append(rows, []string{h.ID, role, h.Address, log, cliout.Printable(state)})
 	}
 	r.Table(r.Out, []string{"NODE", "ROLE", "ADDRESS", "LAST ENTRY", "STATE"}, rows)
 	fmt.Fprintln(r.Out)
@@ -43,7 +43,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 		"The longer it was away or cut off, the more.\n", preflight.Self)
 	if newer := r.findNewerBackup(preflight); newer != nil {
 		fmt.Fprintf(r.Out, "! %s has more than %s (index %d): restore that instead.\n",
-			cli.Printable(newer.File), preflight.Self, newer.Index)
+			cliout.Printable(newer.File), preflight.Self, newer.Index)
 	}
 	if missing != "" {
 		fmt.Fprintf(r.Out,
@@ -79,7 +79,7 @@ func (r *recoverer) readDestroyedLists() (*backup.RevocationFile, error) {
 		return lists, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintln(r.Err, "! The list of destroyed keys is not used:", cli.Printable(err.Error()))
+		fmt.Fprintln(r.Err, "! The list of destroyed keys is not used:", cliout.Printable(err.Error()))
 	}
 	return nil, nil
 }

@@ -17,6 +17,9 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/roster"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 )
@@ -52,7 +55,7 @@ loses less.
 		RunE: func(c *cobra.Command, args []string) error {
 			r.path = args[0]
 			if r.address == "" && r.replace == "" {
-				return cli.UsageError(
+				return clierr.UsageError(
 					"how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
 			}
 			r.in = c.InOrStdin()
@@ -82,7 +85,7 @@ func (r *restorer) write(ctx context.Context) error {
 	if r.node != nil {
 		r.rootKey = cmp.Or(r.rootKey, r.node.Seal.Path)
 	}
-	file, err := cli.OpenBackup(ctx, r.path, r.rootKey)
+	file, err := backupfile.OpenBackup(ctx, r.path, r.rootKey)
 	if err != nil {
 		return err
 	}
@@ -125,7 +128,7 @@ func (r *restorer) confirmWithoutList(region string) error {
 	}
 	r.WarnAlways("%s lies beside the backup, but is not used. Without --destroyed %[1]s, keys, users and "+
 		"access keys that were disabled or destroyed after the backup work again.", candidates[at])
-	if r.dryRun || !cli.IsTerminal(r.in) {
+	if r.dryRun || !cliout.IsTerminal(r.in) {
 		return nil
 	}
 	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(region, "restore it without the list")
@@ -144,7 +147,7 @@ func (r *restorer) report(ctx context.Context, s *cli.Session) error {
 func (r *restorer) checkExistingNode() error {
 	switch {
 	case r.node == nil && r.replace != "":
-		return cli.UsageError("--replace %s: %s has no node; leave it out", r.replace, r.dir)
+		return clierr.UsageError("--replace %s: %s has no node; leave it out", r.replace, r.dir)
 	case r.node != nil && r.replace != r.node.Node.ID:
 		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts; if its data is whole, "+
 			"`meridian recover` loses less. To set that data aside for the backup, add --replace %[1]s",
@@ -155,7 +158,7 @@ func (r *restorer) checkExistingNode() error {
 
 // restore plans the restore of a verified backup and, unless this is a dry run, writes the node's data, files and
 // configuration.
-func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Checked) error {
+func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *backup.Checked) error {
 	all, values := install.SharedSettings(r.dir, b.Settings)
 	l, err := r.configure(b, values)
 	if err != nil {
@@ -187,7 +190,7 @@ func (r *restorer) restore(ctx context.Context, file *cli.Backup, b *backup.Chec
 		func() error { return cluster.InstallStaged(r.node.Node.Data) },
 	} {
 		if err := step(); err != nil {
-			return cli.Wrap(cli.BackupError(file.Name, err),
+			return clierr.Wrap(backupfile.BackupError(file.Name, err),
 				"the region is not restored yet, and the same command goes on once this is mended: ")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // restoredNodeView is the output of restore and recover.
@@ -47,7 +48,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 		if err != nil {
 			// not an error: that would stop a node that is serving
 			view.Problems = []string{"There is no token: " + err.Error()}
-			next = "! " + cli.Printable(view.Problems[0]) + "\nOnce that is mended: meridian cluster token --uses 2"
+			next = "! " + cliout.Printable(view.Problems[0]) + "\nOnce that is mended: meridian cluster token --uses 2"
 		} else {
 			next = "On two more hosts, within 15 minutes, with --address HOST behind it, " +
 				"or --rejoin where one has a node:\n\nmeridian join " + view.Token
@@ -78,7 +79,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 // what the operator must check.
 func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n",
-		cli.FormatCount(s.Keys, "key", "keys"), cli.FormatTime(s.Complete), s.Index)
+		cliout.FormatCount(s.Keys, "key", "keys"), cliout.FormatTime(s.Complete), s.Index)
 	printList(w, "Destroyed since, and taken out", s.Destroyed)
 	printList(w, "Disabled since, or to be deleted, and back as disabled", s.Disabled)
 	printList(w, "Back without their imported material, which was deleted since", s.WithoutMaterial)
@@ -91,15 +92,15 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. "+
 		"All else is as it was then.")
 	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: "+
-		"such keys are in use again, and so are such users and access keys.\n", cli.FormatTime(s.Known))
+		"such keys are in use again, and so are such users and access keys.\n", cliout.FormatTime(s.Known))
 	fmt.Fprintf(w, "! Policies, of users and of keys, are as of %s: rights that were taken away later are back.\n",
-		cli.FormatTime(s.Complete))
+		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w, "! Refused from now on: %s. "+
 			"Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
 	}
 	for _, warning := range s.Warnings {
-		fmt.Fprintln(w, "!", cli.Printable(warning))
+		fmt.Fprintln(w, "!", cliout.Printable(warning))
 	}
 }
 
@@ -117,14 +118,14 @@ func differenceLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Differences {
 		line := fmt.Sprintf("%s %s: now %s, later %s",
 			d.Kind, d.Name, cmp.Or(d.Backup, "LOST"), cmp.Or(d.Region, "removed"))
-		lines = append(lines, cli.Printable(line))
+		lines = append(lines, cliout.Printable(line))
 	}
 	return lines
 }
 
 func trustLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, item := range s.Trust {
-		lines = append(lines, cli.Printable(item.Kind+" "+item.Name+": "+item.Value))
+		lines = append(lines, cliout.Printable(item.Kind+" "+item.Name+": "+item.Value))
 	}
 	return lines
 }
@@ -132,10 +133,10 @@ func trustLines(s *cluster.RecoveryReport) (lines []string) {
 func revocationLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, l := range s.Lockouts {
 		if l.Fate != "" {
-			lines = append(lines, cli.Printable("user "+l.User+"  "+l.Fate))
+			lines = append(lines, cliout.Printable("user "+l.User+"  "+l.Fate))
 		}
 		for _, k := range l.AccessKeys {
-			lines = append(lines, cli.Printable(k.ID+" of "+l.User+"  "+cmp.Or(k.Fate, "disabled with its user")))
+			lines = append(lines, cliout.Printable(k.ID+" of "+l.User+"  "+cmp.Or(k.Fate, "disabled with its user")))
 		}
 	}
 	return lines
@@ -143,9 +144,9 @@ func revocationLines(s *cluster.RecoveryReport) (lines []string) {
 
 func deletionLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Deletions {
-		line := d.Key.String() + "  on " + cli.FormatTime(d.Due)
+		line := d.Key.String() + "  on " + cliout.FormatTime(d.Due)
 		if !d.Due.Equal(d.WasDue) {
-			line += ", moved from " + cli.FormatTime(d.WasDue)
+			line += ", moved from " + cliout.FormatTime(d.WasDue)
 		}
 		if d.Deleted {
 			line += "; deleted already"

@@ -19,6 +19,9 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/textfile"
@@ -57,14 +60,14 @@ var errDryRun = errors.New("dry run")
 
 // runSteps runs the steps in order until one fails. SIGINT and SIGTERM cancel their context.
 func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
-	ctx, stop := cli.Interruptible(c.Context())
+	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
 	for _, step := range steps {
 		switch err := step(ctx); {
 		case err == errDryRun:
 			return nil
 		case err != nil && ctx.Err() != nil:
-			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; the same command goes on"))
+			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the same command goes on"))
 		case err != nil:
 			return err
 		}
@@ -91,7 +94,7 @@ func (h *host) startCommand() string {
 	if h.systemd {
 		return "systemctl enable --now " + string(h.unit())
 	}
-	return "meridian server --config " + cli.ShellQuote(h.configFile)
+	return "meridian server --config " + cliout.ShellQuote(h.configFile)
 }
 
 // start starts the node through systemd or in the foreground, unless it is already running, and calls report once it is
@@ -132,7 +135,7 @@ func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
 // reportWhenReady waits until the node is ready and calls report with a session of the root user.
 func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
 	if err := h.waitUntilReady(ctx); err != nil {
-		return cli.Fail(cli.ExitUnavailable, err)
+		return clierr.Fail(clierr.ExitUnavailable, err)
 	}
 	t := &cli.Target{
 		Config:    client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID},

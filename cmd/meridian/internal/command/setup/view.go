@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // nodeView is the output of init and join, and part of the output of restore and recover.
@@ -52,9 +53,9 @@ func (h *host) view() nodeView {
 func (v *nodeView) write(w io.Writer, dir string) {
 	shell := ""
 	if !slices.Contains(cli.NodeDirs(), dir) {
-		shell = fmt.Sprintf("export %s=%s", cli.DirVariable, cli.ShellQuote(dir))
+		shell = fmt.Sprintf("export %s=%s", cli.DirVariable, cliout.ShellQuote(dir))
 	}
-	cli.Fields(w,
+	cliout.Fields(w,
 		"region", v.Region,
 		"node", v.Node,
 		"endpoint", v.Endpoint,

@@ -11,6 +11,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // accessKey is an access key as the command line shows it.
@@ -51,7 +53,7 @@ func (k accessKey) otherRegions() []string {
 // still works there.
 func warnOtherRegions(s *cli.Session, regions []string, command string) {
 	for _, region := range regions {
-		fmt.Fprintln(s.Err, cli.Printable(
+		fmt.Fprintln(s.Err, cliout.Printable(
 			"Region "+region+" may have the same access key, and is not changed by this: meridian "+command+
 				" --region "+region,
 		))
@@ -159,7 +161,7 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (access
 		return all[i], nil
 	}
 	// The error does not quote id, because the user may have typed the secret by mistake.
-	return accessKey{}, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+	return accessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 		"that is the id of no access key of %s; "+
 			"those there are: meridian ak list. The root's is in the configuration",
 		cmp.Or(user, "a user whose access keys you may list")))

@@ -12,6 +12,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewAccessKeyCommand returns `meridian ak` with its subcommands.
@@ -97,7 +99,7 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	}
 	k, err := f.issue(ctx, s, user, region)
 	if isOutcomeUnknown(err) {
-		return cli.Wrap(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
+		return clierr.Wrap(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
 	} else if err != nil {
 		return err
 	}
@@ -157,7 +159,7 @@ func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
 		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "ENDS", "ALSO IN", "LAST USED"}
 		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
 			return []string{
-				k.ID, cmp.Or(k.User, "(you)"), k.Status, cli.FormatDate(k.Created),
+				k.ID, cmp.Or(k.User, "(you)"), k.Status, cliout.FormatDate(k.Created),
 				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.otherRegions(), ", "), "–"), k.lastUseText(),
 			}
 		})
@@ -232,7 +234,7 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 			return err
 		}
 		err := f.Prompt(s, k.ID, w.subcommand+" it", func(to io.Writer) {
-			cli.Fields(to,
+			cliout.Fields(to,
 				"access key", k.ID,
 				"user", k.User,
 				"status", k.Status,

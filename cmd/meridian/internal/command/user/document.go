@@ -12,6 +12,8 @@ import (
 	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/textfile"
 )
 
@@ -27,10 +29,10 @@ func addInFlag(c *cobra.Command) *string {
 func readDocument(s *cli.Session, path string) (string, error) {
 	text, err := readPolicyFile(s, path)
 	if err != nil {
-		return "", cli.UsageError("%w", err)
+		return "", clierr.UsageError("%w", err)
 	}
 	if _, err := catalog.ParsePolicy("", string(text)); err != nil {
-		return "", cli.UsageError("the policy is not valid: %w", err)
+		return "", clierr.UsageError("the policy is not valid: %w", err)
 	}
 	text = bytes.TrimSpace(text)
 	if len(text) <= protocol.MaxPolicyBytes {
@@ -41,7 +43,7 @@ func readDocument(s *cli.Session, path string) (string, error) {
 		return "", err
 	}
 	if compact.Len() > protocol.MaxPolicyBytes {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"the policy has %d bytes without its blanks, and %d are the most: make two of it",
 			compact.Len(), protocol.MaxPolicyBytes,
 		)
@@ -54,7 +56,7 @@ func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 	if path != "" && path != "-" {
 		return textfile.ReadFileIndented(path, maxPolicyFile)
 	}
-	if cli.IsTerminal(s.In) {
+	if cliout.IsTerminal(s.In) {
 		s.Hint("Type the policy; Ctrl-D ends it.")
 	}
 	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
@@ -92,6 +94,6 @@ func writeDocument(w io.Writer, document string) {
 // writePrintableLines writes text line by line, escaping terminal control characters.
 func writePrintableLines(w io.Writer, text string) {
 	for line := range strings.Lines(text) {
-		fmt.Fprintln(w, cli.Printable(strings.TrimSuffix(line, "\n")))
+		fmt.Fprintln(w, cliout.Printable(strings.TrimSuffix(line, "\n")))
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 const envFileHelp = `The secret is shown this once, in a file for a shell (set -a; . ./app.env), for systemd's
@@ -35,7 +37,7 @@ func (f *accessKeyFlags) addTo(c *cobra.Command) {
 // params validates the flags and returns the parameters of CreateAccessKey, without the user name.
 func (f *accessKeyFlags) params() (map[string]string, error) {
 	if f.minSignature != "v1" && f.minSignature != "v3" {
-		return nil, cli.UsageError("--min-signature %q: want v1 or v3", f.minSignature)
+		return nil, clierr.UsageError("--min-signature %q: want v1 or v3", f.minSignature)
 	}
 	params := map[string]string{"MinSignature": f.minSignature}
 	if f.lifetime == "" {
@@ -49,7 +51,7 @@ func (f *accessKeyFlags) params() (map[string]string, error) {
 		lifetime = time.Duration(n) * day
 	}
 	if err != nil || lifetime < time.Second || lifetime > protocol.MaxAccessKeyDays*day {
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lifetime, protocol.MaxAccessKeyDays,
 		)
 	}
@@ -134,7 +136,7 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 	if k.Expires != "" {
 		about += ", until " + k.Expires
 	}
-	fmt.Fprintf(w, "# %s. Keep this file secret.\n", cli.Printable(about))
+	fmt.Fprintf(w, "# %s. Keep this file secret.\n", cliout.Printable(about))
 	region := k.region
 	region.AccessKeyID = k.ID
 	region.AccessKeySecret = k.Secret

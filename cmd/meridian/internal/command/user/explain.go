@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // explanation is the result of `meridian explain`.
@@ -108,10 +109,10 @@ func (e explanation) write(w io.Writer) {
 	}
 	p := e.Permission
 	if p == nil {
-		cli.Fields(w, append(pairs, "why", authenticationCauses[e.ErrorCode])...)
+		cliout.Fields(w, append(pairs, "why", authenticationCauses[e.ErrorCode])...)
 		return
 	}
-	cli.Fields(w, append(append(pairs, "needs", p.Action+" on "+p.Resource), p.reasonFields()...)...)
+	cliout.Fields(w, append(append(pairs, "needs", p.Action+" on "+p.Resource), p.reasonFields()...)...)
 	if p.Statement != "" {
 		fmt.Fprintln(w)
 		writeDocument(w, p.Statement)

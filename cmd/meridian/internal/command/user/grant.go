@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/policy"
 )
 
@@ -113,11 +114,11 @@ func parseAllowValue(text string) (actionGroup, error) {
 	name, prefixed := strings.CutPrefix(text, "kms:")
 	switch traits, known := lookupPermission(name); {
 	case !prefixed || !known:
-		return actionGroup{}, cli.UsageError(
+		return actionGroup{}, clierr.UsageError(
 			"--allow %q: want %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),
 		)
 	case traits.onAlias:
-		return actionGroup{}, cli.UsageError(
+		return actionGroup{}, clierr.UsageError(
 			"--allow %s: that is judged for an alias too, so it takes a policy of yours: meridian policy put, and --policy",
 			text,
 		)
@@ -132,11 +133,11 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 	case len(g.keys)+len(g.allow)+len(g.context) == 0:
 		return "", nil
 	case len(g.keys) == 0:
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"--allow and --context need --key KEY; for all keys there is --policy AliyunKMSCryptoUserAccess",
 		)
 	case len(g.allow) == 0:
-		return "", cli.UsageError("--key needs --allow with some of %s", strings.Join(actionGroupNames(), ", "))
+		return "", clierr.UsageError("--key needs --allow with some of %s", strings.Join(actionGroupNames(), ", "))
 	}
 	if err := cli.AddContext(map[string]string{}, "", g.context); err != nil {
 		return "", err
@@ -183,7 +184,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 	}
 	for _, group := range allowed {
 		if !slices.ContainsFunc(keys, func(k cli.Key) bool { return group.actionsFor(k) != nil }) {
-			return "", cli.UsageError(
+			return "", clierr.UsageError(
 				"--allow %s: none of the keys can do that; meridian key list shows their specs", group.name,
 			)
 		}
@@ -203,7 +204,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 		}
 	}
 	if context != nil && withContext.Action == nil {
-		return "", cli.UsageError("--context would bind nothing: none of what --allow names has an encryption context")
+		return "", clierr.UsageError("--context would bind nothing: none of what --allow names has an encryption context")
 	}
 	statements := []allowStatement{withContext, symmetric, asymmetric, region}
 	statements = slices.DeleteFunc(statements, func(s allowStatement) bool { return s.Action == nil })
@@ -212,7 +213,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 		Statement []allowStatement
 	}{"1", statements})
 	if len(text) > protocol.MaxPolicyBytes {
-		return "", cli.UsageError(
+		return "", clierr.UsageError(
 			"the policy would have %d bytes, and %d are the most: tag the keys, "+
 				"and name the tag in a policy of yours (meridian policy put)",
 			len(text), protocol.MaxPolicyBytes,
@@ -226,9 +227,9 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) error {
 	switch {
 	case isAsymmetric(k) && context != nil:
-		return cli.UsageError("key %s is %s, and an asymmetric key takes no --context", k.ID, k.Spec)
+		return clierr.UsageError("key %s is %s, and an asymmetric key takes no --context", k.ID, k.Spec)
 	case !slices.ContainsFunc(allowed, func(group actionGroup) bool { return group.actionsFor(k) != nil }):
-		return cli.UsageError("key %s is %s for %s, and can do nothing of what --allow names", k.ID, k.Spec, k.Usage)
+		return clierr.UsageError("key %s is %s for %s, and can do nothing of what --allow names", k.ID, k.Spec, k.Usage)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 func TestEveryWordNamesKnownActions(t *testing.T) {
@@ -41,7 +43,7 @@ func TestLengthOfAPolicy(t *testing.T) {
 	}{{most, 0, true}, {most + 1, 0, false}, {most, maxPolicyFile - most, true}, {most, maxPolicyFile - most + 1, false}} {
 		text := fmt.Sprintf(form, strings.Repeat("x", tc.bytes-len(fmt.Sprintf(form, "", ""))), strings.Repeat(" ", tc.blanks))
 		got, err := readDocument(&cli.Session{In: strings.NewReader(text)}, "")
-		if tc.fits && len(got) != most || !tc.fits && cli.ExitCode(err) != cli.ExitUsage {
+		if tc.fits && len(got) != most || !tc.fits && clierr.ExitCode(err) != clierr.ExitUsage {
 			t.Errorf("%d bytes and %d blanks: %d bytes, %v", tc.bytes, tc.blanks, len(got), err)
 		}
 	}
@@ -69,7 +71,7 @@ func TestEnvFileHasOnlyPlainValues(t *testing.T) {
 func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
 	k := accessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
 	var said strings.Builder
-	warnOtherRegions(&cli.Session{Printer: &cli.Printer{Err: &said}}, k.otherRegions(), "ak disable ID")
+	warnOtherRegions(&cli.Session{Printer: &cliout.Printer{Err: &said}}, k.otherRegions(), "ak disable ID")
 	for _, region := range []string{"a", "b"} {
 		if !strings.Contains(said.String(), "meridian ak disable ID --region "+region+"\n") {
 			t.Errorf("region %s is not named in %q", region, &said)

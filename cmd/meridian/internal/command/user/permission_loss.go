@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // checkReasonIfConfirmed validates the confirmation flags only if --yes is given. It is for commands that learn only
@@ -33,14 +35,14 @@ func confirmPermissionLoss(
 	case err != nil:
 		return nil, err
 	case f.Yes, f.DryRun:
-	case diff.Unknown != "" && !cli.IsTerminal(s.In):
+	case diff.Unknown != "" && !cliout.IsTerminal(s.In):
 		s.Warn("Who gains and loses what is not known: %s", diff.Unknown)
 		return diff, nil
 	case diff.Unknown == "" && !diff.MayReduceAccess():
 		return diff, nil
-	case !cli.IsTerminal(s.In):
+	case !cliout.IsTerminal(s.In):
 		diff.Preview(s.Err)
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"this takes rights away, and wants a confirmation: run it on a terminal with nothing piped in, " +
 				"or give --yes --reason TEXT",
 		)

@@ -10,6 +10,8 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewPolicyCommand returns `meridian policy` with its subcommands.
@@ -57,7 +59,7 @@ func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef,
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
-	if cli.ExitCode(err) == cli.ExitNotFound {
+	if clierr.ExitCode(err) == clierr.ExitNotFound {
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	return policyRef{name, policyTypeCustom}, err
@@ -206,7 +208,7 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 			}
 			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
 			return printRows(s, policyList{all, len(all)}, all, header, func(p policySummary) []string {
-				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cli.FormatDate(p.Updated), p.Description}
+				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cliout.FormatDate(p.Updated), p.Description}
 			})
 		}),
 	}

@@ -10,6 +10,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // listAttachedPolicies returns the policies that are attached to a user.
@@ -124,7 +126,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		if !isAttached && !s.Explain {
-			return cli.Fail(cli.ExitNotFound, fmt.Errorf(
+			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 				"user %s has no policy %s; those it has: meridian user describe %[1]s", user, policy,
 			))
 		}
@@ -137,7 +139,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 			}
 		}
 		err = f.Prompt(s, policy, "detach it", func(w io.Writer) {
-			cli.Fields(w,
+			cliout.Fields(w,
 				"policy", policy,
 				"user", user,
 				"takes effect", takesEffect+"; nothing is lost: meridian policy attach",

@@ -12,6 +12,8 @@ import (
 	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // checkResult is the result of `meridian policy check` for a change.
@@ -122,7 +124,7 @@ func (f *checkFlags) changeParams(
 	switch {
 	case validActivation:
 		if f.user != "" {
-			return nil, cli.UsageError("--judge shows what every user gains: leave --user out")
+			return nil, clierr.UsageError("--judge shows what every user gains: leave --user out")
 		}
 		params = map[string]string{"Change": "Judge"}
 		if !f.all {
@@ -130,12 +132,12 @@ func (f *checkFlags) changeParams(
 		}
 		return params, cmp.Or(err, dryRunIfUnconfirmable(s, &f.confirm))
 	case activates, !hasOneTarget, attachmentHasExtraFlags, f.attach != "" && f.detach != "":
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"name one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, " +
 				"--key KEY [--in FILE], --judge KEY, or --judge --all",
 		)
 	case f.confirm.Yes:
-		return nil, cli.UsageError(
+		return nil, clierr.UsageError(
 			"--yes is for --judge; other changes are made by policy put, attach, detach and key policy put",
 		)
 	case f.key != "":
@@ -170,7 +172,7 @@ func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) 
 		_, err = catalog.ParseKeyPolicy(string(text))
 	}
 	if err != nil {
-		return nil, cli.UsageError("the policy: %w", err)
+		return nil, clierr.UsageError("the policy: %w", err)
 	}
 	key, err := s.KeyRef(ctx, f.key)
 	if err != nil {
@@ -210,7 +212,7 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 // activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A dry run only
 // prints the preview.
 func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
-	policies := cli.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
+	policies := cliout.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {
 		c.PendingKeys = []pendingKeyPolicy{
 			{
@@ -232,7 +234,7 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 		params := f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest})
 		if _, err := s.CallMeridian(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
 			c.write(s.Err) // a rerun will not show what the policies activated so far grant
-			return cli.Wrap(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
+			return clierr.Wrap(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
 		}
 	}
 	c.Activated = true
@@ -246,7 +248,7 @@ func (c *checkResult) write(w io.Writer) {
 	c.PermissionDiff.Write(w)
 	for _, k := range c.PendingKeys {
 		if len(k.UnknownUsers) > 0 {
-			fmt.Fprintln(w, cli.Printable(
+			fmt.Fprintln(w, cliout.Printable(
 				"key "+k.KeyID+" names "+strings.Join(k.UnknownUsers, ", ")+
 					": no such user, and one that is made later gains nothing",
 			))

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // policyDiff is the result of `meridian policy diff`.
@@ -40,7 +42,7 @@ func newPolicyDiffCommand(v *cli.APICommand) *cobra.Command {
 	lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if len(args) == 3 && *in != "" {
-			return cli.UsageError("two versions and --in are three texts: give two")
+			return clierr.UsageError("two versions and --in are three texts: give two")
 		}
 		args = append(args, "", "")
 		d, err := diffPolicy(ctx, s, args[0], args[1], args[2], *in)
@@ -87,7 +89,7 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 
 func (d policyDiff) write(w io.Writer) {
 	if d.Same {
-		fmt.Fprintln(w, cli.Printable(d.From+" and "+d.To+" are the same"))
+		fmt.Fprintln(w, cliout.Printable(d.From+" and "+d.To+" are the same"))
 	}
 	writePrintableLines(w, d.Diff)
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // lintStored lints the default versions of stored policies. System policies have no findings.
@@ -85,11 +87,11 @@ func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocu
 	}
 	for _, id := range ids {
 		document, _, err := s.KeyPolicy(ctx, id)
-		if cli.ExitCode(err) == cli.ExitNotFound { // destroyed since it was listed
+		if clierr.ExitCode(err) == clierr.ExitNotFound { // destroyed since it was listed
 			continue
 		}
 		if err != nil {
-			return nil, cli.Wrap(err, "key %s: ", id)
+			return nil, clierr.Wrap(err, "key %s: ", id)
 		}
 		all = append(all, document)
 	}
@@ -98,10 +100,10 @@ func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocu
 
 func (r regionFindings) write(w io.Writer) {
 	for _, finding := range r.Findings {
-		fmt.Fprintln(w, cli.Printable(finding.String()))
+		fmt.Fprintln(w, cliout.Printable(finding.String()))
 	}
 	fmt.Fprintf(w, "%s in %s and %s\n",
-		cli.FormatCount(uint64(len(r.Findings)), "finding", "findings"),
-		cli.FormatCount(uint64(r.Policies), "custom policy", "custom policies"),
-		cli.FormatCount(uint64(r.KeyPolicies), "key policy", "key policies"))
+		cliout.FormatCount(uint64(len(r.Findings)), "finding", "findings"),
+		cliout.FormatCount(uint64(r.Policies), "custom policy", "custom policies"),
+		cliout.FormatCount(uint64(r.KeyPolicies), "key policy", "key policies"))
 }

@@ -12,6 +12,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 var policyNamePattern = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
@@ -21,9 +23,9 @@ func checkCustomPolicyName(p policyRef) error {
 	name := p.Name
 	switch {
 	case !policyNamePattern.MatchString(name):
-		return cli.UsageError("%q is no name for a policy: take 1 to 128 letters, digits and -", name)
+		return clierr.UsageError("%q is no name for a policy: take 1 to 128 letters, digits and -", name)
 	case p.Type == policyTypeSystem:
-		return cli.UsageError(
+		return clierr.UsageError(
 			"%s is a system policy, which stays as it is. A copy to change: "+
 				"meridian policy get %[1]s | meridian policy put NAME",
 			name,
@@ -71,7 +73,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
 	_, stored, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
 	switch {
-	case cli.ExitCode(err) == cli.ExitNotFound:
+	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
 		result.Version = "v1"
 		return result.apply(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
@@ -101,7 +103,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	result.Version = body.PolicyVersion.VersionId
 	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printResult(s, result, func(w io.Writer) {
-		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cli.Printable(result.Version))
+		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cliout.Printable(result.Version))
 	})
 }
 
@@ -130,7 +132,7 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 			)
 		}
 		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
-			cli.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, for good")
+			cliout.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, for good")
 		})
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // The values of Status for a RAM user or access key.
@@ -61,7 +62,7 @@ func userParams(name string, more map[string]string) map[string]string {
 
 // ignoreNotFound returns nil for a not-found error, and any other error unchanged.
 func ignoreNotFound(err error) error {
-	if cli.ExitCode(err) == cli.ExitNotFound {
+	if clierr.ExitCode(err) == clierr.ExitNotFound {
 		return nil
 	}
 	return err
@@ -109,7 +110,7 @@ func withOneArg(
 	c.ValidArgsFunction = completeByPosition(complete)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if args[0] == "" { // RAM would take an empty name to mean the caller
-			return cli.UsageError("the argument is empty; see %s --help", c.CommandPath())
+			return clierr.UsageError("the argument is empty; see %s --help", c.CommandPath())
 		}
 		return do(ctx, s, args[0])
 	})

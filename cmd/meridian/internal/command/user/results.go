@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
@@ -58,10 +59,10 @@ func printRows[T any](s *cli.Session, all any, items []T, header []string, row f
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	return cli.Rows(s.Printer, all, items, header, func(item T) []string {
+	return cliout.Rows(s.Printer, all, items, header, func(item T) []string {
 		cells := row(item)
 		for i, cell := range cells {
-			cells[i] = cli.Printable(cell)
+			cells[i] = cliout.Printable(cell)
 		}
 		return cells
 	})
@@ -76,7 +77,7 @@ func (c changeResult) report(s *cli.Session, subject string, dryRun bool) error 
 		text = subject + " " + c.Done + "; nothing was done"
 	}
 	return printResult(s, c, func(w io.Writer) {
-		fmt.Fprintln(w, cli.Printable(text))
+		fmt.Fprintln(w, cliout.Printable(text))
 		writeDocument(w, c.Document)
 	})
 }

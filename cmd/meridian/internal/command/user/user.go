@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // NewCommand returns `meridian user` with its subcommands.
@@ -113,7 +114,7 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
 			return printRows(s, userList{all, len(all)}, all, header, func(u user) []string {
-				return []string{u.Name, u.Status, cli.FormatDate(u.Created), u.limitsText(), u.Comments}
+				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.limitsText(), u.Comments}
 			})
 		}),
 	}
@@ -160,7 +161,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 	for _, k := range d.AccessKeys {
 		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUseText()))
 	}
-	cli.Fields(w, append(pairs, more...)...)
+	cliout.Fields(w, append(pairs, more...)...)
 }
 
 // otherRegions returns the sorted regions that may hold a copy of one of the user's access keys.

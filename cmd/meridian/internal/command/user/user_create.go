@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 var userNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
@@ -82,7 +83,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	params := userParams(uc.name, map[string]string{"Comments": uc.comments})
 	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
 		if isOutcomeUnknown(err) {
-			return cli.Wrap(err,
+			return clierr.Wrap(err,
 				"user %s may have been made, without access key or policy (then: meridian user delete %s): ",
 				uc.name, uc.name,
 			)
@@ -111,7 +112,7 @@ func (uc *userCreation) ownPolicyName() string {
 // prepare checks everything that can be checked before the first write, and sets uc.document and uc.attached.
 func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error) {
 	if !userNamePattern.MatchString(uc.name) {
-		return cli.UsageError("%q is no name for a user: take 1 to 64 letters, digits, and . _ -", uc.name)
+		return clierr.UsageError("%q is no name for a user: take 1 to 64 letters, digits, and . _ -", uc.name)
 	}
 	if _, err := uc.accessKey.params(); err != nil {
 		return err
@@ -139,7 +140,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	isSystem := func(name string) bool { return name == "" || access.SystemPolicy(name) != nil }
 	count := len(slices.DeleteFunc(append(slices.Clone(uc.policies), uc.ownPolicyName()), isSystem))
 	if count > protocol.MaxUserPolicies {
-		return cli.UsageError(
+		return clierr.UsageError(
 			"a user has at most %d policies beside system policies, and these are %d", protocol.MaxUserPolicies, count,
 		)
 	}
@@ -203,12 +204,12 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 // rollBack deletes the partly created user. The returned error wraps cause and says whether anything is left.
 func (uc *userCreation) rollBack(ctx context.Context, s *cli.Session, cause error) error {
 	if err := uc.deleteCreated(ctx, s); err != nil {
-		return cli.Wrap(cause,
+		return clierr.Wrap(cause,
 			"user %s is half made and could not be removed (%v); meridian user delete %s does that. It failed at: ",
 			uc.name, err, uc.name,
 		)
 	}
-	return cli.Wrap(cause, "user %s was not made, and nothing of it is left: ", uc.name)
+	return clierr.Wrap(cause, "user %s was not made, and nothing of it is left: ", uc.name)
 }
 
 // deleteCreated deletes the new user with its access keys, attachments and own policy. It asks the server which of
@@ -235,5 +236,5 @@ func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error
 
 // isOutcomeUnknown reports whether a write that failed with err may nevertheless have been applied.
 func isOutcomeUnknown(err error) bool {
-	return cli.ExitCode(err) == cli.ExitUnavailable || cli.ExitCode(err) == cli.ExitInterrupted
+	return clierr.ExitCode(err) == clierr.ExitUnavailable || clierr.ExitCode(err) == clierr.ExitInterrupted
 }

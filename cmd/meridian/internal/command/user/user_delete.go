@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
@@ -48,7 +49,7 @@ same command goes on. A later user of the name gets nothing that key policies ga
 		if !skipsWrite(s, f.DryRun) {
 			result.ResponseInfo, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
 			if err != nil {
-				return cli.Wrap(err,
+				return clierr.Wrap(err,
 					"user %s may have lost access keys or policies, and the same command goes on: ", name,
 				)
 			}

@@ -13,6 +13,8 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // exportFormat identifies the format of an exportFile. A changed format gets a new number, and this one must stay
@@ -77,11 +79,11 @@ them out, and give each user a new one there.`,
 // run exports the named users, or all users if names is empty, and writes the export file to stdout.
 func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, names []string) error {
 	if f.to == "" {
-		return cli.UsageError("give --to REGION (meridian region list)")
+		return clierr.UsageError("give --to REGION (meridian region list)")
 	}
 	key, err := fetchTransportKey(ctx, v, s, f.to)
 	if err != nil {
-		return cli.Wrap(err, "region %s: ", f.to)
+		return clierr.Wrap(err, "region %s: ", f.to)
 	}
 	names, err = resolveUserNames(ctx, s, names)
 	if err != nil {
@@ -89,7 +91,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	}
 	if skipsWrite(s, f.dryRun) {
 		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
-		return result.report(s, cli.FormatCount(uint64(len(names)), "user", "users"), true)
+		return result.report(s, cliout.FormatCount(uint64(len(names)), "user", "users"), true)
 	}
 	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
@@ -101,7 +103,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 			"WithAccessKeys":      strconv.FormatBool(!f.withoutKeys),
 		}), &body)
 		if err != nil {
-			return cli.Wrap(err, "user %s: ", name)
+			return clierr.Wrap(err, "user %s: ", name)
 		}
 		file.From = resp.Region
 		file.Users = append(file.Users, userBundle{name, body.Parcel})
@@ -128,7 +130,7 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	s.Warn("Exported %s. Next: meridian user import FILE --region %s --sha256 %s",
-		cli.FormatCount(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
+		cliout.FormatCount(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
 	return nil
 }
 
@@ -145,7 +147,7 @@ func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]st
 	}
 	all, err := listUsers(ctx, s)
 	if err == nil && len(all) == 0 && !s.Explain {
-		err = cli.Fail(cli.ExitNotFound, errors.New("this region has no user: meridian user create"))
+		err = clierr.Fail(clierr.ExitNotFound, errors.New("this region has no user: meridian user create"))
 	}
 	return mapSlice(all, func(u user) string { return u.Name }), err
 }

@@ -18,6 +18,8 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store/textfile"
 )
 
@@ -86,7 +88,7 @@ The file is encrypted, but not authenticated: check it with --sha256.`,
 			return err
 		}
 		if c.Flags().Changed("sha256") && !sha256Pattern.MatchString(im.sha256) {
-			return cli.UsageError("--sha256 %q: want the 64 hexadecimal digits that user export printed", im.sha256)
+			return clierr.UsageError("--sha256 %q: want the 64 hexadecimal digits that user export printed", im.sha256)
 		}
 		if err := im.readExport(s, args[0], args[1:]); err != nil {
 			return err
@@ -101,7 +103,7 @@ var sha256Pattern = regexp.MustCompile(`^[0-9a-fA-F]{64}$`)
 // dryRunIfUnconfirmable turns the command into a dry run if it has neither --yes nor a terminal to ask on, and then
 // validates the confirmation flags. It is for commands whose preview is useful by itself.
 func dryRunIfUnconfirmable(s *cli.Session, f *cli.ConfirmFlags) error {
-	f.DryRun = f.DryRun || !f.Yes && !cli.IsTerminal(s.In)
+	f.DryRun = f.DryRun || !f.Yes && !cliout.IsTerminal(s.In)
 	return f.Check(s)
 }
 
@@ -118,11 +120,11 @@ func (im *userImport) readExport(s *cli.Session, path string, only []string) err
 		text, err = textfile.ReadFileIndented(path, maxExport)
 	}
 	if err != nil {
-		return cli.UsageError("%w", err)
+		return clierr.UsageError("%w", err)
 	}
 	im.digest = exportDigest(text)
 	if im.sha256 != "" && !strings.EqualFold(im.sha256, im.digest) {
-		return cli.Fail(cli.ExitVerification,
+		return clierr.Fail(clierr.ExitVerification,
 			fmt.Errorf(
 				"%s has the SHA-256 %s (in UTF-8, with LF), which is not that of --sha256; nothing was changed",
 				path, im.digest,
@@ -130,11 +132,11 @@ func (im *userImport) readExport(s *cli.Session, path string, only []string) err
 	}
 	file := &im.file
 	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users) == 0 {
-		return cli.UsageError("%s is not all of what meridian user export writes (%s)", path, exportFormat)
+		return clierr.UsageError("%s is not all of what meridian user export writes (%s)", path, exportFormat)
 	}
 	for _, name := range only {
 		if !slices.ContainsFunc(file.Users, func(p userBundle) bool { return p.User == name }) {
-			return cli.UsageError("%s has no user %q", path, name)
+			return clierr.UsageError("%s has no user %q", path, name)
 		}
 	}
 	file.Users = slices.DeleteFunc(file.Users, func(p userBundle) bool {
@@ -175,7 +177,7 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	}
 	done, err := im.sendBundles(ctx, s, f.Params(map[string]string{"Apply": "true"}))
 	if err != nil {
-		return cli.Wrap(err, "some of it may be imported, and the same command goes on: ")
+		return clierr.Wrap(err, "some of it may be imported, and the same command goes on: ")
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
@@ -263,16 +265,16 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 		apiErr, isAPIError := errors.AsType[*client.Error](err)
 		switch {
 		case resp.Region != "" && resp.Region != file.To:
-			return result, cli.UsageError(
+			return result, clierr.UsageError(
 				"the file is for region %q, and this is %s: give --region, or run it on a host of that one",
 				file.To, resp.Region,
 			)
 		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
 			u.Conflict = apiErr.Message
 		case err != nil:
-			return result, cli.Wrap(err, "user %q: ", p.User)
+			return result, clierr.Wrap(err, "user %q: ", p.User)
 		case u.User != p.User:
-			return result, cli.Fail(cli.ExitVerification, fmt.Errorf(
+			return result, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 				"the file was changed: what it calls user %q is %q", p.User, u.User,
 			))
 		}
@@ -283,13 +285,13 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 
 func (im importResult) write(w io.Writer) {
 	for _, u := range im.Users {
-		line := func(label, text string) { fmt.Fprintf(w, "  %-9s %s\n", label, cli.Printable(text)) }
+		line := func(label, text string) { fmt.Fprintf(w, "  %-9s %s\n", label, cliout.Printable(text)) }
 		if u.Conflict != "" {
-			fmt.Fprintln(w, cli.Printable("user "+u.User))
+			fmt.Fprintln(w, cliout.Printable("user "+u.User))
 			line("REFUSED", u.Conflict)
 			continue
 		}
-		fmt.Fprintln(w, cli.Printable("user "+u.User+", as "+im.From+" had it at "+u.Exported))
+		fmt.Fprintln(w, cliout.Printable("user "+u.User+", as "+im.From+" had it at "+u.Exported))
 		for _, text := range u.Changes {
 			line("change", text)
 		}

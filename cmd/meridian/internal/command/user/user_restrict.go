@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // takesEffect is the text with which previews say when a change takes effect.
@@ -110,13 +111,13 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 		params := map[string]string{}
 		for i, r := range rateFlags {
 			if rates[i] < 0 || rates[i] > maxRate {
-				return cli.UsageError("--%s is %d; take 1 to %d, or 0 for any number", r.flag, rates[i], maxRate)
+				return clierr.UsageError("--%s is %d; take 1 to %d, or 0 for any number", r.flag, rates[i], maxRate)
 			} else if c.Flags().Changed(r.flag) {
 				params[r.param] = strconv.Itoa(rates[i])
 			}
 		}
 		if len(params) == 0 {
-			return cli.UsageError(
+			return clierr.UsageError(
 				"give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: "+
 					"meridian user describe %s",
 				name,

@@ -1,4 +1,4 @@
-package cli
+package clierr
 
 import (
 	"errors"

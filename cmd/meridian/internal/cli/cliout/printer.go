@@ -1,4 +1,4 @@
-package cli
+package cliout
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/term"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // PrinterFlags holds the flags that control how results are printed.
@@ -46,9 +48,9 @@ func (f *PrinterFlags) Check(c *cobra.Command) error {
 		file = f.Format // the value looks like a file name
 	}
 	if c.Flags().Lookup("out") != nil {
-		return UsageError("%s. It is the format; a file to write to is --out %s", text, file)
+		return clierr.UsageError("%s. It is the format; a file to write to is --out %s", text, file)
 	}
-	return UsageError("%s. It is the format; the result goes to a file by > %s", text, file)
+	return clierr.UsageError("%s. It is the format; the result goes to a file by > %s", text, file)
 }
 
 // Printer writes results to stdout, and hints and warnings to stderr.

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package cli
+package process
 
 // setNotDumpable does nothing outside Linux.
 func setNotDumpable() error { return nil }

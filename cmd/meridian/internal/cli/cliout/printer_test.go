@@ -1,4 +1,4 @@
-package cli
+package cliout
 
 import (
 	"encoding/json"

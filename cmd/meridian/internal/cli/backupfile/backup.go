@@ -1,4 +1,4 @@
-package cli
+package backupfile
 
 import (
 	"context"
@@ -8,6 +8,9 @@ import (
 	"os"
 
 	"meridian/cluster/backup"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto/seal"
 	"meridian/store/textfile"
@@ -27,7 +30,7 @@ func ReadRootKey(path string) (k RootKey, err error) {
 		k.Provider, err = seal.OpenCopy(path, k.Text)
 	}
 	if err != nil {
-		return k, UsageError("--root-key: %w", err)
+		return k, clierr.UsageError("--root-key: %w", err)
 	}
 	return k, nil
 }
@@ -45,7 +48,7 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 		return "stdin", os.Stdin, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return "", nil, UsageError("%s is a folder: name a backup in it; the last by name is the newest", path)
+		return "", nil, clierr.UsageError("%s is a folder: name a backup in it; the last by name is the newest", path)
 	}
 	f, err = os.Open(path)
 	return path, f, BackupError(path, err)
@@ -74,7 +77,7 @@ func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error
 // hostRootKeyPath returns the path of the root key of this host's node. If the host has no usable node configuration,
 // it reads the backup's header to return an error that says which root key is needed.
 func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
-	if path, err := HostConfig(); err == nil {
+	if path, err := cli.HostConfig(); err == nil {
 		if l, err := config.Load(config.Options{File: path}); err == nil {
 			return l.Config.Seal.Path, nil
 		}
@@ -83,8 +86,8 @@ func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", BackupError(b.Name, err)
 	}
-	return "", UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s",
-		b.Name, r.Region, FormatTime(r.Time), r.RootKeys())
+	return "", clierr.UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s",
+		b.Name, r.Region, cliout.FormatTime(r.Time), r.RootKeys())
 }
 
 // Close closes the file and the root key. It ignores errors, because nothing was written.
@@ -109,7 +112,7 @@ func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked
 // Rewind seeks to the start of the file. It fails if the backup comes from a pipe.
 func (b *Backup) Rewind() error {
 	if _, err := b.File.Seek(0, io.SeekStart); err != nil {
-		return UsageError("%s can't be read twice: put the backup into a file first", b.Name)
+		return clierr.UsageError("%s can't be read twice: put the backup into a file first", b.Name)
 	}
 	return nil
 }
@@ -119,11 +122,11 @@ func (b *Backup) Rewind() error {
 func BackupError(name string, err error) error {
 	switch {
 	case errors.As(err, new(backup.InvalidFileError)):
-		return Fail(ExitVerification, backup.WithFileName(name, err))
+		return clierr.Fail(clierr.ExitVerification, backup.WithFileName(name, err))
 	case errors.Is(err, fs.ErrNotExist):
-		return Fail(ExitNotFound, err)
+		return clierr.Fail(clierr.ExitNotFound, err)
 	case errors.Is(err, context.Canceled):
-		return Fail(ExitInterrupted, errors.New("interrupted"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	}
 	return err
 }

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package cli
+package process
 
 // machineMemory returns 0, which means unknown, outside Linux.
 func machineMemory() int64 { return 0 }
