@@ -10,11 +10,12 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 	"meridian/store"
 )
 
 // asDeployed uses the timing of a real region instead of the short one of tests.
-func asDeployed(_ int, c *cluster.Config) { c.Timing = cluster.Timing{} }
+func asDeployed(_ int, c *cluster.Config) { c.Timing = settings.Timing{} }
 
 func BenchmarkLoneWrite(b *testing.B) {
 	for _, nodes := range []int{1, 3} {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"time"
 
@@ -15,19 +14,13 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
-	"meridian/cluster/internal/peers"
 	"meridian/cluster/join"
 	"meridian/cluster/roster"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/crypto"
 	"meridian/crypto/seal"
 )
-
-// Voter is one of the members that form a new region.
-type Voter struct {
-	ID      string
-	Address string // host:port at which the other nodes dial its cluster listener
-}
 
 // Config describes one node. Durations and sizes that are zero take their defaults.
 type Config struct {
@@ -39,7 +32,7 @@ type Config struct {
 	DataDir  string // created with mode 0700 if it is missing
 	// Voters are the members that form a new region, including this node. The list may be empty for a data directory
 	// that has already been part of a region, or that Found or Joined has prepared.
-	Voters []Voter
+	Voters []settings.Voter
 	// Restored lets a node whose disk was rolled back start without waiting for unreachable voters. Writes that only
 	// those voters have are lost.
 	Restored bool
@@ -58,7 +51,7 @@ type Config struct {
 	Logger  *slog.Logger          // default: slog.Default()
 	Metrics prometheus.Registerer // nil: metrics are not exported
 
-	Timing  Timing
+	Timing  settings.Timing
 	Disk    Disk
 	Backups backup.Schedule // the initial schedule; see Backups.Schedule
 
@@ -95,86 +88,14 @@ type Config struct {
 	Exit func(reason error)
 }
 
-// Timing holds timeouts and intervals that depend on each other. The defaults suit a region in one or three zones that
-// are up to 3 ms apart.
-type Timing struct {
-	// Heartbeat is Raft's heartbeat and election timeout. Default: 500 ms.
-	Heartbeat time.Duration
-	// LeaderLease is Raft's leader lease timeout, at most Heartbeat. Default: half of Heartbeat.
-	LeaderLease time.Duration
-	// Commit is Raft's commit timeout. A follower that misses the leader's announcement learns of a commit after one
-	// or two of these. Default: 200 ms.
-	Commit time.Duration
-	// Hold is how long a write waits while there is no leader. Default: 8 s.
-	Hold time.Duration
-
-	// Lease is how long a node may serve reads without hearing from the leader. Default: 4 heartbeats.
-	Lease time.Duration
-	// LeaseMargin allows for clocks that run at different rates. Default: a twentieth of Lease.
-	LeaseMargin time.Duration
-	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease.
-	LeaseRenewal time.Duration
-	// LeaseWait is how long a read waits for a lease before it fails. Default: 2 heartbeats.
-	LeaseWait time.Duration
-	// MinIndexWait is how long a read waits for ReadOptions.MinIndex. Default: 2 s.
-	MinIndexWait time.Duration
-
-	// SnapshotInterval is how often Raft checks whether a snapshot is due. Default: 120 s.
-	SnapshotInterval time.Duration
-	// SnapshotThreshold is the number of new log entries that makes a snapshot due. Default: 8192.
-	SnapshotThreshold uint64
-	// SnapshotMaxAge is the longest time between snapshots of a state that has changed. Default: 24 h.
-	SnapshotMaxAge time.Duration
-	// TrailingLogs is the number of log entries that are kept after a snapshot. Default: 10240.
-	TrailingLogs uint64
-
-	// Jobs is how often the leader checks for due rotations, expiries and deletions. Default: 10 s.
-	Jobs time.Duration
-	// StateCheck is how often a node compares its state with the other nodes', with 25% jitter. Default: 1 min.
-	StateCheck time.Duration
-	// CheckDelay is the time from start to the full check of the state after an unclean stop. Default: 60 s.
-	CheckDelay time.Duration
-}
-
 // Disk holds the limits for the volume of the data directory.
 type Disk = disk.Limits
 
 // MaxVoters is the largest number of voters in a region.
 const MaxVoters = roster.MaxVoters
 
-// DefaultTiming returns the values that a zero Timing stands for.
-func DefaultTiming() (t Timing) {
-	t.setDefaults()
-	return t
-}
-
-// DefaultDisk returns the values that a zero Disk stands for.
-func DefaultDisk() (d Disk) {
-	d.SetDefaults()
-	return d
-}
-
-func (t *Timing) setDefaults() {
-	t.Heartbeat = cmp.Or(t.Heartbeat, 500*time.Millisecond)
-	t.LeaderLease = cmp.Or(t.LeaderLease, t.Heartbeat/2)
-	t.Commit = cmp.Or(t.Commit, 200*time.Millisecond)
-	t.Hold = cmp.Or(t.Hold, 8*time.Second)
-	t.Lease = cmp.Or(t.Lease, 4*t.Heartbeat)
-	t.LeaseMargin = cmp.Or(t.LeaseMargin, t.Lease/20)
-	t.LeaseRenewal = cmp.Or(t.LeaseRenewal, t.Lease/10)
-	t.LeaseWait = cmp.Or(t.LeaseWait, 2*t.Heartbeat)
-	t.SnapshotInterval = cmp.Or(t.SnapshotInterval, 120*time.Second)
-	t.SnapshotMaxAge = cmp.Or(t.SnapshotMaxAge, 24*time.Hour)
-	t.Jobs = cmp.Or(t.Jobs, 10*time.Second)
-	t.CheckDelay = cmp.Or(t.CheckDelay, time.Minute)
-	t.StateCheck = cmp.Or(t.StateCheck, time.Minute)
-	t.MinIndexWait = cmp.Or(t.MinIndexWait, 2*time.Second)
-	t.SnapshotThreshold = cmp.Or(t.SnapshotThreshold, 8192)
-	t.TrailingLogs = cmp.Or(t.TrailingLogs, 10240)
-}
-
 func (c *Config) setDefaults() {
-	c.Timing.setDefaults()
+	c.Timing.SetDefaults()
 	c.Disk.SetDefaults()
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Now == nil {
@@ -216,7 +137,7 @@ func (c *Config) initialMembers() (first []protocol.Peer) {
 func (c *Config) Validate() error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !ValidNodeID(c.NodeID) {
+	if !settings.ValidNodeID(c.NodeID) {
 		report("node id %q: 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit", c.NodeID)
 	}
 	if !crypto.ValidRegion(c.Region) {
@@ -232,7 +153,7 @@ func (c *Config) Validate() error {
 		report("limit of key versions: %d is negative", c.KeyVersions)
 	}
 	errs = append(errs, checkDeprecatedFields(c))
-	errs = append(errs, CheckVoters(c.NodeID, c.Voters)...)
+	errs = append(errs, settings.CheckVoters(c.NodeID, c.Voters)...)
 	if err := c.Transport.Validate(); err != nil {
 		errs = append(errs, err)
 	}
@@ -252,7 +173,7 @@ func (c *Config) Validate() error {
 	if isTooShort(t.Heartbeat) || isTooShort(t.LeaderLease) {
 		report("heartbeat timeout and leader lease must be at least 5ms")
 	}
-	t.setDefaults()
+	t.SetDefaults()
 	if t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
 		report(
 			"lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, "+
@@ -262,41 +183,6 @@ func (c *Config) Validate() error {
 	}
 	return errors.Join(errs...)
 }
-
-// CheckVoters returns all mistakes in a list of initial voters. node is the id of the node that is configured with the
-// list, and must be in it unless it is empty.
-func CheckVoters(node string, voters []Voter) []error {
-	var errs []error
-	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if len(voters) > MaxVoters {
-		report("%d voters, at most %d", len(voters), MaxVoters)
-	}
-	ids := map[string]bool{}
-	addresses := map[string]bool{}
-	for _, v := range voters {
-		if !ValidNodeID(v.ID) {
-			report("voter %q is not a node id", v.ID)
-		}
-		if _, port, err := net.SplitHostPort(v.Address); err != nil || port == "" || port == "0" {
-			report("voter %q: address %q is not host:port", v.ID, v.Address)
-		}
-		if ids[v.ID] {
-			report("voter %q is listed twice", v.ID)
-		}
-		if addresses[v.Address] {
-			report("address %q is listed twice", v.Address)
-		}
-		ids[v.ID] = true
-		addresses[v.Address] = true
-	}
-	if len(voters) > 0 && !ids[node] {
-		report("this node, %q, is not among the voters", node)
-	}
-	return errs
-}
-
-// ValidNodeID reports whether id may name a node.
-func ValidNodeID(id string) bool { return peers.ValidNodeID(id) }
 
 // Certificates describes the API certificate, which the node renews along with its cluster certificate if the region
 // holds the CA.

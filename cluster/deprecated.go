@@ -6,8 +6,10 @@ import (
 	"fmt"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/disk"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
+	"meridian/cluster/settings"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -324,3 +326,42 @@ var ErrCopy = ErrDuplicateNode
 //
 // Deprecated: Use [ErrLogCorrupt].
 var ErrLogDamaged = ErrLogCorrupt
+
+// Voter is the former name of [settings.Voter].
+//
+// Deprecated: Use [settings.Voter].
+type Voter = settings.Voter
+
+// Timing is the former name of [settings.Timing].
+//
+// Deprecated: Use [settings.Timing].
+type Timing = settings.Timing
+
+// DefaultTiming is the former name of [settings.DefaultTiming].
+//
+// Deprecated: Use [settings.DefaultTiming].
+func DefaultTiming() Timing {
+	return settings.DefaultTiming()
+}
+
+// CheckVoters is the former name of [settings.CheckVoters].
+//
+// Deprecated: Use [settings.CheckVoters].
+func CheckVoters(node string, voters []Voter) []error {
+	return settings.CheckVoters(node, voters)
+}
+
+// ValidNodeID is the former name of [settings.ValidNodeID].
+//
+// Deprecated: Use [settings.ValidNodeID].
+func ValidNodeID(id string) bool { return settings.ValidNodeID(id) }
+
+// HasData is the former name of [settings.HasData].
+//
+// Deprecated: Use [settings.HasData].
+func HasData(dir string) bool { return settings.HasData(dir) }
+
+// DefaultDisk is the former name of [disk.DefaultLimits].
+//
+// Deprecated: Use [disk.DefaultLimits].
+func DefaultDisk() Disk { return disk.DefaultLimits() }

@@ -97,9 +97,6 @@ func PendingRecoveryReport(dir string) (*RecoveryReport, error) { return recover
 // RemoveRecoveryReport records that the report has been shown. Call it after ChangeOver.
 func RemoveRecoveryReport(dir string) error { return recovery.RemoveReport(dir) }
 
-// HasData reports whether a node has ever started on a data directory.
-func HasData(dir string) bool { return datadir.HasData(dir) }
-
 // CheckUnused returns an error if a node has ever started on a data directory, so that a new node must not use it.
 func CheckUnused(dir string) error { return datadir.CheckUnused(dir) }
 

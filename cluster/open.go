@@ -112,7 +112,7 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	if n.gate.Load().RolledBackAt() != 0 {
-		n.events.Record(events.Event{Action: events.ActionRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
+		n.events.Record(events.Event{Action: protocol.EventRollback, Params: map[string]string{"NodeId": n.cfg.NodeID}})
 	}
 	n.events.RecordPending(n.cfg.DataDir)
 	if err := n.startRaft(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 )
 
@@ -75,7 +76,7 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 		var listed atomic.Bool
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
 			if listed.Load() {
-				c.Voters = append(slices.Clone(c.Voters), cluster.Voter{ID: rogue, Address: "127.0.0.1:1"})
+				c.Voters = append(slices.Clone(c.Voters), settings.Voter{ID: rogue, Address: "127.0.0.1:1"})
 			}
 		}})
 		victim := r.Follower()
@@ -95,7 +96,7 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 
 // refusesEveryCall calls every method of the service, except those in but, with an empty message and expects each to be
 // denied.
-func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter, but ...string) {
+func refusesEveryCall(t *testing.T, from *transport.Transport, to settings.Voter, but ...string) {
 	t.Helper()
 	conn, err := from.Connect(to.ID, to.Address)
 	must(t, err)

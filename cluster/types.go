@@ -47,6 +47,3 @@ type Event = events.Event
 
 // EventRecorder is implemented by a [Recorder] that also writes audit records for events.
 type EventRecorder = events.EventRecorder
-
-// RecordedActions returns the audit actions of events and of membership changes.
-func RecordedActions() []string { return events.RecordedActions() }

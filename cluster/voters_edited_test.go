@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 )
 
 // Once a region is formed, bootstrap.voters says nothing any more: a node with another list there goes on with the members that it
@@ -19,7 +20,7 @@ func TestVotersCountAtTheFirstStartOnly(t *testing.T) {
 		edited.Store(-1)
 		r := newDamagedCluster(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
 			if int32(i) == edited.Load() {
-				c.Voters = []cluster.Voter{{ID: c.NodeID, Address: "127.0.0.1:1"}, {ID: "another", Address: "127.0.0.1:2"}}
+				c.Voters = []settings.Voter{{ID: c.NodeID, Address: "127.0.0.1:1"}, {ID: "another", Address: "127.0.0.1:2"}}
 			}
 		}})
 		i := r.Follower()

@@ -9,46 +9,19 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/share"
 	"meridian/crypto"
 	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
-// Signature names a scheme by which requests are signed.
-type Signature uint8
-
-const (
-	// V1 is the older scheme, an HMAC over the parameters. It is the zero value.
-	V1 Signature = iota
-	// V3 is ACS3-HMAC-SHA256, which signs host and body as well.
-	V3
-)
-
-// String returns the scheme's name in the configuration.
-func (s Signature) String() string {
-	if s == V3 {
-		return "v3"
-	}
-	return "v1"
-}
-
-// ParseSignature parses a scheme's name in the configuration.
-func ParseSignature(word string) (s Signature, ok bool) {
-	for _, s := range []Signature{V1, V3} {
-		if word == s.String() {
-			return s, true
-		}
-	}
-	return 0, false
-}
-
 // RootKey is an access key of the root, as it is configured.
 type RootKey struct {
-	ID           string        // 1 to 128 of A-Z a-z 0-9 . _ -
-	Secret       crypto.Secret // at least MinSecretBytes
-	Inactive     bool          // correctly signed requests are rejected with a distinct error
-	MinSignature Signature     // older schemes are rejected
+	ID           string             // 1 to 128 of A-Z a-z 0-9 . _ -
+	Secret       crypto.Secret      // at least MinSecretBytes
+	Inactive     bool               // correctly signed requests are rejected with a distinct error
+	MinSignature protocol.Signature // older schemes are rejected
 }
 
 // MinSecretBytes is the minimum length of an access key's secret.
@@ -59,7 +32,7 @@ type Identity struct {
 	AccessKeyID  string
 	Secret       crypto.Secret
 	Active       bool
-	MinSignature Signature
+	MinSignature protocol.Signature
 	Account      string
 	Principal    string      // ARN, acs:ram::ACCOUNT:root or acs:ram::ACCOUNT:user/NAME
 	Root         bool        // may do everything
@@ -103,7 +76,7 @@ func (ids *RootIdentities) SetRoot(account string, keys ...RootKey) error {
 	}
 	for _, k := range keys {
 		switch {
-		case !ValidKeyID(k.ID):
+		case !protocol.ValidAccessKeyID(k.ID):
 			problems = append(problems,
 				fmt.Errorf("access: access key id %q: want 1 to 128 of A-Z a-z 0-9 . _ -", k.ID))
 		case IsUserKeyID(k.ID):
@@ -151,16 +124,4 @@ func CheckSecret(secret crypto.Secret) error {
 		return fmt.Errorf("it is shorter than %d bytes", MinSecretBytes)
 	}
 	return nil
-}
-
-// ValidKeyID reports whether id may name an access key: 1 to 128 of A-Z a-z 0-9 . _ -.
-func ValidKeyID(id string) bool {
-	for _, c := range []byte(id) {
-		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '.', c == '_', c == '-':
-		default:
-			return false
-		}
-	}
-	return len(id) >= 1 && len(id) <= 128
 }

@@ -12,24 +12,25 @@ import (
 	"testing"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
 const secret = "secretOfTheTest000001"
 
 func TestRootMayDoEverything(t *testing.T) {
-	ids, err := access.NewRoot("100000000000001", access.RootKey{ID: "ak", Secret: crypto.Secret(secret)}, access.RootKey{ID: "old", Secret: crypto.Secret(secret), Inactive: true, MinSignature: access.V3})
+	ids, err := access.NewRoot("100000000000001", access.RootKey{ID: "ak", Secret: crypto.Secret(secret)}, access.RootKey{ID: "old", Secret: crypto.Secret(secret), Inactive: true, MinSignature: protocol.SignatureV3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	id, ok := ids.Lookup("ak")
-	if !ok || !id.Active || id.Principal != "acs:ram::100000000000001:root" || id.MinSignature != access.V1 {
+	if !ok || !id.Active || id.Principal != "acs:ram::100000000000001:root" || id.MinSignature != protocol.SignatureV1 {
 		t.Errorf("%+v, %v", id, ok)
 	}
 	if !id.Root || ids.Dummy().Root {
 		t.Error("the root is not the one root")
 	}
-	if old, ok := ids.Lookup("old"); !ok || old.Active || old.MinSignature != access.V3 {
+	if old, ok := ids.Lookup("old"); !ok || old.Active || old.MinSignature != protocol.SignatureV3 {
 		t.Errorf("%+v, %v", old, ok)
 	}
 	for _, unknown := range []string{"", "AK", "unknown"} {
@@ -126,13 +127,13 @@ func fresh(newHash func() hash.Hash, key string, text []byte) []byte {
 }
 
 func TestSignatureWords(t *testing.T) {
-	for _, s := range []access.Signature{access.V1, access.V3} {
-		if got, ok := access.ParseSignature(s.String()); !ok || got != s {
+	for _, s := range []protocol.Signature{protocol.SignatureV1, protocol.SignatureV3} {
+		if got, ok := protocol.ParseSignature(s.String()); !ok || got != s {
 			t.Errorf("%v is read as %v, %v", s, got, ok)
 		}
 	}
 	for _, word := range []string{"", "V3", "v2"} {
-		if s, ok := access.ParseSignature(word); ok {
+		if s, ok := protocol.ParseSignature(word); ok {
 			t.Errorf("%q is read as %v", word, s)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/share"
 	"meridian/crypto"
 	"meridian/store"
@@ -120,7 +121,7 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 		accessIndex: v.AccessIndex(),
 	}
 	if k.OnlyV3 {
-		id.MinSignature = V3
+		id.MinSignature = protocol.SignatureV3
 	}
 	if k.ExpiresMs != 0 {
 		id.Expires = time.UnixMilli(k.ExpiresMs)

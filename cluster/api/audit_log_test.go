@@ -19,6 +19,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -173,16 +174,16 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 		tb.Errorf("the trail has no line of %.200s", r.raw)
 		return
 	}
-	want, last := auditRecord{Event: audit.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
+	want, last := auditRecord{Event: auditsearch.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
 	for _, l := range lines[:len(lines)-1] {
-		if want.Event, want.File = audit.EventEnded, auditlog.Changes; l.Event != audit.EventBegun || l.File != auditlog.Changes || l.Command == "" {
+		if want.Event, want.File = auditsearch.EventEnded, auditlog.Changes; l.Event != auditsearch.EventBegun || l.File != auditlog.Changes || l.Command == "" {
 			tb.Errorf("before the last line of a request stands %s", l.Raw)
 		}
 	}
 	if r.code == "" {
-		want.Outcome = audit.OutcomeOK
+		want.Outcome = auditsearch.OutcomeOK
 	} else if strings.Contains(r.raw, "Whether this write was done is unknown") {
-		want.Outcome = audit.OutcomeUnknown
+		want.Outcome = auditsearch.OutcomeUnknown
 	}
 	if last.Event != want.Event || last.Outcome != want.Outcome || last.File != want.File && r.code != "" {
 		tb.Errorf("%s has %s for the answer %.200s", last.File, last.Raw, r.raw)

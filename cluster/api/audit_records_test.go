@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -100,7 +101,7 @@ func TestABegunLineIsThereBeforeItsCommand(t *testing.T) {
 	}
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	h.proposeErr = cluster.ErrOutcomeUnknown
-	if l := h.lastAuditRecord(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != audit.OutcomeUnknown {
+	if l := h.lastAuditRecord(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != auditsearch.OutcomeUnknown {
 		t.Error(l.Raw)
 	}
 }

@@ -51,7 +51,7 @@ func TestAuthenticationRules(t *testing.T) {
 	s := newBareServer(t, bareServerNow, []string{faceHost},
 		access.RootKey{ID: faceKey, Secret: crypto.Secret(faceSecret)},
 		access.RootKey{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
-		access.RootKey{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
+		access.RootKey{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: protocol.SignatureV3})
 	const passed = protocol.CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
 	for _, tc := range []struct {
 		name    string
@@ -228,11 +228,11 @@ func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
 func TestWhereARequestCanBeRepeated(t *testing.T) {
 	for _, test := range []struct {
 		v3, sharedName bool
-		least          access.Signature
+		least          protocol.Signature
 		want           string
 	}{
-		{false, true, access.V1, ""}, {false, false, access.V1, ""}, {false, true, access.V3, protocol.CodeInvalidSignatureMethod},
-		{true, true, access.V3, ""}, {true, false, access.V1, protocol.CodeSignatureDoesNotMatch},
+		{false, true, protocol.SignatureV1, ""}, {false, false, protocol.SignatureV1, ""}, {false, true, protocol.SignatureV3, protocol.CodeInvalidSignatureMethod},
+		{true, true, protocol.SignatureV3, ""}, {true, false, protocol.SignatureV1, protocol.CodeSignatureDoesNotMatch},
 	} {
 		here, there, w := newHarness(t, Limits{}), newHarness(t, Limits{}), requestStyle{method: http.MethodPost, v3: test.v3}
 		r := here.request(w, "CreateKey", params{"RegionId": "cn-any"})

@@ -32,24 +32,16 @@ type Limits struct {
 	VersionInterval time.Duration
 }
 
-// Defaults for Limits.
-const (
-	DefaultNoncesPerKey          = 20_000_000
-	DefaultConnections           = 10_000
-	DefaultRequestMemory         = 96 << 20
-	DefaultConnectionsPerAddress = 1024
-)
-
 func (l *Limits) setDefaults() {
 	l.Keys = cmp.Or(l.Keys, protocol.DefaultMaxKeys)
 	l.Aliases = cmp.Or(l.Aliases, protocol.DefaultMaxAliases)
 	l.KeyVersions = cmp.Or(l.KeyVersions, protocol.DefaultMaxKeyVersions)
 	l.Plaintext = cmp.Or(l.Plaintext, protocol.DefaultMaxPlaintextBytes)
-	l.NoncesPerKey = cmp.Or(l.NoncesPerKey, DefaultNoncesPerKey)
-	l.Nonces = cmp.Or(l.Nonces, max(DefaultNoncesPerKey, l.NoncesPerKey)/5*6)
-	l.ConnectionsPerAddress = cmp.Or(l.ConnectionsPerAddress, DefaultConnectionsPerAddress)
-	l.Connections = cmp.Or(l.Connections, DefaultConnections)
-	l.RequestMemory = cmp.Or(l.RequestMemory, DefaultRequestMemory)
+	l.NoncesPerKey = cmp.Or(l.NoncesPerKey, protocol.DefaultNoncesPerKey)
+	l.Nonces = cmp.Or(l.Nonces, max(protocol.DefaultNoncesPerKey, l.NoncesPerKey)/5*6)
+	l.ConnectionsPerAddress = cmp.Or(l.ConnectionsPerAddress, protocol.DefaultConnectionsPerAddress)
+	l.Connections = cmp.Or(l.Connections, protocol.DefaultConnections)
+	l.RequestMemory = cmp.Or(l.RequestMemory, protocol.DefaultRequestMemory)
 	l.VersionInterval = cmp.Or(l.VersionInterval, protocol.DefaultVersionInterval)
 }
 

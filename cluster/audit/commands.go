@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -27,7 +28,7 @@ func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error
 	if r == nil {
 		return nil
 	}
-	body := c.ProtoReflect().Get(c.ProtoReflect().WhichOneof(commandBody)).Message()
+	body := c.ProtoReflect().Get(c.ProtoReflect().WhichOneof(auditsearch.CommandBody)).Message()
 	record.addCommandKeys(body)
 	id, err := uuid.FromBytes(c.Id)
 	if err != nil {
@@ -41,20 +42,18 @@ func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error
 func (r *Recorder) writeBegun(record *PendingRecord, command commandID) error {
 	previous := record.command
 	record.command = command
-	record.encode(EventBegun, r.digestKey())
+	record.encode(auditsearch.EventBegun, r.digestKey())
 	err := r.log.Write(auditlog.Changes, record.body)
 	// A queued "begun" record will be written later, and needs a matching "ended" record. If the request has an earlier
 	// command, it gets an "ended" record anyway.
 	if errors.Is(err, auditlog.ErrQueued) && previous.change == "" {
-		r.finishInternal(record, outcomeNotSent, time.Now())
+		r.finishInternal(record, auditsearch.OutcomeNotSent, time.Now())
 	}
 	if err != nil {
 		record.command = previous
 	}
 	return err
 }
-
-var commandBody = new(storepb.Command).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
 // addCommandKeys adds the keys and the version that a command refers to. It relies on all command bodies using the same
 // field names.
@@ -91,7 +90,7 @@ func (r *PendingRecord) AddKeyBytes(key []byte) {
 // itself, and returns a function that writes the "ended" record.
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
 	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
-	body := c.ProtoReflect().WhichOneof(commandBody).Message()
+	body := c.ProtoReflect().WhichOneof(auditsearch.CommandBody).Message()
 	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
 	start := time.Now()
 	if err := r.BeginCommand(record, c); err != nil {
@@ -108,14 +107,11 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 		outcome := result.GetCode().String()
 		record.OutcomeUnknown = errors.Is(err, cluster.ErrOutcomeUnknown)
 		if err != nil {
-			outcome = outcomeNotSent
+			outcome = auditsearch.OutcomeNotSent
 		}
 		r.finishInternal(record, outcome, start)
 	}, nil
 }
-
-// outcomeNotSent is the outcome of a command that did not reach the Raft log.
-const outcomeNotSent = "NOT_SENT"
 
 // Steps implements [cluster.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
 // function that writes the "ended" record.
@@ -128,9 +124,9 @@ func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 	}
 	return func(err error) {
 		if err != nil { // the next leader may still commit the entry
-			r.finishInternal(record, OutcomeUnknown, start)
+			r.finishInternal(record, auditsearch.OutcomeUnknown, start)
 		} else {
-			r.finishInternal(record, OutcomeOK, start)
+			r.finishInternal(record, auditsearch.OutcomeOK, start)
 		}
 	}, nil
 }
@@ -143,25 +139,11 @@ func (r *Recorder) Happened(e cluster.Event) error {
 		record.AddParam(name, e.Params[name])
 	}
 	r.Encode(record)
-	if err := r.Finish(record, OutcomeOK, 0); err != nil {
+	if err := r.Finish(record, auditsearch.OutcomeOK, 0); err != nil {
 		return err
 	}
 	_, _, err := r.log.Sync(auditlog.Changes)
 	return err
-}
-
-// InternalActions returns the action names that can appear in records of the region's own actions.
-func InternalActions() []string {
-	names := cluster.RecordedActions()
-	for i := range commandBody.Fields().Len() {
-		names = append(names, string(commandBody.Fields().Get(i).Message().Name()))
-	}
-	return names
-}
-
-// InternalOutcomes returns the outcome names that are not error codes of the API.
-func InternalOutcomes() []string {
-	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRejected, outcomeNotSent)
 }
 
 // finishInternal encodes and writes the final record of an action, and logs an error instead of returning it.

@@ -6,11 +6,8 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
-
-// OutcomeRejected is a value for [Filter.Outcome]. It matches every request that failed, and every batch with rejected
-// rows.
-const OutcomeRejected = "refused"
 
 // Filter selects records. The zero value matches all. It is sent to other nodes as JSON, so its field names are part of
 // the peer protocol.
@@ -25,9 +22,6 @@ type Filter struct {
 	Until    time.Time  // exclusive upper bound; zero means none
 }
 
-// EncodeField returns a string field as it appears in records, or "" if value is empty.
-func EncodeField(name, value string) string { return string(auditlog.Fields{}.Text(name, value)) }
-
 // RequireAny restricts f to the records that contain at least one of the encoded fields. It ignores empty strings, and
 // does nothing if no field is left.
 func (f *Filter) RequireAny(oneOf ...string) {
@@ -40,8 +34,8 @@ func (f *Filter) RequireAny(oneOf ...string) {
 func (f *Filter) isPastWindow(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
 func (f *Filter) matches(rec auditlog.Record) bool {
-	isFinal := rec.Body.IsEvent(EventRequest) || rec.Body.IsEvent(EventEnded) || rec.Body.IsEvent(EventSettled)
-	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.IsEvent(EventBegun) {
+	isFinal := rec.Body.IsEvent(auditsearch.EventRequest) || rec.Body.IsEvent(auditsearch.EventEnded) || rec.Body.IsEvent(auditsearch.EventSettled)
+	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.IsEvent(auditsearch.EventBegun) {
 		return false
 	}
 	for _, oneOf := range f.Members {
@@ -61,11 +55,11 @@ func hasOutcome(body []byte, want string) bool {
 		return false
 	}
 	outcome, _, _ := bytes.Cut(body[at+len(prefix):], []byte(`"`))
-	if want != OutcomeRejected {
+	if want != auditsearch.OutcomeRejected {
 		return bytes.EqualFold(outcome, []byte(want))
 	}
-	if string(outcome) != OutcomeOK {
-		return string(outcome) != OutcomeUnknown
+	if string(outcome) != auditsearch.OutcomeOK {
+		return string(outcome) != auditsearch.OutcomeUnknown
 	}
 	// A successful batch matches if it has rejected rows. The count is a number and precedes the context, where the
 	// same name would have a string value.

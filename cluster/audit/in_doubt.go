@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
 
 const (
@@ -43,7 +44,7 @@ func (r *Recorder) trackInDoubt(record *PendingRecord) {
 		Who:     record.Who,
 		Command: record.command.id,
 		Change:  record.command.change,
-		fields:  fieldsAfterEvent(record.body, EventEnded),
+		fields:  fieldsAfterEvent(record.body, auditsearch.EventEnded),
 	})
 }
 
@@ -58,7 +59,7 @@ func (r *Recorder) resolveInDoubt(ctx context.Context) {
 	for i := range results {
 		writes[i].lookups++
 		if results[i] != nil {
-			r.logError(r.log.WriteOrQueue(auditlog.Changes, writes[i].outcomeBody(EventSettled, results[i])))
+			r.logError(r.log.WriteOrQueue(auditlog.Changes, writes[i].outcomeBody(auditsearch.EventSettled, results[i])))
 			writes[i].lookups = maxResultLookups
 		}
 	}

@@ -8,22 +8,8 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
-)
-
-// Events for requests and for the region's own actions.
-const (
-	EventRequest    = "request"  // a request that proposed no command
-	EventBegun      = "begun"    // a command, before it is sent to the leader
-	EventEnded      = "ended"    // a request that proposed at least one command
-	EventSettled    = "settled"  // the outcome of a request that had ended as unknown
-	EventRejections = "refusals" // counts of the requests that sampling left without a record
-)
-
-// Outcomes that are not error codes.
-const (
-	OutcomeOK      = "OK"
-	OutcomeUnknown = "unknown"
 )
 
 const (
@@ -190,7 +176,7 @@ func (r *PendingRecord) HasCommand() bool { return r.command.change != "" }
 // appendOutcome completes the encoded record with the outcome and the duration, and returns it.
 func (r *PendingRecord) appendOutcome(outcome string, elapsed time.Duration) auditlog.Fields {
 	if r.OutcomeUnknown {
-		outcome = OutcomeUnknown
+		outcome = auditsearch.OutcomeUnknown
 	}
 	r.body = r.body.Text("outcome", outcome).Number("micros", uint64(max(elapsed.Microseconds(), 0)))
 	return r.body

@@ -15,6 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/roster"
 	"meridian/crypto"
@@ -154,9 +155,11 @@ func TestWhatTheRegionDoesItselfHasLines(t *testing.T) {
 			"ExpireKeyMaterial": func(l decodedRecord) bool { return l.Key == key.String() },
 			"DemoteMember":      func(l decodedRecord) bool { return l.Params["NodeId"] == member },
 		} {
-			ended := r.awaitChange(action, func(l decodedRecord) bool { return l.Action == action && l.Outcome == OutcomeOK && about(l) })
-			begun := r.awaitChange("its beginning", func(l decodedRecord) bool { return l.Request == ended.Request && l.Event == EventBegun })
-			if begun.Who != cluster.Principal || ended.Event != EventEnded {
+			ended := r.awaitChange(action, func(l decodedRecord) bool {
+				return l.Action == action && l.Outcome == auditsearch.OutcomeOK && about(l)
+			})
+			begun := r.awaitChange("its beginning", func(l decodedRecord) bool { return l.Request == ended.Request && l.Event == auditsearch.EventBegun })
+			if begun.Who != cluster.Principal || ended.Event != auditsearch.EventEnded {
 				t.Errorf("%+v, %+v", begun, ended)
 			}
 		}
@@ -178,26 +181,26 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 		key := r.newKey()
 		whole := r.begin("whole", clustertest.Enable(key), true)
 		r.recorder(0).Encode(whole)
-		r.must(r.recorder(0).Finish(whole, OutcomeOK, 0))
+		r.must(r.recorder(0).Finish(whole, auditsearch.OutcomeOK, 0))
 		r.begin("done", clustertest.Disable(key), true)
 		r.begin("refused", clustertest.Disable(crypto.KeyID{1}), true)
 		r.begin("half", &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, true)
 		r.begin("unsent", clustertest.Enable(key), false)
 		want := []decodedRecord{
-			{Request: "whole", Key: key.String(), Outcome: OutcomeOK},
-			{Request: "done", Key: key.String(), Outcome: OutcomeOK, Recovered: true},
+			{Request: "whole", Key: key.String(), Outcome: auditsearch.OutcomeOK},
+			{Request: "done", Key: key.String(), Outcome: auditsearch.OutcomeOK, Recovered: true},
 			{Request: "refused", Key: crypto.KeyID{1}.String(), Outcome: "KEY_NOT_FOUND", Recovered: true},
-			{Request: "half", Outcome: OutcomeUnknown, CommandOutcome: OutcomeOK, Recovered: true},
-			{Request: "unsent", Key: key.String(), Outcome: OutcomeUnknown, Recovered: true},
+			{Request: "half", Outcome: auditsearch.OutcomeUnknown, CommandOutcome: auditsearch.OutcomeOK, Recovered: true},
+			{Request: "unsent", Key: key.String(), Outcome: auditsearch.OutcomeUnknown, Recovered: true},
 		}
 		for range 2 { // the second start adds none
 			r.must(r.recorder(0).Abort())
 			r.Kill(0)
 			r.must(r.Start(0))
 			r.WaitReady()
-			r.awaitChange("the last outcome", func(l decodedRecord) bool { return l.Request == "unsent" && l.Event == EventEnded })
+			r.awaitChange("the last outcome", func(l decodedRecord) bool { return l.Request == "unsent" && l.Event == auditsearch.EventEnded })
 			open, err := findUnfinished(r.recorder(0).log.Dir())
-			got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == EventEnded && l.Who == "user/a" })
+			got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == auditsearch.EventEnded && l.Who == "user/a" })
 			if err != nil || slices.ContainsFunc(open, func(u unresolvedWrite) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b decodedRecord) bool {
 				return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
 			}) {
@@ -221,10 +224,10 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 			recorder.resolveInDoubt(t.Context())
 			return len(recorder.inDoubt.writes) == 0
 		})
-		if got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
+		if got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == auditsearch.EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != auditsearch.OutcomeOK {
 			t.Errorf("%+v", got)
 		}
-		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{EncodeField("request", "done")}}}})
+		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: auditsearch.OutcomeOK, Members: [][]string{{auditsearch.EncodeField("request", "done")}}}})
 		if err != nil || len(p.Records) != 1 {
 			t.Errorf("a search finds %+v, %v", p, err)
 		}

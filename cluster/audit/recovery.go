@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -53,18 +54,18 @@ func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 		for raw := range bytes.Lines(text) {
 			rec, _ := auditlog.ParseRecord(raw) // a corrupt record has no body, and matches no case
 			switch {
-			case rec.Body.IsEvent(EventBegun):
+			case rec.Body.IsEvent(auditsearch.EventBegun):
 				request := requestIDOf(rec.Body)
 				byRequest[request] = rec.Body
 				order = append(order, request)
-			case rec.Body.IsEvent(EventEnded):
+			case rec.Body.IsEvent(auditsearch.EventEnded):
 				delete(byRequest, requestIDOf(rec.Body))
 			}
 		}
 	}
 	for _, request := range order {
 		if body, ok := byRequest[request]; ok {
-			u := unresolvedWrite{fields: fieldsAfterEvent(body, EventBegun)}
+			u := unresolvedWrite{fields: fieldsAfterEvent(body, auditsearch.EventBegun)}
 			if err := body.Decode(&u); err != nil {
 				return nil, err
 			}
@@ -96,7 +97,7 @@ func (r *Recorder) recoverUnfinished(ctx context.Context, writes []unresolvedWri
 			continue
 		}
 		for i, u := range writes {
-			body := u.outcomeBody(EventEnded, results[i]).Flag("recovered", true)
+			body := u.outcomeBody(auditsearch.EventEnded, results[i]).Flag("recovered", true)
 			r.logError(r.log.WriteOrQueue(auditlog.Changes, body))
 		}
 		return
@@ -135,11 +136,11 @@ const actionImportUser = "ImportUser"
 func (u *unresolvedWrite) outcomeBody(event string, result *storepb.Result) auditlog.Fields {
 	m := append(auditlog.Fields{}.Event(event), u.fields...)
 	if result == nil {
-		return m.Text("outcome", OutcomeUnknown)
+		return m.Text("outcome", auditsearch.OutcomeUnknown)
 	}
 	isPreparatory := slices.Contains(preparatoryChanges, u.Change) || u.Action == actionImportUser
 	if u.Who != cluster.Principal && result.Code == storepb.Code_OK && isPreparatory {
-		return m.Text("outcome", OutcomeUnknown).Text("command_outcome", OutcomeOK)
+		return m.Text("outcome", auditsearch.OutcomeUnknown).Text("command_outcome", auditsearch.OutcomeOK)
 	}
 	return m.Text("outcome", result.Code.String())
 }

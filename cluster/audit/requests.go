@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
 
 // Encode copies the request's details into the record's own buffer. After that, the request may be wiped.
@@ -11,9 +12,9 @@ func (r *Recorder) Encode(record *PendingRecord) {
 	if r == nil {
 		return
 	}
-	event := EventRequest
+	event := auditsearch.EventRequest
 	if record.HasCommand() {
-		event = EventEnded
+		event = auditsearch.EventEnded
 	}
 	record.encode(event, r.digestKey())
 }
@@ -30,7 +31,7 @@ func (r *Recorder) Finish(record *PendingRecord, outcome string, elapsed time.Du
 			r.trackInDoubt(record)
 		}
 		return r.log.WriteOrQueue(auditlog.Changes, record.appendOutcome(outcome, elapsed))
-	case record.IsChange && outcome == OutcomeOK:
+	case record.IsChange && outcome == auditsearch.OutcomeOK:
 		return r.log.Write(auditlog.Changes, record.appendOutcome(outcome, elapsed))
 	case record.Who == "":
 		// An unauthenticated request is rejected anyway, so a failure to write its record does not change the response.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
 
 // Any client can cause rejections, and they must not evict the records of other callers. So a node records a burst of
@@ -77,7 +78,7 @@ func (s *sampler) takeCounts(now time.Time) map[string]map[string]uint64 {
 func (r *Recorder) writeSampledCounts() (err error) {
 	counts := r.sampler.takeCounts(r.now())
 	for _, who := range slices.Sorted(maps.Keys(counts)) {
-		m := append(auditlog.Fields{}.Event(EventRejections).Text("who", who).Name("counts"), '{')
+		m := append(auditlog.Fields{}.Event(auditsearch.EventRejections).Text("who", who).Name("counts"), '{')
 		for _, outcome := range slices.Sorted(maps.Keys(counts[who])) {
 			m = m.Number(outcome, counts[who][outcome])
 		}

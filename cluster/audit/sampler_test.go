@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
 
 func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
@@ -33,7 +34,7 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 			Counts     map[string]int
 		}
 		r.must(json.Unmarshal([]byte(text), &l))
-		if l.Event == EventRequest {
+		if l.Event == auditsearch.EventRequest {
 			lines[l.Who]++
 		}
 		counted[l.Who] += l.Counts["Code"]
@@ -52,8 +53,8 @@ func TestANewSearchNamesTheRecordsOfARemovedNode(t *testing.T) {
 	r.node("b").Publish(t.Context())
 	r.remove("b")
 	gone := r.finds(Query{Kind: auditlog.Changes}, nil, 1).Gaps[0]
-	if gone.Why != GapGone || auditlog.NodeOf(gone.Stream.Chain) != "b" {
+	if gone.Why != auditsearch.GapGone || auditlog.NodeOf(gone.Stream.Chain) != "b" {
 		t.Errorf("the gap is %+v", gone)
 	}
-	r.finds(Query{After: Cursor{Since: r.now().Add(time.Minute)}}, nil, 0)
+	r.finds(Query{After: auditsearch.Cursor{Since: r.now().Add(time.Minute)}}, nil, 0)
 }

@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 )
 
 const topicScan cluster.Topic = "audit lines"
@@ -82,7 +83,7 @@ func (s *scanner) handleScan(ctx context.Context, request []byte) ([]byte, error
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
-	cursor, err := ParseCursor(q.Cursor)
+	cursor, err := auditsearch.ParseCursor(q.Cursor)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +193,7 @@ type scan struct {
 	*scanner
 	scanRequest
 	scanResult
-	cursor       Cursor
+	cursor       auditsearch.Cursor
 	startTime    time.Time
 	scannedBytes int
 }
@@ -220,7 +221,7 @@ func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
 		}
 		from := s.startPosition(stream, files, end)
 		if from > end && stream == current && syncErr == nil {
-			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapRolledBack})
+			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: auditsearch.GapRolledBack})
 			from = end
 		}
 		scanned := scannedRange{stream, from, from}
@@ -290,7 +291,7 @@ func (s *scan) scanStream(scanned *scannedRange, files []auditlog.File, end uint
 		if s.More {
 			return nil
 		}
-		s.skipGap(scanned, f.First-1, GapRemoved, f.Start)
+		s.skipGap(scanned, f.First-1, auditsearch.GapRemoved, f.Start)
 		// Skip only this file and not the later ones, because the clock may have been set back.
 		if s.Filter.isPastWindow(f.Start) {
 			scanned.To = last
@@ -299,7 +300,7 @@ func (s *scan) scanStream(scanned *scannedRange, files []auditlog.File, end uint
 		}
 	}
 	if !s.More {
-		s.skipGap(scanned, end, GapRemoved, time.Time{})
+		s.skipGap(scanned, end, auditsearch.GapRemoved, time.Time{})
 	}
 	return nil
 }
@@ -327,7 +328,7 @@ func (s *scan) readFile(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
 func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) error {
 	text, err := s.readFile(scanned.Stream.Kind, f)
 	if errors.Is(err, fs.ErrNotExist) {
-		s.skipGap(scanned, last, GapRemoved, time.Time{})
+		s.skipGap(scanned, last, auditsearch.GapRemoved, time.Time{})
 	} else if err != nil && !errors.Is(err, auditlog.ErrUnreadable) && !s.BestEffort {
 		// The error may be transient, so the cursor must not move past the file.
 		return err
@@ -346,7 +347,7 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 		if rec.Number <= scanned.To || rec.Number > last || len(raw) > maxScanResultBytes {
 			continue
 		}
-		s.skipGap(scanned, rec.Number-1, GapCorrupt, rec.Time)
+		s.skipGap(scanned, rec.Number-1, auditsearch.GapCorrupt, rec.Time)
 		s.collectSampledUser(rec)
 		wanted := s.Filter.matches(rec)
 		s.Reached = rec.Time
@@ -362,14 +363,14 @@ func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) err
 			s.Text = append(s.Text, raw...)
 		}
 	}
-	s.skipGap(scanned, last, GapCorrupt, time.Time{})
+	s.skipGap(scanned, last, auditsearch.GapCorrupt, time.Time{})
 	return nil
 }
 
 // collectSampledUser adds a user to Sampled if rec counts requests of that user that got no record. Such a record
 // covers the interval before it, so it may lie slightly after the search window.
 func (s *scan) collectSampledUser(rec auditlog.Record) {
-	if !rec.Body.IsEvent(EventRejections) || s.Filter.isPastWindow(rec.Time.Add(-DefaultInterval)) {
+	if !rec.Body.IsEvent(auditsearch.EventRejections) || s.Filter.isPastWindow(rec.Time.Add(-DefaultInterval)) {
 		return
 	}
 	var counts struct{ Who string }

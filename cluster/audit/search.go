@@ -13,12 +13,11 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/store"
 )
 
 const (
-	// MaxPageBytes is the maximum total size of the records in a page.
-	MaxPageBytes = 1 << 20
 	// queryTimeout is how long a member may take to respond. It may have to wait for other searches and for its disk.
 	queryTimeout = 6 * time.Second
 	// newMemberGrace is how long a new chain of an unknown node is assumed to belong to a member that has just joined.
@@ -28,10 +27,10 @@ const (
 // Query describes a search of the members' audit logs.
 type Query struct {
 	Filter Filter
-	Node   string        // if set, search only this member
-	Kind   auditlog.Kind // if set, search only this kind
-	After  Cursor        // where to continue
-	Last   uint64        // if set, streams without a position in After start this many records before their end
+	Node   string             // if set, search only this member
+	Kind   auditlog.Kind      // if set, search only this kind
+	After  auditsearch.Cursor // where to continue
+	Last   uint64             // if set, streams without a position in After start this many records before their end
 	// BestEffort also returns unsynced records from a failing disk, and skips files that cannot be read.
 	BestEffort bool
 }
@@ -39,10 +38,10 @@ type Query struct {
 // SearchPage is one page of search results. The records of a stream keep their order, and the streams are merged by
 // time.
 type SearchPage struct {
-	Records     []string // as stored in the files, without line feeds
-	Start, Next Cursor   // positions before the page, and after all that was examined
-	More        bool     // can be true for an empty page, because each node limits its scan
-	Unreachable []string // members that did not respond; later pages have their records
+	Records     []string           // as stored in the files, without line feeds
+	Start, Next auditsearch.Cursor // positions before the page, and after all that was examined
+	More        bool               // can be true for an empty page, because each node limits its scan
+	Unreachable []string           // members that did not respond; later pages have their records
 	Gaps        []Gap
 	Sampled     []string // users with requests that were only counted
 }
@@ -55,14 +54,6 @@ type Gap struct {
 	Why      string    // one of the Gap constants
 	Before   time.Time // time of the next available record, if known
 }
-
-// Reasons for a [Gap].
-const (
-	GapRemoved    = "removed"   // older than the oldest record that is kept
-	GapCorrupt    = "damaged"   // corrupt, or missing between other records
-	GapGone       = "gone"      // no member has the chain
-	GapRolledBack = "went back" // the cursor is ahead of the chain, which will reuse these numbers
-)
 
 // ErrNotMember is returned when [Query.Node] is not a member of the region.
 var ErrNotMember = errors.New("no member of the region")
@@ -78,7 +69,7 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*SearchPage, error) {
 			return nil, ErrNotMember
 		}
 	}
-	p := &SearchPage{Start: q.After.clone()}
+	p := &SearchPage{Start: q.After.Clone()}
 	if q.Last > 0 { // members that are unreachable now will start from this time
 		p.Start.Since = r.now()
 	}
@@ -151,7 +142,7 @@ func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map
 		inWindow := mayExtendPast(c, q.After.Since) && !q.Filter.isPastWindow(auditlog.ChainStart(s.Chain)) &&
 			(q.Kind == "" || q.Kind == s.Kind)
 		if inWindow && !foundChains[s.Chain] && !slices.Contains(unreachable, auditlog.NodeOf(s.Chain)) {
-			gaps = append(gaps, Gap{Stream: s, From: 1, Why: GapGone})
+			gaps = append(gaps, Gap{Stream: s, From: 1, Why: auditsearch.GapGone})
 		}
 	}
 	return gaps
@@ -161,7 +152,7 @@ func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map
 // each chain.
 func (r *Recorder) markGone(ctx context.Context, p *SearchPage, members []string, foundChains map[string]bool) {
 	reported := maps.Clone(p.Start.Gone)
-	defer p.Start.trimGone()
+	defer p.Start.TrimGone()
 	membersAreCurrent := sync.OnceValue(func() bool {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
@@ -180,7 +171,7 @@ func (r *Recorder) markGone(ctx context.Context, p *SearchPage, members []string
 			continue
 		}
 		if signed, held := r.lastSignedRecord(s); !held || signed > p.Start.Positions[s] {
-			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Positions[s] + 1, To: signed, Why: GapGone})
+			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Positions[s] + 1, To: signed, Why: auditsearch.GapGone})
 		}
 		p.Start.Gone[s.Chain] = true
 	}
@@ -234,7 +225,7 @@ func (p *SearchPage) merge(sources []*mergeSource) {
 			slowest = m
 		}
 	}
-	p.Next = p.Start.clone()
+	p.Next = p.Start.Clone()
 	for size := 0; ; {
 		var next *mergeSource
 		for _, m := range sources {
@@ -247,7 +238,7 @@ func (p *SearchPage) merge(sources []*mergeSource) {
 				next = m
 			}
 		}
-		if next == nil || size+len(next.remaining[0].text) > MaxPageBytes {
+		if next == nil || size+len(next.remaining[0].text) > auditsearch.MaxPageBytes {
 			break
 		}
 		rec := next.remaining[0]
@@ -277,7 +268,7 @@ func (p *SearchPage) advancePast(m *mergeSource) {
 		p.Next.Positions[scanned.Stream] = max(p.Next.Positions[scanned.Stream], scanned.To)
 	}
 	for _, g := range m.Gaps {
-		if g.To <= p.Next.Positions[g.Stream] || g.Why == GapRolledBack {
+		if g.To <= p.Next.Positions[g.Stream] || g.Why == auditsearch.GapRolledBack {
 			p.Gaps = append(p.Gaps, g)
 		}
 	}

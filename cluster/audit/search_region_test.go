@@ -16,6 +16,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -133,7 +134,7 @@ func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) 
 	for range count {
 		request := fmt.Sprintf("%s-%d", id, len(r.written))
 		r.written = append(r.written, request)
-		r.must(r.node(id).log.Write(kind, auditlog.Fields{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
+		r.must(r.node(id).log.Write(kind, auditlog.Fields{}.Event(auditsearch.EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
 	}
 	r.must(r.node(id).log.Maintain())
 }
@@ -150,7 +151,7 @@ func (r *searchRegion) files(id string, kind auditlog.Kind) []auditlog.File {
 type searchResults struct {
 	SearchPage
 	requests []string
-	cursors  []Cursor // behind each line
+	cursors  []auditsearch.Cursor // behind each line
 	pages    int
 }
 
@@ -168,14 +169,14 @@ func (r *searchRegion) search(q Query) (f searchResults) {
 		for _, text := range p.Records {
 			l, err := auditlog.ParseRecord([]byte(text + "\n"))
 			r.must(err)
-			at, size = at.clone(), size+len(text)
+			at, size = at.Clone(), size+len(text)
 			at.Positions[l.Stream] = l.Number
 			f.requests, f.cursors = append(f.requests, requestIDOf(l.Body)), append(f.cursors, at)
 		}
-		if size > MaxPageBytes {
+		if size > auditsearch.MaxPageBytes {
 			r.Errorf("a page has %d bytes", size)
 		}
-		q.After, err = ParseCursor(p.Next.String())
+		q.After, err = auditsearch.ParseCursor(p.Next.String())
 		r.must(err)
 		f.More, f.Next, f.Unreachable, f.Gaps, q.Last = p.More, q.After, p.Unreachable, append(f.Gaps, p.Gaps...), 0
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
 )
 
@@ -91,10 +92,10 @@ func TestSearchByTime(t *testing.T) {
 		r.write("a", auditlog.Uses, 1, 30<<10)
 	}
 	for i, at := range times {
-		r.finds(Query{After: Cursor{Since: at}}, r.written[i:], 0)
+		r.finds(Query{After: auditsearch.Cursor{Since: at}}, r.written[i:], 0)
 		r.finds(Query{Filter: Filter{Until: at}}, r.written[:i], 0)
 	}
-	end := r.finds(Query{After: Cursor{Since: r.now()}}, nil, 0).Next
+	end := r.finds(Query{After: auditsearch.Cursor{Since: r.now()}}, nil, 0).Next
 
 	// A clock that is set back hides nothing from who reads on, and stops nobody.
 	r.clock.Add(int64(-time.Hour))
@@ -112,7 +113,7 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 	last := r.search(Query{Last: 1})
 	r.write("b", auditlog.Uses, 2, 0)
 	r.write("a", auditlog.Uses, 1, 0)
-	var cursors []Cursor
+	var cursors []auditsearch.Cursor
 	for _, before := range []searchResults{first, last} {
 		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
 		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Unreachable, []string{"b"}) {
@@ -147,7 +148,7 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 		t.Errorf("found %v, up to %s", f.requests, f.Next)
 	}
 	if !slices.ContainsFunc(f.Gaps, func(g Gap) bool {
-		return g.Stream == lost && g.Why == GapGone && g.From == cursor.Positions[lost]+1 && g.To > g.From
+		return g.Stream == lost && g.Why == auditsearch.GapGone && g.From == cursor.Positions[lost]+1 && g.To > g.From
 	}) {
 		t.Errorf("gaps: %v", f.Gaps)
 	}
@@ -168,12 +169,12 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	if again := r.search(Query{After: after}); len(again.requests)+len(again.Gaps) > 0 || again.Next.Gone[left] {
 		t.Errorf("found again %v, %v, up to %s", again.requests, again.Gaps, again.Next)
 	}
-	for i := range maxGoneChains {
+	for i := range auditsearch.MaxGoneChains {
 		chain := fmt.Sprintf("x.00000000.%d", i+1)
 		after.Gone[chain], after.Positions[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}] = true, 1
 	}
-	after.trimGone()
-	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGoneChains || !read.Gone[left] {
+	after.TrimGone()
+	if read, err := auditsearch.ParseCursor(after.String()); err != nil || strings.Count(read.String(), auditsearch.GoneSuffix) != auditsearch.MaxGoneChains || !read.Gone[left] {
 		t.Errorf("%s: %v", after, err)
 	}
 }
@@ -205,7 +206,7 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 	r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 0)
 
 	f.Next.Positions[stream] += 1000
-	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != GapRolledBack || ahead.Next.Positions[stream] >= 1000 {
+	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != auditsearch.GapRolledBack || ahead.Next.Positions[stream] >= 1000 {
 		t.Errorf("a cursor that is ahead: %v, %s", ahead.Gaps, ahead.Next)
 	}
 }
@@ -255,20 +256,20 @@ func TestFiltersAreNotFooled(t *testing.T) {
 		PendingRecord
 		outcome string
 	}{
-		{PendingRecord{RequestID: "sly", Context: context, Reason: `","action":"Decrypt","outcome":"Denied",,"refused":1`}, OutcomeOK},
+		{PendingRecord{RequestID: "sly", Context: context, Reason: `","action":"Decrypt","outcome":"Denied",,"refused":1`}, auditsearch.OutcomeOK},
 		{PendingRecord{RequestID: "denied", Action: "Decrypt", Context: context}, "Denied"},
-		{PendingRecord{RequestID: "rows", Batch: true, Keys: []KeyUse{{Rows: 1}, {Rejected: 1}}, Context: context}, OutcomeOK},
-		{PendingRecord{RequestID: "unknown", OutcomeUnknown: true}, OutcomeOK},
+		{PendingRecord{RequestID: "rows", Batch: true, Keys: []KeyUse{{Rows: 1}, {Rejected: 1}}, Context: context}, auditsearch.OutcomeOK},
+		{PendingRecord{RequestID: "unknown", OutcomeUnknown: true}, auditsearch.OutcomeOK},
 	} {
 		one.Who = "somebody"
 		r.node("a").Encode(&one.PendingRecord)
 		r.must(r.node("a").Finish(&one.PendingRecord, one.outcome, 0))
 	}
 	r.must(r.node("a").writeBegun(&PendingRecord{RequestID: "begun", Context: context}, commandID{change: "Any"}))
-	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, OutcomeRejected: {"denied", "rows"}, OutcomeUnknown: {"unknown"}} {
+	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, auditsearch.OutcomeRejected: {"denied", "rows"}, auditsearch.OutcomeUnknown: {"unknown"}} {
 		r.finds(Query{Filter: Filter{Outcome: outcome}}, want, 0)
 	}
-	r.finds(Query{Filter: Filter{Members: [][]string{{EncodeField("action", "Decrypt")}}}}, []string{"denied"}, 0)
+	r.finds(Query{Filter: Filter{Members: [][]string{{auditsearch.EncodeField("action", "Decrypt")}}}}, []string{"denied"}, 0)
 }
 
 func TestCheckpointsOfAllMembers(t *testing.T) {
@@ -298,11 +299,11 @@ func TestCursorTexts(t *testing.T) {
 	const chain = "a.00000001.mjk0"
 	long := func(n int) string { return strings.Repeat("a", n-len(chain+":1:2")) + chain + ":1:2" }
 	for text, ok := range map[string]bool{
-		"": true, chain + ":0:7": true, chain + "::7,b" + chain + ":1:,since=2026-12-25T08:00:00.000000Z": true, long(MaxCursorBytes): true,
-		long(MaxCursorBytes + 1): false, chain + ":1": false, chain + ":1:-2": false, chain + ":1:2,": false, "../x:1:2": false, "since=today": false,
+		"": true, chain + ":0:7": true, chain + "::7,b" + chain + ":1:,since=2026-12-25T08:00:00.000000Z": true, long(auditsearch.MaxCursorBytes): true,
+		long(auditsearch.MaxCursorBytes + 1): false, chain + ":1": false, chain + ":1:-2": false, chain + ":1:2,": false, "../x:1:2": false, "since=today": false,
 		chain + ":1:2," + chain + ":3:4": false, chain + "/uses/7": false,
 	} {
-		if _, err := ParseCursor(text); (err == nil) != ok {
+		if _, err := auditsearch.ParseCursor(text); (err == nil) != ok {
 			t.Errorf("%.80q: %v", text, err)
 		}
 	}
@@ -314,14 +315,14 @@ func FuzzSearchMessages(f *testing.F) {
 	f.Add(`[{"Spans":[{"Stream":{"Chain":"a","Kind":"uses"},"To":2}],"More":true,"Gaps":[{"To":1}]}]` + "\x00")
 	f.Add(`{"Chains":["a"],"Checkpoints":"a\n1\n\n— r x\n"}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if c, err := ParseCursor(text); err == nil && c.String() != text {
+		if c, err := auditsearch.ParseCursor(text); err == nil && c.String() != text {
 			t.Errorf("%q is read as %q", text, c)
 		}
 		if runs, err := decodeScanResults([]byte(text)); err == nil {
 			new(SearchPage).merge(runs)
 		}
 		_, _ = decodeSignResponse([]byte(text))
-		hasOutcome([]byte(text), OutcomeRejected)
+		hasOutcome([]byte(text), auditsearch.OutcomeRejected)
 	})
 }
 
@@ -337,7 +338,7 @@ func BenchmarkSearch(b *testing.B) {
 		record := PendingRecord{RequestID: fmt.Sprintf("%036d", i), Action: "Decrypt", Who: "acs:ram::100000000000001:user/app", AccessKeyID: "LTAI0123456789abcdefghij",
 			From: "127.0.0.1:57260", Keys: []KeyUse{{Key: crypto.KeyID{1}, Version: crypto.VersionID{1}}}, Context: context}
 		n.Encode(&record)
-		r.must(n.Finish(&record, OutcomeOK, time.Millisecond))
+		r.must(n.Finish(&record, auditsearch.OutcomeOK, time.Millisecond))
 		size += len(record.body) + 160
 	}
 	r.files("a", auditlog.Uses)
@@ -346,7 +347,7 @@ func BenchmarkSearch(b *testing.B) {
 			b.SetBytes(int64(size))
 			for b.Loop() {
 				for p := (&SearchPage{More: true}); p.More; {
-					p, err = n.Search(b.Context(), Query{After: p.Next, Filter: Filter{Members: [][]string{{EncodeField("action", action)}}}})
+					p, err = n.Search(b.Context(), Query{After: p.Next, Filter: Filter{Members: [][]string{{auditsearch.EncodeField("action", action)}}}})
 					r.must(err)
 				}
 			}

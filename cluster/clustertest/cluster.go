@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/crypto/seal"
@@ -49,7 +50,7 @@ type Cluster struct {
 	root    string
 	ca      *transport.CA
 	rootKey string
-	voters  []cluster.Voter
+	voters  []settings.Voter
 	nodes   []*testNode
 
 	ctx     context.Context // cancels starts that still wait for other nodes
@@ -154,7 +155,7 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 		tb.Fatal(err)
 	}
 	for i, address := range r.addresses(o.Nodes) {
-		r.voters = append(r.voters, cluster.Voter{ID: fmt.Sprintf("%s%d", o.Prefix, i+1), Address: address})
+		r.voters = append(r.voters, settings.Voter{ID: fmt.Sprintf("%s%d", o.Prefix, i+1), Address: address})
 		m := &testNode{
 			dir:  filepath.Join(r.root, r.voters[i].ID),
 			cert: r.issueCertificate(r.voters[i]),
@@ -169,7 +170,7 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 }
 
 // issueCertificate writes a node's certificate files and returns a transport configuration that names them.
-func (r *Cluster) issueCertificate(v cluster.Voter) transport.Config {
+func (r *Cluster) issueCertificate(v settings.Voter) transport.Config {
 	cert, key, err := r.ca.Issue(v.ID, []string{"127.0.0.1"})
 	if err != nil {
 		r.tb.Fatal(err)
@@ -194,7 +195,7 @@ func (r *Cluster) Config(i int) cluster.Config {
 		NodeID: r.voters[i].ID, Region: r.options.Region, Account: Account,
 		DataDir: m.dir, Voters: r.voters, Transport: m.cert,
 		Logger: slog.New(r.options.Log).With("node", r.voters[i].ID),
-		Timing: cluster.Timing{
+		Timing: settings.Timing{
 			Heartbeat: 150 * time.Millisecond, LeaderLease: 75 * time.Millisecond, Commit: 25 * time.Millisecond,
 			Jobs: 200 * time.Millisecond,
 			// An election may outlive leases this short on a busy machine: reads then wait.
@@ -467,7 +468,7 @@ func listenWithRetry(network, address string) (net.Listener, error) {
 // NonMemberConfig returns the configuration of an extra node that is not a member. It has a certificate from the
 // region's CA, and lists itself and all members as voters.
 func (r *Cluster) NonMemberConfig(id string) cluster.Config {
-	v := cluster.Voter{ID: id, Address: r.addresses(1)[0]}
+	v := settings.Voter{ID: id, Address: r.addresses(1)[0]}
 	c := r.Config(0)
 	c.NodeID = id
 	c.DataDir = filepath.Join(r.root, id)
@@ -475,7 +476,7 @@ func (r *Cluster) NonMemberConfig(id string) cluster.Config {
 	link := newLink(r.sim)
 	c.Transport.Listen = link.listen
 	c.Transport.Dial = link.dial
-	c.Voters = append(append([]cluster.Voter(nil), r.voters...), v)
+	c.Voters = append(append([]settings.Voter(nil), r.voters...), v)
 	c.Exit = func(error) {}
 	return c
 }

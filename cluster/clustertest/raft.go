@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster"
 	"meridian/cluster/disk"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 )
 
@@ -37,7 +37,7 @@ func AppendUncommitted(dir string, entries ...raft.Log) error {
 }
 
 // Configuration returns a Raft configuration entry with the given voters.
-func Configuration(voters ...cluster.Voter) raft.Log {
+func Configuration(voters ...settings.Voter) raft.Log {
 	var c raft.Configuration
 	for _, v := range voters {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(v.ID), Address: raft.ServerAddress(v.Address)})
@@ -47,7 +47,7 @@ func Configuration(voters ...cluster.Voter) raft.Log {
 
 // SendSnapshot sends the newest snapshot in dir to a node, imitating a delayed message from the leader of term. In
 // leader, Advertise must be the leader's address and Address a free one to listen on.
-func SendSnapshot(leader transport.Config, term uint64, dir string, to cluster.Voter) error {
+func SendSnapshot(leader transport.Config, term uint64, dir string, to settings.Voter) error {
 	snapshots, err := raftlog.OpenSnapshots(dir, disk.Limits{}, hclog.NewNullLogger())
 	if err != nil {
 		return err

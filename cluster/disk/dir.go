@@ -30,6 +30,12 @@ type Limits struct {
 	Free func(dir string) (uint64, error)
 }
 
+// DefaultLimits returns the values that zero Limits stand for.
+func DefaultLimits() (l Limits) {
+	l.SetDefaults()
+	return l
+}
+
 // SetDefaults replaces zero fields with their defaults.
 func (l *Limits) SetDefaults() {
 	l.StallLimit = cmp.Or(l.StallLimit, 10*time.Second)

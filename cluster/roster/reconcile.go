@@ -132,3 +132,12 @@ func (r *Region) Pending(id string) string {
 	joiners := r.filterMembers(func(n Node) bool { return r.Role(n.ID) == Joiner && (n.ID == id || n.Unfit == "") })
 	return cmp.Or(r.whyNotPromoted(id, len(joiners)), "becomes a voter once it has kept up for 10 s")
 }
+
+// StepActions maps each step of a membership change to its audit action.
+var StepActions = map[Step]string{
+	Add:      "AddMember",
+	Promote:  "PromoteMember",
+	Demote:   "DemoteMember",
+	Remove:   "RemoveMember",
+	HandOver: "HandOver",
+}

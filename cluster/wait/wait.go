@@ -69,12 +69,3 @@ func Await(ctx context.Context, f func() error) error {
 		return context.Cause(ctx)
 	}
 }
-
-// Pauses between attempts of a held call.
-const (
-	firstPause = 2 * time.Millisecond
-	longPause  = 50 * time.Millisecond
-)
-
-// NextPause doubles up to longPause.
-func NextPause(d time.Duration) time.Duration { return min(max(2*d, firstPause), longPause) }

@@ -2,6 +2,7 @@ package durable
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,11 +24,32 @@ func SyncDir(dir string) error {
 
 // WriteFile writes a file atomically and durably. If it replaces a file, the new file keeps the old file's mode.
 func WriteFile(path string, content []byte, mode os.FileMode) error {
+	return replace(path, content, renameio.WithPermissions(mode), renameio.WithExistingPermissions())
+}
+
+// WriteSecret is WriteFile for a file that only its owner may read, whatever the mode of the file that it replaces.
+func WriteSecret(path string, content []byte) error {
+	return replace(path, content, renameio.WithPermissions(0o600))
+}
+
+func replace(path string, content []byte, mode ...renameio.Option) error {
 	dir := filepath.Dir(path)
-	if err := renameio.WriteFile(path, content, mode, renameio.WithTempDir(dir), renameio.IgnoreUmask()); err != nil {
+	file, err := renameio.NewPendingFile(path, append(mode, renameio.WithTempDir(dir), renameio.IgnoreUmask())...)
+	if err != nil {
 		return err
 	}
-	return SyncDir(dir)
+	defer file.Cleanup() // It does nothing after a successful rename.
+	if _, err := file.Write(content); err != nil {
+		return err
+	}
+	if err := file.CloseAtomicallyReplace(); err != nil {
+		return err
+	}
+	// A user may write to a directory that they cannot read, such as a drop box. Such a directory cannot be synced.
+	if err := SyncDir(dir); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
 }
 
 // tempFileName matches the temporary files of renameio: a dot, the target's name, and a random 63-bit number. No date

@@ -37,7 +37,7 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 		return e.errSignature(x)
 	case x.V3 && !bodyMatchesHash(x):
 		return e.errBodyMismatch(x)
-	case id.Active && id.MinSignature == access.V3 && !x.V3:
+	case id.Active && id.MinSignature == protocol.SignatureV3 && !x.V3:
 		return wire.NewError(protocol.CodeInvalidSignatureMethod,
 			"of V1 with access key "+id.AccessKeyID, "those of V3")
 	}

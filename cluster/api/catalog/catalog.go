@@ -1,5 +1,5 @@
-// Package catalog describes the permissions of the API to the policy linter, and validates policies against them. The
-// server and the command line share it, so it depends only on packages protocol and policy.
+// Package catalog describes the permissions of the API to the policy linter, validates policies against them, and
+// holds the system policies. The server and the command line share it, so it must not depend on the server.
 package catalog
 
 import (

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/access"
 	"meridian/crypto"
 	"meridian/store/policy"
 )
@@ -102,7 +101,7 @@ func TestLinterNamesTheCorrection(t *testing.T) {
 }
 
 func TestSystemPoliciesHaveNoFindings(t *testing.T) {
-	for _, system := range access.SystemPolicies {
+	for _, system := range SystemPolicies {
 		p, err := ParsePolicy(system.Name, system.Default().Document)
 		if err != nil {
 			t.Fatal(err)

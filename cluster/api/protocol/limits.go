@@ -44,3 +44,11 @@ const (
 // LocalUserSuffix ends the description of a change by ImportUser that grants something to a user who was created in
 // this region rather than imported. Exports are not authenticated, so such a change deserves a warning.
 const LocalUserSuffix = " TO A USER THAT WAS MADE HERE"
+
+// Defaults for Limits.
+const (
+	DefaultNoncesPerKey          = 20_000_000
+	DefaultConnections           = 10_000
+	DefaultRequestMemory         = 96 << 20
+	DefaultConnectionsPerAddress = 1024
+)

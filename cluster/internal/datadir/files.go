@@ -9,14 +9,8 @@ import (
 	"syscall"
 
 	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 )
-
-// HasData reports whether a node has ever started on a data directory.
-func HasData(dir string) bool {
-	_, err := os.Lstat(filepath.Join(dir, StateFile))
-	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
-	return err == nil || errSnapshots == nil
-}
 
 // Exists reports whether the file at the joined path may exist. Any error other than "not found" counts as existing,
 // and is left for the code that opens the file.
@@ -27,7 +21,7 @@ func Exists(path ...string) bool {
 
 // CheckUnused returns an error if a node has ever started on a data directory.
 func CheckUnused(dir string) error {
-	if HasData(dir) {
+	if settings.HasData(dir) {
 		return fmt.Errorf(
 			"%s has the data of a node: move it away if that is not needed any more, "+
 				"or name another folder with --set node.data=FOLDER",

@@ -19,7 +19,6 @@ import (
 
 // Files in the data directory.
 const (
-	StateFile     = "state.db"
 	RunningMarker = "running" // exists from a start until a clean stop
 
 	// These markers tell the next start why the last run ended.

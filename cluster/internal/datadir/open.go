@@ -27,6 +27,7 @@ import (
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/crypto/seal"
 	"meridian/store"
 )
@@ -145,10 +146,10 @@ func (d *Dir) openLog() error {
 	if err := lock.InstallStaged(); err != nil {
 		return err
 	}
-	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, StateFile) {
+	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, settings.StateFile) {
 		return fmt.Errorf(
 			"%w: %s holds %s but no %s; %s",
-			raftlog.ErrNoLog, d.cfg.DataDir, StateFile, raftlog.File, raftlog.RecoveryAdvice,
+			raftlog.ErrNoLog, d.cfg.DataDir, settings.StateFile, raftlog.File, raftlog.RecoveryAdvice,
 		)
 	}
 	if err := RequireLog(d.cfg.DataDir); err != nil && len(d.cfg.FirstMembers) == 0 {
@@ -180,7 +181,7 @@ const maxInterruptedReads = 2
 // openState opens the state file. If the file is corrupt, or an earlier run marked it so, it is quarantined and
 // replaced by an empty state.
 func (d *Dir) openState(ctx context.Context) (err error) {
-	path := filepath.Join(d.cfg.DataDir, StateFile)
+	path := filepath.Join(d.cfg.DataDir, settings.StateFile)
 	if err := d.applyMarkers(path); err != nil {
 		return err
 	}
@@ -198,7 +199,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 		d.cfg.Logger.Error(
 			"the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted,
 		)
-		if err := d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
 	case interrupted > 0:
@@ -217,7 +218,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 		if d.Store != nil {
 			_ = d.Store.Close() // its content is discarded
 		}
-		if err := d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
 		}
 		d.stateLost = true
@@ -240,7 +241,7 @@ func (d *Dir) applyMarkers(path string) error {
 		d.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
 		d.distrusted = true
 		d.stateLost = true
-		if err := d.env.Disk.Quarantine(path, StateFile, "differing", d.cfg.Now()); err != nil {
+		if err := d.env.Disk.Quarantine(path, settings.StateFile, "differing", d.cfg.Now()); err != nil {
 			return err
 		}
 		return d.quarantineAllSnapshots()
@@ -251,7 +252,7 @@ func (d *Dir) applyMarkers(path string) error {
 	}
 	d.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
 	d.stateLost = true
-	return errors.Join(d.env.Disk.Quarantine(path, StateFile, "damaged", d.cfg.Now()), d.env.Disk.RemoveMarker(CorruptMarker))
+	return errors.Join(d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()), d.env.Disk.RemoveMarker(CorruptMarker))
 }
 
 // verifyState reads the records that the start needs. If suspect is set, it first checks the whole state: the last run

@@ -11,12 +11,10 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"meridian/cluster/roster"
 	"meridian/store/bounded"
 )
 
@@ -36,18 +34,6 @@ type EventRecorder interface {
 type Event struct {
 	Action string            `json:"action"`
 	Params map[string]string `json:"params"`
-}
-
-// The audit actions of events.
-const (
-	ActionRestore  = "RestoreBackup"
-	ActionRecover  = "RecoverRegion"
-	ActionRollback = "DetectRollback"
-)
-
-// RecordedActions returns the audit actions of events and of membership changes.
-func RecordedActions() []string {
-	return append(slices.Collect(maps.Values(StepActions)), ActionRestore, ActionRecover, ActionRollback)
 }
 
 // PendingFile holds the events of a restore or recovery until a node has recorded them.
@@ -81,13 +67,4 @@ func (l Log) Record(e Event) bool {
 		l.Logger.Error("an event has no audit record", "action", e.Action, "error", err)
 	}
 	return err == nil
-}
-
-// StepActions maps each step of a membership change to its audit action.
-var StepActions = map[roster.Step]string{
-	roster.Add:      "AddMember",
-	roster.Promote:  "PromoteMember",
-	roster.Demote:   "DemoteMember",
-	roster.Remove:   "RemoveMember",
-	roster.HandOver: "HandOver",
 }

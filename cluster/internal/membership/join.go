@@ -15,9 +15,9 @@ import (
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
-	"meridian/cluster/internal/peers"
 	"meridian/cluster/join"
 	"meridian/cluster/roster"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -127,7 +127,7 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	}
 	_, _, malformed := net.SplitHostPort(a.Address)
 	switch {
-	case malformed != nil || !peers.ValidNodeID(a.Name):
+	case malformed != nil || !settings.ValidNodeID(a.Name):
 		return roster.Reject("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
 	case a.skew.Abs() > clockguard.Tolerance:
 		return roster.Reject(

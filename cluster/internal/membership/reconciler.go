@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/roster"
 	"meridian/cluster/wait"
@@ -144,7 +143,7 @@ func (r *Reconciler) waitForLeaseExpiry(id lease.NodeID) error {
 // withAudit runs apply and audits it as a step. If the audit record cannot be written, apply does not run.
 func (r *Reconciler) withAudit(step roster.Step, member string, apply func() error) (err error) {
 	if r.leader.RecordStep != nil {
-		ended, errRecord := r.leader.RecordStep(events.StepActions[step], member)
+		ended, errRecord := r.leader.RecordStep(roster.StepActions[step], member)
 		if errRecord != nil {
 			return errRecord
 		}

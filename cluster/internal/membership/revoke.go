@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"meridian/cluster/internal/nodeerr"
-	"meridian/cluster/internal/peers"
 	"meridian/cluster/roster"
+	"meridian/cluster/settings"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -23,7 +23,7 @@ func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun
 	if err == nil {
 		err = m.cfg.Levels.Require(ctx, store.GuardLevel)
 	}
-	if err == nil && !(allowUnknown && peers.ValidNodeID(id)) {
+	if err == nil && !(allowUnknown && settings.ValidNodeID(id)) {
 		err = s.CheckKnown(id)
 	}
 	if err != nil {

@@ -312,7 +312,7 @@ func (b *Service) handleRollback(listIndex uint64) bool {
 		return false
 	}
 	b.cfg.Events.Record(events.Event{
-		Action: events.ActionRollback,
+		Action: protocol.EventRollback,
 		Params: map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)},
 	})
 	return true

@@ -33,6 +33,7 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"
+	"meridian/cluster/settings"
 	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/durable"
@@ -142,7 +143,7 @@ func (s *newRegion) recordDifferences(inventory backup.Inventory) {
 func (s *newRegion) events() (all []events.Event) {
 	if s.rolledBack {
 		params := map[string]string{"NodeId": s.cfg.NodeID}
-		all = append(all, events.Event{Action: events.ActionRollback, Params: params})
+		all = append(all, events.Event{Action: protocol.EventRollback, Params: params})
 	}
 	return append(all, events.Event{Action: s.action, Params: map[string]string{
 		"At":          s.At.Format(time.RFC3339),
@@ -169,7 +170,7 @@ func (s *newRegion) makeSoleMember(r *roster.Region) {
 // build writes the node's state, Raft log, report and audit events into an empty directory. fill loads the source data
 // into the new state.
 func (s *newRegion) build(ctx context.Context, dir string, fill func(*store.Store) error) (err error) {
-	state, err := store.Open(store.Config{Path: filepath.Join(dir, datadir.StateFile)})
+	state, err := store.Open(store.Config{Path: filepath.Join(dir, settings.StateFile)})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/provision"
 	"meridian/cluster/join"
 	"meridian/cluster/roster"
@@ -66,7 +65,7 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 func planRestore(
 	cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey,
 ) (*Restore, error) {
-	r := &Restore{backup: b, newRegion: newRegion{cfg: cfg, action: events.ActionRestore}}
+	r := &Restore{backup: b, newRegion: newRegion{cfg: cfg, action: protocol.EventRestore}}
 	r.recordSource(&b.Manifest, b.Changes, b.Sequel)
 	r.recordDifferences(b.Inventory)
 	if err := b.UnwrapError(); err != nil {

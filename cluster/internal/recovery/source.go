@@ -14,10 +14,10 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/events"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
@@ -38,7 +38,7 @@ type Source struct {
 // OpenSource locks and opens the data directory of a stopped node. With withoutLog it ignores the Raft log and uses
 // only the state file. It returns ErrInUse, or an error with which a node rejects a directory at start.
 func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
-	if !datadir.HasData(cfg.DataDir) && !datadir.Exists(cfg.DataDir, datadir.StagedDir) {
+	if !settings.HasData(cfg.DataDir) && !datadir.Exists(cfg.DataDir, datadir.StagedDir) {
 		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, otherOptionsHint)
 	}
 	s = &Source{cfg: cfg, withoutLog: withoutLog}
@@ -188,7 +188,7 @@ func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.Revoc
 		return err
 	}
 	return s.lock.Stage(func(dir string) error {
-		next := &newRegion{cfg: &s.cfg, action: events.ActionRecover, resetTime: s.resetTime, rolledBack: s.rolledBack}
+		next := &newRegion{cfg: &s.cfg, action: protocol.EventRecover, resetTime: s.resetTime, rolledBack: s.rolledBack}
 		if err := next.build(ctx, dir, func(state *store.Store) error {
 			return s.fill(ctx, state, next, lists)
 		}); err != nil {

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/internal/membership"
 	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/settings"
 	"meridian/store"
 )
 
@@ -59,10 +60,10 @@ func (s *Source) copyState(ctx context.Context, into *store.Store) error {
 
 // withState calls use with this node's state. It does nothing if there is no state file.
 func (s *Source) withState(use func(*store.Store) error) error {
-	if !datadir.Exists(s.lock.Path(datadir.StateFile)) {
+	if !datadir.Exists(s.lock.Path(settings.StateFile)) {
 		return nil
 	}
-	old, err := store.Open(store.Config{Path: s.lock.Path(datadir.StateFile)})
+	old, err := store.Open(store.Config{Path: s.lock.Path(settings.StateFile)})
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 )
 
 // shortenLogs has every node keep hardly anything behind its snapshots, and make one after a few writes.
@@ -52,7 +53,7 @@ func TestConfigurationThatWasTakenBack(t *testing.T) {
 		r.writeSome(lost)
 		r.loseState(lost)
 		r.kill(gone)
-		lost.configure = func(c *cluster.Config) { c.Voters = []cluster.Voter{lost.voter()} } // says nothing any more
+		lost.configure = func(c *cluster.Config) { c.Voters = []settings.Voter{lost.voter()} } // says nothing any more
 		r.start(lost)
 		r.write(lost)
 	})

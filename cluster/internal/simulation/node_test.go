@@ -17,6 +17,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 )
 
@@ -54,7 +55,7 @@ func (p *process) exitError() error {
 	return p.reason
 }
 
-func (n *node) voter() cluster.Voter { return cluster.Voter{ID: n.id, Address: n.address} }
+func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.address} }
 
 func (n *node) transport() transport.Config {
 	r, from := n.region, n.address

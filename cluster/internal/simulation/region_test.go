@@ -23,9 +23,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/crypto"
 	"meridian/crypto/seal"
@@ -48,7 +48,7 @@ type region struct {
 	started time.Time
 	seal    seal.Provider
 	ca      *transport.CA // used when the region is bootstrapped from a list of voters
-	voters  []cluster.Voter
+	voters  []settings.Voter
 	nodes   []*node
 	keys    []crypto.KeyID // the keys whose creation was acknowledged
 	era     int

@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
@@ -59,7 +60,7 @@ var searchAuditTrailAction = actions.Action{
 		{
 			Name: "Outcome",
 			Max:  128,
-			Note: "OK, unknown, the code of an error, or " + audit.OutcomeRejected + ": any error, also of a row",
+			Note: "OK, unknown, the code of an error, or " + auditsearch.OutcomeRejected + ": any error, also of a row",
 		},
 		{Name: "ReportDigest", Max: digestChars, Note: "as RecordReport was given it"},
 		{
@@ -71,7 +72,7 @@ var searchAuditTrailAction = actions.Action{
 		nodeParam,
 		{Name: "File", Enum: []string{string(auditlog.Changes), string(auditlog.Uses)}},
 		{Name: "Until", Max: 64, Note: "RFC 3339; lines before it"},
-		{Name: "Cursor", Max: audit.MaxCursorBytes, Note: "NextCursor of the answer before"},
+		{Name: "Cursor", Max: auditsearch.MaxCursorBytes, Note: "NextCursor of the answer before"},
 		{Name: "Since", Max: 64, Unless: "Cursor", Note: "RFC 3339; where to begin without a Cursor"},
 		{
 			Name: "Last",
@@ -101,7 +102,7 @@ var searchAuditTrailAction = actions.Action{
 		{
 			Path: "Gaps.Gap[].Why",
 			Type: "string",
-			Note: typo.OrList([]string{audit.GapRemoved, audit.GapCorrupt, audit.GapGone, audit.GapRolledBack}),
+			Note: typo.OrList([]string{auditsearch.GapRemoved, auditsearch.GapCorrupt, auditsearch.GapGone, auditsearch.GapRolledBack}),
 		},
 		{Path: "Gaps.Gap[].Before", Type: "timestamp", Note: "of the next line; empty: not known"},
 		{
@@ -155,7 +156,7 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 
 // parseSearchBounds sets where the search starts and ends. Cursor takes precedence over Since, and Since over Last.
 func parseSearchBounds(c *actions.Call, q *audit.Query) (err error) {
-	q.After, err = audit.ParseCursor(c.Param("Cursor"))
+	q.After, err = auditsearch.ParseCursor(c.Param("Cursor"))
 	if err != nil {
 		return wire.Invalid("Cursor", "it must be as an answer has given it")
 	}
@@ -186,15 +187,15 @@ func timeParam(c *actions.Call, param string) (time.Time, error) {
 // parseSearchFilter adds the request's conditions to f. The values of an encryption context are replaced by digests, so
 // they are not sent to other nodes.
 func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) error {
-	names, err := actions.AuditActions(c.Param("ActionName"))
+	names, err := auditsearch.ParseActions(c.Param("ActionName"))
 	if err != nil {
 		return wire.Invalid("ActionName", err.Error())
 	}
 	for i, name := range names {
-		names[i] = audit.EncodeField("action", name)
+		names[i] = auditsearch.EncodeField("action", name)
 	}
 	f.RequireAny(names...)
-	f.Outcome, err = actions.AuditOutcome(c.Param("Outcome"))
+	f.Outcome, err = auditsearch.ParseOutcome(c.Param("Outcome"))
 	if err != nil {
 		return wire.Invalid("Outcome", err.Error())
 	}
@@ -203,9 +204,9 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 		return wire.Invalid("Request", "it must be one whole request id")
 	}
 	f.Requests = actions.IsTrue(c.Param("OnlyRequests"))
-	f.RequireAny(audit.EncodeField("request", request))
-	f.RequireAny(audit.EncodeField("Digest", strings.ToLower(c.Param("ReportDigest"))))
-	f.RequireAny(callerFields(c.Config().Account, actions.SplitList(c.Param("Who")))...)
+	f.RequireAny(auditsearch.EncodeField("request", request))
+	f.RequireAny(auditsearch.EncodeField("Digest", strings.ToLower(c.Param("ReportDigest"))))
+	f.RequireAny(callerFields(c.Config().Account, auditsearch.SplitList(c.Param("Who")))...)
 	parsed, err := c.ParseEncryptionContext(actions.ContextPrefix)
 	if err != nil || parsed.Empty() {
 		return err
@@ -231,7 +232,7 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 			restored = region.Restored
 		}
 		unknown = nil
-		for _, who := range actions.SplitList(c.Param("Who")) {
+		for _, who := range auditsearch.SplitList(c.Param("Who")) {
 			exists, err := isCaller(c, v, who)
 			if err != nil {
 				return err
@@ -284,7 +285,7 @@ func filterByKey(ctx context.Context, c *actions.Call, f *audit.Filter) (id stri
 	default:
 		err = wire.Invalid(actions.ParamKeyID, "it must be a key id, an alias, or the ARN of one in this account")
 	}
-	f.RequireAny(audit.EncodeField("key", id), audit.EncodeField("alias", name.Alias))
+	f.RequireAny(auditsearch.EncodeField("key", id), auditsearch.EncodeField("alias", name.Alias))
 	return id, err
 }
 
@@ -368,13 +369,13 @@ func callerFields(account string, callers []string) (fields []string) {
 	for _, who := range callers {
 		switch who {
 		case "root":
-			fields = append(fields, audit.EncodeField("who", policy.RootARN(account)))
+			fields = append(fields, auditsearch.EncodeField("who", policy.RootARN(account)))
 		case cluster.Principal:
-			fields = append(fields, audit.EncodeField("who", who))
+			fields = append(fields, auditsearch.EncodeField("who", who))
 		default:
 			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
 			fields = append(
-				fields, audit.EncodeField("who", who), audit.EncodeField("who", user), audit.EncodeField("access_key", who),
+				fields, auditsearch.EncodeField("who", who), auditsearch.EncodeField("who", user), auditsearch.EncodeField("access_key", who),
 			)
 		}
 	}

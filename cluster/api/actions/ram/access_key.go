@@ -40,7 +40,7 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	id, secret := access.NewAccessKey()
 	defer secret.Wipe()
 	k := &storepb.AccessKey{
-		Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == access.V3.String(),
+		Id: id, CreatedMs: c.Arrived.UnixMilli(), OnlyV3: c.Param(paramMinSignature) == protocol.SignatureV3.String(),
 	}
 	if seconds := c.IntParam(paramDuration); seconds > 0 {
 		k.ExpiresMs = (c.Arrived.Unix() + 1 + seconds) * 1000
@@ -159,10 +159,10 @@ func listAccessKeys(c *actions.Call, _ *store.View, u *storepb.User) error {
 }
 
 func writeAccessKeyFields(c *actions.Call, k *storepb.AccessKey) {
-	signature := access.V1
+	signature := protocol.SignatureV1
 	ends := time.Time{}
 	if k.OnlyV3 {
-		signature = access.V3
+		signature = protocol.SignatureV3
 	}
 	if k.ExpiresMs != 0 {
 		ends = time.UnixMilli(k.ExpiresMs)

@@ -18,7 +18,7 @@ import (
 	"meridian/store/storepb"
 )
 
-func isSystem(p *storepb.NamedPolicy) bool { return slices.Contains(access.SystemPolicies, p) }
+func isSystem(p *storepb.NamedPolicy) bool { return slices.Contains(catalog.SystemPolicies, p) }
 
 func policyType(system bool) string {
 	if system {
@@ -29,7 +29,7 @@ func policyType(system bool) string {
 
 // loadPolicy returns a system or custom policy, or EntityNotExist.Policy.
 func loadPolicy(v *store.View, name string, system bool) (p *storepb.NamedPolicy, err error) {
-	p = access.SystemPolicy(name)
+	p = catalog.SystemPolicy(name)
 	if !system {
 		p, err = v.NamedPolicy(name)
 	}
@@ -116,7 +116,7 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 		if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), false); err != nil {
 			return nil, err
 		}
-		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || access.IsReservedPolicyName(p.Name) {
+		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || catalog.IsReservedPolicyName(p.Name) {
 			return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityAlreadyExistsPolicy, p.Name))
 		}
 		c.Response.Object("Policy")
@@ -387,7 +387,7 @@ func listPolicies(c *actions.Call, v *store.View) (err error) {
 	var system, custom []*storepb.NamedPolicy
 	from, amongCustom := strings.CutPrefix(c.Param(paramMarker), actions.PolicyTypeCustom+"/")
 	if !amongCustom {
-		system = slices.DeleteFunc(slices.Clone(access.SystemPolicies), func(p *storepb.NamedPolicy) bool {
+		system = slices.DeleteFunc(slices.Clone(catalog.SystemPolicies), func(p *storepb.NamedPolicy) bool {
 			return qualifiedName(p) < from || c.Param(actions.ParamPolicyType) == actions.PolicyTypeCustom
 		})
 		from = ""

@@ -352,7 +352,7 @@ func (pc *policyCheck) listPolicies(v *store.View, at listCursor) error {
 	arn := func(p *storepb.NamedPolicy) string { return pc.PolicyARN(p.Name, isSystem(p)) }
 	addListed(pc, protocol.ResourcePolicy, policies, arn)
 	if !pc.more {
-		addListed(pc, protocol.ResourcePolicy, access.SystemPolicies, arn)
+		addListed(pc, protocol.ResourcePolicy, catalog.SystemPolicies, arn)
 	}
 	return err
 }

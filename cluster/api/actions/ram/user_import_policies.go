@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
@@ -89,7 +88,7 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 			imp.storePolicy(p, exported)
 		}
 		return nil
-	case p == nil && !access.IsReservedPolicyName(exported.Name):
+	case p == nil && !catalog.IsReservedPolicyName(exported.Name):
 		p = &storepb.NamedPolicy{Name: exported.Name, Description: exported.Description, CreatedMs: now}
 		imp.addChange("policy %s is made", p.Name)
 	case imported && exported.Revision < p.ImportedRevision:

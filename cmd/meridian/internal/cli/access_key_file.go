@@ -9,9 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2"
-
 	"meridian/cmd/meridian/internal/config"
+	"meridian/store/durable"
 )
 
 // AccessKey is an access key in the form in which files store it.
@@ -43,7 +42,7 @@ func (k AccessKeyFile) Write(key AccessKey) error {
 	if err := os.MkdirAll(filepath.Dir(string(k)), 0o700); err != nil {
 		return err
 	}
-	return renameio.WriteFile(string(k), append(text, '\n'), 0o600, renameio.WithStaticPermissions(0o600))
+	return durable.WriteSecret(string(k), append(text, '\n'))
 }
 
 // Exists reports whether the file exists. It also returns true if that cannot be determined.

@@ -8,12 +8,11 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/cmd/meridian/internal/devregion"
 )
 
 // clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
-	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, devregion.ParentPipe,
+	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, ParentPipe,
 }
 
 // ConfigFlags holds the flags of every command that reads a server's configuration.

@@ -10,7 +10,6 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/devregion"
 )
 
 const (
@@ -49,7 +48,7 @@ func Environ(r *ReadyRegion) []string {
 		return environ
 	}
 	environ = append(environ, "NODE_EXTRA_CA_CERTS="+r.CAFile)
-	trust := devregion.TrustFile(r.CAFile)
+	trust := TrustFile(r.CAFile)
 	if _, err := os.Stat(trust); err == nil {
 		environ = append(environ, "SSL_CERT_FILE="+trust)
 	}

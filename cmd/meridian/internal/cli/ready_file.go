@@ -11,10 +11,9 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/google/renameio/v2"
-
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
+	"meridian/store/durable"
 	"meridian/store/textfile"
 )
 
@@ -126,7 +125,7 @@ func (f *ReadyFile) Write(path string) error {
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(path, append(text, '\n'), 0o600, renameio.WithStaticPermissions(0o600))
+	return durable.WriteSecret(path, append(text, '\n'))
 }
 
 // WriteDevFile writes f as a dev file. It creates the directory if necessary, and fails unless that is private.

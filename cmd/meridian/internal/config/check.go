@@ -13,10 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster"
-	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/settings"
 	"meridian/crypto"
 )
 
@@ -76,7 +75,7 @@ func (c *checker) require(path, value, description string) bool {
 func (c *checker) checkIdentityAndLog() {
 	cfg := &c.l.Config
 	if c.require("node.id", cfg.Node.ID, "a name for this node, unique in its region") &&
-		!cluster.ValidNodeID(cfg.Node.ID) {
+		!settings.ValidNodeID(cfg.Node.ID) {
 		c.fail("node.id", "is %q; take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first",
 			cfg.Node.ID)
 	}
@@ -168,10 +167,10 @@ func (c *checker) checkAddress(path, address string) bool {
 
 func (c *checker) checkBootstrap() {
 	const path = "bootstrap.voters"
-	for _, err := range cluster.CheckVoters(c.l.Config.Node.ID, c.l.Config.voters()) {
+	for _, err := range settings.CheckVoters(c.l.Config.Node.ID, c.l.Config.Voters()) {
 		c.fail(path, "cannot form a region: %v", err)
 	}
-	if !cluster.HasData(c.l.Config.Node.Data) { // after its first start the node may change its address
+	if !settings.HasData(c.l.Config.Node.Data) { // after its first start the node may change its address
 		c.checkBootstrapAddress()
 	}
 }
@@ -184,7 +183,7 @@ func (c *checker) checkDial() {
 		switch host, port, err := net.SplitHostPort(dial[id]); {
 		case id == c.l.Config.Node.ID:
 			c.fail(path, "names this node itself, %q", id)
-		case !cluster.ValidNodeID(id):
+		case !settings.ValidNodeID(id):
 			c.fail(path, "names %q, which is not a node id", id)
 		case err != nil || host == "" || port == "" || port == "0":
 			c.fail(path, "has %q for %s; write host:port", dial[id], id)
@@ -194,23 +193,23 @@ func (c *checker) checkDial() {
 
 func (c *checker) checkAccessAndSeal() {
 	a := &c.l.Config.Access.Root
-	if c.require("access.root.id", a.ID, "the access key id of the account's root") && !access.ValidKeyID(a.ID) {
+	if c.require("access.root.id", a.ID, "the access key id of the account's root") && !protocol.ValidAccessKeyID(a.ID) {
 		c.fail("access.root.id", "is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
 	}
 	c.require("access.root.secret", string(a.Secret), "where its secret is: file://PATH or env://NAME")
 	if previous := &a.Previous; previous.ID != "" || previous.Secret != "" {
 		if c.require("access.root.previous.id", previous.ID,
-			"the access key id that access.root.previous.secret belongs to") && !access.ValidKeyID(previous.ID) {
+			"the access key id that access.root.previous.secret belongs to") && !protocol.ValidAccessKeyID(previous.ID) {
 			c.fail("access.root.previous.id",
 				"is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
 		}
 		c.require("access.root.previous.secret", string(previous.Secret),
 			"where the secret of access.root.previous.id is: file://PATH or env://NAME")
 	}
-	if _, known := access.ParseSignature(a.MinSignature); !known {
+	if _, known := protocol.ParseSignature(a.MinSignature); !known {
 		c.fail("access.root.min_signature", "is %q; it is v1 or v3", a.MinSignature)
 	}
-	if _, known := access.ParseSignature(cmp.Or(a.Previous.MinSignature, "v1")); !known {
+	if _, known := protocol.ParseSignature(cmp.Or(a.Previous.MinSignature, "v1")); !known {
 		c.fail("access.root.previous.min_signature", "is %q; it is v1 or v3", a.Previous.MinSignature)
 	}
 	s := &c.l.Config.Seal

@@ -21,10 +21,10 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster"
-	"meridian/cluster/api"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/disk"
+	"meridian/cluster/settings"
 )
 
 // Config is the complete configuration of one server. The zero value is not usable; Load returns a validated one.
@@ -302,8 +302,8 @@ type Log struct {
 
 // Defaults returns the configuration with every setting at its default.
 func Defaults() Config {
-	timing := cluster.DefaultTiming()
-	disk := cluster.DefaultDisk()
+	timing := settings.DefaultTiming()
+	diskLimits := disk.DefaultLimits()
 	return Config{
 		Listen: Listen{
 			API:     APIListener{Address: ":9410"},
@@ -316,9 +316,9 @@ func Defaults() Config {
 			Keys:                  protocol.DefaultMaxKeys,
 			Aliases:               protocol.DefaultMaxAliases,
 			Plaintext:             protocol.DefaultMaxPlaintextBytes,
-			NoncesPerKey:          api.DefaultNoncesPerKey,
-			ConnectionsPerAddress: api.DefaultConnectionsPerAddress,
-			RequestMemory:         api.DefaultRequestMemory,
+			NoncesPerKey:          protocol.DefaultNoncesPerKey,
+			ConnectionsPerAddress: protocol.DefaultConnectionsPerAddress,
+			RequestMemory:         protocol.DefaultRequestMemory,
 			KeyVersions:           protocol.DefaultMaxKeyVersions,
 			VersionInterval:       protocol.DefaultVersionInterval,
 		},
@@ -339,7 +339,7 @@ func Defaults() Config {
 			Hold:              timing.Hold,
 			StateCheck:        timing.StateCheck,
 		},
-		Disk:     Disk{StallLimit: disk.StallLimit, MinFree: Size(disk.MinFree), Reserve: Size(disk.Reserve)},
+		Disk:     Disk{StallLimit: diskLimits.StallLimit, MinFree: Size(diskLimits.MinFree), Reserve: Size(diskLimits.Reserve)},
 		Memory:   Memory{GOGC: 400},
 		Shutdown: Shutdown{Grace: 10 * time.Second},
 		Log:      Log{Level: "info", Format: "json"},

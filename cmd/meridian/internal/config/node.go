@@ -1,69 +1,17 @@
 package config
 
 import (
-	"cmp"
 	"time"
 
-	"meridian/cluster"
-	"meridian/cluster/backup"
+	"meridian/cluster/settings"
 )
 
 // certificateClock is the clock for issuing certificates. The pastclock build tag replaces it to test expiry.
-var certificateClock = time.Now
+var CertificateClock = time.Now
 
-// NodeConfig returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
-// files, timings and limits. The caller adds the seal, the logger and the callbacks.
-func (c *Config) NodeConfig() cluster.Config {
-	m := cluster.Config{
-		NodeID:   c.Node.ID,
-		Region:   c.Region.ID,
-		Account:  c.Region.Account,
-		Endpoint: c.Endpoint(),
-		DataDir:  c.Node.Data,
-		Voters:   c.voters(),
-	}
-	t := &m.Transport
-	listener := &c.Listen.Cluster
-	t.Address = listener.Address
-	t.Advertise = c.Advertised()
-	t.Via = c.Cluster.Dial
-	t.CertFile = listener.TLS.Cert
-	t.KeyFile = listener.TLS.Key
-	t.CAFile = listener.TLS.CA
-	if api := &c.Listen.API; api.Address != "" {
-		m.Certificates = cluster.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
-	}
-	m.Certificates.Now = certificateClock
-	c.setLimits(&m)
-	return m
-}
-
-func (c *Config) setLimits(m *cluster.Config) {
-	m.Timing = cluster.Timing{
-		Heartbeat:         c.Raft.HeartbeatTimeout,
-		Commit:            c.Raft.CommitTimeout,
-		Hold:              c.Raft.Hold,
-		SnapshotInterval:  c.Raft.SnapshotInterval,
-		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold),
-		SnapshotMaxAge:    c.Raft.SnapshotMaxAge,
-		TrailingLogs:      uint64(c.Raft.TrailingLogs),
-		StateCheck:        c.Raft.StateCheck,
-	}
-	m.Disk = cluster.Disk{
-		StallLimit: c.Disk.StallLimit,
-		// In the configuration zero means none, but to the node it means the default.
-		MinFree:      cmp.Or(uint64(c.Disk.MinFree), 1),
-		Reserve:      cmp.Or(int64(c.Disk.Reserve), -1),
-		MaxStateSize: int(c.Disk.MaxState),
-	}
-	m.Keys = c.Limits.Keys
-	m.KeyVersions = c.Limits.KeyVersions
-	m.Backups = backup.Schedule(c.Backups)
-}
-
-func (c *Config) voters() (voters []cluster.Voter) {
+func (c *Config) Voters() (voters []settings.Voter) {
 	for _, v := range c.Bootstrap.Voters {
-		voters = append(voters, cluster.Voter(v))
+		voters = append(voters, settings.Voter(v))
 	}
 	return voters
 }

@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/settings"
 	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
@@ -49,7 +50,7 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 			for _, voter := range strings.Fields(tt.voters) {
 				id, address, _ := strings.Cut(voter, "=")
 				items = append(items, fmt.Sprintf("{id: %q, address: %q}", id, address))
-				node.Voters = append(node.Voters, cluster.Voter{ID: id, Address: address})
+				node.Voters = append(node.Voters, settings.Voter{ID: id, Address: address})
 			}
 			secretFile := filepath.Join(t.TempDir(), "root.secret")
 			if err := os.WriteFile(secretFile, []byte(tt.secret), 0o600); err != nil {

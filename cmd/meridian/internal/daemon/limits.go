@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/api"
 	"meridian/cluster/api/conns"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -62,7 +62,7 @@ func (s *server) maxAPIConnections() (int, error) {
 		return 0, fmt.Errorf("the limit of open files: %w", err)
 	}
 	l := &s.cfg.Limits
-	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.ConnectionsPerAddress))
+	wanted := cmp.Or(l.AllConnections, max(protocol.DefaultConnections, 2*l.ConnectionsPerAddress))
 	possible := connectionsForFileLimit(int(min(files.Cur, math.MaxInt32)))
 	if possible < wanted {
 		s.log.Warn("The limit of open files allows fewer connections than limits.connections. "+

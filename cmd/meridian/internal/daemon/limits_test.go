@@ -3,7 +3,7 @@ package daemon
 import (
 	"testing"
 
-	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -25,9 +25,9 @@ func TestLargeHeapsGrowLess(t *testing.T) {
 
 func TestEachAccessKeyHasItsLeastSignature(t *testing.T) {
 	t.Setenv("SECRET", "a secret of the test 0001")
-	for previous, want := range map[string]access.Signature{"": access.V3, "v1": access.V1} {
+	for previous, want := range map[string]protocol.Signature{"": protocol.SignatureV3, "v1": protocol.SignatureV1} {
 		keys, err := readRootAccessKeys(&config.RootKey{ID: "new", Secret: "env://SECRET", MinSignature: "v3", Previous: config.PreviousKey{ID: "old", Secret: "env://SECRET", MinSignature: previous}})
-		if err != nil || keys[0].MinSignature != access.V3 || keys[1].MinSignature != want {
+		if err != nil || keys[0].MinSignature != protocol.SignatureV3 || keys[1].MinSignature != want {
 			t.Errorf("previous %q: %+v, %v", previous, keys, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto/seal"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -31,7 +32,7 @@ func (s *server) formingStatus() protocol.NodeStatus {
 
 // clusterConfig builds the node's configuration and connects its callbacks to this server.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
-	c := s.cfg.NodeConfig()
+	c := nodeconfig.From(s.cfg)
 	c.Build = process.Version()
 	c.Restored = s.restored
 	c.Seal = provider

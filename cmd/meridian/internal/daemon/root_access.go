@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -19,7 +20,7 @@ import (
 // readRootAccessKeys reads the root user's access keys: the current key, followed by the previous key if one is
 // configured.
 func readRootAccessKeys(cfg *config.RootKey) ([]access.RootKey, error) {
-	signature, _ := access.ParseSignature(cfg.MinSignature) // validated when the configuration was loaded
+	signature, _ := protocol.ParseSignature(cfg.MinSignature) // validated when the configuration was loaded
 	secret, err := cfg.Secret.Read(os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("access.root.secret: %w", err)
@@ -30,7 +31,7 @@ func readRootAccessKeys(cfg *config.RootKey) ([]access.RootKey, error) {
 		if err != nil {
 			return nil, fmt.Errorf("access.root.previous.secret: %w", err)
 		}
-		signature, _ = access.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))
+		signature, _ = protocol.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))
 		keys = append(keys, access.RootKey{ID: cfg.Previous.ID, Secret: secret, MinSignature: signature})
 	}
 	return keys, nil

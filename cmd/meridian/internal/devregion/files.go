@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"meridian/cluster/transport"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto/seal"
 	"meridian/store/durable"
 )
@@ -98,7 +99,7 @@ func (r *Region) issueCertificates() error {
 			return err
 		}
 		if kind.name == "api" {
-			if err := writeFile(TrustFile(r.CAFile), trustBundle(ca.CertPEM())); err != nil {
+			if err := writeFile(cli.TrustFile(r.CAFile), trustBundle(ca.CertPEM())); err != nil {
 				return err
 			}
 		}

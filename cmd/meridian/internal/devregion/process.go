@@ -14,12 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/bounded"
 )
-
-// ParentPipe is the environment variable that names, as FD:INODE, the inherited pipe whose EOF tells a server that its
-// parent has exited. A server that is restarted by hand does not have that pipe and ignores the variable.
-const ParentPipe = "MERIDIAN_PARENT_PIPE"
 
 // Launcher starts server processes that do not outlive this process. On Linux the kernel kills them when this process
 // dies, and elsewhere they stop when ParentPipe closes.
@@ -102,7 +99,7 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	if cmd.Env == nil {
 		cmd.Env = os.Environ()
 	}
-	cmd.Env = append(ServerEnvironment(cmd.Env), ParentPipe+"=3:"+strconv.FormatUint(l.inode, 10))
+	cmd.Env = append(ServerEnvironment(cmd.Env), cli.ParentPipe+"=3:"+strconv.FormatUint(l.inode, 10))
 	dieWithParent(cmd)
 
 	started := make(chan error)

@@ -1,7 +1,6 @@
 package devregion
 
 import (
-	"path/filepath"
 	"slices"
 
 	"meridian/store/bounded"
@@ -14,10 +13,6 @@ var systemBundles = []string{
 	"/etc/ssl/ca-bundle.pem",             // SUSE
 	"/etc/ssl/cert.pem",                  // macOS, BSD
 }
-
-// TrustFile returns the path of the bundle that holds both the region's CA and the system's CAs, for programs that
-// accept only one CA file. It is in the same directory as caFile.
-func TrustFile(caFile string) string { return filepath.Join(filepath.Dir(caFile), "trust.pem") }
 
 // trustBundle returns the system's CAs followed by ca. Variables such as SSL_CERT_FILE replace a client's trust store,
 // so with ca alone the client could reach nothing but the region.

@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 )
 
-func (n *node) voter() cluster.Voter { return cluster.Voter{ID: n.id, Address: n.cluster} }
+func (n *node) voter() settings.Voter { return settings.Voter{ID: n.id, Address: n.cluster} }
 
 func takeConfigurationBack(r *run) {
 	for range rounds(1, 5) {

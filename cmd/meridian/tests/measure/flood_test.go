@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -68,7 +68,7 @@ func (f *flooded) withstand(n nuisance) {
 	f.standBy(func() {
 		stop = f.pester(n, f.node.API, floodSize)
 		f.await("the flood presses", func() bool {
-			return f.metric("connections_refused_total") > 0 || f.metric("request_memory_bytes") > api.DefaultRequestMemory/2 ||
+			return f.metric("connections_refused_total") > 0 || f.metric("request_memory_bytes") > protocol.DefaultRequestMemory/2 ||
 				n.light && f.metric("connections") >= floodSize*3/4
 		})
 	}, question{action: "CreateKey"})
@@ -139,7 +139,7 @@ func TestFloodOfOneKey(t *testing.T) {
 }
 
 func TestFloodOfWritesIsAnswered(t *testing.T) {
-	for callers, limit := range map[int]int{1000: 100, 3000: api.DefaultConnectionsPerAddress} {
+	for callers, limit := range map[int]int{1000: 100, 3000: protocol.DefaultConnectionsPerAddress} {
 		t.Run(fmt.Sprint(callers), func(t *testing.T) {
 			inShortForm(t, callers == 1000)
 			f := startFlooded(t, 1, fmt.Sprint("limits.connections_per_address=", limit))

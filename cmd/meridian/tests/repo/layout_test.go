@@ -23,6 +23,12 @@ var codeDirs = []string{"cmd", "cluster", "store", "crypto", "deploy"}
 // server lists the packages that only a node needs.
 var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "store", "github.com/hashicorp/...", "go.etcd.io/..."}
 
+// clients lists the packages that only call the API.
+var clients = []string{
+	"cluster/api/client", "cluster/migrate/...", "cmd/meridian/internal/cli",
+	commands + "key", commands + "user", commands + "audit", commands + "migrate",
+}
+
 // importRules says which packages must not depend on which others, directly or through packages of the project. The
 // compiler enforces the rest through the internal directories. A pattern that ends in "/..." includes subdirectories.
 var importRules = []struct {
@@ -47,7 +53,7 @@ var importRules = []struct {
 		[]string{"cluster/api/protocol"},
 		[]string{"cmd/...", "cluster/...", "store/...", "crypto/..."},
 	},
-	{"clients never link the server", []string{"cluster/api/client"}, server},
+	{"clients never link the server", clients, server},
 	{
 		"the lease protocol has no I/O, so that it can be simulated",
 		[]string{"cluster/internal/lease"},

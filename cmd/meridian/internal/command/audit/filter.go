@@ -12,9 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
-	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -53,7 +52,7 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	fl.Var(&f.node, "node", "`ID` of the only node to ask")
 	fl.Var(&f.file, "file", "`KIND` of lines: changes (writes, members) or uses (reads, uses of keys, refusals)")
 	fl.Var(&f.since, "since", "`TIME` to begin at: 90m, 24h or 30d ago, a date or 2026-12-25T08:00 in UTC, or RFC 3339")
-	cli.CompleteFlag(c, "outcome", []string{audit.OutcomeOK, audit.OutcomeRejected, audit.OutcomeUnknown})
+	cli.CompleteFlag(c, "outcome", []string{auditsearch.OutcomeOK, auditsearch.OutcomeRejected, auditsearch.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
 
@@ -62,11 +61,11 @@ func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]st
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
 		return nil, clierr.UsageError("--file %q: want changes or uses", f.file)
 	}
-	names, err := actions.AuditActions(strings.Join(f.actions, ","))
+	names, err := auditsearch.ParseActions(strings.Join(f.actions, ","))
 	if err != nil {
 		return nil, clierr.UsageError("--action: %w", err)
 	}
-	outcome, err := actions.AuditOutcome(string(f.outcome))
+	outcome, err := auditsearch.ParseOutcome(string(f.outcome))
 	if err != nil {
 		return nil, clierr.UsageError("--outcome: %w", err)
 	}

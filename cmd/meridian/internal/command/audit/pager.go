@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -89,12 +89,12 @@ func (g auditGap) String() string {
 		lines += " (before " + g.Before + ")"
 	}
 	switch g.Why {
-	case audit.GapRemoved:
+	case auditsearch.GapRemoved:
 		return lines + ": no longer kept."
-	case audit.GapGone:
+	case auditsearch.GapGone:
 		return lines + ": out of reach, because no member has this chain. Node " +
 			auditlog.NodeOf(path.Dir(g.Stream)) + " was removed, or has lost these files."
-	case audit.GapRolledBack:
+	case auditsearch.GapRolledBack:
 		return lines + ": the node's disk has gone back, and gives these numbers to other lines."
 	}
 	return lines + ": damaged or missing. On a copy of the node's folder meridian audit verify says more."
@@ -115,7 +115,7 @@ func findReportRecords(
 	pager := newSearchPager(s, map[string]string{
 		"ActionName":   protocol.ActionRecordReport,
 		"ReportDigest": digest,
-		"Outcome":      audit.OutcomeOK,
+		"Outcome":      auditsearch.OutcomeOK,
 		"File":         string(auditlog.Changes),
 		"BestEffort":   "true",
 	})

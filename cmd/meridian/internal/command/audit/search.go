@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -174,7 +174,7 @@ func (s *searchRun) collectRecords(texts []string) error {
 		} else if ok, err := s.countTowardLimit(text); err != nil {
 			return err
 		} else if ok {
-			if s.IsHuman() && l.Event == audit.EventBegun {
+			if s.IsHuman() && l.Event == auditsearch.EventBegun {
 				s.pendingWrites[l.Request] = len(s.view.Lines)
 			}
 			s.view.Lines = append(s.view.Lines, l)
@@ -227,7 +227,7 @@ func (s *searchRun) warnAboutMissingRecords() {
 }
 
 func hasCorruptGap(gaps []auditGap) bool {
-	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == audit.GapCorrupt })
+	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == auditsearch.GapCorrupt })
 }
 
 // incompleteResultError returns an error, with the matching exit code, if nodes were unreachable or records are

@@ -18,7 +18,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/textfile"
@@ -88,7 +88,7 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 // either from in. An empty value is a valid cursor that means the beginning.
 func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if after == "-" {
-		text, err := textfile.Read(in, "stdin", audit.MaxPageBytes)
+		text, err := textfile.Read(in, "stdin", auditsearch.MaxPageBytes)
 		if err != nil {
 			return "", clierr.UsageError("--after: %w: want one line", err)
 		}
@@ -109,7 +109,7 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 			)
 		}
 	}
-	if _, err := audit.ParseCursor(after); err != nil {
+	if _, err := auditsearch.ParseCursor(after); err != nil {
 		return "", clierr.UsageError(
 			`--after: want a line that meridian audit tail has printed, or the value of its "cursor"`,
 		)
@@ -204,18 +204,18 @@ func (t *tailRun) reportChanges(p *searchPage) {
 // a separate write, so that a killed process is unlikely to leave half a line. It reports whether the page has any
 // request other than an audit search.
 func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
-	cursor, err := audit.ParseCursor(p.Cursor)
+	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {
 		return false, fmt.Errorf("the answer can't be read: %w", err)
 	}
-	searchAction := []byte(audit.EncodeField("action", protocol.ActionSearchAuditTrail))
+	searchAction := []byte(auditsearch.EncodeField("action", protocol.ActionSearchAuditTrail))
 	for i, text := range p.Lines.Line {
 		l, err := parseLogLine(text)
 		if err != nil {
 			return sawActivity, err
 		}
 		cursor.Positions[l.Stream] = l.Number
-		isRequest := l.Body.IsEvent(audit.EventRequest) || l.Body.IsEvent(audit.EventBegun)
+		isRequest := l.Body.IsEvent(auditsearch.EventRequest) || l.Body.IsEvent(auditsearch.EventBegun)
 		sawActivity = sawActivity || isRequest && !bytes.Contains(l.Body, searchAction)
 		if t.firstPageLimit > 0 && i < len(p.Lines.Line)-t.firstPageLimit {
 			continue

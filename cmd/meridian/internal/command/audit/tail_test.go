@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditsearch"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -75,7 +75,7 @@ func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, st
 func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	const use, own = `"event":"request","action":"Decrypt"`, `"event":"request","action":"SearchAuditTrail"`
 	first, unreachable := pageOf(0, use, use, use), pageOf(4, own)
-	first.More, unreachable.SilentNodes.NodeId, unreachable.Gaps.Gap = true, []string{"b"}, []auditGap{{Stream: "b/uses", From: 1, To: 9, Why: audit.GapRemoved}}
+	first.More, unreachable.SilentNodes.NodeId, unreachable.Gaps.Gap = true, []string{"b"}, []auditGap{{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}}
 	s, stdout, stderr, cursors := scriptedSession(t, first, pageOf(3, own), 500, 500, unreachable, pageOf(5, `"event":"checkpoint"`), pageOf(6), pageOf(6, use), 403)
 	var pauses []float64
 	follower := &tailRun{Session: s, follow: true, firstPageLimit: 2, after: func(d time.Duration) <-chan time.Time {
@@ -114,7 +114,7 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 	for after, want := range map[string]string{
 		cursor: "", whole + "\r\n": "", whole[:20]: "not one whole line", whole + "\n" + whole: "not one whole line",
 		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "want a line", `{"cursor":"x"}`: "want a line",
-		whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.MaxPageBytes-len(whole)+1): "want one line",
+		whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)+1): "want one line",
 	} {
 		got, err := parseAfterFlag("-", strings.NewReader(after))
 		if want == "" && got != cursor || want != "" && (clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want)) {
@@ -142,7 +142,7 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 	}
 	first := pageOf(0, write("begun", "r1", ""), write("begun", "r2", ""))
 	second := pageOf(2, `"event":"request","request":"r3"`, write("ended", "r1", `,"context":{"\u001b[2J":"x"},"reason":"a\u202e\nb","outcome":"OK"`))
-	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditGap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapCorrupt}}
+	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditGap{{Stream: "a/uses", From: 3, To: 3, Why: auditsearch.GapCorrupt}}
 	s, stdout, stderr, _ := scriptedSession(t, first, second)
 	found := &searchRun{Session: s, limit: 2, pendingWrites: map[string]int{}}
 	if err := found.fetchAll(t.Context(), newSearchPager(s, map[string]string{})); err != nil {

@@ -13,13 +13,12 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/devregion"
 )
 
 // commandEnviron returns the client environment plus REQUESTS_CA_BUNDLE, for a program that exits before the region
 // does. A shell does not get that variable, because Python's requests fails on every call once the file is gone.
 func commandEnviron(r *cli.ReadyRegion) []string {
-	return append(cli.Environ(r), "REQUESTS_CA_BUNDLE="+devregion.TrustFile(r.CAFile))
+	return append(cli.Environ(r), "REQUESTS_CA_BUNDLE="+cli.TrustFile(r.CAFile))
 }
 
 func newDevEnvCommand() *cobra.Command {

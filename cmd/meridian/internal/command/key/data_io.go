@@ -11,7 +11,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
@@ -21,6 +20,7 @@ import (
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
+	"meridian/store/durable"
 	"meridian/store/textfile"
 )
 
@@ -202,8 +202,7 @@ func writeOutput(path string, stdout io.Writer, data []byte) error {
 		_, err = file.Write(data)
 		return errors.Join(err, file.Close())
 	}
-	// durable.WriteFile would keep the mode of a file that it replaces, which could expose a plaintext to other users.
-	return renameio.WriteFile(path, data, 0o600, renameio.WithStaticPermissions(0o600))
+	return durable.WriteSecret(path, data)
 }
 
 // writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.

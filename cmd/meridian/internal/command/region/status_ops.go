@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
 const (
@@ -53,7 +54,7 @@ func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsSt
 // fetchPeerStatuses queries the other members on their cluster ports, using the certificate of this host's node, which
 // is down. It returns one status for each member that responded, and one message for each that did not.
 func fetchPeerStatuses(ctx context.Context, node *config.Config) (statuses []*cli.OpsStatus, failed []string) {
-	members, err := cluster.QueryMemberStatuses(ctx, node.NodeConfig())
+	members, err := cluster.QueryMemberStatuses(ctx, nodeconfig.From(node))
 	if err != nil {
 		return nil, []string{"the other members cannot be asked from this host: " + err.Error()}
 	}

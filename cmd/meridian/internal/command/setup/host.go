@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/settings"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -66,7 +67,7 @@ func (h *host) checkFlags() error {
 	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostNamePattern.MatchString(h.address)):
 		return clierr.UsageError("--address %q: want the name or IP address by which others reach this host, "+
 			"and nothing else; a port goes into --port", h.address)
-	case h.name != "" && !cluster.ValidNodeID(h.name):
+	case h.name != "" && !settings.ValidNodeID(h.name):
 		return clierr.UsageError(
 			"--name %q: take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", h.name)
 	case h.port < 0 || h.port > 65533:
@@ -122,7 +123,7 @@ func (h *host) systemctlHint(action string) string {
 func (h *host) nodeName() string {
 	name, err := os.Hostname()
 	name, _, _ = strings.Cut(name, ".")
-	if err != nil || !cluster.ValidNodeID(name) {
+	if err != nil || !settings.ValidNodeID(name) {
 		name = "node"
 	}
 	if h.node != nil {

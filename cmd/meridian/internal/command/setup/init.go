@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto"
 	"meridian/crypto/seal"
 )
@@ -110,7 +111,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 	if err = cmp.Or(errNode, errAPI, err); err == nil {
 		err = all.Write()
 	}
-	nodeConfig := cfg.NodeConfig()
+	nodeConfig := nodeconfig.From(cfg)
 	if err == nil {
 		nodeConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
 	}

@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
 // joiner implements `meridian join`: it makes this host a node of an existing region.
@@ -183,7 +184,7 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	if err := all.Write(); err != nil {
 		return err
 	}
-	if err := cluster.PrepareJoin(l.Config.NodeConfig(), response); err != nil {
+	if err := cluster.PrepareJoin(nodeconfig.From(&l.Config), response); err != nil {
 		return err
 	}
 	return j.commitConfig(l)

@@ -21,6 +21,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
 // recoverer implements `meridian recover`: after a permanent loss of quorum, it turns this host's node into a region of
@@ -150,7 +151,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	if err != nil || len(status.Members) == 0 || r.resetTime {
 		return errRunning
 	}
-	if err := r.checkPreflight(cluster.NewRecoveryPreflight(ctx, new(r.node.NodeConfig()), status.Members)); err != nil {
+	if err := r.checkPreflight(cluster.NewRecoveryPreflight(ctx, new(nodeconfig.From(r.node)), status.Members)); err != nil {
 		return err
 	}
 	if !r.systemd {
@@ -165,7 +166,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 // rebuild opens the stopped node's data and writes the files of the recovered region, which recover then moves into
 // place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	nodeConfig := r.node.NodeConfig()
+	nodeConfig := nodeconfig.From(r.node)
 	rootKey, errKey := backupfile.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
 	nodeConfig.Seal = rootKey.Provider
 	if errKey == nil {

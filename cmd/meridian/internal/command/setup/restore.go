@@ -22,6 +22,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
+	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
 // restorer implements `meridian backup restore`: it makes this host the first node of a region that is restored from a
@@ -227,7 +228,7 @@ func (r *restorer) plan(
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
 	}
-	plan, err := cluster.PlanRestore(ctx, cfg.NodeConfig(), b, node, api)
+	plan, err := cluster.PlanRestore(ctx, nodeconfig.From(cfg), b, node, api)
 	if err != nil {
 		return nil, err
 	}

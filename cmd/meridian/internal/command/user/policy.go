@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/access"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -53,9 +53,9 @@ type policyRef struct {
 // added under the same name.
 func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef, error) {
 	switch {
-	case access.SystemPolicy(name) == nil:
+	case catalog.SystemPolicy(name) == nil:
 		return policyRef{name, policyTypeCustom}, nil
-	case access.IsReservedPolicyName(name), s.Explain:
+	case catalog.IsReservedPolicyName(name), s.Explain:
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})

@@ -1,4 +1,4 @@
-package actions
+package auditsearch
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ func TestAuditFiltersTranslateOrReject(t *testing.T) {
 		"kms:*":                      `[] there is no action "*"`,
 		",":                          "[] it names no action",
 	} {
-		if got := strings.TrimSpace(fmt.Sprintln(AuditActions(list))); got != want {
+		if got := strings.TrimSpace(fmt.Sprintln(ParseActions(list))); got != want {
 			t.Errorf("actions %q: got %s, want %s", list, got, want)
 		}
 	}
@@ -24,7 +24,7 @@ func TestAuditFiltersTranslateOrReject(t *testing.T) {
 		"ok": "OK", "Success": "OK", "Refused": "refused", "denied": "refused", "not_sent": "NOT_SENT",
 		"forbidden.nopermission": "Forbidden.NoPermission", "OK,refused": "", "403": "",
 	} {
-		if got, err := AuditOutcome(text); got != want || (err == nil) != (want != "") {
+		if got, err := ParseOutcome(text); got != want || (err == nil) != (want != "") {
 			t.Errorf("outcome %q: got %q, %v; want %q", text, got, err, want)
 		}
 	}

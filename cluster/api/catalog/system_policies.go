@@ -1,13 +1,10 @@
-package access
+package catalog
 
 import (
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"meridian/store"
-	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -61,31 +58,14 @@ const (
 	ramFullAccess     = "AliyunRAMFullAccess"
 )
 
-// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy.
-func SystemPolicyLevel(name string) uint32 {
-	if name == cryptoAdminAccess || name == ramFullAccess {
-		return store.PolicyLevel
-	}
-	return store.AccessLevel
-}
+// IsLaterSystemPolicy reports whether a system policy was added after the first release that had users.
+func IsLaterSystemPolicy(name string) bool { return name == cryptoAdminAccess || name == ramFullAccess }
 
 // IsReservedPolicyName reports whether no custom policy can have the name. The names of later system policies are not
 // reserved, because released builds let programs create custom policies under them.
 func IsReservedPolicyName(name string) bool {
-	return SystemPolicy(name) != nil && SystemPolicyLevel(name) == store.AccessLevel
+	return SystemPolicy(name) != nil && !IsLaterSystemPolicy(name)
 }
-
-// compiledSystemPolicies parses each system policy once, on first use. Identities share the result, because they are
-// rebuilt after every change to any user.
-var compiledSystemPolicies = func() map[string]func() (*policy.Policy, error) {
-	all := map[string]func() (*policy.Policy, error){}
-	for _, p := range SystemPolicies {
-		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) {
-			return policy.Parse(p.Name, p.Default().Document)
-		})
-	}
-	return all
-}()
 
 // SystemPolicy returns the system policy with the given name, or nil.
 func SystemPolicy(name string) *storepb.NamedPolicy {

@@ -1,4 +1,4 @@
-package actions
+package auditsearch
 
 import (
 	"errors"
@@ -9,7 +9,6 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/audit"
 	"meridian/store/typo"
 )
 
@@ -19,9 +18,9 @@ import (
 // SplitList splits a list at commas and white space.
 func SplitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
-// AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
-func AuditActions(list string) (found []string, _ error) {
-	names := audit.InternalActions()
+// ParseActions translates a list of actions or permissions, in any case, to the names that audit records have.
+func ParseActions(list string) (found []string, _ error) {
+	names := InternalActions()
 	for _, a := range protocol.Actions() {
 		names = append(names, a.Name)
 	}
@@ -52,18 +51,18 @@ func AuditActions(list string) (found []string, _ error) {
 	return slices.Compact(found), nil
 }
 
-// AuditOutcome translates an outcome to the spelling that a search takes.
-func AuditOutcome(text string) (string, error) {
+// ParseOutcome translates an outcome to the spelling that a search takes.
+func ParseOutcome(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	switch strings.ToLower(text) {
 	case "":
 		return "", nil
 	case "success", "succeeded", "allowed":
-		return audit.OutcomeOK, nil
+		return OutcomeOK, nil
 	case "denied", "rejected", "failed", "failure", "error":
-		return audit.OutcomeRejected, nil
+		return OutcomeRejected, nil
 	}
-	outcomes := slices.Concat(audit.InternalOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
+	outcomes := slices.Concat(InternalOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
 	if i := slices.IndexFunc(outcomes, func(o string) bool { return strings.EqualFold(o, text) }); i >= 0 {
 		return outcomes[i], nil
 	}

@@ -1,4 +1,4 @@
-package audit
+package auditsearch
 
 import (
 	"cmp"
@@ -32,10 +32,10 @@ type Cursor struct {
 // ErrInvalidCursor is returned by [ParseCursor] for a malformed cursor.
 var ErrInvalidCursor = errors.New("not a cursor of the audit trail")
 
-const sincePrefix, goneSuffix = "since=", ":gone"
+const sincePrefix, GoneSuffix = "since=", ":gone"
 
 // maxGoneChains is the maximum number of gone chains that a cursor remembers.
-const maxGoneChains = 8
+const MaxGoneChains = 8
 
 // String encodes the cursor for [ParseCursor].
 func (c Cursor) String() string {
@@ -53,7 +53,7 @@ func (c Cursor) String() string {
 			}
 		}
 		if c.Gone[chain] {
-			b = append(b, goneSuffix...)
+			b = append(b, GoneSuffix...)
 		}
 	}
 	if !c.Since.IsZero() {
@@ -68,10 +68,10 @@ func ParseCursor(text string) (Cursor, error) {
 	if len(text) > MaxCursorBytes {
 		return Cursor{}, ErrInvalidCursor
 	}
-	c := Cursor{}.clone()
+	c := Cursor{}.Clone()
 	// Malformed entries are skipped here, and caught by the comparison after the loop.
 	for entry := range strings.SplitSeq(text, ",") {
-		entry, gone := strings.CutSuffix(entry, goneSuffix)
+		entry, gone := strings.CutSuffix(entry, GoneSuffix)
 		if timestamp, ok := strings.CutPrefix(entry, sincePrefix); ok {
 			c.Since, _ = time.Parse(auditlog.TimeLayout, timestamp)
 			continue
@@ -92,21 +92,21 @@ func ParseCursor(text string) (Cursor, error) {
 	return c, nil
 }
 
-// clone returns a deep copy whose maps are not nil.
-func (c Cursor) clone() Cursor {
+// Clone returns a deep copy whose maps are not nil.
+func (c Cursor) Clone() Cursor {
 	clone := Cursor{map[auditlog.Stream]uint64{}, map[string]bool{}, c.Since}
 	maps.Copy(clone.Positions, c.Positions)
 	maps.Copy(clone.Gone, c.Gone)
 	return clone
 }
 
-// trimGone drops the oldest gone chains and their positions until at most maxGoneChains are left.
-func (c Cursor) trimGone() {
+// TrimGone drops the oldest gone chains and their positions until at most maxGoneChains are left.
+func (c Cursor) TrimGone() {
 	maps.DeleteFunc(c.Gone, func(_ string, gone bool) bool { return !gone })
 	gone := slices.SortedFunc(maps.Keys(c.Gone), func(a, b string) int {
 		return cmp.Or(auditlog.ChainStart(a).Compare(auditlog.ChainStart(b)), strings.Compare(a, b))
 	})
-	for _, chain := range gone[:max(len(gone)-maxGoneChains, 0)] {
+	for _, chain := range gone[:max(len(gone)-MaxGoneChains, 0)] {
 		maps.DeleteFunc(c.Positions, func(s auditlog.Stream, _ uint64) bool { return s.Chain == chain })
 		delete(c.Gone, chain)
 	}

@@ -1,0 +1,29 @@
+package access
+
+import (
+	"sync"
+
+	"meridian/cluster/api/catalog"
+	"meridian/store"
+	"meridian/store/policy"
+)
+
+// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy.
+func SystemPolicyLevel(name string) uint32 {
+	if catalog.IsLaterSystemPolicy(name) {
+		return store.PolicyLevel
+	}
+	return store.AccessLevel
+}
+
+// compiledSystemPolicies parses each system policy once, on first use. Identities share the result, because they are
+// rebuilt after every change to any user.
+var compiledSystemPolicies = func() map[string]func() (*policy.Policy, error) {
+	all := map[string]func() (*policy.Policy, error){}
+	for _, p := range catalog.SystemPolicies {
+		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) {
+			return policy.Parse(p.Name, p.Default().Document)
+		})
+	}
+	return all
+}()

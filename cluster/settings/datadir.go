@@ -1,0 +1,17 @@
+package settings
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// HasData reports whether a node has ever started on a data directory.
+func HasData(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, StateFile))
+	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
+	return err == nil || errSnapshots == nil
+}
+
+const (
+	StateFile = "state.db"
+)

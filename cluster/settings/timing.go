@@ -1,0 +1,72 @@
+package settings
+
+import (
+	"cmp"
+	"time"
+)
+
+// Timing holds timeouts and intervals that depend on each other. The defaults suit a region in one or three zones that
+// are up to 3 ms apart.
+type Timing struct {
+	// Heartbeat is Raft's heartbeat and election timeout. Default: 500 ms.
+	Heartbeat time.Duration
+	// LeaderLease is Raft's leader lease timeout, at most Heartbeat. Default: half of Heartbeat.
+	LeaderLease time.Duration
+	// Commit is Raft's commit timeout. A follower that misses the leader's announcement learns of a commit after one
+	// or two of these. Default: 200 ms.
+	Commit time.Duration
+	// Hold is how long a write waits while there is no leader. Default: 8 s.
+	Hold time.Duration
+
+	// Lease is how long a node may serve reads without hearing from the leader. Default: 4 heartbeats.
+	Lease time.Duration
+	// LeaseMargin allows for clocks that run at different rates. Default: a twentieth of Lease.
+	LeaseMargin time.Duration
+	// LeaseRenewal is the interval between renewals. Default: a tenth of Lease.
+	LeaseRenewal time.Duration
+	// LeaseWait is how long a read waits for a lease before it fails. Default: 2 heartbeats.
+	LeaseWait time.Duration
+	// MinIndexWait is how long a read waits for ReadOptions.MinIndex. Default: 2 s.
+	MinIndexWait time.Duration
+
+	// SnapshotInterval is how often Raft checks whether a snapshot is due. Default: 120 s.
+	SnapshotInterval time.Duration
+	// SnapshotThreshold is the number of new log entries that makes a snapshot due. Default: 8192.
+	SnapshotThreshold uint64
+	// SnapshotMaxAge is the longest time between snapshots of a state that has changed. Default: 24 h.
+	SnapshotMaxAge time.Duration
+	// TrailingLogs is the number of log entries that are kept after a snapshot. Default: 10240.
+	TrailingLogs uint64
+
+	// Jobs is how often the leader checks for due rotations, expiries and deletions. Default: 10 s.
+	Jobs time.Duration
+	// StateCheck is how often a node compares its state with the other nodes', with 25% jitter. Default: 1 min.
+	StateCheck time.Duration
+	// CheckDelay is the time from start to the full check of the state after an unclean stop. Default: 60 s.
+	CheckDelay time.Duration
+}
+
+// DefaultTiming returns the values that a zero Timing stands for.
+func DefaultTiming() (t Timing) {
+	t.SetDefaults()
+	return t
+}
+
+func (t *Timing) SetDefaults() {
+	t.Heartbeat = cmp.Or(t.Heartbeat, 500*time.Millisecond)
+	t.LeaderLease = cmp.Or(t.LeaderLease, t.Heartbeat/2)
+	t.Commit = cmp.Or(t.Commit, 200*time.Millisecond)
+	t.Hold = cmp.Or(t.Hold, 8*time.Second)
+	t.Lease = cmp.Or(t.Lease, 4*t.Heartbeat)
+	t.LeaseMargin = cmp.Or(t.LeaseMargin, t.Lease/20)
+	t.LeaseRenewal = cmp.Or(t.LeaseRenewal, t.Lease/10)
+	t.LeaseWait = cmp.Or(t.LeaseWait, 2*t.Heartbeat)
+	t.SnapshotInterval = cmp.Or(t.SnapshotInterval, 120*time.Second)
+	t.SnapshotMaxAge = cmp.Or(t.SnapshotMaxAge, 24*time.Hour)
+	t.Jobs = cmp.Or(t.Jobs, 10*time.Second)
+	t.CheckDelay = cmp.Or(t.CheckDelay, time.Minute)
+	t.StateCheck = cmp.Or(t.StateCheck, time.Minute)
+	t.MinIndexWait = cmp.Or(t.MinIndexWait, 2*time.Second)
+	t.SnapshotThreshold = cmp.Or(t.SnapshotThreshold, 8192)
+	t.TrailingLogs = cmp.Or(t.TrailingLogs, 10240)
+}

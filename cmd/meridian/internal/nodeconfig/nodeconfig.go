@@ -1,0 +1,62 @@
+// Package nodeconfig translates the settings of package config into the configuration of a cluster node. It is separate
+// so that commands can read the settings without linking the server.
+package nodeconfig
+
+import (
+	"cmp"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/cluster/settings"
+	"meridian/cmd/meridian/internal/config"
+)
+
+// From returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
+// files, timings and limits. The caller adds the seal, the logger and the callbacks.
+func From(c *config.Config) cluster.Config {
+	m := cluster.Config{
+		NodeID:   c.Node.ID,
+		Region:   c.Region.ID,
+		Account:  c.Region.Account,
+		Endpoint: c.Endpoint(),
+		DataDir:  c.Node.Data,
+		Voters:   c.Voters(),
+	}
+	t := &m.Transport
+	listener := &c.Listen.Cluster
+	t.Address = listener.Address
+	t.Advertise = c.Advertised()
+	t.Via = c.Cluster.Dial
+	t.CertFile = listener.TLS.Cert
+	t.KeyFile = listener.TLS.Key
+	t.CAFile = listener.TLS.CA
+	if api := &c.Listen.API; api.Address != "" {
+		m.Certificates = cluster.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
+	}
+	m.Certificates.Now = config.CertificateClock
+	setLimits(c, &m)
+	return m
+}
+
+func setLimits(c *config.Config, m *cluster.Config) {
+	m.Timing = settings.Timing{
+		Heartbeat:         c.Raft.HeartbeatTimeout,
+		Commit:            c.Raft.CommitTimeout,
+		Hold:              c.Raft.Hold,
+		SnapshotInterval:  c.Raft.SnapshotInterval,
+		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold),
+		SnapshotMaxAge:    c.Raft.SnapshotMaxAge,
+		TrailingLogs:      uint64(c.Raft.TrailingLogs),
+		StateCheck:        c.Raft.StateCheck,
+	}
+	m.Disk = cluster.Disk{
+		StallLimit: c.Disk.StallLimit,
+		// In the configuration zero means none, but to the node it means the default.
+		MinFree:      cmp.Or(uint64(c.Disk.MinFree), 1),
+		Reserve:      cmp.Or(int64(c.Disk.Reserve), -1),
+		MaxStateSize: int(c.Disk.MaxState),
+	}
+	m.Keys = c.Limits.Keys
+	m.KeyVersions = c.Limits.KeyVersions
+	m.Backups = backup.Schedule(c.Backups)
+}
