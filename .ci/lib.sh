@@ -26,6 +26,13 @@ skip() {
   exit 0
 }
 
+# extract_release COMMIT writes the tree of a release to $work/COMMIT.
+extract_release() {
+  git cat-file -e "$1^{commit}" || fail "commit $1 is missing: run git fetch --unshallow"
+  mkdir "$work/$1"
+  git archive "$1" | tar -x -C "$work/$1"
+}
+
 need_root() { ((EUID == 0)) || skip "needs root"; }
 
 # need COMMAND=PACKAGE... installs the Debian packages of the commands that are missing.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto"
 	"errors"
 	"fmt"
 
@@ -10,7 +11,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
 	"meridian/cluster/settings"
-	"meridian/crypto"
+	meridiancrypto "meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -118,7 +119,7 @@ func AddVersion(k *store.Key, v NewVersion) *storepb.Command { return keys.AddVe
 // SwitchPrimary is the former name of [keys.SwitchPrimary].
 //
 // Deprecated: Use [keys.SwitchPrimary].
-func SwitchPrimary(place crypto.Binding) *storepb.Command { return keys.SwitchPrimary(place) }
+func SwitchPrimary(place meridiancrypto.Binding) *storepb.Command { return keys.SwitchPrimary(place) }
 
 // Ticket is the result of [Freshness.Admit].
 //

@@ -1,36 +1,55 @@
 package mutant
 
-// Members are mistakes in who takes part, for the simulation and the fault suite, whose folders lie beside this one.
+// Members holds known bugs in admission, membership and recovery. The simulation and the fault suite must catch them.
 var Members = map[string][]Edit{
-	"no barrier":               {{"cluster/members", "g.cfg.Barrier(ctx) == nil", "true"}},
+	"no barrier":               {{"cluster/members", "a.cfg.Barrier(ctx) == nil", "true"}},
 	"a vote is left":           {{"cluster/raftlog", "if voted < term {", "if voted < 0 {"}},
-	"no step":                  {{"cluster/members", "term += 1 + rand.Uint64N(termStep)", "_ = rand.Int"}},
-	"no memory":                {{"cluster/members", "h.history.lacks(remembered) || h.end.Index < r.GetApplied()", "false"}},
+	"no step":                  {{"cluster/members", "term += 1 + rand.Uint64N(maxTermJump)", "_ = rand.Int"}},
 	"any log gets a vote":      {{"cluster/members", "return lapsed ||", "return true || lapsed ||"}},
-	"a restart forgives":       {{"cluster/members", "h.end.Before(h.history.Owed)", "false"}},
-	"old runs object":          {{"cluster/members", "len(h.Runs) == runsKept &&", "false &&"}},
+	"a restart forgives":       {{"cluster/members", "attempt.logEnd.Before(attempt.history.RequiredLog)", "false"}},
+	"old runs object":          {{"cluster/members", "len(h.Runs) == maxRuns &&", "false &&"}},
 	"the start is not raised":  {{"cluster/members", "last = max(last, r.Start)", "_ = r"}},
 	"all voters have to be up": {{"cluster/members", "voters-len(missing) > voters/2", "false"}},
-	"the log is remembered":    {{"cluster/members", "h.end.Index < r.GetApplied()", "h.end.Index != r.GetLastIndex()"}},
 	"older builds object":      {{"cluster/members", "== codes.Unimplemented", "== codes.DataLoss"}},
-	"copies are let in":        {{"cluster/members", "answer.Copy = !there.is(expected)", "_ = there"}},
-	"any address is let in":    {{"cluster/members", `answer.Moved = answer.Unreached != ""`, ""}},
+	"copies are let in":        {{"cluster/members", "resp.Copy = !found.equal(expected)", "_ = found"}},
+	"any address is let in":    {{"cluster/members", `resp.Moved = resp.Unreached != ""`, ""}},
+	"healing takes too long":   {{"cluster/members", "a.preferLog(f.end)", ""}},
 	"an unheard leader stays":  {{"cluster/internal/raftnode", "len(others) == 0 ||", "true ||"}},
-	"members of the log count": {{"cluster", "running.Store(n.raft.Raft)",
-		"running.Store(n.raft.Raft)\n_ = n.members.Apply(n.raftLog.NewestConfiguration(), raft.EncodeConfiguration(raft.Configuration{Servers: n.raft.Servers()}))"}},
-	"removed with its lease":        {{"cluster/internal/membership", "for expired := false;", "for expired := true;"}},
-	"two voters":                    {{"cluster/roster", "voters == 1 && ready < 2", "ready < 0"}},
-	"one voter vouches for a move":  {{"cluster/members", "moved && 2*len(missing) >= voters-1", "moved && false"}},
-	"dates count":                   {{"cluster/transport", "case known == nil:", "case true:"}},
-	"once alone, always alone":      {{"cluster", "hasOtherVoters && index > inLog.Index", "hasOtherVoters && index < 0"}},
-	"forks go unseen":               {{"cluster/raftlog", "p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term", "false"}},
-	"healing takes too long":        {{"cluster/members", "g.prefer(f.end)", ""}},
-	"identities are not compared":   {{"cluster/transport", `named != "" && own`, "false && own"}},
-	"no reprieve":                   {{"store", "until := c.At.Add(Reprieve)", "until := c.At"}},
-	"the survivor's log is dropped": {{"cluster/internal/recovery/source_state.go", "entry.Type == raft.LogCommand", "false"}},
-	"the list is not kept up":       {{"cluster", "m.backups.Scheduler.Withdrawn()", ""}},
+	"removed with its lease":   {{"cluster/internal/membership", "for expired := false;", "for expired := true;"}},
+	"two voters":               {{"cluster/roster", "voters == 1 && ready < 2", "ready < 0"}},
+	"dates count":              {{"cluster/transport", "case known == nil:", "case true:"}},
+	"no reprieve":              {{"store", "until := c.At.Add(RestoreDeletionDelay)", "until := c.At"}},
+	"the list is not kept up":  {{"cluster", "m.backups.Scheduler.NotifyRevocation()", ""}},
+
+	"no memory": {
+		{"cluster/members", "a.history.lacks(remembered) || a.logEnd.Index < r.GetApplied()", "false"},
+	},
+	"the log is remembered": {
+		{"cluster/members", "a.logEnd.Index < r.GetApplied()", "a.logEnd.Index != r.GetLastIndex()"},
+	},
+	"members of the log count": {{
+		"cluster",
+		"running.Store(n.raft.Raft)",
+		"running.Store(n.raft.Raft)\n_ = n.members.Apply(n.raftLog.NewestConfiguration(), " +
+			"raft.EncodeConfiguration(raft.Configuration{Servers: n.raft.Servers()}))",
+	}},
+	"one voter vouches for a move": {
+		{"cluster/members", "moved && 2*len(missing) >= voters-1", "moved && false"},
+	},
+	"once alone, always alone": {
+		{"cluster", "hasOtherVoters && index > inLog.Index", "hasOtherVoters && index < 0"},
+	},
+	"forks go unseen": {
+		{"cluster/api/protocol", "p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term", "false"},
+	},
+	"identities are not compared": {
+		{"cluster/transport", `claimed != "" && local`, "false && local"},
+	},
+	"the survivor's log is dropped": {
+		{"cluster/internal/recovery/source_state.go", "entry.Type == raft.LogCommand", "false"},
+	},
 	"every snapshot is installed": {
-		{"cluster/internal/raftnet", "err != nil || has.Success", "err != nil"},
+		{"cluster/internal/raftnet", "err != nil || probe.Success", "err != nil"},
 		{"cluster/internal/raftnet", "return ErrLogReplaced", "return nil"},
 	},
 }

@@ -18,8 +18,8 @@ var tryMutants = flag.Bool("faults.mutants", false, "run TestMutants")
 
 // accessMistakes are in the judging of users.
 var accessMistakes = map[string][]mutant.Edit{
-	"writes are judged once": {{Path: "store", Old: "!a.stand(c.Grounds)", New: "false"}},
-	"refusals need no lease": {{Path: "cluster/access", Old: "cluster.ReadOptions{AtOnce: true}", New: "cluster.ReadOptions{Stale: true}"}},
+	"writes are judged once": {{Path: "store", Old: "!a.isAuthorizationCurrent(c.Grounds)", New: "false"}},
+	"refusals need no lease": {{Path: "cluster/access", Old: "u.read(ctx, cluster.ReadOptions{AtOnce: true}", New: "u.read(ctx, cluster.ReadOptions{Stale: true}"}},
 }
 
 // TestMutants runs each scenario about members or users with a server from which its mend is taken out.
