@@ -69,9 +69,9 @@ fresh_hosts() {
 # form PAGE makes a region of hz-1 to hz-3 by its four lines; the first node is under load from the second line on.
 form() {
   start_hosts hz-1 hz-2 hz-3
-  follow docs/production.md binary
+  follow docs/operations/production.md binary
   typed "$1" form hz-1
-  follow docs/production.md keep
+  follow docs/operations/production.md keep
   load_on hz-1
   typed "$1" form hz-2
   typed "$1" form hz-3

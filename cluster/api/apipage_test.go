@@ -77,7 +77,7 @@ func documentRAM(b *strings.Builder) {
 	fmt.Fprintf(b, `
 ## Users and policies
 
-These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, on the same endpoint. A missing permission is %s. [access.md](access.md) says how they are judged.
+These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, on the same endpoint. A missing permission is %s. [access.md](guides/access.md) says how they are judged.
 
 | action | kind | permission |
 | --- | --- | --- |

@@ -32,7 +32,7 @@
 //     left or moved, and whether it was removed itself. It trusts only nodes with its own cluster id and data epoch.
 //     (peerdata.go)
 //
-// Package cluster/internal/simulation has the scenarios that need each rule, and docs/consistency.md lists the cases
+// Package cluster/internal/simulation has the scenarios that need each rule, and docs/design/consistency.md lists the cases
 // that no node can detect.
 //
 // The package may import clusterpb, lease, protocol, raftlog, storepb, transport and wait. It does not depend on

@@ -6,7 +6,7 @@ import (
 	"meridian/cluster/settings"
 )
 
-// certificateClock is the clock for issuing certificates. The pastclock build tag replaces it to test expiry.
+// CertificateClock is the clock for issuing certificates. The pastclock build tag replaces it to test expiry.
 var CertificateClock = time.Now
 
 func (c *Config) Voters() (voters []settings.Voter) {

@@ -12,7 +12,7 @@ import (
 // for some milliseconds. At a few thousand calls per second it is woken constantly, and it also moves goroutines
 // between threads. With schedtrace enabled the monitor never sleeps and polls only every 10 ms. The trace interval is
 // the longest possible, 24 days, so the trace line is printed only that often, and at the start on a host that has been
-// up for longer. See docs/performance.md.
+// up for longer. See docs/reference/performance.md.
 func ServerEnvironment(env []string) []string {
 	const name = "GODEBUG="
 	settings := ""

@@ -18,19 +18,19 @@ import (
 	"meridian/cmd/meridian/tests/harness"
 )
 
-// The program that docs/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
+// The program that docs/guides/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
 func TestProgramOfTheDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	page, err := os.ReadFile("../../../../docs/migrate-tables.md")
+	page, err := os.ReadFile("../../../../docs/guides/migrate-tables.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, opened := strings.Cut(string(page), "```sh\n#!/bin/sh\n")
 	script, _, closed := strings.Cut(rest, "```\n")
 	if !opened || !closed {
-		t.Fatal("docs/migrate-tables.md has no program")
+		t.Fatal("docs/guides/migrate-tables.md has no program")
 	}
 	d := startDev(t, "--regions", "2")
 	ready := d.ready()

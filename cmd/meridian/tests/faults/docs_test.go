@@ -14,9 +14,9 @@ import (
 	"testing"
 )
 
-const docsFile = "../../../../docs/faults.md"
+const docsFile = "../../../../docs/design/faults.md"
 
-var rewrite = flag.Bool("faults.docs", false, "write the table of docs/faults.md anew, with the results in -faults.results")
+var rewrite = flag.Bool("faults.docs", false, "write the table of docs/design/faults.md anew, with the results in -faults.results")
 
 // The table stands between these lines.
 const (
@@ -24,7 +24,7 @@ const (
 	tableEnd   = "<!-- end of the table -->\n"
 )
 
-// TestDocs compares the scenarios with the table in docs/faults.md, or writes
+// TestDocs compares the scenarios with the table in docs/design/faults.md, or writes
 // that anew.
 func TestDocs(t *testing.T) {
 	text, err := os.ReadFile(docsFile)

@@ -14,10 +14,10 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// Each figure of docs/limits.md is a link to the constant that it comes from: [64 KiB](../file.go "Name").
+// Each figure of docs/reference/limits.md is a link to the constant that it comes from: [64 KiB](../file.go "Name").
 func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
 	read := func(name string) string {
-		text, err := os.ReadFile(filepath.Join("../../../../docs", name))
+		text, err := os.ReadFile(filepath.Join("../../../../docs/reference", name))
 		if err != nil {
 			t.Fatal(err)
 		}

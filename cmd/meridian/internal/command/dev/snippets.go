@@ -49,7 +49,7 @@ func writeSnippets(w io.Writer, r *cli.ReadyRegion) error {
 //go:embed snippets/*.txt
 var snippetFiles embed.FS
 
-// snippetProgram returns one of the programs of docs/clients.md, indented. The programs read their settings from the
+// snippetProgram returns one of the programs of docs/guides/clients.md, indented. The programs read their settings from the
 // environment, so the same text works for every instance.
 func snippetProgram(name string) (string, error) {
 	text, err := snippetFiles.ReadFile("snippets/" + name + ".txt")

@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// The programs that "meridian dev snippets" prints are those of docs/clients.md, which the CI runs.
+// The programs that "meridian dev snippets" prints are those of docs/guides/clients.md, which the CI runs.
 func TestSnippetsAreThoseOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../../../docs/clients.md")
+	page, err := os.ReadFile("../../../../../docs/guides/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestSnippetsAreThoseOfThePage(t *testing.T) {
 			t.Fatalf("%s: %v, block found: %t", file, err, opened && closed)
 		}
 		if diff := cmp.Diff(want, string(got)); diff != "" {
-			t.Errorf("snippets/%s.txt differs from block %s of docs/clients.md (-page +snippet):\n%s", file, block, diff)
+			t.Errorf("snippets/%s.txt differs from block %s of docs/guides/clients.md (-page +snippet):\n%s", file, block, diff)
 		}
 	}
 	var printed bytes.Buffer

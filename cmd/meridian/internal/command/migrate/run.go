@@ -77,7 +77,7 @@ that another writer wins. The old ciphertexts go to JOURNAL.undo first; meridian
 rollback puts them back. Rows that are added behind the place that the run has reached
 are found by a second run, with another --journal, which keeps what is moved already.
 
-Rows of any other place come from a program of yours (--exec, docs/migrate-tables.md).
+Rows of any other place come from a program of yours (--exec, docs/guides/migrate-tables.md).
 
 The same command, started again, goes on with a run that was ended; one that is done
 does nothing more, and --restart begins again. With --shard I/N several machines move
