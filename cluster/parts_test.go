@@ -41,7 +41,7 @@ func TestCommandsThatAreNotUnderstoodAreNotProposed(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	c := Config{NodeID: "-a", Region: "no/region", Voters: []settings.Voter{{"b", "x"}, {"b", "host:1"}}, Timing: settings.Timing{Heartbeat: time.Second, LeaderLease: 2 * time.Second}}
+	c := Config{NodeID: "-a", Region: "no/region", Voters: []settings.Voter{{ID: "b", Address: "x"}, {ID: "b", Address: "host:1"}}, Timing: settings.Timing{Heartbeat: time.Second, LeaderLease: 2 * time.Second}}
 	err := c.Validate()
 	if err == nil {
 		t.Fatal("accepted")

@@ -31,7 +31,7 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 			compareRAMAnswers(t, a, doc)
 			var needs []protocol.Permission
 			for _, resource := range texts(doc.RAM.Resource) {
-				needs = append(needs, protocol.Permission{texts(doc.RAM.Action)[0], protocol.Resource(resource)})
+				needs = append(needs, protocol.Permission{Action: texts(doc.RAM.Action)[0], Resource: protocol.Resource(resource)})
 			}
 			if string(a.Kind) != doc.Kind || !slices.Equal(a.Permissions, needs) {
 				t.Errorf("a %s that needs %v, documented a %s that needs %v", a.Kind, a.Permissions, doc.Kind, needs)

@@ -16,7 +16,7 @@ import (
 
 func peerListOf(t *testing.T, identity string) *PeerList {
 	t.Helper()
-	b, err := OpenPeerList(raftlog.Values{StableStore: openLog(t)}, []protocol.Peer{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
+	b, err := OpenPeerList(raftlog.Values{StableStore: openLog(t)}, []protocol.Peer{{ID: "a", Address: "a:1", Voter: true}, {ID: "b", Address: "b:1", Voter: true}}, func() lease.Instant { return 0 })
 	must(t, err)
 	must(t, b.ApplyDesiredMembership([]byte(identity), time.Time{}, new(storepb.Roster)))
 	return b

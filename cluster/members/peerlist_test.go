@@ -35,7 +35,7 @@ func openPeerList(t *testing.T, log *raftlog.Log, first ...string) *PeerList {
 	t.Helper()
 	var members []protocol.Peer
 	for _, id := range first {
-		members = append(members, protocol.Peer{id, id + ":1", true})
+		members = append(members, protocol.Peer{ID: id, Address: id + ":1", Voter: true})
 	}
 	b, err := OpenPeerList(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
 	must(t, err)

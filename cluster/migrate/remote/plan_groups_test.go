@@ -144,7 +144,7 @@ func TestPlanEstimatesWhatIsMoved(t *testing.T) {
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{legacy.key.String(): true}}
 	plan := func(rows ...string) *Plan {
 		t.Helper()
-		p, err := method.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), rules}, nil)
+		p, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), Rules: rules}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -125,7 +125,7 @@ func TestSkippedKeys(t *testing.T) {
 		t.Fatal(skip, err)
 	}
 	cfg.Rules = migrate.Rules{Region: "cn-a", Skip: skip}
-	plan, err := method.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
+	plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: cfg.Rules}, nil)
 	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}
@@ -161,7 +161,7 @@ func TestCensus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c.Rows != 6 || c.NotBlobs != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{"cn-a", a.key.String(), a.version.String(), 3}) || c.Counts[1].Blobs != 1 {
+	if c.Rows != 6 || c.NotBlobs != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -271,7 +271,7 @@ func TestReport(t *testing.T) {
 	if len(r.Targets) != 1 || r.Targets[0].Region != "cn-b" || r.Targets[0].Key != to.key.String() || r.Targets[0].Moved != 3 {
 		t.Errorf("targets %+v", r.Targets)
 	}
-	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{rowfile.CodeSyntax, 2}) || len(r.Failures) != 2 {
+	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{Code: rowfile.CodeSyntax, Rows: 2}) || len(r.Failures) != 2 {
 		t.Errorf("failures %+v, %+v", r.Codes, r.Failures)
 	}
 	if r.Output.Problem != "" || len(r.Output.Digest) != 64 || len(r.Input.Digest) != 64 || r.Output.Bytes == 0 {

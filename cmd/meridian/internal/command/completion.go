@@ -5,9 +5,9 @@ import "github.com/spf13/cobra"
 func newCompletionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish|powershell",
-		Short: "Print the completion script of a shell",
-		Long: `Prints a script that completes verbs, flags, and the keys and aliases of the
-region that the command line would call.`,
+		Short: "Print a shell completion script",
+		Long: `Prints a script that completes commands and flags, and also the keys and aliases
+of the region that the command line would connect to.`,
 		Example: `  source <(meridian completion bash)
   meridian completion zsh > "${fpath[1]}/_meridian"
   meridian completion fish > ~/.config/fish/completions/meridian.fish`,

@@ -20,8 +20,8 @@ func newManCommand() *cobra.Command {
 	var dir string
 	var schema bool
 	c := &cobra.Command{
-		Use:   "man [VERB...]",
-		Short: "Show a manual page, or write all of them",
+		Use:   "man [COMMAND...]",
+		Short: "Show a manual page, or write all pages to a directory",
 		Example: `  meridian man key disable
   meridian man --dir /usr/local/share/man/man1`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -45,7 +45,7 @@ func newManCommand() *cobra.Command {
 			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
 				return clierr.Fail(clierr.ExitNotFound,
-					fmt.Errorf("there is no verb %q; see %s --help", strings.Join(args, " "), root.Name()))
+					fmt.Errorf("there is no command %q; see %s --help", strings.Join(args, " "), root.Name()))
 			}
 			header.Title = strings.ToUpper(strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
 			var page bytes.Buffer
@@ -55,8 +55,8 @@ func newManCommand() *cobra.Command {
 			return showManPage(c, page.Bytes())
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "write the pages of all verbs into this `DIR`")
-	c.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema of what verbs print under --output json")
+	c.Flags().StringVar(&dir, "dir", "", "write the pages of all commands to this `DIR`")
+	c.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema of the results of --output json")
 	_ = c.MarkFlagDirname("dir") // it fails only for an unknown flag
 	return c
 }

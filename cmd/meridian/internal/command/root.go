@@ -34,53 +34,72 @@ func Run(args []string) int {
 func NewRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "meridian",
-		Short: "A key service that speaks the Alibaba Cloud KMS API",
-		Long: `A key service that speaks the Alibaba Cloud KMS API.
+		Short: "A self-hosted key management service with the Alibaba Cloud KMS API",
+		Long: `Meridian is a self-hosted key management service with the Alibaba Cloud KMS API.
+This binary is both the server and its command-line client.
 
-Other users of a host can read the arguments of a command: give real secrets on
+Other users of a host can read a command's arguments, so pass real secrets on
 stdin or in a file.
 
-Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not found,
-4 denied, 5 unavailable or sealed, 6 verification failed, 7 some rows failed,
-130 interrupted (the same command goes on).`,
+Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
+5 unavailable or sealed, 6 verification failed, 7 some rows failed,
+130 interrupted (run the same command again to resume).`,
+		Example: `  meridian demo
+  meridian dev
+  meridian encrypt alias/demo hello`,
 		Version:       process.Version(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.CompletionOptions.DisableDefaultCmd = true // replaced by newCompletionCommand
-	root.AddCommand(
-		dev.NewCommand(),
+	addGroup(root, "Try it out",
 		dev.NewDemoCommand(),
-		setup.NewInitCommand(server.Run),
-		setup.NewJoinCommand(server.Run),
-		server.NewCommand(),
-		region.NewStatusCommand(),
-		key.NewCommand(migrate.NewCensusCommand, migrate.NewRetireCommand),
-		key.NewAliasCommand(),
+		dev.NewCommand(),
+	)
+	addGroup(root, "Encrypt and sign",
 		key.NewEncryptCommand(),
 		key.NewDecryptCommand(),
-		key.NewReencryptCommand(),
 		key.NewDatakeyCommand(),
+		key.NewReencryptCommand(),
 		key.NewSignCommand(),
 		key.NewVerifyCommand(),
 		key.NewPublicKeyCommand(),
+	)
+	addGroup(root, "Manage keys",
+		key.NewCommand(migrate.NewCensusCommand, migrate.NewRetireCommand),
+		key.NewAliasCommand(),
+	)
+	addGroup(root, "Control and audit access",
 		user.NewCommand(),
 		user.NewAccessKeyCommand(),
 		user.NewPolicyCommand(),
 		user.NewExplainCommand(),
 		audit.NewCommand(),
-		migrate.NewCommand(),
+	)
+	addGroup(root, "Work across regions",
 		region.NewCommand(),
+		migrate.NewCommand(),
+	)
+	addGroup(root, "Set up a region",
+		setup.NewInitCommand(server.Run),
+		setup.NewJoinCommand(server.Run),
+		server.NewCommand(),
+		server.NewConfigCommand(),
+		newSealCommand(),
+	)
+	addGroup(root, "Operate a region",
+		region.NewStatusCommand(),
 		region.NewClusterCommand(),
 		backup.NewCommand(setup.NewRestoreCommand(server.Run)),
 		setup.NewRecoverCommand(server.Run),
-		server.NewConfigCommand(),
-		newSealCommand(),
 		bench.NewCommand(),
+	)
+	root.AddCommand(
 		newVersionCommand(),
 		newCompletionCommand(),
 		newManCommand(),
 	)
+	root.SetUsageFunc(printUsage)
 	cli.MarkUsageErrors(root)
 	return root
 }

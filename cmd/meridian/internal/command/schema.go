@@ -48,7 +48,7 @@ func results() map[string]any {
 func WriteSchema(w io.Writer) error {
 	root := schemaNode{
 		Schema: "https://json-schema.org/draft/2020-12/schema", Title: "Results of the meridian command line",
-		Description: "What each verb prints under --output json. Members are only ever added.",
+		Description: "The result of each command with --output json. Later releases only add fields.",
 		Defs:        map[string]*schemaNode{},
 	}
 	for commands, result := range results() {

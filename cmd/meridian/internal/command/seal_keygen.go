@@ -10,8 +10,9 @@ import (
 
 func newSealCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "seal",
-		Short: "Root keys",
+		Use:     "seal",
+		Short:   "Manage root keys",
+		Example: "  meridian seal keygen /etc/meridian/root.key",
 	}
 	c.AddCommand(newSealKeygenCommand())
 	return c
@@ -20,12 +21,12 @@ func newSealCommand() *cobra.Command {
 func newSealKeygenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen PATH",
-		Short: "Make a root key file",
-		Long: `Makes a new root key and writes it to PATH, readable by you alone. An existing
-file is never overwritten: data sealed under it would be lost.
+		Short: "Generate a root key file",
+		Long: `Generates a root key and writes it to PATH, readable only by you. An existing
+file is never overwritten, because the keys that it protects would be lost.
 
-Every node of a region needs the same root key. Keep a copy in a safe place, and
-not beside backups of the data.`,
+Every node of a region needs the same root key. Keep a copy in a safe place,
+separate from the backups.`,
 		Example: "  meridian seal keygen /etc/meridian/root.key",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -33,7 +34,7 @@ not beside backups of the data.`,
 				return err
 			}
 			fmt.Fprintf(c.ErrOrStderr(),
-				"A new root key is in %s. Without it the region's data cannot be opened: keep a copy.\n", args[0])
+				"Wrote a new root key to %s. Keep a copy: without it the region's keys cannot be decrypted.\n", args[0])
 			return nil
 		},
 	}

@@ -26,10 +26,11 @@ func newVersionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Prints the release, and the commit that this binary was built from, as far as Go
-recorded it: 'go build' and 'go install' do so in a checkout, 'go run' with
--buildvcs=true. "modified" says that the source was not quite that commit.`,
-		Args: cli.NoArgs,
+		Long: `Prints the release, and the commit that this binary was built from if Go recorded
+it. 'go build' and 'go install' record it in a checkout, and 'go run' does with
+-buildvcs=true. "modified" means that the source had uncommitted changes.`,
+		Example: "  meridian version --output json",
+		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := o.Check(c); err != nil {
 				return err

@@ -152,7 +152,7 @@ func (g importGraph) violations() []string {
 }
 
 func TestLayout(t *testing.T) {
-	graph, err := readImports(os.DirFS("../../../.."))
+	graph, err := readImports(os.DirFS(repoRoot))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -16,13 +15,7 @@ import (
 
 // Each figure of docs/reference/limits.md is a link to the constant that it comes from: [64 KiB](../file.go "Name").
 func TestLimitsPageIsWhatTheCodeSays(t *testing.T) {
-	read := func(name string) string {
-		text, err := os.ReadFile(filepath.Join("../../../../docs/reference", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
+	read := func(name string) string { return readFile(t, filepath.Join("docs/reference", name)) }
 	asNumbers := strings.NewReplacer(",", "", " KiB", "<<10", " MiB", "<<20", " s", "", " minutes", "*60", " hours", "*3600", " days", "*86400",
 		"time.Second", "1", "time.Minute", "60", "time.Hour", "3600")
 	page := read("limits.md")
