@@ -127,7 +127,7 @@ func checkInterval(ms int64) error {
 }
 
 // enableOrDisableKey sets a key that is Enabled or Disabled to one of these two states. It changes nothing if the key
-// already has that state.
+// already has that state. It affects only this node; package lease in cluster makes DisableKey final on all nodes.
 func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storepb.Result, error) {
 	return a.updateKey(rawID, func(k *storepb.KeyRecord) error {
 		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {

@@ -9,6 +9,8 @@
 //  4. actions authorizes the request and runs its handler, which is in a package below actions.
 //  5. wire encodes the response.
 //
+// To add an action, follow the steps in the documentation of package actions.
+//
 // The server charges each request's memory to its sender, and completes the request's audit record before it responds.
 // Requests carry plaintext, even in the query string, so neither a query nor the arguments in a panic's stack are ever
 // logged.

@@ -174,7 +174,7 @@ func (s *Snapshots) Create(
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return &boundedSink{SnapshotSink: sink, snapshots: s, file: file}, nil
+	return &spaceCheckingSink{SnapshotSink: sink, snapshots: s, file: file}, nil
 }
 
 func (s *Snapshots) checkSpace() error {
@@ -189,16 +189,17 @@ func (s *Snapshots) checkSpace() error {
 	return nil
 }
 
-// boundedSink is a snapshot sink that checks the free space and syncs every syncIntervalBytes, and removes old
+// spaceCheckingSink is a snapshot sink that checks the free space and syncs every syncIntervalBytes, and removes old
 // snapshots when it is closed.
-type boundedSink struct {
+type spaceCheckingSink struct {
 	raft.SnapshotSink
 	snapshots *Snapshots
 	file      *os.File // a second handle on the sink's file, used only to sync it
 	unsynced  int
 }
 
-func (s *boundedSink) Write(p []byte) (int, error) {
+// Write passes p on. After every syncIntervalBytes it first syncs the file, or fails if the disk is short of space.
+func (s *spaceCheckingSink) Write(p []byte) (int, error) {
 	s.unsynced += len(p)
 	if s.unsynced >= syncIntervalBytes {
 		s.unsynced = 0
@@ -212,7 +213,7 @@ func (s *boundedSink) Write(p []byte) (int, error) {
 	return s.SnapshotSink.Write(p)
 }
 
-func (s *boundedSink) Close() error {
+func (s *spaceCheckingSink) Close() error {
 	_ = s.file.Close() // nothing was written through it
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
@@ -220,7 +221,7 @@ func (s *boundedSink) Close() error {
 	return s.snapshots.removeOld()
 }
 
-func (s *boundedSink) Cancel() error {
+func (s *spaceCheckingSink) Cancel() error {
 	_ = s.file.Close() // nothing was written through it
 	return s.SnapshotSink.Cancel()
 }

@@ -30,7 +30,8 @@ const SecondsPerDay = 24 * 3600
 // maxDurationSeconds keeps a duration far from overflowing time.Duration.
 const maxDurationSeconds = 100 * 365 * SecondsPerDay
 
-// ParseDuration parses a duration of the form ^[1-9][0-9]*[dhms]$.
+// ParseDuration parses a duration of the form ^[1-9][0-9]*[dhms]$. It reports false for any other text, and for more
+// than 100 years.
 func ParseDuration(value string) (time.Duration, bool) {
 	if len(value) < 2 || value[0] == '0' {
 		return 0, false

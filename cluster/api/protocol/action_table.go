@@ -1,5 +1,7 @@
 package protocol
 
+// To add an action, follow the steps in cluster/api/actions/doc.go.
+
 var kmsActions = []Action{
 	{Name: ActionCreateKey, Kind: KindWrite, Permissions: []Permission{{"kms:CreateKey", ResourceKeys}}},
 	{Name: ActionDescribeKey, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},

@@ -111,7 +111,7 @@ func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) err
 }
 
 // checkHeader checks that an offered snapshot belongs to this cluster and is recent enough, and returns its Raft
-// configuration.
+// configuration. If the log does not record a cluster id and data epoch yet, a snapshot of any cluster passes.
 func checkHeader(h *clusterpb.StateHeader, d *contents) (c raft.Configuration, err error) {
 	switch {
 	case h == nil:

@@ -37,6 +37,9 @@ var disableKeyAction = actions.Action{
 	Handle:  handleDisableKey,
 }
 
+// handleDisableKey proposes the command, which every node applies in store's enableOrDisableKey. The change becomes
+// final in lease.Node.Await (cluster/internal/lease/release.go): the leader holds the response there until every other
+// node has applied the command or its lease has expired. From then on no node can use the key.
 func handleDisableKey(ctx context.Context, c *actions.Call) error {
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{

@@ -17,7 +17,8 @@ import (
 	"meridian/store/textfile"
 )
 
-// formingStatus returns the status that /status reports until the node can report its own.
+// formingStatus returns the status that /status reports until the node can report its own: forming and sealed, but
+// healthy, because nothing has failed. Started is the time of this call.
 func (s *server) formingStatus() protocol.NodeStatus {
 	return protocol.NodeStatus{
 		NodeID:  s.cfg.Node.ID,

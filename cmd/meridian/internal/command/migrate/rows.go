@@ -81,7 +81,8 @@ func (f *rowFlags) options(input string) map[string]string {
 	return options
 }
 
-// applyHeader takes the format and the column names from a journal's header, unless flags set them.
+// applyHeader takes the format and the column names from a journal's header, unless flags set them. It leaves the
+// format unset if the name of input implies the same one, or if the header's "jsonl" may be only the default.
 func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header) {
 	recorded := h.Options[journal.OptionFormat]
 	// If the format was detected from the content, the journal says jsonl regardless.
