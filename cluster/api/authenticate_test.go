@@ -224,7 +224,7 @@ func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-// The table of docs/operations/compromise.md: a write that one region has done is sent to another that has the same access key.
+// The table of docs/design/threat-model.md: a write that one region has done is sent to another that has the same access key.
 func TestWhereARequestCanBeRepeated(t *testing.T) {
 	for _, test := range []struct {
 		v3, sharedName bool

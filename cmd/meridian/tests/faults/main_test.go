@@ -9,7 +9,7 @@
 //   - the nodes that are not broken answer reads and cryptography all the time.
 //
 // scenarios_test.go holds the one table of faults. docs/design/faults.md shows it with
-// the results of the last long run and says how to run the suite.
+// its guarantees and says how to run the suite.
 package faults
 
 import (
