@@ -57,7 +57,7 @@ func (k AccessKeyFile) read() (key AccessKey, err error) {
 		return key, err
 	}
 	if err := json.Unmarshal(text, &key); err != nil {
-		return key, fmt.Errorf("%s: %s; meridian region trust writes it anew", k, jsonProblem(err))
+		return key, fmt.Errorf("%s: %s; run meridian region trust to rewrite the file", k, jsonProblem(err))
 	}
 	return key, nil
 }

@@ -23,10 +23,10 @@ type ConfigFlags struct {
 
 // AddTo declares the flags on a command.
 func (f *ConfigFlags) AddTo(c *cobra.Command) {
-	c.Flags().StringVarP(&f.File, "config", "c", "", "the configuration `FILE`")
+	c.Flags().StringVarP(&f.File, "config", "c", "", "configuration `FILE`")
 	// StringArray rather than StringSlice, because a value may contain commas.
 	c.Flags().StringArrayVar(&f.Set, "set", nil,
-		"one configuration value, as `PATH=VALUE`, over file and environment; may be repeated")
+		"set a configuration value as `PATH=VALUE`, overriding the file and environment (repeatable)")
 }
 
 // Load reads the configuration from the file, the environment and --set. An invalid configuration is a usage error.
@@ -46,7 +46,7 @@ func (f *ConfigFlags) SetFileFromArgs(args []string) error {
 		return nil
 	}
 	if f.File != "" {
-		return clierr.UsageError("two configurations, %s and %s; give one", f.File, args[0])
+		return clierr.UsageError("two configuration files were given, %s and %s; pass only one", f.File, args[0])
 	}
 	f.File = args[0]
 	return nil

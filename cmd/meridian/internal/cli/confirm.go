@@ -25,14 +25,14 @@ type ConfirmFlags struct {
 
 // AddTo declares the flags on a command.
 func (f *ConfirmFlags) AddTo(c *cobra.Command) {
-	c.Flags().BoolVarP(&f.Yes, "yes", "y", false, "do not ask; needs --reason")
-	c.Flags().StringVar(&f.Reason, "reason", "", "`TEXT` that says why, for the record")
+	c.Flags().BoolVarP(&f.Yes, "yes", "y", false, "skip the confirmation prompt; needs --reason")
+	c.Flags().StringVar(&f.Reason, "reason", "", "`TEXT` that explains the change, for the audit log")
 	AddDryRun(c, &f.DryRun)
 }
 
 // AddDryRun declares only --dry-run.
 func AddDryRun(c *cobra.Command, to *bool) {
-	c.Flags().BoolVar(to, "dry-run", false, "say what would be done, and do nothing")
+	c.Flags().BoolVar(to, "dry-run", false, "show what would be done without doing it")
 }
 
 // Params adds --reason to a request's parameters and returns them. The reason is signed and goes into the audit log.
@@ -50,7 +50,8 @@ func (f *ConfirmFlags) Check(s *Session) error {
 	case f.Yes && f.Reason == "":
 		return clierr.UsageError("--yes needs --reason TEXT")
 	case !f.Yes && !f.DryRun && !s.Explain && !cliout.IsTerminal(s.In):
-		return clierr.UsageError("this wants a confirmation: run it on a terminal, or give --yes --reason TEXT")
+		return clierr.UsageError(
+			"this change needs confirmation: run the command in a terminal, or pass --yes --reason TEXT")
 	}
 	return nil
 }
@@ -123,7 +124,7 @@ func (s *Session) ConfirmByTyping(name, action string) error {
 		return err
 	}
 	if line != name {
-		return clierr.Fail(clierr.ExitFailed, errors.New("that is something else; nothing was changed"))
+		return clierr.Fail(clierr.ExitFailed, errors.New("the confirmation does not match; nothing was changed"))
 	}
 	return nil
 }

@@ -136,8 +136,8 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 		}
 		return secret, err
 	}
-	return nil, clierr.UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) "+
-		"or ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
+	return nil, clierr.UsageError("no secret for access key %s: pass --access-key-secret-file FILE (- for stdin), or "+
+		"set ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
 }
 
 // ReadSecretFrom reads a secret that is a single non-empty line. name identifies r in errors.
@@ -145,9 +145,9 @@ func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
 	secret, err := textfile.ReadSecret(r, name, maxSecretBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, clierr.UsageError("%w: want one line with the secret", err)
+		return nil, clierr.UsageError("%w: expected one line with the secret", err)
 	case err == nil && len(secret) == 0:
-		return nil, clierr.UsageError("%s: want one line with the secret", name)
+		return nil, clierr.UsageError("%s: expected one line with the secret", name)
 	}
 	return secret, err
 }

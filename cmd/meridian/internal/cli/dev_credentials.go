@@ -51,7 +51,7 @@ func (t *Target) checkAccessKeyKnown(ctx context.Context) error {
 	defer s.Client.Close()
 	_, _, err = s.Account(ctx)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == protocol.CodeInvalidAccessKeyIdNotFound {
-		return fmt.Errorf("it does not know the access key %s from %s", t.AccessKeyID, t.KeySource)
+		return fmt.Errorf("the region does not know the access key %s from %s", t.AccessKeyID, t.KeySource)
 	}
 	return nil
 }

@@ -18,10 +18,10 @@ func AddContext(params map[string]string, name string, pairs []string) error {
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
-			return clierr.UsageError("context %q: want NAME=VALUE", pair)
+			return clierr.UsageError("context %q: expected NAME=VALUE", pair)
 		}
 		if !utf8.ValidString(pair) {
-			return clierr.UsageError("context %q: not UTF-8", pair)
+			return clierr.UsageError("context %q is not valid UTF-8", pair)
 		}
 		if _, duplicate := context[key]; duplicate {
 			return clierr.UsageError("context: %q is given twice", key)

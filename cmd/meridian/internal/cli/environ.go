@@ -63,7 +63,8 @@ func (t *Target) readCAVariable() (err error) {
 	}
 	t.caText, err = base64.StdEncoding.DecodeString(text)
 	if err != nil || len(pemCertificates(t.caText)) == 0 {
-		return clierr.UsageError("%s: want the Base64 of a PEM certificate; a file is named by MERIDIAN_CA_FILE", caVariable)
+		return clierr.UsageError(
+			"%s: expected a Base64-encoded PEM certificate; to use a file, set MERIDIAN_CA_FILE", caVariable)
 	}
 	t.CA = t.caText
 	return nil

@@ -31,7 +31,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		switch {
 		case apiErr.RequestID == "":
 		case lacksPermission(apiErr), apiErr.Code == protocol.CodeForbiddenAccessKey:
-			text += ". Whoever may read policies sees why: meridian explain " + apiErr.RequestID
+			text += ". A user who can read policies can see why: meridian explain " + apiErr.RequestID
 		default:
 			text += " (request " + apiErr.RequestID + ")"
 		}
@@ -45,11 +45,12 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"no answer came, so whether this was done is unknown: look before you repeat it (%w)", err))
+			"no response was received, so the outcome is unknown: "+
+				"check whether the change was applied before you retry (%w)", err))
 	}
 	if isNetworkError(err) {
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"no node answers: %w. Check --endpoint and that the servers run%s", err, PortHint(err)))
+			"no node responded: %w. Check --endpoint and that the servers are running%s", err, PortHint(err)))
 	}
 	return err
 }
@@ -149,26 +150,27 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 	case protocol.CodeForbiddenAccessKey:
 		return fmt.Sprintf("The access key%s is not active", keySourceSuffix(keySource))
 	case protocol.CodeEntityNotExistUser:
-		return PlainMessage(e) + ". Those there are: meridian user list"
+		return PlainMessage(e) + ". To list users: meridian user list"
 	case protocol.CodeEntityNotExistPolicy:
-		return PlainMessage(e) + ". Those there are: meridian policy list"
+		return PlainMessage(e) + ". To list policies: meridian policy list"
 	case protocol.CodeLimitExceededUserAccessKey:
-		return PlainMessage(e) + ". Delete one that is used no more: meridian ak list"
+		return PlainMessage(e) + ". Delete an unused access key; to find one: meridian ak list"
 	case protocol.CodeInvalidParameter:
 		if IsAsymmetricDecryptFailure(e) || e.Details.Reason == protocol.ReasonInvalidCiphertext {
 			return PlainMessage(e)
 		}
 		if isCiphertextRejected(e) {
-			return "CiphertextBlob does not open: it is damaged, its encryption context is another, " +
-				"or it is not one of ours"
+			return "CiphertextBlob does not open: it is corrupt, the encryption context does not match, " +
+				"or it is not a " +
+				"Meridian ciphertext"
 		}
 	case protocol.CodeInvalidParameterWrongRegion:
 		return PlainMessage(e) + migrationHint(e)
 	case protocol.CodeServiceUnavailableTemporary:
 		return PlainMessage(e) +
-			". Another node may answer, or this one in a moment; meridian status says what is wrong"
+			". Try another node, or retry in a moment; meridian status shows what is wrong"
 	case protocol.CodeInvalidActionNotFound:
-		return PlainMessage(e) + ". The endpoint " + e.Endpoint + " may be another version"
+		return PlainMessage(e) + ". The endpoint " + e.Endpoint + " may be running a different version"
 	}
 	if text, ok := keyErrorText(e); ok {
 		return text
@@ -201,7 +203,7 @@ func clockSkewText(serverTime, node string, now time.Time) (string, bool) {
 		direction = "behind"
 	}
 	minutes := int(offset.Round(time.Minute) / time.Minute)
-	return fmt.Sprintf("Your clock is %d min %s %s (limit 15). Nothing is wrong with the key pair",
+	return fmt.Sprintf("Your clock is %d min %s %s (limit 15). The access key is not the problem",
 		minutes, direction, node), true
 }
 

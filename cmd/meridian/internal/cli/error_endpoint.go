@@ -28,37 +28,39 @@ func wrongPortText(err error) (string, bool) {
 	var invalid x509.CertificateInvalidError
 	endpoint := failedEndpoint(err)
 	if errors.As(err, &wrongName) { // on either listener, the name has to be fixed first
-		return fmt.Sprintf("The certificate of %s is for other names: %s. "+
-			"Use one of those in the endpoint, or give the node a certificate with this one",
+		return fmt.Sprintf(
+			"The certificate of %s is for other host names: %s. Use one of those names in the endpoint, "+
+				"or give the node a certificate for this name",
 			endpoint, wrongName.Error()), true
 	}
 	if node := clusterListenerNode(err); node != "" {
-		text := fmt.Sprintf("%s is the cluster listener of node %s (listen.cluster), for other nodes alone. "+
-			"The API is on its listen.api, port %s unless configured", endpoint, node, apiPort)
+		text := fmt.Sprintf("%s is the cluster listener of node %s (listen.cluster), which only serves other nodes. "+
+			"The API is on listen.api, port %s by default", endpoint, node, apiPort)
 		if errors.As(err, &unknownCA) {
-			text += ". If it is the API, the authority that is trusted here (ca_file, --ca) is that of another region"
+			text += ". If this endpoint is the API, the trusted CA (ca_file, --ca) belongs to another region"
 		}
 		return text, true
 	}
 	switch {
 	case errors.As(err, &unknownCA):
-		return fmt.Sprintf("The certificate of %s is from an authority that is not trusted here. "+
-			"Name the authority that signed it: --ca FILE or MERIDIAN_CA_FILE, or ca_file in a file of regions; "+
-			"of a trusted region, meridian region trust takes the new one", endpoint), true
+		return fmt.Sprintf("The certificate of %s is signed by an untrusted CA. Specify the CA with --ca FILE, "+
+			"MERIDIAN_CA_FILE, or ca_file in a regions file; for a trusted region, run meridian region trust to "+
+			"accept its new CA", endpoint), true
 	case errors.As(err, &invalid):
 		return fmt.Sprintf("The certificate of %s is not valid: %s", endpoint, invalid.Error()), true
 	case isClientCertRequired(err):
-		return fmt.Sprintf("%s wants a certificate of its clients, as listen.cluster does of other nodes. "+
-			"The API wants none: it is on listen.api, port %s unless configured", endpoint, apiPort), true
+		return fmt.Sprintf(
+			"%s requires a client certificate, as listen.cluster does. The API does not require one; it "+
+				"is on listen.api, port %s by default", endpoint, apiPort), true
 	case wasResetByTLSServer(err, endpoint), client.IsTLSMismatch(err) && strings.HasPrefix(endpoint, "http://"):
-		return fmt.Sprintf("%s speaks TLS. If it is the API (listen.api, port %s unless configured), write https://%s",
+		return fmt.Sprintf("%s uses TLS. If it is the API (listen.api, port %s by default), use https://%s",
 			endpoint, apiPort, strings.TrimPrefix(endpoint, "http://")), true
 	}
 	if !client.IsTLSMismatch(err) {
 		return "", false
 	}
-	return fmt.Sprintf("%s does not speak TLS. The API does on listen.api, port %s unless configured; "+
-		"if plain HTTP is meant (listen.http), write http://%s",
+	return fmt.Sprintf("%s does not use TLS. The API serves TLS on listen.api, port %s by default; for plain HTTP "+
+		"(listen.http), use http://%s",
 		endpoint, apiPort, strings.TrimPrefix(endpoint, "https://")), true
 }
 
@@ -126,16 +128,16 @@ func PortHint(err error) string {
 	if parseErr != nil || u.Host == "" || u.Port() != "" {
 		return ""
 	}
-	return fmt.Sprintf("; it names no port: %s:%s is where a node listens unless configured", endpoint, apiPort)
+	return fmt.Sprintf("; the endpoint has no port, and a node listens on %s:%s by default", endpoint, apiPort)
 }
 
 // notAPIHint returns advice for a response that did not come from the API.
 func notAPIHint(e *client.Error) string {
 	switch e.Details.Reason {
 	case protocol.ReasonTLSRequired:
-		return "It speaks TLS: write https://" + strings.TrimPrefix(e.Endpoint, "http://")
+		return "The endpoint uses TLS: use https://" + strings.TrimPrefix(e.Endpoint, "http://")
 	case protocol.ReasonOpsListener:
-		return "That is port " + apiPort + " unless configured; this one is for meridian status --ops " + e.Endpoint
+		return "The API port is " + apiPort + " by default; this endpoint is for meridian status --ops " + e.Endpoint
 	}
-	return "Check --endpoint, or the file of regions: the API is on listen.api, port " + apiPort + " unless configured"
+	return "Check --endpoint or the regions file: the API is on listen.api, port " + apiPort + " by default"
 }

@@ -14,35 +14,35 @@ func keyErrorText(e *client.Error) (string, bool) {
 	id := cmp.Or(e.Details.KeyID, "KEY")
 	switch e.Code {
 	case protocol.CodeRejectedDisabled:
-		text += ". meridian key enable " + id
+		text += ". To enable it: meridian key enable " + id
 	case protocol.CodeRejectedPendingDeletion:
-		text += ". meridian key undelete " + id
+		text += ". To cancel the deletion: meridian key undelete " + id
 	case protocol.CodeRejectedPendingImport:
-		text += ": meridian key import " + id
+		text += ". Run meridian key import " + id
 	case protocol.CodeRejectedDeletionProtection:
-		text += ". meridian key protect " + id + " --off"
+		text += ". To remove the protection: meridian key protect " + id + " --off"
 	case protocol.CodeAliasAlreadyExists:
-		text += ". Point it at another key: meridian alias retarget"
+		text += ". To point it at another key: meridian alias retarget"
 	case protocol.CodeForbiddenAliasNotFound:
-		text += ". Those there are: meridian alias list"
+		text += ". To list aliases: meridian alias list"
 	case protocol.CodeForbiddenKeyNotFound:
-		text += ". Those there are: meridian key list"
+		text += ". To list keys: meridian key list"
 	case protocol.CodeForbiddenKeyVersionNotFound:
-		text += ". Those there are: meridian key versions " + id
+		text += ". To list versions: meridian key versions " + id
 	case protocol.CodeForbiddenExportNotAllowed:
-		text += ". meridian region trust pins the transport key of a region, anew after a rotation; " +
-			"other public keys need peers or export.allow of the configuration"
+		text += ". Run meridian region trust to pin a region's transport key, and again after that key is rotated; " +
+			"other public keys must be allowed by peers or export.allow in the configuration"
 	case protocol.CodeUnsupportedOrigin:
 		text += originHint(e.Details.KeyOrigin)
 	case protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken:
-		text += ". A token is good for one import within 24 hours; " +
-			"another one: meridian key import KEY --parameters-only DIR"
+		text += ". A token is valid for one import within 24 hours; to get a new one: " +
+			"meridian key import KEY --parameters-only DIR"
 	case protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation:
 		if e.Details.Reason == protocol.ReasonFeatureLevelTooLow {
-			text += ". Once all its nodes run this build: meridian cluster upgrade"
+			text += ". Once all nodes of the region run this build, run meridian cluster upgrade"
 		}
 		if e.Details.Reason == protocol.ReasonVersionTooRecent {
-			text += "; limits.version_interval of the region says how young"
+			text += "; the region's limits.version_interval sets the minimum age"
 		}
 	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument,
 		protocol.CodeRejectedStateModifiedFailed:
@@ -59,15 +59,15 @@ func migrationHint(e *client.Error) string {
 	if !isCiphertextRejected(e) {
 		return ""
 	}
-	return "; or all that are stored: meridian migrate plan INPUT --from " + e.Details.OwnerRegion +
+	return "; to migrate all stored ciphertexts: meridian migrate plan INPUT --from " + e.Details.OwnerRegion +
 		" --to " + e.Details.Region
 }
 
 // originHint returns advice for an action that does not support keys of this origin.
 func originHint(origin string) string {
 	if origin == OriginExternal {
-		return ". Its material is what was imported: make another key, " +
-			"and move the alias to it by meridian alias retarget"
+		return ". The key's material was imported: create another key, " +
+			"and point the alias at it with meridian alias retarget"
 	}
-	return ". Material is imported into keys made by meridian key create --origin external"
+	return ". To import material, create a key with meridian key create --origin external"
 }

@@ -16,15 +16,16 @@ const excerptBytes = 16
 func signatureMismatchText(e *client.Error, node, keySource string) string {
 	serverText, ok := e.ServerText()
 	if !ok || e.Signed == "" {
-		return fmt.Sprintf("Signature refused. Check the secret of the access key%s", keySourceSuffix(keySource))
+		return fmt.Sprintf("Signature rejected. Check the secret of the access key%s", keySourceSuffix(keySource))
 	}
 	serverText = strings.TrimRight(serverText, "\r\n")
 	if serverText == e.Signed {
-		return fmt.Sprintf("Signature refused: you and %s signed the same text, so the secret is another one. "+
-			"Check the secret of the access key%s", node, keySourceSuffix(keySource))
+		return fmt.Sprintf("Signature rejected: you and %s signed the same string, so the secret is wrong. Check the "+
+			"secret of the access key%s", node, keySourceSuffix(keySource))
 	}
 	at := firstDifference(e.Signed, serverText)
-	text := fmt.Sprintf("Signature refused: your text differs from the node's at byte %d (you: %q, node: %q). %s",
+	text := fmt.Sprintf(
+		"Signature rejected: your string to sign differs from the node's at byte %d (you: %q, node: %q). %s",
 		at+1, excerpt(e.Signed, at), excerpt(serverText, at), differenceAdvice(e.Signed, serverText, at))
 	return strings.TrimSuffix(text, ".")
 }
@@ -61,9 +62,9 @@ func differenceAdvice(clientText, serverText string, at int) string {
 	case inTimestamp(clientText, at) || inTimestamp(serverText, at):
 		return "Use UTC with Z."
 	case strings.HasPrefix(clientText, "ACS3-HMAC-SHA256\n"):
-		return "A proxy may have changed Host, a signed header or the body: ask the node directly."
+		return "A proxy may have changed Host, a signed header or the body: connect to the node directly."
 	}
-	return "A proxy may have changed the request: ask the node directly."
+	return "A proxy may have changed the request: connect to the node directly."
 }
 
 // inTimestamp reports whether index at of a V1 string to sign is within the value of Timestamp.

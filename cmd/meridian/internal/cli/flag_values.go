@@ -32,7 +32,7 @@ func checkFlagValue(f *pflag.Flag) error {
 		case "TIME", "WHEN", "HOURS", "NUMBER", "BYTES", "I/N":
 			// An unset variable in a script must not remove a limit, an interval or an expiry.
 			if strings.TrimSpace(value) == "" {
-				return clierr.UsageError("--%s is empty: give it a value, or leave the flag out", f.Name)
+				return clierr.UsageError("--%s is empty: pass a value or omit the flag", f.Name)
 			}
 		case "DIR", "FOLDER", "FILE":
 			if err := config.CheckPath(value); err != nil {

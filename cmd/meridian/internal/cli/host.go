@@ -71,7 +71,7 @@ func listenerCA(api config.APIListener) ([]byte, error) {
 	found := pemCertificates(text)
 	switch {
 	case len(found) == 0:
-		return nil, fmt.Errorf("%s holds no PEM certificate", path)
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
 	case api.TLS.CA == "":
 		return found[0], nil
 	}
@@ -91,8 +91,8 @@ func pemCertificates(text []byte) (all [][]byte) {
 // hostError explains a failure to read the files of this host's node.
 func hostError(err error) error {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) {
-		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("you may not read %s, of this host's node: run this with sudo, "+
-			"or give --endpoint, --ca and an access key (--access-key-id)", pathErr.Path))
+		return clierr.Fail(clierr.ExitDenied, fmt.Errorf("permission denied reading %s of this host's node: run the "+
+			"command with sudo, or pass --endpoint, --ca and an access key (--access-key-id)", pathErr.Path))
 	}
 	return clierr.UsageError("this host's node: %w", err)
 }
@@ -103,7 +103,8 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 	dir := firstEnv(DirVariable)
 	if dir != "" {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, clierr.UsageError("%s names %s, which is not there: name the --dir of meridian init or join",
+			return nil, nil, clierr.UsageError(
+				"%s is set to %s, which does not exist: set it to the --dir of meridian init or join",
 				DirVariable, dir)
 		}
 		if h, err := loadHostNode(); h != nil || err != nil {
@@ -114,13 +115,14 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 	case err == nil, errors.Is(err, errDevDied):
 		return nil, dev, err
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, nil, fmt.Errorf("the dev instance's file: %w", err)
+		return nil, nil, fmt.Errorf("the dev instance's ready file: %w", err)
 	}
 	if h, err := loadHostNode(); h != nil || err != nil {
 		return h, nil, err
 	}
 	return nil, nil, clierr.UsageError(
-		"%w: give --endpoint or MERIDIAN_ENDPOINT, or start one here: meridian dev. There is no node in %s",
+		"%w: pass --endpoint, set MERIDIAN_ENDPOINT, or start a local instance with meridian dev. "+
+			"No node was found in %s",
 		ErrNoEndpoint, strings.Join(NodeDirs(), " or "))
 }
 

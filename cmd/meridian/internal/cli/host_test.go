@@ -62,7 +62,7 @@ func TestWhomAHostCalls(t *testing.T) {
 			writeDev(t, home)
 			f.ca = filepath.Join(home, "ca.pem")
 		}},
-		{"not the dev instance for a mistyped folder", "", "which is not there", func(t *testing.T, home string, _ *ClientFlags) {
+		{"not the dev instance for a mistyped folder", "", "which does not exist", func(t *testing.T, home string, _ *ClientFlags) {
 			writeDev(t, home)
 			t.Setenv(DirVariable, filepath.Join(home, "none"))
 		}},
@@ -93,7 +93,7 @@ func TestWhomAHostCalls(t *testing.T) {
 
 func TestClosedFolderIsNamed(t *testing.T) {
 	err := hostError(&fs.PathError{Op: "open", Path: SystemDir, Err: fs.ErrPermission})
-	if clierr.ExitCode(err) != clierr.ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
+	if clierr.ExitCode(err) != clierr.ExitDenied || !strings.Contains(err.Error(), "permission denied reading "+SystemDir) {
 		t.Error(err)
 	}
 }

@@ -155,7 +155,8 @@ const (
 // real request would.
 func RejectStates(k Key, action string, states ...string) error {
 	if slices.Contains(states, k.State) {
-		return clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, action))
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+			"key %s is %s; %s is not possible in that state", k.ID, k.State, action))
 	}
 	return nil
 }
@@ -164,7 +165,8 @@ func RejectStates(k Key, action string, states ...string) error {
 func CheckUnprotected(k Key) error {
 	if k.DeletionProtection == "Enabled" {
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s is protected from being deleted; take that away first: meridian key protect %s --off", k.ID, k.ID))
+			"key %s is protected from deletion; remove the protection first: meridian key protect %s --off",
+			k.ID, k.ID))
 	}
 	return nil
 }

@@ -39,9 +39,9 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	case isIDPrefix(ref) && s.isInteractive():
 		return s.findByIDPrefix(ctx, ref)
 	case isIDPrefix(ref):
-		return "", clierr.UsageError("%q is no whole key id; a unique beginning is enough only on a terminal", ref)
+		return "", clierr.UsageError("%q is not a full key id; a unique prefix is accepted only in a terminal", ref)
 	}
-	text := fmt.Sprintf("%q names no key: want alias/NAME, a key id or an ARN", ref)
+	text := fmt.Sprintf("%q does not identify a key: expected alias/NAME, a key id or an ARN", ref)
 	if _, err := s.Describe(ctx, "alias/"+ref); err == nil && !s.Explain {
 		text += "; did you mean alias/" + ref + "?"
 	}
@@ -99,9 +99,9 @@ func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, er
 		return Placeholder("KeyId", prefix+"…"), nil
 	case len(found) == 0:
 		return "", clierr.Fail(clierr.ExitNotFound,
-			fmt.Errorf("no key id begins with %s; those there are: meridian key list", prefix))
+			fmt.Errorf("no key id begins with %s; to list keys: meridian key list", prefix))
 	case len(found) > 1:
-		return "", clierr.UsageError("%s is the beginning of several key ids: %s", prefix, strings.Join(found, ", "))
+		return "", clierr.UsageError("the prefix %s matches several key ids: %s", prefix, strings.Join(found, ", "))
 	}
 	return found[0], nil
 }

@@ -59,13 +59,13 @@ func (c UsageCoverage) IsComplete() bool {
 func (c UsageCoverage) Gaps() string {
 	var gaps []string
 	if len(c.UnreachableNodes) > 0 {
-		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no answer, or an older build")
+		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no response, or an older build")
 	}
 	if c.KnownSince != "" {
-		gaps = append(gaps, "some uses before "+c.KnownSince+": a node was killed, has left or did not count yet")
+		gaps = append(gaps, "some uses before "+c.KnownSince+": a node was killed, was removed or was not counting yet")
 	}
 	if c.Truncated {
-		gaps = append(gaps, "all but the latest callers and keys: there are too many")
+		gaps = append(gaps, "all but the most recent callers and keys: there are too many")
 	}
 	return strings.Join(gaps, "; ")
 }
@@ -170,7 +170,7 @@ func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyU
 // PreviewErrorText describes the failure of a request that was made only for a preview.
 func PreviewErrorText(err error) string {
 	if isUnknownAction(err) {
-		return "the node that answered can't tell: it has an older build, or is no Meridian"
+		return "the responding node does not support this query: it runs an older build, or is not Meridian"
 	}
 	return err.Error()
 }
@@ -179,15 +179,15 @@ func PreviewErrorText(err error) string {
 func (u *KeyUsage) FormatLastUse(last LastUse) string {
 	switch {
 	case u.Unknown != "":
-		return "not known: " + u.Unknown
+		return "unknown: " + u.Unknown
 	case last.LastUsed != "":
 		return formatAgo(last.LastUsed)
 	case last.Never:
 		return "never"
 	case u.KnownSince != "":
-		return "no use known since " + u.KnownSince
+		return "no known use since " + u.KnownSince
 	}
-	return "no use known"
+	return "no known use"
 }
 
 // FormatVersionUse describes the last use of a key version, and names the nodes that did not respond.
@@ -195,9 +195,9 @@ func (u *KeyUsage) FormatVersionUse(id string) string {
 	at := slices.IndexFunc(u.Versions, func(v VersionUsage) bool { return v.ID == id })
 	switch {
 	case at < 0:
-		return "not known: " + cmp.Or(u.Unknown, "the region does not tell it of this version")
+		return "unknown: " + cmp.Or(u.Unknown, "the region does not report usage for this version")
 	case len(u.UnreachableNodes) > 0:
-		return u.FormatLastUse(u.Versions[at].LastUse) + "; no answer from " + strings.Join(u.UnreachableNodes, ", ")
+		return u.FormatLastUse(u.Versions[at].LastUse) + "; no response from " + strings.Join(u.UnreachableNodes, ", ")
 	}
 	return u.FormatLastUse(u.Versions[at].LastUse)
 }
@@ -222,7 +222,7 @@ func formatAgo(at string) string {
 
 // formatCalls describes a number of calls and the time of the last one.
 func formatCalls(n int64, last string) string {
-	return cliout.FormatCount(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
+	return cliout.FormatCount(uint64(n), "call", "calls") + ", most recently " + formatAgo(last)
 }
 
 // previewFields returns the usage as label and value pairs for a preview.
@@ -253,16 +253,16 @@ func (u *KeyUsage) previewFields() []string {
 	withheld := joinLimited(u.Withheld)
 	policiesHidden := slices.Contains(u.Withheld, "ram:ListPolicies") || slices.Contains(u.Withheld, "ram:GetPolicy")
 	if policies == "" && !policiesHidden {
-		policies = "none names it"
+		policies = "none refers to this key"
 	}
 	if withheld != "" {
-		withheld = "what takes " + withheld
+		withheld = "details that need " + withheld
 	}
 	return append(pairs,
 		"  not counted", u.Gaps(),
 		"  policies", policies,
-		"  by a pattern", joinLimited(u.Patterns),
-		"  its policy names", joinLimited(u.KeyPolicyUsers),
+		"  by wildcard", joinLimited(u.Patterns),
+		"  key policy users", joinLimited(u.KeyPolicyUsers),
 		"  not shown", withheld,
 	)
 }
@@ -271,7 +271,7 @@ func (u *KeyUsage) previewFields() []string {
 func listFields[T any](label string, items []T, line func(T) string) (pairs []string) {
 	for i, item := range items {
 		if i == maxPreviewItems {
-			return append(pairs, "", fmt.Sprintf("and %d more: --dry-run --output json", len(items)-i))
+			return append(pairs, "", fmt.Sprintf("and %d more; to see all, use --dry-run --output json", len(items)-i))
 		}
 		pairs = append(pairs, label, line(item))
 		label = ""

@@ -38,16 +38,16 @@ func TestAPreviewSaysNoMoreThanIsKnown(t *testing.T) {
 		status       int
 		answer, want string
 	}{
-		{200, `{"NeverUsed":true}`, "last used never callers 30 d none policies none names it"},
+		{200, `{"NeverUsed":true}`, "last used never callers 30 d none policies none refers to this key"},
 		{200, `{"KnownSince":"2019-01-01T00:00:00Z","LastUsedDate":"9999-01-01T00:00:00Z"}`, "last used 9999-01-01T00:00:00Z callers 30 d none policies"},
-		{200, `{"KnownSince":"2021-01-01T00:00:00Z"}`, "no use known since 2021-01-01T00:00:00Z callers 30 d none not counted some uses before 2021"},
+		{200, `{"KnownSince":"2021-01-01T00:00:00Z"}`, "no known use since 2021-01-01T00:00:00Z callers 30 d none not counted some uses before 2021"},
 		{200, `{"KnownSince":"9999-01-01T00:00:00Z"}`, "callers 30 d none known not counted some uses before 9999"},
-		{200, `{"SilentNodes":{"NodeId":["hz-2"]}}`, "last used no use known callers 30 d none known not counted uses on hz-2"},
-		{200, `{"Calls":2,"Withheld":{"Permission":["ram:ListPolicies"]}}`, "callers 30 d 2 calls not shown what takes ram:ListPolicies"},
-		{200, callers(maxPreviewItems), `a\u001b: 1 200 calls, the last root: 0 calls, the last policies`},
-		{200, callers(maxPreviewItems + 1), "the last and 1 more"},
-		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used not known: the node that answered can't tell"},
-		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used not known: "},
+		{200, `{"SilentNodes":{"NodeId":["hz-2"]}}`, "last used no known use callers 30 d none known not counted uses on hz-2"},
+		{200, `{"Calls":2,"Withheld":{"Permission":["ram:ListPolicies"]}}`, "callers 30 d 2 calls not shown details that need ram:ListPolicies"},
+		{200, callers(maxPreviewItems), `a\u001b: 1 200 calls, most recently root: 0 calls, most recently policies`},
+		{200, callers(maxPreviewItems + 1), "most recently and 1 more"},
+		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used unknown: the responding node does not support this query"},
+		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used unknown: "},
 	} {
 		k := Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
 		var err error

@@ -44,7 +44,7 @@ type LintFlags struct{ Strict bool }
 
 // AddTo declares the flags on a command.
 func (f *LintFlags) AddTo(c *cobra.Command) {
-	c.Flags().BoolVar(&f.Strict, "strict", false, "fail with exit code 6 if a part of a policy can never match")
+	c.Flags().BoolVar(&f.Strict, "strict", false, "fail with exit code 6 if any part of a policy can never match")
 }
 
 // Check lints policies and prints the findings as warnings. With --strict, a finding is an error.
@@ -59,7 +59,7 @@ func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDo
 // ApplyStrict applies --strict to the results of [Session.Lint]. With --strict, findings and an incomplete check are
 // errors. Without it, an incomplete check is a warning.
 func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) error {
-	const notChecked = "the regions, accounts, keys and users that the policy names could not all be checked"
+	const notChecked = "could not check all regions, accounts, keys and users that the policy refers to"
 	switch {
 	case f.Strict && findings > 0:
 		count := cliout.FormatCount(uint64(findings), "finding", "findings")

@@ -64,9 +64,9 @@ func FindConfig(dir string) (string, error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", fmt.Errorf("%s has no node: its NODE.yaml %w", dir, fs.ErrNotExist)
+		return "", fmt.Errorf("%s contains no node: its NODE.yaml %w", dir, fs.ErrNotExist)
 	case 1:
 		return found[0], nil
 	}
-	return "", clierr.UsageError("%s has several nodes: %s", dir, strings.Join(found, ", "))
+	return "", clierr.UsageError("%s contains several nodes: %s", dir, strings.Join(found, ", "))
 }

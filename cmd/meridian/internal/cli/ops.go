@@ -40,6 +40,6 @@ func NoQuorumText(lease, hold time.Duration) string {
 	if hold > 0 {
 		writes += " up to " + hold.String()
 	}
-	return "nodes answer reads until their leases end" + reads + " and then refuse; " +
-		"writes are " + writes + " (raft.hold) and then refused"
+	return "nodes serve reads until their leases expire" + reads + " and then reject them; " +
+		"writes are " + writes + " (raft.hold) and then rejected"
 }

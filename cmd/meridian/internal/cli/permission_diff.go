@@ -120,8 +120,8 @@ func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, chan
 	}
 	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !cliout.IsTerminal(s.In)
 	if onlyGuard && !IsPermissionDenied(err) && !isUnknownAction(err) {
-		return nil, clierr.Wrap(err, "nothing was changed, because the check of who loses a permission failed "+
-			"(--yes --reason TEXT makes the change without it): ")
+		return nil, clierr.Wrap(err, "nothing was changed, because the check for lost permissions failed (pass --yes "+
+			"--reason TEXT to make the change without the check): ")
 	}
 	return &PermissionDiff{Unknown: PreviewErrorText(err), Differences: []PermissionChange{}}, ctx.Err()
 }
@@ -137,7 +137,7 @@ func (r *PermissionDiff) MayReduceAccess() bool {
 // keys in use, and gains last.
 func (r *PermissionDiff) Preview(w io.Writer) {
 	if r.Unknown != "" {
-		fmt.Fprintln(w, cliout.Printable("who gains and loses what is not known: "+r.Unknown))
+		fmt.Fprintln(w, cliout.Printable("cannot determine which permissions change: "+r.Unknown))
 		return
 	}
 	weight := func(d PermissionChange) int {
@@ -152,7 +152,7 @@ func (r *PermissionDiff) Preview(w io.Writer) {
 	first.Differences = first.Differences[:min(len(r.Differences), maxPreviewItems)]
 	first.Write(w)
 	if r.Truncated || len(r.Differences) > maxPreviewItems {
-		fmt.Fprintln(w, "THERE IS MORE: meridian policy check shows it")
+		fmt.Fprintln(w, "TRUNCATED: run meridian policy check to see more")
 	}
 }
 
@@ -173,7 +173,7 @@ func (r *PermissionDiff) Write(w io.Writer) {
 		cliout.Fields(w, pairs...)
 	}
 	if len(r.Differences) == 0 {
-		fmt.Fprintln(w, "no user gains or loses anything on what exists now")
+		fmt.Fprintln(w, "no user gains or loses permissions on existing resources")
 	}
 	if counted {
 		cliout.Fields(w, "not counted", r.Gaps())
@@ -187,7 +187,7 @@ func (r *PermissionDiff) usageFields(d PermissionChange) []string {
 	case len(d.Used) == 0 && r.IsComplete():
 		return []string{label, fmt.Sprintf("not by %s in %d days", d.User, UsageDays)}
 	case len(d.Used) == 0:
-		return []string{label, "no use by " + d.User + " is known"}
+		return []string{label, "no known use by " + d.User}
 	}
 	pairs := listFields(label, d.Used, func(k UsedKey) string {
 		return cmp.Or(k.AliasName, k.KeyId) + ": " + formatCalls(k.Calls, k.LastUsedDate)

@@ -74,13 +74,15 @@ func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 		}
 		switch {
 		case p.Mode != "AK" && p.Mode != "":
-			return nil, clierr.UsageError("%s: profile %s has mode %s; access keys (mode AK) are served", path, name, p.Mode)
+			return nil, clierr.UsageError(
+				"%s: profile %s has mode %s, but only access keys (mode AK) are supported", path, name, p.Mode)
 		case p.AccessKeyID == "" || p.AccessKeySecret == "":
 			return nil, clierr.UsageError("%s: profile %s has no access key", path, name)
 		}
 		return &p, nil
 	}
-	return nil, clierr.UsageError("%s: there is no profile %q; it has %s", path, name, strings.Join(names, ", "))
+	return nil, clierr.UsageError(
+		"%s: there is no profile %q; available profiles: %s", path, name, strings.Join(names, ", "))
 }
 
 // jsonProblem describes a JSON error without quoting the input, which may contain a secret.
@@ -89,9 +91,9 @@ func jsonProblem(err error) string {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &syntax):
-		return fmt.Sprintf("bad JSON at byte %d", syntax.Offset)
+		return fmt.Sprintf("invalid JSON at byte %d", syntax.Offset)
 	case errors.As(err, &kind):
 		return fmt.Sprintf("%s is not a %s", kind.Field, kind.Type)
 	}
-	return "bad JSON"
+	return "invalid JSON"
 }

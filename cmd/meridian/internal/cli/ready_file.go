@@ -34,7 +34,7 @@ func (f *ReadyFile) Alive() bool {
 
 // errDevDied means that the dev file exists but its process does not.
 var errDevDied = clierr.Fail(clierr.ExitUnavailable, errors.New(
-	"the dev instance has died without taking its announcement back; start it again with: meridian dev"))
+	"the dev instance exited without removing its ready file; start it again with: meridian dev"))
 
 // ReadyRegion is one region of a ReadyFile. Endpoints (https://host:port) and HTTPEndpoints (http://host:port) are in
 // the order of Nodes. A regions file has the same fields, in YAML.
@@ -114,7 +114,7 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(f.Regions) == 0 {
-		return nil, fmt.Errorf("%s: names no region", path)
+		return nil, fmt.Errorf("%s: the file lists no regions", path)
 	}
 	return &f, nil
 }
@@ -148,13 +148,14 @@ func checkPrivate(path string) error {
 		return err
 	}
 	if info.Mode()&fs.ModeSymlink != 0 {
-		return fmt.Errorf("%s is a symbolic link; refused", path)
+		return fmt.Errorf("%s is rejected because it is a symbolic link", path)
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Getuid() {
-		return fmt.Errorf("%s belongs to another user; refused", path)
+		return fmt.Errorf("%s is rejected because it belongs to another user", path)
 	}
 	if perm := info.Mode().Perm(); perm&0o077 != 0 {
-		return fmt.Errorf("%s is open to others (mode %04o); make it private: chmod go= %s", path, perm, path)
+		return fmt.Errorf(
+			"%s is accessible to other users (mode %04o); make it private: chmod go= %s", path, perm, path)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (t Target) caPEM() (string, error) {
 	}
 	found := pemCertificates(t.CA)
 	if len(found) == 0 && (t.caFile != "" || len(t.CA) > 0) {
-		return "", clierr.UsageError("the CA holds no PEM certificate")
+		return "", clierr.UsageError("the CA contains no PEM certificate")
 	}
 	return string(bytes.Join(found, nil)), nil
 }

@@ -35,7 +35,7 @@ func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(file.Regions) == 0 {
-		return nil, fmt.Errorf("%s: names no region", path)
+		return nil, fmt.Errorf("%s: the file lists no regions", path)
 	}
 	var problems []error
 	for i := range file.Regions {
@@ -56,7 +56,7 @@ func (r *ReadyRegion) validateAndResolve(dir string) (err error) {
 	case len(r.Endpoints) == 0 && len(r.HTTPEndpoints) == 0:
 		return errors.New("endpoints are missing")
 	case (r.AccessKeyID == "") != (r.AccessKeySecret == ""):
-		return errors.New("access_key_id and access_key_secret go together")
+		return errors.New("access_key_id and access_key_secret must be set together")
 	}
 	if r.CAFile != "" && !filepath.IsAbs(r.CAFile) {
 		r.CAFile = filepath.Join(dir, r.CAFile)
@@ -70,7 +70,7 @@ func resolveSecretRef(text, dir string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := firstEnv(name)
 		if value == "" {
-			return "", fmt.Errorf("access_key_secret: the environment has no %s", name)
+			return "", fmt.Errorf("access_key_secret: the environment variable %s is not set", name)
 		}
 		return value, nil
 	}

@@ -28,7 +28,7 @@ func (v *APICommand) AddTo(c *cobra.Command) {
 	v.Flags.addTo(c)
 	v.Output.AddTo(c)
 	c.PersistentFlags().BoolVar(&v.Explain, "explain-api", false,
-		"print the signed requests that would be sent, and send nothing")
+		"print the signed requests instead of sending them")
 }
 
 // Session is the state of one run of a command that calls the API. Its request methods retry while the region throttles

@@ -71,5 +71,5 @@ func NoArgs(c *cobra.Command, args []string) error {
 	case c.HasAvailableSubCommands():
 		return UnknownCommand(c, args[0])
 	}
-	return fmt.Errorf("%q is one word too many: %s takes flags alone", args[0], c.CommandPath())
+	return fmt.Errorf("unexpected argument %q: %s accepts only flags", args[0], c.CommandPath())
 }

@@ -43,23 +43,24 @@ type ClientFlags struct {
 // addTo declares the flags on a command and its subcommands.
 func (f *ClientFlags) addTo(c *cobra.Command) {
 	p := c.PersistentFlags()
-	p.StringSliceVar(&f.Endpoints, "endpoint", nil, "`URL` of a node, or several of one region (MERIDIAN_ENDPOINT)")
+	p.StringSliceVar(&f.Endpoints, "endpoint", nil,
+		"`URL` of a node, or of several nodes in one region (MERIDIAN_ENDPOINT)")
 	p.StringVar(&f.Region, "region", "",
-		"`ID` of the region: one that this host's trusts, or one of --regions or the dev instance")
+		"`ID` of the region: one trusted by this host's region, listed in --regions, or in the dev instance")
 	p.StringVar(&f.RegionsFile, "regions", "", "`FILE` that describes regions (YAML or JSON), such as a ready file")
 	p.StringVar(&f.accessKeyID, "access-key-id", "", "`ID` of the access key (ALIBABA_CLOUD_ACCESS_KEY_ID)")
 	p.StringVar(&f.secretFile, "access-key-secret-file", "",
-		"`FILE` with its secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
+		"`FILE` with the access key secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
 	p.StringVar(&f.ca, "ca", "",
-		"PEM `FILE` of an authority to trust besides the system's (MERIDIAN_CA_FILE, or as Base64 in MERIDIAN_CA)")
+		"PEM `FILE` of a CA to trust in addition to the system CAs (MERIDIAN_CA_FILE, or as Base64 in MERIDIAN_CA)")
 	p.StringVar(&f.profileFile, "config", "", "the official CLI's profile `FILE` (default ~/.aliyun/config.json)")
 	p.StringVar(&f.profile, "profile", "",
-		"`NAME` of the profile in it (ALIBABA_CLOUD_PROFILE; default: its current one)")
-	p.StringVar(&f.Signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
+		"`NAME` of the profile to use (ALIBABA_CLOUD_PROFILE; default: the current profile)")
+	p.StringVar(&f.Signature, "signature", "v3", "`SCHEME` for signing requests: v3, v1 or v1-sha256")
 	p.StringVar(&f.consistency, "consistency", "default",
-		"`LEVEL` of reads: default (nothing from before an acknowledged write) or linearizable")
-	p.Uint64Var(&f.minIndex, "min-index", 0, "`INDEX` of an earlier answer, which reads must not be behind")
-	p.DurationVar(&f.Timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
+		"read consistency `LEVEL`: default (reads reflect all acknowledged writes) or linearizable")
+	p.Uint64Var(&f.minIndex, "min-index", 0, "minimum `INDEX` that reads must reflect, taken from an earlier response")
+	p.DurationVar(&f.Timeout, "timeout", client.DefaultTimeout, "timeout for each attempt on a node")
 	CompleteFlag(c, "signature", []string{"v3", "v1", "v1-sha256"})
 	CompleteFlag(c, "consistency", []string{"default", "linearizable"})
 }
@@ -83,17 +84,17 @@ func (f *ClientFlags) baseTarget() (*Target, error) {
 	var ok bool
 	t.Signature, ok = f.Scheme()
 	if !ok {
-		return nil, clierr.UsageError("--signature %q: want v3, v1 or v1-sha256", f.Signature)
+		return nil, clierr.UsageError("--signature %q: expected v3, v1 or v1-sha256", f.Signature)
 	}
 	switch f.consistency {
 	case "default", "":
 	case "linearizable":
 		t.Linearizable = true
 	default:
-		return nil, clierr.UsageError("--consistency %q: want default or linearizable", f.consistency)
+		return nil, clierr.UsageError("--consistency %q: expected default or linearizable", f.consistency)
 	}
 	if f.Timeout <= 0 {
-		return nil, clierr.UsageError("--timeout must be above zero")
+		return nil, clierr.UsageError("--timeout must be greater than zero")
 	}
 	return t, nil
 }
@@ -123,8 +124,8 @@ func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, 
 	}
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
-		return nil, clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
-			"or give --access-key-id and --access-key-secret-file, or --profile", err)
+		return nil, clierr.UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or "+
+			"pass --access-key-id and --access-key-secret-file, or --profile", err)
 	}
 	if err == nil && !v.Explain {
 		f.preferExplicitKey(ctx, t, in)
@@ -150,7 +151,7 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
 	case len(f.Endpoints) > 0 && f.RegionsFile != "":
-		return clierr.UsageError("--endpoint and --regions exclude each other")
+		return clierr.UsageError("--endpoint and --regions cannot be used together")
 	case f.RegionsFile != "":
 		file, err := ReadRegionsFile(f.RegionsFile)
 		if err != nil {
@@ -177,7 +178,8 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		}
 		u, err := url.Parse(e)
 		if err != nil || !isEndpointURL(u) {
-			return clierr.UsageError("endpoint %q: want https://HOST:PORT or http://HOST:PORT, and nothing behind",
+			return clierr.UsageError(
+				"endpoint %q: expected https://HOST:PORT or http://HOST:PORT, with nothing after the port",
 				redactEndpoint(u, typed))
 		}
 		t.Endpoints[i] = strings.TrimSuffix(e, "/")
@@ -193,8 +195,8 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		t.caFile = f.ca // each region has its own CA
 		return t.useRegionOfFile(dev, f.Region, "the dev instance")
 	}
-	return clierr.UsageError("--region chooses among the regions of --regions, of the dev instance, " +
-		"or that this host's node trusts; an endpoint names one by itself")
+	return clierr.UsageError("--region cannot be used with an endpoint, which already determines the region; it " +
+		"selects a region from --regions, the dev instance, or the regions that this host's node trusts")
 }
 
 // isEndpointURL reports whether u is an HTTP or HTTPS URL that has a host and no user, path or query.
@@ -233,7 +235,7 @@ func (v *APICommand) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (
 	}
 	t.CA = nil
 	t.caFile = v.Flags.ca
-	t.useRegion(r, "the file of regions")
+	t.useRegion(r, "the regions file")
 	if err := t.readCA(); err != nil {
 		return nil, err
 	}
@@ -250,8 +252,9 @@ func (t *Target) readCA() error {
 	}
 	pem, err := textfile.ReadFile(t.caFile, bounded.MaxConfigBytes)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
-		return clierr.UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. `+
-			`If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
+		return clierr.UsageError("MERIDIAN_CA_FILE points to a file that does not exist: %s. "+
+			"If \"meridian dev env\" set it, the dev instance has restarted since then: eval its output again",
+			t.caFile)
 	}
 	if err != nil {
 		return clierr.UsageError("CA: %w", err)
@@ -300,7 +303,8 @@ func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 		}
 		ids = append(ids, r.ID)
 	}
-	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s has no region %q; it has %s", source, id, strings.Join(ids, ", ")))
+	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+		"%s has no region %q; available regions: %s", source, id, strings.Join(ids, ", ")))
 }
 
 // matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and CA

@@ -139,7 +139,7 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 	writeDev(t, home)
 	f := newClientFlags()
 	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
+	if _, err := (&APICommand{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "--region cannot be used with an endpoint") {
 		t.Errorf("%v", err)
 	}
 }
@@ -147,9 +147,9 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 // A profile file that cannot be used says why, without what is in it.
 func TestBadProfiles(t *testing.T) {
 	for _, tc := range []struct{ text, name, want string }{
-		{`{"profiles":[{"name":"a","access_key_secret":"geheim"`, "", "bad JSON at byte"},
+		{`{"profiles":[{"name":"a","access_key_secret":"geheim"`, "", "invalid JSON at byte"},
 		{`{"profiles":[{"name":1,"access_key_secret":"geheim"}]}`, "", "is not a string"},
-		{`{"current":"b","profiles":[{"name":"a"}]}`, "", `there is no profile "b"; it has a`},
+		{`{"current":"b","profiles":[{"name":"a"}]}`, "", `there is no profile "b"; available profiles: a`},
 		{`{"current":"a","profiles":[{"name":"a","mode":"EcsRamRole","access_key_secret":"geheim"}]}`, "", "has mode EcsRamRole"},
 		{`{"current":"a","profiles":[{"name":"a","mode":"AK","access_key_secret":"geheim"}]}`, "", "has no access key"},
 	} {
@@ -193,11 +193,11 @@ regions:
 		{"regions:\n  - id: [a]", "line 2: want a text"},
 		{"regions: x", "line 1: want a list"},
 		{"regions: [{id: a, endpoints: [x]}]\n---\nregions: []", "line 2: a second document"},
-		{"{}", "names no region"},
+		{"{}", "lists no regions"},
 		{"regions: [{endpoints: [x]}]", "id is missing"},
 		{"regions: [{id: a}, {id: b, endpoints: [x], access_key_id: i}]", "endpoints are missing"},
-		{"regions: [{id: a}, {id: b, endpoints: [x], access_key_id: i}]", "go together"},
-		{`regions: [{id: b, endpoints: [x], access_key_id: i, access_key_secret: "env://NOT_SET"}]`, "has no NOT_SET"},
+		{"regions: [{id: a}, {id: b, endpoints: [x], access_key_id: i}]", "must be set together"},
+		{`regions: [{id: b, endpoints: [x], access_key_id: i, access_key_secret: "env://NOT_SET"}]`, "NOT_SET is not set"},
 		{`regions: [{id: b, endpoints: [x], access_key_id: i, access_key_secret: "file://none"}]`, "none"},
 	} {
 		write(tc.text)

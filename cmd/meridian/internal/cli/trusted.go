@@ -72,7 +72,7 @@ func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Rea
 	defer s.Client.Close()
 	trust, err := s.Trust(ctx)
 	if err != nil {
-		return nil, clierr.Wrap(err, "asking for trusted regions: ")
+		return nil, clierr.Wrap(err, "listing trusted regions: ")
 	}
 	targets := make([]*Target, len(ids))
 	for i, id := range ids {
@@ -98,7 +98,8 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	pinned := trust.Find(id)
 	if pinned == nil {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"region %s trusts no region %q (meridian region list). With a HOST of that one: %s",
+			"region %s does not trust a region %q (see meridian region list). To trust it, "+
+				"run this with a HOST in that region: %s",
 			trust.Region, id, TrustCommand))
 	}
 	d := *pinned
@@ -113,7 +114,8 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	t := home.ForRegion(&d, string(keyFile))
 	if err = f.findAccessKey(t, in); errors.Is(err, ErrNoAccessKey) {
 		return nil, clierr.UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
-			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustCommand)
+			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to an access key of that region, or store one on this host: %s",
+			err, id, TrustCommand)
 	}
 	return t, err
 }
@@ -135,7 +137,7 @@ func (f *ClientFlags) resolveTrusted(ctx context.Context, local *Target, in io.R
 }
 
 var errExplainTrusted = clierr.UsageError(
-	"--explain-api sends nothing, so it can't ask where another region is: give --endpoint or --regions")
+	"--explain-api sends no requests, so it cannot look up another region's endpoints: pass --endpoint or --regions")
 
 // ResolveRegions returns a target for each id. Each must name the home region or a region that it trusts; "" stands for
 // the home region. The home region is the one through which the session's target was found, or else that target itself.
@@ -150,7 +152,7 @@ func (s *Session) ResolveRegions(ctx context.Context, ids ...string) ([]*Target,
 // came from or, without such a file, uses ResolveRegions.
 func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*Session, error) {
 	if file := s.Target.File; file != nil {
-		r, err := PickRegion(file, id, "the file of regions")
+		r, err := PickRegion(file, id, "the regions file")
 		if err != nil {
 			return nil, err
 		}
@@ -208,13 +210,13 @@ func (f *ClientFlags) targetsFromFile(
 		if err != nil {
 			return nil, err
 		}
-		if err := t.useRegionOfFile(file, id, "the file of regions"); err != nil {
+		if err := t.useRegionOfFile(file, id, "the regions file"); err != nil {
 			return nil, err
 		}
 		if err := f.findCredentials(t, in); errors.Is(err, ErrNoAccessKey) {
-			return nil, clierr.UsageError("%w for region %s: give it access_key_id and access_key_secret "+
-				"in the file of regions, or set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
-				"or make a profile of the official command line", err, id)
+			return nil, clierr.UsageError("%w for region %s: set access_key_id and access_key_secret in the regions "+
+				"file, set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or create a profile for "+
+				"the official CLI", err, id)
 		} else if err != nil {
 			return nil, err
 		}

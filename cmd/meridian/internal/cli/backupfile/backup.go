@@ -48,7 +48,8 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 		return "stdin", os.Stdin, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return "", nil, clierr.UsageError("%s is a folder: name a backup in it; the last by name is the newest", path)
+		return "", nil, clierr.UsageError(
+			"%s is a directory: specify a backup file in it (the last one by name is the newest)", path)
 	}
 	f, err = os.Open(path)
 	return path, f, BackupError(path, err)
@@ -86,7 +87,8 @@ func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", BackupError(b.Name, err)
 	}
-	return "", clierr.UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s",
+	return "", clierr.UsageError(
+		"%s is a backup of region %s from %s; pass --root-key FILE with the root key that has the id %s",
 		b.Name, r.Region, cliout.FormatTime(r.Time), r.RootKeys())
 }
 
@@ -112,7 +114,7 @@ func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked
 // Rewind seeks to the start of the file. It fails if the backup comes from a pipe.
 func (b *Backup) Rewind() error {
 	if _, err := b.File.Seek(0, io.SeekStart); err != nil {
-		return clierr.UsageError("%s can't be read twice: put the backup into a file first", b.Name)
+		return clierr.UsageError("%s cannot be read twice: save the backup to a file first", b.Name)
 	}
 	return nil
 }

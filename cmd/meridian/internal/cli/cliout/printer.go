@@ -28,9 +28,9 @@ type PrinterFlags struct {
 // AddTo declares the flags on a command and its subcommands.
 func (f *PrinterFlags) AddTo(c *cobra.Command) {
 	p := c.PersistentFlags()
-	p.StringVarP(&f.Format, "output", "o", "table", "`FORMAT` of the result: table, json, yaml or jsonl")
-	p.BoolVarP(&f.Quiet, "quiet", "q", false, "only the result, without hints; tables shrink to what names a thing")
-	p.BoolVar(&f.NoProgress, "no-progress", false, "no progress bar")
+	p.StringVarP(&f.Format, "output", "o", "table", "output `FORMAT`: table, json, yaml or jsonl")
+	p.BoolVarP(&f.Quiet, "quiet", "q", false, "print only the result, without hints; tables show only identifiers")
+	p.BoolVar(&f.NoProgress, "no-progress", false, "do not show a progress bar")
 	formats := cobra.FixedCompletions([]string{"table", "json", "yaml", "jsonl"}, cobra.ShellCompDirectiveNoFileComp)
 	_ = c.RegisterFlagCompletionFunc("output", formats) // cannot fail: the flag was just declared
 }
@@ -42,15 +42,15 @@ func (f *PrinterFlags) Check(c *cobra.Command) error {
 	case "table", "json", "yaml", "jsonl":
 		return nil
 	}
-	text := fmt.Sprintf("--output %q: want table, json, yaml or jsonl", f.Format)
+	text := fmt.Sprintf("--output %q: expected table, json, yaml or jsonl", f.Format)
 	file := "FILE"
 	if strings.ContainsAny(f.Format, "./-") {
 		file = f.Format // the value looks like a file name
 	}
 	if c.Flags().Lookup("out") != nil {
-		return clierr.UsageError("%s. It is the format; a file to write to is --out %s", text, file)
+		return clierr.UsageError("%s. This flag selects the format; to write to a file, use --out %s", text, file)
 	}
-	return clierr.UsageError("%s. It is the format; the result goes to a file by > %s", text, file)
+	return clierr.UsageError("%s. This flag selects the format; to write to a file, redirect with > %s", text, file)
 }
 
 // Printer writes results to stdout, and hints and warnings to stderr.

@@ -22,11 +22,16 @@ type aliasList struct {
 // NewAliasCommand returns `meridian alias` with its subcommands.
 func NewAliasCommand() *cobra.Command {
 	v := &cli.APICommand{}
-	c := &cobra.Command{Use: "alias", Short: "Create, move, list and delete aliases"}
+	c := &cobra.Command{
+		Use:   "alias",
+		Short: "Create, move, list and delete aliases",
+		Example: `  meridian alias create alias/billing alias/payments
+  meridian alias list`,
+	}
 	v.AddTo(c)
 	c.AddCommand(
-		newAliasSetCommand(v, "create", "Give a key a name", protocol.ActionCreateAlias, "created"),
-		newAliasSetCommand(v, "retarget", "Point a name at another key", protocol.ActionUpdateAlias, "moved"),
+		newAliasSetCommand(v, "create", "Create an alias for a key", protocol.ActionCreateAlias, "created"),
+		newAliasSetCommand(v, "retarget", "Point an alias at another key", protocol.ActionUpdateAlias, "moved"),
 		newAliasListCommand(v), newAliasDeleteCommand(v),
 	)
 	return c
@@ -40,7 +45,7 @@ func parseAliasName(text string) (string, error) {
 	case strings.HasPrefix(text, "alias/"):
 		return text, nil
 	}
-	return "", clierr.UsageError("%q is no alias: each begins with alias/", text)
+	return "", clierr.UsageError("%q is not an alias: an alias begins with alias/", text)
 }
 
 // newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command calls
@@ -48,9 +53,10 @@ func parseAliasName(text string) (string, error) {
 func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome string) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
-		Use:   subcommand + " ALIAS KEY",
-		Short: short,
-		Args:  cobra.ExactArgs(2),
+		Use:     subcommand + " ALIAS KEY",
+		Short:   short,
+		Example: "  meridian alias " + subcommand + " alias/payments 3f2a9c1e-7b4d-4e8a-9c56-1d0e8f7a6b21",
+		Args:    cobra.ExactArgs(2),
 		ValidArgsFunction: func(
 			c *cobra.Command, args []string, toComplete string,
 		) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -77,7 +83,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome st
 		}
 		params := map[string]string{"AliasName": name, "KeyId": id}
 		result := changeResult{Done: outcome, Alias: name, Key: id}
-		return applyChange(ctx, s, action, params, result, fmt.Sprintf("%s names key %s", name, id))
+		return applyChange(ctx, s, action, params, result, fmt.Sprintf("%s points to key %s", name, id))
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
@@ -94,7 +100,7 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	switch {
 	case subcommand == "create" && err == nil:
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"%s exists already and names key %s; nothing was done", name, old.ID,
+			"%s already exists and points to key %s; nothing was done", name, old.ID,
 		))
 	case subcommand == "create" && clierr.ExitCode(err) == clierr.ExitNotFound:
 		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
@@ -106,8 +112,10 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 
 func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
-		Use:               "list [KEY]",
-		Short:             "List the aliases, all or a key's",
+		Use:   "list [KEY]",
+		Short: "List all aliases, or the aliases of one key",
+		Example: `  meridian alias list
+  meridian alias list alias/payments`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: v.CompleteKeys,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -143,8 +151,10 @@ func newAliasListCommand(v *cli.APICommand) *cobra.Command {
 func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
-		Use:               "delete ALIAS",
-		Short:             "Remove a name; the key stays",
+		Use:   "delete ALIAS",
+		Short: "Delete an alias, but not its key",
+		Example: `  meridian alias delete alias/billing
+  meridian alias delete alias/billing --yes --reason "renamed"`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: v.CompleteAliases,
 	}
@@ -160,7 +170,8 @@ func newAliasDeleteCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		effect := "that use " + name + " fail once this command returns; the key stays, and what is encrypted under it"
+		effect := "that use " + name + " fail once this command returns; " +
+			"the key and data encrypted under it are not affected"
 		if err := f.Confirm(ctx, s, &k, name, "delete the alias", "  callers", effect); err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ func (u asymmetricUsage) allSchemes() (all []string) {
 // addAlgorithmFlag declares a flag with the given name that selects one of this usage's algorithms.
 func (u asymmetricUsage) addAlgorithmFlag(c *cobra.Command, name string, to *string) {
 	c.Flags().StringVar(to, name, "",
-		"`ALGORITHM`: "+typo.OrList(u.allSchemes())+" (default: the first one that the key has)")
+		"`ALGORITHM` to use: "+typo.OrList(u.allSchemes())+" (default: the first one that the key supports)")
 	cli.CompleteFlag(c, name, u.allSchemes())
 }
 
@@ -86,7 +86,7 @@ func resolveAsymmetricKey(
 // lookup. It returns other errors unchanged.
 func suggestFlagIfDenied(err error, subject string) error {
 	if cli.IsPermissionDenied(err) {
-		return clierr.Wrap(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
+		return clierr.Wrap(err, "cannot look up %s, so specify it with a flag (see --help): ", subject)
 	}
 	return err
 }
@@ -102,8 +102,7 @@ func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
 		kind = "for " + strings.ToLower(k.Usage)
 	}
 	return "", clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-		"key %s (%s) is %s and cannot %s; one that can: "+
-			"meridian key create --spec RSA_2048 --usage %s",
+		"key %s (%s) is %s and cannot %s; to create a key that can: meridian key create --spec RSA_2048 --usage %s",
 		k.ID, k.Spec, kind, u.operation, u.operation))
 
 }

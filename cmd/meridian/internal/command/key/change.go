@@ -104,7 +104,11 @@ func newKeyStateCommand(
 	invalidStates ...string,
 ) *cobra.Command {
 	var dryRun bool
-	c := &cobra.Command{Use: name + " KEY", Short: short}
+	c := &cobra.Command{
+		Use:     name + " KEY",
+		Short:   short,
+		Example: "  meridian key " + name + " alias/payments",
+	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
@@ -129,7 +133,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "disable KEY",
-		Short: "Make a key unusable until it is enabled",
+		Short: "Disable a key until it is enabled again",
 		Example: `  meridian key disable alias/payments
   meridian key disable alias/payments --yes --reason "leak drill"`,
 	}
@@ -141,7 +145,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 			newState:  "Disabled",
 			prompt:    "disable it",
 			previewLines: []string{
-				"  takes effect", "on every node when this command returns; nothing is lost: meridian key enable",
+				"  takes effect", "on every node when this command returns; to undo: meridian key enable",
 			},
 			invalidStates: []string{"PendingDeletion", "PendingImport"},
 		})
@@ -155,14 +159,20 @@ func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	days := cli.DefaultDeletionDays
 	c := &cobra.Command{
 		Use:   "delete KEY",
-		Short: "Destroy a key after a number of days",
-		Long: `The key is unusable at once and gone, with its aliases, after the number of days.
-Until then "meridian key undelete" keeps it; from feature level 5 on the root can
-get it back for three days more. Then what was encrypted under it is lost for good.`,
+		Short: "Schedule a key for deletion",
+		Long: `Schedules a key for deletion. The key becomes unusable immediately, and is
+deleted with its aliases after the waiting period (--days).
+
+During the waiting period, "meridian key undelete" cancels the deletion. At
+feature level 5 or higher, root can still restore the key for three more days.
+After that, all data encrypted under the key is permanently lost.`,
+		Example: `  meridian key delete alias/payments --dry-run
+  meridian key delete alias/payments --days 7 --yes --reason "service retired"`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {
-			return clierr.UsageError("--days is %d; take %d to %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
+			return clierr.UsageError(
+				"--days is %d, but must be between %d and %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
 		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
@@ -175,15 +185,16 @@ get it back for three days more. Then what was encrypted under it is lost for go
 			deleteAt:  deleteAt,
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
-				"  destroyed", cliout.FormatDate(deleteAt) + ", with all that is encrypted under it",
-				"  until then", "meridian key undelete",
+				"  destroyed", cliout.FormatDate(deleteAt) + ", after which data encrypted under it is lost",
+				"  to cancel", "meridian key undelete",
 			},
 			invalidStates: []string{"PendingDeletion"},
 			check:         cli.CheckUnprotected,
 		})
 	})
 	f.AddTo(c)
-	c.Flags().IntVar(&days, "days", cli.DefaultDeletionDays, "destroy it after this many days, 7 to 366")
+	c.Flags().IntVar(&days, "days", cli.DefaultDeletionDays,
+		"waiting period in days before the key is deleted, 7 to 366")
 	return c
 }
 

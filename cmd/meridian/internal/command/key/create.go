@@ -25,11 +25,11 @@ func newKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	var f keyCreateFlags
 	c := &cobra.Command{
 		Use:   "create",
-		Short: "Make a key",
-		Long: `Makes a key and, unless its material is to be imported, its first version.
+		Short: "Create a key",
+		Long: `Creates a key and, unless its material will be imported, its first version.
 
-A key of origin external has no material until "meridian key import" brings it.
-A key that rotates gets a new version each time; older ones still decrypt.`,
+A key with origin external has no material until you run "meridian key import".
+Each rotation adds a new key version; older versions can still decrypt.`,
 		Args: cli.NoArgs,
 		Example: `  meridian key create --description payments --alias alias/payments
   meridian key create --spec EC_P256 --alias alias/releases --tag team=build --protect
@@ -63,15 +63,16 @@ A key that rotates gets a new version each time; older ones still decrypt.`,
 
 func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.description, "description", "", "`TEXT` that says what the key is for")
-	fl.StringVar(&f.alias, "alias", "", "also give it this alias (`alias/NAME`)")
+	fl.StringVar(&f.description, "description", "", "`TEXT` that describes the key's purpose")
+	fl.StringVar(&f.alias, "alias", "", "also create this alias for the key (`alias/NAME`)")
 	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(keySpecNames()))
-	fl.StringVar(&f.usage, "usage", "", "`USAGE`: encrypt or sign (default: encrypt where the spec can, else sign)")
-	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of its material: kms makes it, external has it imported")
-	fl.StringVar(&f.rotation, "rotate-every", "", "rotate it after this `TIME`, 7d to 730d")
-	fl.StringArrayVar(&f.tags, "tag", nil, "tag it, `NAME=VALUE`; may be repeated")
-	fl.StringVar(&f.policy, "policy", "", "give it the policy in this `FILE` (JSON; -: stdin)")
-	fl.BoolVar(&f.protect, "protect", false, "protect it from being deleted")
+	fl.StringVar(&f.usage, "usage", "",
+		"key `USAGE`: encrypt or sign (default: encrypt if the spec supports it, otherwise sign)")
+	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of the key material: kms (generated) or external (imported)")
+	fl.StringVar(&f.rotation, "rotate-every", "", "`TIME` between automatic rotations, 7d to 730d")
+	fl.StringArrayVar(&f.tags, "tag", nil, "add a tag, as `NAME=VALUE` (repeatable)")
+	fl.StringVar(&f.policy, "policy", "", "read the key policy from this JSON `FILE` (- for stdin)")
+	fl.BoolVar(&f.protect, "protect", false, "enable deletion protection")
 	cli.CompleteFlag(c, "spec", keySpecNames())
 	cli.CompleteFlag(c, "usage", flagValues(usageChoices))
 	cli.CompleteFlag(c, "origin", flagValues(originChoices))
@@ -86,7 +87,7 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 	var err error
 	if f.alias != "" {
 		if !cli.IsAliasRef(f.alias) {
-			return nil, clierr.UsageError("--alias %q: want alias/NAME", f.alias)
+			return nil, clierr.UsageError("--alias %q: expected alias/NAME", f.alias)
 		}
 		f.alias, err = parseAliasName(f.alias)
 		if err != nil {
@@ -147,18 +148,20 @@ func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	wantsSign := params["KeyUsage"] == usageChoices[1].apiValue
 	switch {
 	case wantsEncrypt && !encrypts, wantsSign && !signs:
-		return clierr.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
+		return clierr.UsageError("--usage %s: keys of spec %s do not support this usage", f.usage, spec)
 	case params["Origin"] == cli.OriginExternal && !algorithm.Symmetric():
 		return clierr.UsageError(
-			"--origin external: keys of spec %s cannot be imported; those of Aliyun_AES_256 and Aliyun_SM4 can", spec,
+			"--origin external: keys of spec %s cannot be imported; only Aliyun_AES_256 and Aliyun_SM4 keys can", spec,
 		)
 	case f.rotation == "":
 		return nil
 	case params["Origin"] == cli.OriginExternal:
-		return clierr.UsageError("--rotate-every: a key of origin external is not rotated; import another one")
+		return clierr.UsageError(
+			"--rotate-every: a key with origin external cannot be rotated; import a new key instead")
 	case !algorithm.Symmetric():
 		return clierr.UsageError(
-			"--rotate-every: keys of spec %s do not rotate by themselves; meridian key rotate makes a version", spec,
+			"--rotate-every: keys of spec %s do not support automatic rotation; "+
+				"use meridian key rotate to create a version", spec,
 		)
 	}
 	return checkRotationInterval("--rotate-every", f.rotation)
@@ -190,7 +193,8 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, protectParams, nil)
 		if err != nil {
 			return k, clierr.Wrap(err,
-				"key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID,
+				"key %s was created, but deletion protection may not be enabled (run meridian key protect %s): ",
+				k.ID, k.ID,
 			)
 		}
 		k.DeletionProtection = "Enabled"

@@ -24,7 +24,8 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 		return err
 	case err == nil:
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"%s is taken, by key %s; nothing was made. Point it at another key: meridian alias retarget", alias, k.ID,
+			"%s already points to key %s; nothing was created. To point it at another key: meridian alias retarget",
+			alias, k.ID,
 		))
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		return nil
@@ -38,24 +39,26 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause error) error {
 	if clierr.ExitCode(cause) == clierr.ExitUnavailable || clierr.ExitCode(cause) == clierr.ExitInterrupted || ctx.Err() != nil {
 		return clierr.Wrap(cause,
-			"key %s was made, and whether %s names it is unknown (see: "+
-				"meridian key describe %s; name it: meridian alias create %s %s): ",
+			"key %s was created, but it is unknown whether %s points to it (to check: meridian key describe %s; to "+
+				"create the alias: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
 	}
 	params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
 	_, err := s.Client.Call(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
 	if err != nil {
-		reason := "no answer came"
+		reason := "no response"
 		if apiErr, ok := errors.AsType[*client.Error](err); ok {
 			reason = apiErr.Code
 		}
 		return clierr.Wrap(cause,
-			"key %s was made without %s and could not be put away (%s); meridian key delete %s does that. No alias: ",
+			"key %s was created without %s and could not be scheduled for deletion (%s); run meridian key delete %s. "+
+				"Creating the alias failed: ",
 			id, alias, reason, id,
 		)
 	}
 	return clierr.Wrap(cause,
-		"key %s was made, could not be called %s, and is deleted in %d days (keep it: "+
-			"meridian key undelete %s). No alias: ",
+		"key %s was created without %s and will be deleted in %d days (to keep it: "+
+			"meridian key undelete %s). Creating "+
+			"the alias failed: ",
 		id, alias, cli.MinDeletionDays, id)
 }

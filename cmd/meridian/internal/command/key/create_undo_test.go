@@ -32,16 +32,16 @@ func TestKeyCreateWithoutItsAlias(t *testing.T) {
 		says    []string
 	}{
 		{"taken before", map[string]string{"DescribeKey": key}, "DescribeKey", clierr.ExitFailed,
-			[]string{"alias/a is taken, by key " + id + "; nothing was made", "meridian alias retarget"}},
+			[]string{"alias/a already points to key " + id + "; nothing was created", "meridian alias retarget"}},
 		{"taken meanwhile", map[string]string{"DescribeKey": none, "CreateKey": key, "CreateAlias": taken, "ScheduleKeyDeletion": "200 {}"},
 			"DescribeKey CreateKey CreateAlias ScheduleKeyDeletion", clierr.ExitFailed,
-			[]string{"key " + id + " was made", "is deleted in 7 days", "meridian key undelete " + id, "exists already"}},
+			[]string{"key " + id + " was created", "will be deleted in 7 days", "meridian key undelete " + id, "exists already"}},
 		{"taken meanwhile, and the key stays", map[string]string{"DescribeKey": none, "CreateKey": key, "CreateAlias": taken, "ScheduleKeyDeletion": refuse(403, "Forbidden.NoPermission", "no")},
 			"DescribeKey CreateKey CreateAlias ScheduleKeyDeletion", clierr.ExitFailed,
-			[]string{"key " + id + " was made without alias/a and could not be put away (Forbidden.NoPermission)", "meridian key delete " + id, "exists already"}},
+			[]string{"key " + id + " was created without alias/a and could not be scheduled for deletion (Forbidden.NoPermission)", "meridian key delete " + id, "exists already"}},
 		{"unknown", map[string]string{"DescribeKey": none, "CreateKey": key, "CreateAlias": refuse(503, "ServiceUnavailableTemporary", "no leader")},
 			"DescribeKey CreateKey CreateAlias", clierr.ExitUnavailable,
-			[]string{"whether alias/a names it is unknown", "meridian key describe " + id, "meridian alias create alias/a " + id}},
+			[]string{"it is unknown whether alias/a points to it", "meridian key describe " + id, "meridian alias create alias/a " + id}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			clitest.Isolate(t)

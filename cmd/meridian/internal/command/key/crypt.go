@@ -58,16 +58,17 @@ func NewEncryptCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "encrypt KEY [PLAINTEXT]",
 		Short: "Encrypt a short plaintext under a key",
-		Long: fmt.Sprintf(`Encrypts a short plaintext, byte for byte as it comes, from the argument, a file
-or stdin, and writes the ciphertext as Base64. A region takes %d bytes unless
-it is set to another number, at most %d. Larger data is encrypted with a data
-key: meridian datakey.
+		Long: fmt.Sprintf(`Encrypts a short plaintext from the argument, a file or stdin, exactly as given,
+and writes the ciphertext as Base64. By default a region accepts %d bytes; the
+limit can be configured up to %d. Encrypt larger data with a data key: see
+"meridian datakey".
 
-Other users of this host can read the argument, and a shell keeps it in its
-history: give a real secret on stdin or in a file.
+The argument is visible to other users of this host and is saved in the shell
+history, so pass real secrets on stdin or in a file.
 
-Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
-of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`,
+With an asymmetric key, the output is a plain RSA or SM2 ciphertext that does
+not identify the key. Decrypt it with "meridian decrypt --key KEY". An RSA_2048
+key encrypts at most 190 bytes.`,
 			protocol.DefaultMaxPlaintextBytes, protocol.MaxPlaintextBytes),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments < password.txt > password.enc
@@ -135,12 +136,13 @@ func NewDecryptCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "decrypt [CIPHERTEXT]",
 		Short: "Decrypt a ciphertext",
-		Long: `Decrypts a ciphertext, Base64 or as bytes, from the argument, a file or stdin.
-It names its own key and version. The plaintext is written byte for byte; on a
-terminal it is shown only after a question.
+		Long: `Decrypts a ciphertext (Base64 or binary) from the argument, a file or stdin. The
+ciphertext identifies its key and key version. The plaintext is written exactly
+as it was encrypted. The command asks before it prints to a terminal.
 
-What was encrypted under an asymmetric key, here or by openssl, names no key:
---key does. Without --version each version is tried, newest first.`,
+A ciphertext of an asymmetric key, whether from Meridian or openssl, does not
+identify the key, so pass --key. Without --version, every key version is tried,
+newest first.`,
 		Example: `  meridian decrypt < card.enc > card.json
   meridian decrypt --in card.enc --out card.json --context app=pay
   meridian decrypt --key alias/transport --in wrapped.bin --out key.bin`,
@@ -154,7 +156,8 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		}
 		if asymmetric.hasAlgorithmOrVersion() && asymmetric.key == "" {
 			return clierr.UsageError(
-				"--algorithm and --version are for a ciphertext of an asymmetric key, which --key names",
+				"--algorithm and --version apply only to the ciphertext of an asymmetric key; " +
+					"specify the key with --key",
 			)
 		}
 		blob, err := data.readBlob(s, args)
@@ -186,7 +189,7 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	asymmetric.addKeyFlag(c, v)
-	asymmetric.addTo(c, v, "each, newest first")
+	asymmetric.addTo(c, v, "try all, newest first")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c
@@ -200,7 +203,8 @@ func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
 	}
 	show, err := askTerminal(s, "Show the plaintext on this terminal?")
 	if err == nil && !show {
-		err = clierr.Fail(clierr.ExitFailed, errors.New("nothing was decrypted; --out FILE or a pipe takes the plaintext"))
+		err = clierr.Fail(clierr.ExitFailed, errors.New(
+			"nothing was decrypted; use --out FILE or a pipe to receive the plaintext"))
 	}
 	return err
 }
@@ -244,13 +248,13 @@ func sendDryRun(ctx context.Context, s *cli.Session, action string, params map[s
 		return nil
 	}
 	if err == nil {
-		return errors.New("the endpoint knows no dry run: it did the work")
+		return errors.New("the endpoint does not support dry runs and performed the operation")
 	}
 	return s.CallError(err, "")
 }
 
 func addRawFlag(c *cobra.Command, raw *bool) {
-	c.Flags().BoolVar(raw, "raw", false, "write the ciphertext as bytes, not as Base64")
+	c.Flags().BoolVar(raw, "raw", false, "write the ciphertext as binary instead of Base64")
 }
 
 // askTerminal asks a yes-or-no question and reports whether the user typed "y" or "yes". If stdin is not a terminal, it

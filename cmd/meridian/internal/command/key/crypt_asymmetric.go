@@ -21,7 +21,7 @@ func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.APICommand, defaultVers
 }
 
 func (f *asymmetricFlags) addKeyFlag(c *cobra.Command, v *cli.APICommand) {
-	c.Flags().StringVar(&f.key, "key", "", "the asymmetric `KEY` that it was encrypted under")
+	c.Flags().StringVar(&f.key, "key", "", "asymmetric `KEY` that the ciphertext was encrypted under")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 }
 
@@ -36,7 +36,7 @@ func isUnsupportedOperation(err error) bool {
 }
 
 // errAsymmetricContext rejects --context with an asymmetric key: only symmetric keys bind an encryption context.
-var errAsymmetricContext = clierr.UsageError("an asymmetric key takes no --context")
+var errAsymmetricContext = clierr.UsageError("--context cannot be used with an asymmetric key")
 
 // encrypt takes the parameters of an Encrypt request and encrypts their plaintext with AsymmetricEncrypt.
 func (f *asymmetricFlags) encrypt(

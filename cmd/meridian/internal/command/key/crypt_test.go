@@ -28,10 +28,10 @@ func TestBlobOf(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{
-		"geheim!":                    "character 7 is not of its alphabet",
+		"geheim!":                    "character 7 is not in the Base64 alphabet",
 		"AAAA====A":                  "character 5",
-		"AAB=":                       "its end is damaged",
-		"\n ":                        "only blanks",
+		"AAB=":                       "its last characters are invalid",
+		"\n ":                        "only whitespace",
 		`{"ciphertext_blob":"AAAA"}`: "looks like JSON",
 	} {
 		if _, err := decodeBlob([]byte(data)); clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {

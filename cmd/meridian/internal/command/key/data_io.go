@@ -33,11 +33,11 @@ func (f *dataFlags) addTo(c *cobra.Command) {
 }
 
 func (f *dataFlags) addInFlag(c *cobra.Command) {
-	c.Flags().StringVar(&f.in, "in", "", "read from this `FILE` (default, and -: stdin)")
+	c.Flags().StringVar(&f.in, "in", "", "read from this `FILE` (default or -: stdin)")
 }
 
 func (f *dataFlags) addOutFlag(c *cobra.Command) {
-	c.Flags().StringVar(&f.out, "out", "", "write to this `FILE`, for its owner only (default, and -: stdout)")
+	c.Flags().StringVar(&f.out, "out", "", "write to this `FILE`, accessible only to its owner (default or -: stdout)")
 }
 
 // read returns the input from arg[0] if there is an argument, and otherwise from --in or stdin. It rejects input that
@@ -64,7 +64,7 @@ func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadClo
 	case len(arg) == 0:
 		return openInput(s, f.in, label)
 	case f.in != "":
-		return nil, clierr.UsageError("%s is given twice, as an argument and by --in", label)
+		return nil, clierr.UsageError("%s was given twice, as an argument and with --in", label)
 	}
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
@@ -117,7 +117,7 @@ func openInput(s *cli.Session, path, label string) (io.ReadCloser, error) {
 		return file, nil
 	}
 	if cliout.IsTerminal(s.In) {
-		s.Hint("Type %s; Ctrl-D ends it.", label)
+		s.Hint("Type %s, then press Ctrl-D.", label)
 	}
 	return io.NopCloser(s.In), nil
 }
@@ -153,7 +153,8 @@ func decodeBlob(data []byte) ([]byte, error) {
 		return blob, nil
 	}
 	return nil, clierr.UsageError(
-		"the ciphertext is no Base64: %s. Wanted is what meridian encrypt wrote, or the CiphertextBlob of an answer",
+		"the ciphertext is not valid Base64: %s. Pass the output of meridian encrypt, "+
+			"or the CiphertextBlob of a response",
 		base64Problem(string(text)),
 	)
 }
@@ -171,15 +172,15 @@ func base64Problem(text string) string {
 	invalidAt := strings.IndexFunc(unpadded, func(r rune) bool { return !strings.ContainsRune(alphabet, r) })
 	switch {
 	case text == "":
-		return "there are only blanks"
+		return "it contains only whitespace"
 	case text[0] == '{':
-		return "it looks like JSON, of which only the member with the ciphertext is wanted (jq -r .ciphertext_blob)"
+		return "it looks like JSON; pass only the ciphertext field (jq -r .ciphertext_blob)"
 	case invalidAt >= 0:
-		return fmt.Sprintf("character %d is not of its alphabet", invalidAt+1)
+		return fmt.Sprintf("character %d is not in the Base64 alphabet", invalidAt+1)
 	case len(text)%4 != 0:
-		return fmt.Sprintf("its %d characters are no multiple of four; was it cut?", len(text))
+		return fmt.Sprintf("its length of %d characters is not a multiple of four, so it may be truncated", len(text))
 	}
-	return "its end is damaged"
+	return "its last characters are invalid"
 }
 
 // write writes data to the file of --out, or to stdout.
@@ -220,7 +221,7 @@ func writeEncoded(path string, s *cli.Session, text string, raw bool) error {
 	}
 	data, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return fmt.Errorf("the answer is no Base64: %w", err)
+		return fmt.Errorf("the response is not valid Base64: %w", err)
 	}
 	return writeOutput(path, s.Out, data)
 }
@@ -248,7 +249,7 @@ func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) er
 	}
 	plaintext, err := decodePlaintext(v.Plaintext, text)
 	if err != nil {
-		return errors.New("the answer's plaintext is no Base64")
+		return errors.New("the plaintext in the response is not valid Base64")
 	}
 	defer crypto.Secret(plaintext).Wipe()
 	if f.out == "" && cliout.IsTerminal(s.Out) && !bytes.HasSuffix(plaintext, []byte("\n")) {
@@ -273,14 +274,14 @@ func (f *dataFlags) writeResult(s *cli.Session, v any, table func(w io.Writer)) 
 
 // addContextFlag declares the repeatable flag --context for the encryption context.
 func addContextFlag(c *cobra.Command, to *[]string) {
-	c.Flags().StringArrayVar(to, "context", nil, "encryption context, `NAME=VALUE`; may be repeated")
+	c.Flags().StringArrayVar(to, "context", nil, "encryption context, as `NAME=VALUE` (repeatable)")
 }
 
 // plaintextTooLongError returns the usage error for a plaintext that is too long for any region. If serverErr, the
 // response to an oversized request, is about the Plaintext parameter, its message is used because it states this
 // region's limit.
 func plaintextTooLongError(serverErr error) error {
-	reason := "the plaintext is longer than any region takes."
+	reason := "the plaintext is longer than any region accepts."
 	if apiErr, ok := errors.AsType[*client.Error](serverErr); ok && apiErr.Details.Parameter == "Plaintext" {
 		reason = apiErr.Message
 	}

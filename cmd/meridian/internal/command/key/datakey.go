@@ -30,13 +30,14 @@ func NewDatakeyCommand() *cobra.Command {
 	var f datakeyFlags
 	c := &cobra.Command{
 		Use:   "datakey KEY",
-		Short: "Make a data key",
-		Long: `Makes a random data key under a key and writes it encrypted, as Base64: store
-that beside the data, and "meridian decrypt" opens it. The data key itself goes
-only where it is asked for: to a file, or into the output.
+		Short: "Generate a data key",
+		Long: `Generates a random data key, encrypts it under KEY, and writes the ciphertext as
+Base64. Store the ciphertext with your data, and use "meridian decrypt" to get
+the data key back. The plaintext data key is written only on request: to a file
+(--plaintext-out) or in the output (--plaintext).
 
-With --to-public it is also written encrypted under a public key, for whoever
-has the private half.`,
+With --to-public, the data key is also written encrypted under a public key, so
+that the holder of the private key can decrypt it.`,
 		Example: `  meridian datakey alias/payments --out key.enc --plaintext-out key
   meridian datakey alias/payments --plaintext --output json
   meridian datakey alias/payments --out key.enc --to-public sh.pem --exported-out key.sh`,
@@ -74,10 +75,11 @@ func (f *datakeyFlags) addTo(c *cobra.Command) {
 	f.export.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.spec, "spec", "AES_256", "`SPEC` of the data key: AES_256 or AES_128")
-	fl.IntVar(&f.size, "bytes", 0, "its length in bytes, 1 to 1024, instead of a spec")
-	fl.StringVar(&f.plaintextOut, "plaintext-out", "", "write the data key itself to this `FILE`, as bytes")
-	fl.StringVar(&f.exportedOut, "exported-out", "", "write the data key under --to-public to this `FILE`")
-	fl.BoolVar(&f.plaintext, "plaintext", false, "put the data key itself into the output, as Base64")
+	fl.IntVar(&f.size, "bytes", 0, "length of the data key in bytes, 1 to 1024, instead of --spec")
+	fl.StringVar(&f.plaintextOut, "plaintext-out", "", "write the plaintext data key to this `FILE`, as binary")
+	fl.StringVar(&f.exportedOut, "exported-out", "",
+		"write the data key, encrypted under the --to-public key, to this `FILE`")
+	fl.BoolVar(&f.plaintext, "plaintext", false, "include the plaintext data key in the output, as Base64")
 	cli.CompleteFlag(c, "spec", []string{"AES_256", "AES_128"})
 }
 
@@ -95,7 +97,7 @@ func (f *datakeyFlags) buildRequest(
 	}
 	switch {
 	case f.size != 0 && specGiven:
-		return "", nil, clierr.UsageError("--spec and --bytes exclude each other")
+		return "", nil, clierr.UsageError("--spec and --bytes cannot be used together")
 	case f.size != 0:
 		params["NumberOfBytes"] = strconv.Itoa(f.size)
 	default:
@@ -115,17 +117,19 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	stdout := f.data.out == "" || f.data.out == "-"
 	switch {
 	case f.plaintext && s.IsHuman():
-		return clierr.UsageError("--plaintext needs --output json, yaml or jsonl; --plaintext-out FILE writes the bytes")
+		return clierr.UsageError("--plaintext needs --output json, yaml or jsonl; to write the binary data key, use " +
+			"--plaintext-out FILE")
 	case f.export.publicKeyFile != "" && (f.plaintext || f.plaintextOut != ""):
-		return clierr.UsageError("--to-public and --plaintext exclude each other: what is exported is not shown")
+		return clierr.UsageError("--to-public and --plaintext cannot be used together: an exported data key is not " +
+			"shown in plaintext")
 	case f.export.publicKeyFile == "" && (f.exportedOut != "" || f.export.algorithm != ""):
 		return clierr.UsageError("--exported-out and --algorithm need --to-public FILE")
 	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.IsHuman():
 		return clierr.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
 	case (f.plaintextOut == "-" || f.exportedOut == "-") && stdout:
-		return clierr.UsageError("stdout cannot take both; give --out FILE for the ciphertext")
+		return clierr.UsageError("cannot write both outputs to stdout; pass --out FILE for the ciphertext")
 	case f.plaintextOut == "-" && cliout.IsTerminal(s.Out):
-		return clierr.UsageError("a data key is no text for a terminal; give --plaintext-out FILE or a pipe")
+		return clierr.UsageError("cannot write a binary data key to a terminal; use --plaintext-out FILE or a pipe")
 	}
 	return nil
 }
@@ -135,7 +139,7 @@ func (f *datakeyFlags) write(s *cli.Session, result cryptoResult) error {
 	if f.plaintextOut != "" {
 		dataKey, err := result.Plaintext.Decode()
 		if err != nil {
-			return errors.New("the answer's plaintext is no Base64")
+			return errors.New("the plaintext in the response is not valid Base64")
 		}
 		defer crypto.Secret(dataKey).Wipe()
 		if err := writeOutput(f.plaintextOut, s.Out, dataKey); err != nil {

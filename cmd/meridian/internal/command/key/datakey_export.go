@@ -22,7 +22,7 @@ type exportFlags struct{ publicKeyFile, algorithm string }
 
 func (f *exportFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.publicKeyFile, "to-public", "",
-		"`FILE` with the public key to export to, PEM or DER, of RSA_2048 or EC_SM2")
+		"`FILE` with the RSA_2048 or EC_SM2 public key to export to (PEM or DER)")
 	encryptUsage.addAlgorithmFlag(c, "algorithm", &f.algorithm)
 }
 
@@ -33,7 +33,7 @@ var exportSpecs = []string{"RSA_2048", "EC_SM2"}
 // WrappingAlgorithm in params.
 func (f *exportFlags) addParams(params map[string]string) error {
 	if f.publicKeyFile == "" {
-		return clierr.UsageError("--to-public FILE is missing")
+		return clierr.UsageError("--to-public FILE is required")
 	}
 	der, err := readSmallFile("--to-public", f.publicKeyFile)
 	if err != nil {
@@ -58,7 +58,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		return err
 	}
 	return clierr.UsageError(
-		"--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)",
+		"--to-public: %s does not contain an %s public key (SubjectPublicKeyInfo, PEM or DER)",
 		f.publicKeyFile, typo.OrList(exportSpecs),
 	)
 }
@@ -79,11 +79,12 @@ func parsePublicKeyFile(text []byte) ([]byte, error) {
 	case block.Type == "RSA PUBLIC KEY":
 		key, err := x509.ParsePKCS1PublicKey(block.Bytes)
 		if err != nil {
-			return nil, errors.New("holds a damaged RSA PUBLIC KEY")
+			return nil, errors.New("contains a corrupt RSA PUBLIC KEY")
 		}
 		return x509.MarshalPKIXPublicKey(key)
 	}
-	return nil, fmt.Errorf("holds a %s; want the public key alone, as meridian key export-public writes it", block.Type)
+	return nil, fmt.Errorf(
+		"contains a %s; expected only the public key, as written by meridian key export-public", block.Type)
 }
 
 func newDatakeyExportCommand(v *cli.APICommand) *cobra.Command {
@@ -93,10 +94,12 @@ func newDatakeyExportCommand(v *cli.APICommand) *cobra.Command {
 	var raw, dryRun bool
 	c := &cobra.Command{
 		Use:   "export [CIPHERTEXT]",
-		Short: "Encrypt a data key under a public key, without showing it",
-		Long: `Opens a ciphertext and encrypts what is in it under a public key: whoever has the
-private half can read it, and nobody on the way. For another region that is the
-public half of an RSA key there. The region says to which public keys it exports.`,
+		Short: "Re-encrypt a data key under a public key without revealing it",
+		Long: `Decrypts a ciphertext inside the service and encrypts the result under a public
+key. Only the holder of the private key can read it, so it is safe in transit.
+
+To export to another region, use the public key of an RSA key in that region.
+The exporting region decides which public keys are allowed.`,
 		Example: `  meridian key export-public alias/transport --regions regions.yaml --region sh-prod --out sh.pem
   meridian datakey export --in key.enc --to-public sh.pem --out key.sh`,
 		Args:              cobra.MaximumNArgs(1),
@@ -129,7 +132,7 @@ public half of an RSA key there. The region says to which public keys it exports
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	export.addTo(c)
-	c.Flags().BoolVar(&raw, "raw", false, "write it as bytes, not as Base64")
+	c.Flags().BoolVar(&raw, "raw", false, "write the result as binary instead of Base64")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

@@ -24,9 +24,10 @@ type messageFlags struct{ in, digest, digestFile string }
 
 func (f *messageFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.in, "in", "", "read the message from this `FILE` (default, and -: stdin)")
-	fl.StringVar(&f.digest, "digest", "", "its digest in `HEX` instead of the message")
-	fl.StringVar(&f.digestFile, "digest-file", "", "`FILE` with its digest: 32 bytes, or hex as sha256sum writes it")
+	fl.StringVar(&f.in, "in", "", "read the message from this `FILE` (default or -: stdin)")
+	fl.StringVar(&f.digest, "digest", "", "digest of the message in `HEX`, instead of the message itself")
+	fl.StringVar(&f.digestFile, "digest-file", "",
+		"`FILE` with the digest of the message: 32 bytes, or hex as written by sha256sum")
 }
 
 // readsStdin reports whether the message is read from stdin.
@@ -38,7 +39,7 @@ func (f *messageFlags) readsStdin() bool {
 func (f *messageFlags) explicitDigest() ([]byte, error) {
 	switch {
 	case f.in != "" && (f.digest != "" || f.digestFile != ""), f.digest != "" && f.digestFile != "":
-		return nil, clierr.UsageError("--in, --digest and --digest-file exclude each other")
+		return nil, clierr.UsageError("use only one of --in, --digest and --digest-file")
 	case f.digest != "":
 		return parseDigest("--digest", []byte(f.digest))
 	case f.digestFile != "":
@@ -70,10 +71,10 @@ func parseDigest(flag string, text []byte) ([]byte, error) {
 	digest, err := hex.DecodeString(string(text))
 	switch {
 	case err != nil:
-		return nil, clierr.UsageError("%s: want a digest of %d bytes in hex", flag, crypto.DigestBytes)
+		return nil, clierr.UsageError("%s: expected a digest of %d bytes in hex", flag, crypto.DigestBytes)
 	case len(digest) != crypto.DigestBytes:
 		return nil, clierr.UsageError(
-			"%s: the digest is %d bytes; every algorithm here signs one of %d", flag, len(digest), crypto.DigestBytes,
+			"%s: the digest is %d bytes, but all supported algorithms need %d", flag, len(digest), crypto.DigestBytes,
 		)
 	}
 	return digest, nil
@@ -145,7 +146,7 @@ func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.
 	}
 	public, err := crypto.ParsePublicKey(crypto.AlgorithmSM2, der)
 	if err != nil {
-		return nil, fmt.Errorf("the answer's public key of version %s: %w", version, err)
+		return nil, fmt.Errorf("invalid public key of version %s in the response: %w", version, err)
 	}
 	return public.NewHash(crypto.SM2DSA)
 }

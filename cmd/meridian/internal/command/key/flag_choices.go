@@ -41,7 +41,7 @@ func parseChoice(flag, text string, choices []flagChoice) (string, error) {
 			return choice.apiValue, nil
 		}
 	}
-	return "", clierr.UsageError("%s %q: want %s", flag, text, typo.OrList(flagValues(choices)))
+	return "", clierr.UsageError("%s %q: expected %s", flag, text, typo.OrList(flagValues(choices)))
 }
 
 func flagValues(choices []flagChoice) (all []string) {
@@ -59,7 +59,7 @@ func parseAPIName(flag, text string, names []string) (string, error) {
 	}
 	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(text, name) })
 	if i < 0 {
-		return "", clierr.UsageError("%s %q: want %s", flag, text, typo.OrList(names))
+		return "", clierr.UsageError("%s %q: expected %s", flag, text, typo.OrList(names))
 	}
 	return names[i], nil
 }

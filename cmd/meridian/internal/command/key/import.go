@@ -30,24 +30,25 @@ func newKeyImportCommand(v *cli.APICommand) *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import KEY",
-		Short: "Give a key material of your own",
-		Long: `Imports material into a key that was made by "meridian key create --origin
-external": 32 bytes for Aliyun_AES_256, 16 for Aliyun_SM4. It is encrypted here
-under a public key that the region makes for this import, and never printed or
-stored. A key takes the same material again, as after delete-material or when it
-expired, and no other.
+		Short: "Import your own key material into a key",
+		Long: `Imports key material into a key created with "meridian key create --origin
+external": 32 bytes for Aliyun_AES_256, 16 for Aliyun_SM4. The command wraps the
+material locally under a public key that the region generates for this import,
+and never prints or stores it. You can import the same material again, for
+example after delete-material or expiry, but never different material.
 
-To have an HSM or openssl encrypt it, in three steps:
+To wrap the material with an HSM or openssl instead, use three steps:
 
   meridian key import KEY --parameters-only DIR
   openssl pkeyutl -encrypt -pubin -inkey DIR/public-key.pem -in material -out wrapped \
     -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 -pkeyopt rsa_mgf1_md:sha256
   meridian key import KEY --wrapped wrapped --import-token DIR/import-token
 
-The first one writes the public key and a token, good for one import within 24
-hours. --wrapping oaep-sha1 there goes with -pkeyopt rsa_padding_mode:oaep
--pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1, and pkcs1 with -pkeyopt
-rsa_padding_mode:pkcs1.`,
+The first step writes the public key and a token that is valid for one import
+within 24 hours. If you pass --wrapping in that step, adjust the openssl options:
+
+  oaep-sha1  -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1
+  pkcs1      -pkeyopt rsa_padding_mode:pkcs1`,
 		Example: `  meridian key import alias/own --in material.bin
   openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d`,
 	}
@@ -67,13 +68,13 @@ rsa_padding_mode:pkcs1.`,
 	f.material.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.wrapping, "wrapping", "oaep-sha256",
-		"`ALGORITHM` that encrypts it on its way: oaep-sha256, oaep-sha1 or pkcs1")
+		"`ALGORITHM` that wraps the material in transit: oaep-sha256, oaep-sha1 or pkcs1")
 	fl.StringVar(&f.expires, "expires", "",
-		"have the material expire: `WHEN` is a date (2027-12-31), a time (RFC 3339) or from now (365d, 12h)")
+		"`WHEN` the material expires: a date (2027-12-31), a time (RFC 3339) or a duration (365d, 12h)")
 	fl.StringVar(&f.parametersDir, "parameters-only", "",
-		"import nothing; write public-key.pem and import-token into this `DIR`")
-	fl.StringVar(&f.wrappedFile, "wrapped", "", "import this `FILE`, material that was encrypted elsewhere")
-	fl.StringVar(&f.tokenFile, "import-token", "", "`FILE` with the token that goes with it")
+		"only write public-key.pem and import-token to this `DIR`, without importing")
+	fl.StringVar(&f.wrappedFile, "wrapped", "", "import already wrapped material from this `FILE`")
+	fl.StringVar(&f.tokenFile, "import-token", "", "`FILE` with the import token for --wrapped")
 	cli.CompleteFlag(c, "wrapping", flagValues(wrappingChoices))
 	_ = c.MarkFlagDirname("parameters-only") // fails only for an unknown flag
 	cli.AddDryRun(c, &f.dryRun)
@@ -95,13 +96,14 @@ func (f *importFlags) parse(now time.Time) (r importOptions, err error) {
 	r.scheme = crypto.EncryptionScheme(scheme)
 	switch {
 	case f.parametersDir != "" && (f.wrappedFile != "" || f.tokenFile != "" || f.material.in != ""):
-		return r, clierr.UsageError("--parameters-only imports nothing; leave out --in, --wrapped and --import-token")
+		return r, clierr.UsageError(
+			"--parameters-only does not import anything; omit --in, --wrapped and --import-token")
 	case f.parametersDir != "" && f.expires != "":
-		return r, clierr.UsageError("--expires belongs to the import itself, not to --parameters-only")
+		return r, clierr.UsageError("--expires applies to the import itself and cannot be used with --parameters-only")
 	case (f.wrappedFile != "") != (f.tokenFile != ""):
-		return r, clierr.UsageError("--wrapped FILE and --import-token FILE go together")
+		return r, clierr.UsageError("--wrapped FILE and --import-token FILE must be used together")
 	case f.wrappedFile != "" && f.material.in != "":
-		return r, clierr.UsageError("--in and --wrapped exclude each other")
+		return r, clierr.UsageError("--in and --wrapped cannot be used together")
 	case f.expires == "":
 		return r, nil
 	}
@@ -136,7 +138,9 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	switch {
 	case err != nil:
 		return at, clierr.UsageError(
-			"--expires %q: want a date such as 2027-12-31, a time such as 2027-12-31T12:00:00Z, or 365d or 12h from now",
+			"--expires %q: expected a date such as 2027-12-31, a time such as 2027-12-31T12:00:00Z, "+
+				"or a duration such "+
+				"as 365d or 12h",
 			text,
 		)
 	case !at.After(now):
@@ -207,7 +211,8 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.
 	}
 	if k.Origin != cli.OriginExternal {
 		return k, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s makes its own material; material is imported into keys made by meridian key create --origin external",
+			"key %s uses generated material; to import material, "+
+				"create a key with meridian key create --origin external",
 			k.ID,
 		))
 	}
@@ -218,11 +223,11 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.
 func sendImport(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token string, r importOptions) error {
 	params := map[string]string{"KeyId": k.ID, "EncryptedKeyMaterial": wrapped, "ImportToken": token}
 	result := changeResult{Done: "imported", Key: k.ID}
-	text := fmt.Sprintf("key %s has its material", k.ID)
+	text := fmt.Sprintf("imported material into key %s", k.ID)
 	if !r.expires.IsZero() {
 		params["KeyMaterialExpireUnix"] = strconv.FormatInt(r.expires.Unix(), 10)
 		result.Expires = r.expires.UTC().Format("2006-01-02T15:04:05Z")
-		text += ", until " + result.Expires
+		text += "; it expires at " + result.Expires
 	}
 	return applyChange(ctx, s, protocol.ActionImportKeyMaterial, params, result, text)
 }
@@ -231,13 +236,16 @@ func newKeyDeleteMaterialCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "delete-material KEY",
-		Short: "Destroy the imported material of a key",
-		Long: `The key stays, without material: what is encrypted under it opens again only once
-the same material is imported again.
+		Short: "Delete the imported material of a key",
+		Long: `Deletes the imported material of a key, but keeps the key. Data encrypted under
+the key cannot be decrypted until the same material is imported again.
 
-No call can use the material any more. On the disks it stays, wrapped under the
-region's keyring and so the root key, in old log entries, snapshots, free pages
-of the state file and backups until these are written over.`,
+No request can use the material afterwards. Copies remain on disk in old log
+entries, snapshots, free pages of the state file and backups until those are
+overwritten. They are wrapped under the region's keyring, and therefore under
+the root key.`,
+		Example: `  meridian key delete-material alias/own
+  meridian key delete-material alias/own --yes --reason "contract ended"`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
@@ -247,10 +255,11 @@ of the state file and backups until these are written over.`,
 			newState:  "PendingImport",
 			prompt:    "destroy its material",
 			previewLines: []string{
-				"  destroyed", "for every call, on every node, when this command returns",
-				"  on disk", "wrapped still, in logs, snapshots, free pages and copies of the data, until written over",
-				"  again",
-				"meridian key import, with the same material; without it, all that is encrypted under the key is lost",
+				"  destroyed", "for all requests on every node when this command returns",
+				"  on disk",
+				"wrapped copies remain in logs, snapshots, free pages and copies of the data until overwritten",
+				"  to restore",
+				"meridian key import with the same material; without it, all data encrypted under the key is lost",
 			},
 			check: checkExternalOrigin,
 		})
@@ -263,7 +272,8 @@ of the state file and backups until these are written over.`,
 func checkExternalOrigin(k cli.Key) error {
 	if k.Origin != cli.OriginExternal {
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s made its own material, which goes with the key: meridian key delete %s", k.ID, k.ID,
+			"key %s uses generated material, which can only be deleted with the key: meridian key delete %s",
+			k.ID, k.ID,
 		))
 	}
 	return nil

@@ -70,7 +70,7 @@ func fetchImportParameters(
 func (p *importParameters) publicKeyDER() ([]byte, error) {
 	der, err := base64.StdEncoding.DecodeString(p.PublicKey)
 	if err != nil {
-		return nil, errors.New("the answer's public key is no Base64")
+		return nil, errors.New("the public key in the response is not valid Base64")
 	}
 	return der, nil
 }
@@ -84,11 +84,11 @@ func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
 	}
 	parsed, err := x509.ParsePKIXPublicKey(der)
 	if err != nil {
-		return nil, fmt.Errorf("the answer's public key: %w", err)
+		return nil, fmt.Errorf("invalid public key in the response: %w", err)
 	}
 	public, ok := parsed.(*rsa.PublicKey)
 	if !ok || public.Size() != wrappedBytes {
-		return nil, errors.New("the answer's public key is not of RSA_2048")
+		return nil, errors.New("the public key in the response is not an RSA_2048 key")
 	}
 	switch p.scheme {
 	case crypto.RSAESOAEPSHA1:
@@ -150,8 +150,8 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		)
 		if !s.Quiet {
 			fmt.Fprintf(w,
-				"\nEncrypt the material under it, as by\n  openssl pkeyutl -encrypt -pubin -inkey %s -in "+
-					"material -out wrapped %s\nand import it by\n  meridian key import %s --wrapped wrapped "+
+				"\nWrap the material under the public key, for example:\n  openssl pkeyutl -encrypt -pubin -inkey %s "+
+					"-in material -out wrapped %s\nThen import it:\n  meridian key import %s --wrapped wrapped "+
 					"--import-token %s\n",
 				cliout.ShellQuote(view.PublicKey), opensslOptions(r.scheme), k.ID, cliout.ShellQuote(view.Token))
 		}
@@ -181,7 +181,7 @@ func readWrapped(path string) ([]byte, error) {
 	decoded, err := decodeBlob(data)
 	if err != nil || len(decoded) != wrappedBytes {
 		return nil, clierr.UsageError(
-			"--wrapped: want the %d bytes that encryption under the public key gives, or their Base64; %s has %d bytes",
+			"--wrapped: expected %d bytes encrypted under the public key, as binary or Base64; %s has %d bytes",
 			wrappedBytes, path, len(data),
 		)
 	}
@@ -196,7 +196,8 @@ func readToken(path string) (string, error) {
 	}
 	token := strings.Join(strings.Fields(string(normalizeIfText(data))), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
-		return "", clierr.UsageError("--import-token: %s is no Base64; want the file that --parameters-only wrote", path)
+		return "", clierr.UsageError(
+			"--import-token: %s is not valid Base64; pass the file written by --parameters-only", path)
 	}
 	return token, nil
 }

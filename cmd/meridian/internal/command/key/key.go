@@ -22,8 +22,13 @@ func NewCommand(extra ...func(*cli.APICommand) *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "key",
 		Short: "Create, list and change keys",
-		Long: `Keys are named by alias (alias/NAME), by id or by ARN; on a terminal the unique
-beginning of an id is enough.`,
+		Long: `Creates, lists and changes keys.
+
+Specify a key by alias (alias/NAME), id or ARN. In a terminal, a unique prefix
+of the id is enough.`,
+		Example: `  meridian key create --alias alias/payments
+  meridian key list
+  meridian key describe alias/payments`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
@@ -32,7 +37,7 @@ beginning of an id is enough.`,
 		newKeyDescribeCommand(v),
 		newKeyVersionsCommand(v),
 		newKeyRotateCommand(v),
-		newKeyStateCommand(v, "enable", "Make a disabled key usable again", protocol.ActionEnableKey,
+		newKeyStateCommand(v, "enable", "Enable a disabled key", protocol.ActionEnableKey,
 			"enabled", "Enabled", "PendingDeletion", "PendingImport"),
 		newKeyUndeleteCommand(v),
 		newKeyDeletedCommand(v),
@@ -56,14 +61,16 @@ func newKeyListCommand(v *cli.APICommand) *cobra.Command {
 	var states []string
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the keys",
-		Args:  cli.NoArgs,
+		Short: "List keys",
+		Example: `  meridian key list
+  meridian key list --state PendingDeletion --output json`,
+		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		return listKeys(ctx, s, states)
 	})
 	c.Flags().StringSliceVar(&states, "state", nil,
-		"only keys in this `STATE`: Enabled, Disabled, PendingDeletion, PendingImport")
+		"list only keys in this `STATE`: Enabled, Disabled, PendingDeletion, PendingImport")
 	return c
 }
 
@@ -72,7 +79,7 @@ func newKeyListCommand(v *cli.APICommand) *cobra.Command {
 func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	for _, state := range states {
 		if !slices.Contains([]string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}, state) {
-			return clierr.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
+			return clierr.UsageError("--state %q: expected Enabled, Disabled, PendingDeletion or PendingImport", state)
 		}
 	}
 	keys, err := describeAllKeys(ctx, s)
@@ -96,7 +103,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		keys[i].Aliases = append(k.Aliases, aliases[k.ID]...)
 	}
 	if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.ID != "" && k.State == "" }) {
-		s.Warn("The state of some keys is not known: you lack kms:DescribeKey on them.")
+		s.Warn("The state of some keys is unknown: you lack kms:DescribeKey on them.")
 	}
 	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
@@ -115,7 +122,11 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 }
 
 func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
-	c := &cobra.Command{Use: "describe KEY", Short: "Show a key, and when it was last used"}
+	c := &cobra.Command{
+		Use:     "describe KEY",
+		Short:   "Show a key and when it was last used",
+		Example: `  meridian key describe alias/payments`,
+	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		_, k, err := s.Find(ctx, key)
 		if err != nil {

@@ -28,8 +28,8 @@ type materialFlags struct{ in, format string }
 
 func (f *materialFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.in, "in", "",
-		"read the material from this `FILE` (default, and -: stdin; a terminal is asked, without echo)")
-	c.Flags().StringVar(&f.format, "format", "raw", "`FORM` it is in: raw, hex or base64")
+		"read the material from this `FILE` (default or -: stdin; in a terminal, prompts without echo)")
+	c.Flags().StringVar(&f.format, "format", "raw", "`FORM` of the material: raw, hex or base64")
 	cli.CompleteFlag(c, "format", materialFormats)
 }
 
@@ -43,10 +43,10 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	want := cli.SpecAlgorithm(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
-		return nil, clierr.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))
+		return nil, clierr.UsageError("--format %q: expected %s", f.format, typo.OrList(materialFormats))
 	case want == 0:
 		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"keys of spec %s take no material that this program knows of", spec,
+			"this version of meridian cannot import material into keys of spec %s", spec,
 		))
 	}
 	text, err := f.readText(s)
@@ -62,14 +62,15 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	case len(material) == want && f.format == "raw" && digits:
 		material.Wipe()
 		return nil, clierr.UsageError(
-			"the material is %d hexadecimal digits, which stand for %d bytes: --format hex reads them", want, want/2,
+			"the material is %d hexadecimal digits, which encode %d bytes; use --format hex to read them", want, want/2,
 		)
 	case len(material) == want:
 		return material, nil
 	}
 	defer material.Wipe()
 	return nil, clierr.UsageError(
-		"the material is %d bytes; a key of spec %s takes %d%s", len(material), spec, want, f.lengthHint(text, want),
+		"the material is %d bytes, but a key of spec %s needs %d%s",
+		len(material), spec, want, f.lengthHint(text, want),
 	)
 }
 
@@ -83,7 +84,7 @@ func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 	switch typed := cliout.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
 	case typed && f.format == "raw":
 		return nil, clierr.UsageError(
-			"key material is no text for a terminal; give --in FILE or a pipe, or --format hex or base64",
+			"cannot read binary key material from a terminal; use --in FILE, a pipe, or --format hex or base64",
 		)
 	case typed:
 		fmt.Fprintf(s.Err, "Key material (%s): ", f.format)
@@ -109,7 +110,8 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 		material := make(crypto.Secret, hex.DecodedLen(len(bare)))
 		if _, err := hex.Decode(material, bare); err != nil {
 			material.Wipe()
-			return nil, clierr.UsageError("the material is no hex") // the decoder's error would quote the material
+			return nil, clierr.UsageError(
+				"the material is not valid hex") // the decoder's error would quote the material
 		}
 		return material, nil
 	}
@@ -117,7 +119,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	n, err := base64.StdEncoding.Strict().Decode(material, bare)
 	if err != nil {
 		material.Wipe()
-		return nil, clierr.UsageError("the material is no Base64")
+		return nil, clierr.UsageError("the material is not valid Base64")
 	}
 	return material[:n], nil
 }
@@ -149,16 +151,16 @@ func (f *materialFlags) lengthHint(text crypto.Secret, want int) string {
 			n := len(material)
 			material.Wipe()
 			if n == want {
-				return "; is it " + format + "? --format " + format
+				return "; if it is " + format + ", use --format " + format
 			}
 		}
 	}
 	// The text may be the hex form of a key of the other size.
 	if bare := bytes.TrimSpace(text); (len(bare) == 32 || len(bare) == 64) && isHexDigits(bare) {
-		return fmt.Sprintf("; it is hexadecimal digits, of which --format hex reads %d", 2*want)
+		return fmt.Sprintf("; it looks like hex, for which --format hex needs %d digits", 2*want)
 	}
 	if len(text) == want+1 && text[want] == '\n' {
-		return "; a line break is behind it"
+		return "; it ends with a newline"
 	}
 	return ""
 }

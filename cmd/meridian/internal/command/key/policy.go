@@ -27,7 +27,12 @@ type policyView struct {
 }
 
 func newKeyPolicyCommand(v *cli.APICommand) *cobra.Command {
-	c := &cobra.Command{Use: "policy", Short: "Show and replace the policy of a key"}
+	c := &cobra.Command{
+		Use:   "policy",
+		Short: "Show and replace the policy of a key",
+		Example: `  meridian key policy get alias/payments > policy.json
+  meridian key policy put alias/payments --in policy.json`,
+	}
 	c.AddCommand(newKeyPolicyGetCommand(v), newKeyPolicyPutCommand(v))
 	return c
 }
@@ -79,11 +84,13 @@ func newKeyPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put KEY",
 		Short: "Replace the policy of a key",
-		Long: `Replaces the policy of a key by one from a file or stdin: JSON, up to 32768 bytes.
-The region judges what is in it. A user gets what it grants only if that user exists
-now: one that is made later gains nothing until the policy is put again.
+		Long: `Replaces the policy of a key with a JSON document of up to 32768 bytes from a
+file or stdin. The region validates and enforces the policy. Grants apply only
+to users that exist now: a user created later gets no permissions until you put
+the policy again.
 
-On a terminal it first shows who uses the key and who gains and loses what, and asks.`,
+In a terminal, the command first shows who uses the key and which permissions
+each user gains or loses, and asks for confirmation.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
@@ -140,7 +147,8 @@ func putKeyPolicy(
 	}
 	params := f.Params(map[string]string{"KeyId": k.ID, "Policy": policy})
 	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
-	return applyChange(ctx, s, protocol.ActionSetKeyPolicy, params, result, fmt.Sprintf("key %s has the policy", k.ID))
+	return applyChange(ctx, s, protocol.ActionSetKeyPolicy, params, result, fmt.Sprintf(
+		"replaced the policy of key %s", k.ID))
 }
 
 // confirmKeyPolicy shows who uses the key and which permissions the new policy adds and removes, and asks for
@@ -181,7 +189,7 @@ func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
 	case err != nil:
 		return "", err
 	case !json.Valid(text):
-		return "", clierr.UsageError("the policy is no JSON: %w", json.Unmarshal(text, new(any)))
+		return "", clierr.UsageError("the policy is not valid JSON: %w", json.Unmarshal(text, new(any)))
 	}
 	return string(bytes.TrimSpace(text)), nil
 }

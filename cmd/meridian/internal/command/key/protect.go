@@ -17,16 +17,16 @@ func newKeyProtectCommand(v *cli.APICommand) *cobra.Command {
 	var off, dryRun bool
 	c := &cobra.Command{
 		Use:   "protect KEY",
-		Short: "Protect a key from being deleted",
-		Long: `A protected key cannot be deleted, by anybody, until the protection is off. It can
-still be disabled, and "meridian key delete-material" still destroys imported
-material.`,
+		Short: "Protect a key from deletion",
+		Long: `Enables deletion protection for a key. No user can delete the key until the
+protection is turned off with --off. A protected key can still be disabled, and
+"meridian key delete-material" can still delete its imported material.`,
 		Example: `  meridian key protect alias/payments --description "holds the card numbers"
   meridian key protect alias/payments --off`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if off && description != "" {
-			return clierr.UsageError("--description says why a key is protected; leave it out with --off")
+			return clierr.UsageError("--description explains why a key is protected and cannot be used with --off")
 		}
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
@@ -51,8 +51,8 @@ material.`,
 		message := fmt.Sprintf("key %s is %s", id, outcome)
 		return applyChange(ctx, s, protocol.ActionSetDeletionProtection, params, result, message)
 	})
-	c.Flags().BoolVar(&off, "off", false, "take the protection away")
-	c.Flags().StringVar(&description, "description", "", "`TEXT` that says why it is protected")
+	c.Flags().BoolVar(&off, "off", false, "turn deletion protection off")
+	c.Flags().StringVar(&description, "description", "", "`TEXT` that explains why the key is protected")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

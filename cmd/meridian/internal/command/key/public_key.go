@@ -28,9 +28,9 @@ func newKeyExportPublicCommand(v *cli.APICommand) *cobra.Command {
 	var version string
 	c := &cobra.Command{
 		Use:   "export-public KEY",
-		Short: "Write the public half of a key",
-		Long: `Writes the public half of an asymmetric key as PEM (SubjectPublicKeyInfo), for
-openssl and whoever encrypts or verifies without the service.`,
+		Short: "Export the public key of an asymmetric key",
+		Long: `Writes the public key of an asymmetric key as PEM (SubjectPublicKeyInfo). Use it
+to encrypt or verify without calling the service, for example with openssl.`,
 		Example: `  meridian key export-public alias/releases --out releases.pem
   meridian key export-public alias/transport --regions regions.yaml --region sh-prod`,
 	}
@@ -91,7 +91,7 @@ func fetchPublicKey(ctx context.Context, s *cli.Session, key, version string) (p
 func (p publicKeyView) der() ([]byte, error) {
 	block, _ := pem.Decode([]byte(p.PublicKey))
 	if block == nil {
-		return nil, fmt.Errorf("the answer's public key of version %s is no PEM", p.Version)
+		return nil, fmt.Errorf("the public key of version %s in the response is not valid PEM", p.Version)
 	}
 	return block.Bytes, nil
 }

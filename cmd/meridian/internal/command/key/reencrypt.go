@@ -32,18 +32,18 @@ func NewReencryptCommand() *cobra.Command {
 	var f reencryptFlags
 	c := &cobra.Command{
 		Use:   "reencrypt KEY [CIPHERTEXT]",
-		Short: "Encrypt a ciphertext again under another key, or in another region",
-		Long: `Encrypts what is in a ciphertext again under KEY. Within a region the plaintext
-never leaves the service. The encryption context stays the same, unless
---to-context or --drop-context says otherwise.
+		Short: "Re-encrypt a ciphertext under another key or in another region",
+		Long: `Decrypts a ciphertext and encrypts the result under KEY. Within a region, the
+plaintext never leaves the service. The encryption context stays the same unless
+you pass --to-context or --drop-context.
 
-A ciphertext that was made under an asymmetric key, as "meridian datakey export"
-does, names no key: --from-key does.
+A ciphertext of an asymmetric key, such as the output of "meridian datakey
+export", does not identify the key, so pass --from-key.
 
-With --to-region the ciphertext is decrypted in the region that it is from and
-encrypted in the other one, under its key KEY: the plaintext passes through
-this process, and never touches a disk. The regions are this host's and those
-that it trusts, or those of --regions FILE or of the running dev instance.`,
+With --to-region, the ciphertext is decrypted in its source region and encrypted
+under KEY in the destination region. The plaintext passes through this process
+but is never written to disk. The available regions are this host's region and
+the regions it trusts, or those in --regions FILE or the running dev instance.`,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay
   meridian reencrypt alias/pay --from-key alias/transport --in key.sh --out key.enc
   meridian reencrypt alias/pay --to-region sh-prod < hz.enc > sh.enc`,
@@ -52,7 +52,7 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if f.dropContext && len(f.toContexts) > 0 {
-			return clierr.UsageError("--to-context and --drop-context exclude each other")
+			return clierr.UsageError("--to-context and --drop-context cannot be used together")
 		}
 		if err := f.checkSourceFlags(); err != nil {
 			return err
@@ -73,11 +73,12 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 	cli.AddDryRun(c, &f.dryRun)
 	fl := c.Flags()
 	fl.StringArrayVar(&f.toContexts, "to-context", nil,
-		"encryption context of the new ciphertext, `NAME=VALUE` (default: the old one)")
-	fl.BoolVar(&f.dropContext, "drop-context", false, "give the new ciphertext no encryption context")
+		"encryption context of the new ciphertext, as `NAME=VALUE` (default: the original context)")
+	fl.BoolVar(&f.dropContext, "drop-context", false, "encrypt the new ciphertext without an encryption context")
 	fl.StringVar(&f.toRegion, "to-region", "", "`ID` of another region to encrypt in")
-	fl.StringVar(&f.source.key, "from-key", "", "the asymmetric `KEY` that it was encrypted under")
-	fl.StringVar(&f.source.version, "from-version", "", "`ID` of the version of that key (default: each, newest first)")
+	fl.StringVar(&f.source.key, "from-key", "", "asymmetric `KEY` that the ciphertext was encrypted under")
+	fl.StringVar(&f.source.version, "from-version", "",
+		"`ID` of the --from-key version (default: try all, newest first)")
 	encryptUsage.addAlgorithmFlag(c, "from-algorithm", &f.source.algorithm)
 	_ = c.RegisterFlagCompletionFunc("from-key", v.CompleteKeyFlag) // fails only for an unknown flag
 	return c
@@ -90,11 +91,12 @@ func (f *reencryptFlags) checkSourceFlags() error {
 		return clierr.UsageError("--from-version and --from-algorithm need --from-key KEY")
 	case f.source.key != "" && f.toRegion != "":
 		return clierr.UsageError(
-			"--from-key is of the region that encrypts again; leave out --to-region, and name the region by --region",
+			"--from-key must be in the region that re-encrypts; omit --to-region and select the region with --region",
 		)
 	case f.source.key != "" && (len(f.contexts) > 0 || f.dropContext):
 		return clierr.UsageError(
-			"what an asymmetric key encrypted has no context; --to-context gives the new ciphertext one",
+			"the ciphertext of an asymmetric key has no encryption context; " +
+				"use --to-context to set one for the new ciphertext",
 		)
 	}
 	_, err := parseAPIName("--from-algorithm", f.source.algorithm, encryptUsage.allSchemes())
@@ -191,7 +193,7 @@ func (f *reencryptFlags) reencryptAcrossRegions(
 			return clierr.Wrap(err, "source: ")
 		}
 		return s.Value(changeResult{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
-			fmt.Fprintf(w, "would encrypt it again in %s; nothing was done\n", f.toRegion)
+			fmt.Fprintf(w, "would re-encrypt it in %s; nothing was done\n", f.toRegion)
 		})
 	}
 	var decrypted, encrypted cryptoResponse

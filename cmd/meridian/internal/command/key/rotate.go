@@ -36,7 +36,7 @@ func checkRotationInterval(flag, text string) error {
 			return nil
 		}
 	}
-	return clierr.UsageError("%s %q: want a number of days, such as 90d, from 7d to 730d", flag, text)
+	return clierr.UsageError("%s %q: expected a number of days from 7d to 730d, such as 90d", flag, text)
 }
 
 // rotateFlags are the flags of `meridian key rotate`.
@@ -49,13 +49,14 @@ func newKeyRotateCommand(v *cli.APICommand) *cobra.Command {
 	var f rotateFlags
 	c := &cobra.Command{
 		Use:   "rotate KEY",
-		Short: "Make a new version of a key, now or regularly",
-		Long: `Makes a new version of a key. A symmetric key encrypts under it from then on, and
-decrypts what older versions encrypted. Of an asymmetric key the new version is
-the one that "meridian sign" takes and whose public key is exported.
+		Short: "Rotate a key now or on a schedule",
+		Long: `Creates a new version of a key. A symmetric key encrypts with the new version
+from then on, and can still decrypt ciphertexts of older versions. For an
+asymmetric key, the new version becomes the default for "meridian sign" and for
+exporting the public key.
 
-With --every or --off no version is made: they set when the region makes them
-by itself.`,
+--every and --off change the automatic rotation schedule and do not create a
+version.`,
 		Example: `  meridian key rotate alias/payments
   meridian key rotate alias/payments --every 90d
   meridian key rotate alias/payments --off`,
@@ -65,7 +66,7 @@ by itself.`,
 		case f.every == "" && !f.off:
 			return f.rotate(ctx, s, key)
 		case f.every != "" && f.off:
-			return clierr.UsageError("--every and --off exclude each other")
+			return clierr.UsageError("--every and --off cannot be used together")
 		case f.every != "":
 			if err := checkRotationInterval("--every", f.every); err != nil {
 				return err
@@ -74,8 +75,8 @@ by itself.`,
 		return f.setPolicy(ctx, s, key)
 	})
 	fl := c.Flags()
-	fl.StringVar(&f.every, "every", "", "have the region rotate it after this `TIME`, 7d to 730d")
-	fl.BoolVar(&f.off, "off", false, "have the region not rotate it any more")
+	fl.StringVar(&f.every, "every", "", "`TIME` between automatic rotations, 7d to 730d")
+	fl.BoolVar(&f.off, "off", false, "turn automatic rotation off")
 	cli.CompleteFlag(c, "every", suggestedRotationIntervals)
 	cli.AddDryRun(c, &f.dryRun)
 	return c
@@ -108,7 +109,7 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 		Version:      version.KeyVersionId,
 		ResponseInfo: cli.NewResponseInfo(resp),
 	}
-	return printChange(s, result, fmt.Sprintf("key %s has the new version %s", version.KeyId, version.KeyVersionId))
+	return printChange(s, result, fmt.Sprintf("rotated key %s to version %s", version.KeyId, version.KeyVersionId))
 }
 
 // setPolicy turns automatic rotation on or off.
@@ -131,7 +132,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 			return err
 		case cli.SpecAlgorithm(k.Spec) != 0 && !cli.SpecAlgorithm(k.Spec).Symmetric():
 			return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-				"key %s is of spec %s, and such keys do not rotate by themselves", k.ID, k.Spec,
+				"key %s has spec %s, which does not support automatic rotation", k.ID, k.Spec,
 			))
 		}
 		return printDryRunOutcome(s, outcome, k.ID)
@@ -145,7 +146,8 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
 	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
-		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s has origin EXTERNAL, and such a key has one version", k.ID))
+		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+			"key %s has origin EXTERNAL, so it can have only one version", k.ID))
 	}
 	return k, err
 }

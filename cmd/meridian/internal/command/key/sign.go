@@ -33,14 +33,15 @@ func NewSignCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "sign KEY",
 		Short: "Sign a message",
-		Long: `Signs a message of any length, from a file or stdin, and writes the signature as
-Base64. The message is digested here and does not leave this machine: with
-SHA-256, or for SM2DSA with SM3 over Z(A) of the user id 1234567812345678 and the
-message. --digest signs a digest that was made elsewhere.
+		Long: `Signs a message of any length from a file or stdin, and writes the signature as
+Base64. The message is hashed locally and never leaves this host. The hash is
+SHA-256, or for SM2DSA, SM3 over Z(A) of the user id 1234567812345678 and the
+message. Use --digest to sign a digest that was computed elsewhere.
 
-RSA signatures are as long as the modulus, those of elliptic curves ASN.1 DER:
-what openssl verifies with the public key of "meridian key export-public", where
---raw wrote them. RSA_PSS_SHA_256, which RSA keys sign by if not told otherwise:
+RSA signatures are as long as the modulus, and elliptic curve signatures are
+ASN.1 DER. openssl can verify a signature written with --raw, using the public
+key from "meridian key export-public". For RSA_PSS_SHA_256, the default for RSA
+keys:
 
   openssl dgst -sha256 -sigopt rsa_padding_mode:pss -verify pub.pem -signature signature msg`,
 		Example: `  meridian sign alias/releases --in app.tar.gz --out app.tar.gz.sig
@@ -82,7 +83,7 @@ what openssl verifies with the public key of "meridian key export-public", where
 		}
 		signature, err := base64.StdEncoding.DecodeString(body.Value)
 		if err != nil {
-			return fmt.Errorf("the answer's signature is no Base64: %w", err)
+			return fmt.Errorf("the signature in the response is not valid Base64: %w", err)
 		}
 		if s.IsHuman() && raw {
 			return out.write(s, signature)
@@ -102,7 +103,7 @@ what openssl verifies with the public key of "meridian key export-public", where
 	out.addOutFlag(c)
 	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)
 	addVersionFlag(c, v, &version, "the newest")
-	c.Flags().BoolVar(&raw, "raw", false, "write the signature as bytes, not as Base64")
+	c.Flags().BoolVar(&raw, "raw", false, "write the signature as binary instead of Base64")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

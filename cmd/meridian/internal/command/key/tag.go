@@ -38,9 +38,9 @@ func parseTags(pairs []string) ([]tagView, error) {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
 		case !ok || name == "":
-			return nil, clierr.UsageError("tag %q: want NAME=VALUE", pair)
+			return nil, clierr.UsageError("tag %q: expected NAME=VALUE", pair)
 		case !utf8.ValidString(pair):
-			return nil, clierr.UsageError("tag %q: not UTF-8", pair)
+			return nil, clierr.UsageError("tag %q is not valid UTF-8", pair)
 		case slices.ContainsFunc(tags, func(t tagView) bool { return t.Name == name }):
 			return nil, clierr.UsageError("tag %q is given twice", name)
 		}
@@ -65,8 +65,9 @@ func newKeyTagCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "tag KEY [NAME=VALUE]...",
 		Short: "List, set and remove the tags of a key",
-		Long: `Without more it lists the tags of a key. NAME=VALUE sets one, in the place of an
-older value; --remove NAME takes one off. A key has up to 20 tags.`,
+		Long: `Lists, sets or removes the tags of a key. With only KEY, it lists the tags.
+NAME=VALUE sets a tag, replacing any existing value, and --remove NAME removes
+a tag. A key can have up to 20 tags.`,
 		Example: `  meridian key tag alias/payments
   meridian key tag alias/payments team=checkout stage=prod
   meridian key tag alias/payments --remove stage`,
@@ -94,7 +95,7 @@ older value; --remove NAME takes one off. A key has up to 20 tags.`,
 		}
 		return changeTags(ctx, s, id, tags, remove)
 	})
-	c.Flags().StringArrayVar(&remove, "remove", nil, "take off the tag of this `NAME`; may be repeated")
+	c.Flags().StringArrayVar(&remove, "remove", nil, "remove the tag with this `NAME` (repeatable)")
 	// fails only for an unknown flag
 	_ = c.RegisterFlagCompletionFunc("remove", v.CompleteForKey(tagCompletions))
 	cli.AddDryRun(c, &dryRun)
@@ -150,7 +151,8 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 		return slices.Contains(remove, t.Name) || isReplaced
 	})
 	if n := len(kept) + len(set); n > maxTags {
-		return clierr.Fail(clierr.ExitFailed, fmt.Errorf("key %s would have %d tags; it can have %d", id, n, maxTags))
+		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+			"key %s would have %d tags, but the limit is %d", id, n, maxTags))
 	}
 	return printDryRunOutcome(s, "tagged", id)
 }
@@ -171,7 +173,7 @@ func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 		resp, err := s.Send(ctx, protocol.ActionTagResource, params, nil)
 		switch {
 		case err != nil && len(remove) > 0:
-			return clierr.Wrap(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
+			return clierr.Wrap(err, "removed %s, but could not set any tags: ", strings.Join(remove, ", "))
 		case err != nil:
 			return err
 		}
@@ -180,5 +182,5 @@ func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	return printChange(s, result, fmt.Sprintf("key %s is tagged", id))
+	return printChange(s, result, fmt.Sprintf("updated the tags of key %s", id))
 }

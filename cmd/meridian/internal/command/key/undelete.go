@@ -28,9 +28,10 @@ type deletedKey struct {
 
 func newKeyDeletedCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "deleted",
-		Short: "List the keys that are gone and can still be undeleted",
-		Args:  cli.NoArgs,
+		Use:     "deleted",
+		Short:   "List deleted keys that can still be restored",
+		Example: `  meridian key deleted`,
+		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		all := []deletedKey{}
@@ -77,9 +78,14 @@ func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "undelete KEY",
-		Short: "Keep a key that waits to be deleted, or get one back that just was",
-		Long: `A key that waits to be deleted is enabled again. For three days after its date the root
-gets it back by its whole id ("meridian key deleted"), disabled and without aliases.`,
+		Short: "Cancel the deletion of a key, or restore a recently deleted key",
+		Long: `Cancels the scheduled deletion of a key and enables the key again.
+
+For three days after the deletion date, root can still restore the key by its
+full id (see "meridian key deleted"). A restored key is disabled and has no
+aliases.`,
+		Example: `  meridian key undelete alias/payments
+  meridian key undelete 3f2a9c1e-7b4d-4e8a-9c56-1d0e8f7a6b21`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
@@ -101,7 +107,8 @@ func cancelDeletion(ctx context.Context, s *cli.Session, id string, dryRun bool)
 	if !dryRun || s.Explain {
 		params := map[string]string{"KeyId": id}
 		result := changeResult{Done: "kept", Key: id}
-		return applyChange(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is kept")
+		return applyChange(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is no longer "+
+			"scheduled for deletion")
 	}
 	k, err := describeAndCheckState(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 	if err != nil {
@@ -131,5 +138,5 @@ func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun b
 		return err
 	}
 	result := changeResult{Done: "undeleted", Key: id, State: body.KeyState, ResponseInfo: cli.NewResponseInfo(resp)}
-	return printChange(s, result, fmt.Sprintf("key %s is back: %s, and without aliases", id, body.KeyState))
+	return printChange(s, result, fmt.Sprintf("key %s is restored: it is %s and has no aliases", id, body.KeyState))
 }

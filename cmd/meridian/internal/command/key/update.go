@@ -22,7 +22,7 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if !c.Flags().Changed("description") {
-			return clierr.UsageError(`--description TEXT is missing; "" takes the description away`)
+			return clierr.UsageError("--description TEXT is required; pass \"\" to remove the description")
 		}
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
@@ -40,7 +40,8 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 		message := fmt.Sprintf("key %s is updated", id)
 		return applyChange(ctx, s, protocol.ActionUpdateKeyDescription, params, result, message)
 	})
-	c.Flags().StringVar(&description, "description", "", "`TEXT` that says what the key is for; empty: none")
+	c.Flags().StringVar(&description, "description", "", "`TEXT` that describes the key's purpose; an empty value "+
+		"removes the description")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

@@ -32,19 +32,20 @@ func NewVerifyCommand() *cobra.Command {
 	var signatureFile, algorithm, version string
 	c := &cobra.Command{
 		Use:   "verify KEY",
-		Short: "Check the signature of a message",
-		Long: `Checks a signature, Base64 or as bytes, of a message or digest that is given as to
-"meridian sign". Without --version each version of the key is tried, newest
-first, and the result says which one it was.
+		Short: "Verify the signature of a message",
+		Long: `Verifies a signature (Base64 or binary). Pass the message or digest in the same
+way as for "meridian sign". Without --version, every key version is tried,
+newest first, and the result shows which version matched.
 
-The exit code is 0 if the signature is right and 6 if it is not.`,
+The exit code is 0 if the signature is valid and 6 if it is not.`,
 		Example: `  meridian verify alias/releases --in app.tar.gz --signature-file app.tar.gz.sig`,
 	}
 	// The global flag --signature selects how requests are signed, and is easily mistaken for --signature-file.
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if _, ok := v.Flags.Scheme(); !ok {
 			return clierr.UsageError(
-				"--signature %q: it says how requests are signed; the signature to check is --signature-file %s",
+				"--signature %q: this flag selects how requests are signed; to pass the signature to verify, use "+
+					"--signature-file %s",
 				v.Flags.Signature, v.Flags.Signature,
 			)
 		}
@@ -75,9 +76,9 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 	})
 	v.AddTo(c)
 	message.addTo(c)
-	c.Flags().StringVar(&signatureFile, "signature-file", "", "`FILE` with the signature (-: stdin)")
+	c.Flags().StringVar(&signatureFile, "signature-file", "", "`FILE` with the signature (- for stdin)")
 	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)
-	addVersionFlag(c, v, &version, "each, newest first")
+	addVersionFlag(c, v, &version, "try all, newest first")
 	return c
 }
 
@@ -85,7 +86,7 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 // that the message already comes from stdin.
 func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error) {
 	if path == "" {
-		return nil, clierr.UsageError("--signature-file FILE is missing")
+		return nil, clierr.UsageError("--signature-file FILE is required")
 	}
 	if path != "-" {
 		data, err := readSmallFile("--signature-file", path)
@@ -114,9 +115,9 @@ func decodeSignature(data []byte) ([]byte, error) {
 	case err == nil && len(signature) > 0:
 		return signature, nil
 	case len(text) == 0:
-		return nil, clierr.UsageError("--signature-file: it is empty")
+		return nil, clierr.UsageError("--signature-file: the signature is empty")
 	case isText(data):
-		return nil, clierr.UsageError("--signature-file: it is no Base64: %s", base64Problem(text))
+		return nil, clierr.UsageError("--signature-file: the signature is not valid Base64: %s", base64Problem(text))
 	}
 	return data, nil
 }
@@ -166,7 +167,7 @@ func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error
 			fmt.Fprintln(w, result.Version)
 		} else if result.Valid {
 			fmt.Fprintf(w,
-				"the signature is right: %s by key %s, version %s\n", result.Algorithm, result.KeyID, result.Version,
+				"the signature is valid: %s by key %s, version %s\n", result.Algorithm, result.KeyID, result.Version,
 			)
 		}
 	})
@@ -174,7 +175,7 @@ func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error
 		return err
 	}
 	return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-		"the signature is wrong: key %s did not sign this by %s, with %s",
+		"the signature is invalid: key %s did not sign this message using %s with %s",
 		result.KeyID, result.Algorithm, describeVersions(v.versions),
 	))
 }

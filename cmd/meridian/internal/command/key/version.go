@@ -20,7 +20,11 @@ type versionList struct {
 }
 
 func newKeyVersionsCommand(v *cli.APICommand) *cobra.Command {
-	c := &cobra.Command{Use: "versions KEY", Short: "List the versions of a key, newest first"}
+	c := &cobra.Command{
+		Use:     "versions KEY",
+		Short:   "List the versions of a key, newest first",
+		Example: `  meridian key versions alias/payments`,
+	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		_, k, err := s.Find(ctx, key)
 		if err != nil {

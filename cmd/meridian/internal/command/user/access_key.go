@@ -54,7 +54,8 @@ func (k accessKey) otherRegions() []string {
 func warnOtherRegions(s *cli.Session, regions []string, command string) {
 	for _, region := range regions {
 		fmt.Fprintln(s.Err, cliout.Printable(
-			"Region "+region+" may have the same access key, and is not changed by this: meridian "+command+
+			"Region "+region+" may have the same access key and is not affected by this command. "+
+				"To change it too: meridian "+command+
 				" --region "+region,
 		))
 	}
@@ -73,7 +74,7 @@ func (k accessKey) lastUseText() string {
 		text = "never"
 	}
 	if len(k.UnreachableNodes) > 0 {
-		text += " (no answer from " + strings.Join(k.UnreachableNodes, ", ") + ")"
+		text += " (no response from " + strings.Join(k.UnreachableNodes, ", ") + ")"
 	}
 	return text
 }
@@ -162,8 +163,8 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (access
 	}
 	// The error does not quote id, because the user may have typed the secret by mistake.
 	return accessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-		"that is the id of no access key of %s; "+
-			"those there are: meridian ak list. The root's is in the configuration",
+		"no access key with that id belongs to %s; to list access keys: meridian ak list. The root access key is in "+
+			"the configuration",
 		cmp.Or(user, "a user whose access keys you may list")))
 }
 

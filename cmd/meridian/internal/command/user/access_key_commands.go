@@ -21,9 +21,14 @@ func NewAccessKeyCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "ak",
-		Short: "Create, list and withdraw the access keys of users",
-		Long: `A user has up to two access keys, so that one is exchanged without a failed call: create the
-second, hand it out, see by "ak list" that the first is used no more, disable it, delete it.`,
+		Short: "Create, list and revoke users' access keys",
+		Long: `Creates, lists and revokes the access keys of users.
+
+A user can have two access keys, so you can rotate them without failed requests:
+create the second key, deploy it, check with "ak list" that the first key is no
+longer used, then disable and delete the first key.`,
+		Example: `  meridian ak list payments-app
+  meridian ak disable MRDU7QXH2KJ4NPZ3VWBC5TFA`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
@@ -32,16 +37,16 @@ second, hand it out, see by "ak list" that the first is used no more, disable it
 		newAccessKeyEnableCommand(v),
 		newAccessKeyRevokeCommand(v, accessKeyRevocation{
 			subcommand:    "disable",
-			short:         "Refuse an access key until it is enabled",
+			short:         "Disable an access key",
 			action:        protocol.ActionUpdateAccessKey,
 			newStatus:     statusInactive,
-			previewSuffix: "; nothing is lost: meridian ak enable",
+			previewSuffix: "; to undo: meridian ak enable",
 		}),
 		newAccessKeyRevokeCommand(v, accessKeyRevocation{
 			subcommand:    "delete",
 			short:         "Delete an access key",
 			action:        protocol.ActionDeleteAccessKey,
-			previewSuffix: ", for good",
+			previewSuffix: ", permanently",
 		}),
 	)
 	return c
@@ -71,7 +76,7 @@ func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "create [USER]",
-		Short: "Make an access key for a user, or for the one who calls",
+		Short: "Create an access key for a user or for yourself",
 		Long:  envFileHelp,
 		Example: `  umask 077
   meridian ak create payments-app > next.env
@@ -99,7 +104,8 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	}
 	k, err := f.issue(ctx, s, user, region)
 	if isOutcomeUnknown(err) {
-		return clierr.Wrap(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
+		return clierr.Wrap(err,
+			"if meridian ak list shows a new access key, delete it, because its secret was not received: ")
 	} else if err != nil {
 		return err
 	}
@@ -110,11 +116,11 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	_, deleteErr := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, params, nil)
 	if deleteErr != nil {
 		return fmt.Errorf(
-			"the secret could not be written (%w), nor the access key be deleted (%v): meridian ak delete %s",
+			"could not write the secret (%w) or delete the new access key (%v); run meridian ak delete %s",
 			err, deleteErr, k.ID,
 		)
 	}
-	return fmt.Errorf("the secret could not be written, so the access key was deleted again: %w", err)
+	return fmt.Errorf("could not write the secret, so the new access key was deleted: %w", err)
 }
 
 // dryRunCreate prints the dry-run result of `ak create`, or fails if the user is at the limit. Permanent and expiring
@@ -131,7 +137,7 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 	wantsPermanent := f.lifetime == ""
 	sameKind := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Expires == "") != wantsPermanent })
 	if len(sameKind) >= limit {
-		return fmt.Errorf("the limit of %d access keys a user is reached: meridian ak delete", limit)
+		return fmt.Errorf("the limit of %d access keys per user is reached; delete one with meridian ak delete", limit)
 	}
 	return changeResult{Done: "created", User: user}.report(s, "an access key", true)
 }
@@ -145,8 +151,13 @@ type accessKeyList struct {
 func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [USER]",
-		Short: "List access keys, the oldest of a user first, and when each was last used",
-		Long:  `Without a user: all that you may list. Every node is asked; one that does not answer is named.`,
+		Short: "List access keys and when each was last used",
+		Long: `Lists access keys, oldest first for each user, and when each was last used.
+Without USER, it lists all access keys that you have permission to list.
+
+The command queries every node and reports any node that does not respond.`,
+		Example: `  meridian ak list
+  meridian ak list payments-app`,
 	}
 	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
 		keys, err := listVisibleAccessKeys(ctx, s, user)
@@ -156,7 +167,7 @@ func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
-		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "ENDS", "ALSO IN", "LAST USED"}
+		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "EXPIRES", "ALSO IN", "LAST USED"}
 		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
 			return []string{
 				k.ID, cmp.Or(k.User, "(you)"), k.Status, cliout.FormatDate(k.Created),
@@ -174,7 +185,7 @@ func withAccessKeyArg(
 	check func(*cli.Session) error,
 	do func(ctx context.Context, s *cli.Session, k accessKey) error,
 ) *cobra.Command {
-	user := c.Flags().String("user", "", "the `USER` that has it, which spares the search")
+	user := c.Flags().String("user", "", "`USER` that owns the access key, to avoid searching all users")
 	_ = c.RegisterFlagCompletionFunc("user", completeUsers(v)) // fails only for an unknown flag
 	complete := completeNames(v, listAllAccessKeys, func(k accessKey) string { return k.ID })
 	return withOneArg(v, c, complete, func(ctx context.Context, s *cli.Session, id string) error {
@@ -191,7 +202,11 @@ func withAccessKeyArg(
 
 func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
-	c := &cobra.Command{Use: "enable ID", Short: "Take a disabled access key again"}
+	c := &cobra.Command{
+		Use:     "enable ID",
+		Short:   "Enable a disabled access key",
+		Example: `  meridian ak enable MRDU7QXH2KJ4NPZ3VWBC5TFA`,
+	}
 	cli.AddDryRun(c, &dryRun)
 	noCheck := func(*cli.Session) error { return nil }
 	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k accessKey) error {
@@ -214,10 +229,11 @@ type accessKeyRevocation struct {
 func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
-		Use:     w.subcommand + " ID",
-		Short:   w.short,
-		Long:    w.short + `, in this region. Others that it was exported to, or came from, are named.`,
-		Example: "  meridian ak " + w.subcommand + ` MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason "exchanged"`,
+		Use:   w.subcommand + " ID",
+		Short: w.short,
+		Long: w.short + " in this region only. The command lists any other\nregions that the access key was " +
+			"exported to or imported from.",
+		Example: "  meridian ak " + w.subcommand + " MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason \"rotated\"",
 	}
 	f.AddTo(c)
 	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k accessKey) error {

@@ -44,7 +44,7 @@ func readDocument(s *cli.Session, path string) (string, error) {
 	}
 	if compact.Len() > protocol.MaxPolicyBytes {
 		return "", clierr.UsageError(
-			"the policy has %d bytes without its blanks, and %d are the most: make two of it",
+			"the policy is %d bytes without whitespace, but the limit is %d; split it into two policies",
 			compact.Len(), protocol.MaxPolicyBytes,
 		)
 	}
@@ -57,7 +57,7 @@ func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 		return textfile.ReadFileIndented(path, maxPolicyFile)
 	}
 	if cliout.IsTerminal(s.In) {
-		s.Hint("Type the policy; Ctrl-D ends it.")
+		s.Hint("Type the policy, then press Ctrl-D.")
 	}
 	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
 }

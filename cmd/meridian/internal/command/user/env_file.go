@@ -20,24 +20,25 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-const envFileHelp = `The secret is shown this once, in a file for a shell (set -a; . ./app.env), for systemd's
-EnvironmentFile and for docker's --env-file, with the region's endpoints and authority.`
+const envFileHelp = `The secret is shown only once. The output also contains the region's endpoints
+and CA, and works as an environment file for a shell (set -a; . ./app.env),
+systemd's EnvironmentFile and docker's --env-file.`
 
 // accessKeyFlags hold the options of a new access key: --for and --min-signature.
 type accessKeyFlags struct{ lifetime, minSignature string }
 
 func (f *accessKeyFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.lifetime, "for", "",
-		"the access key ends after this `TIME`, such as 1h or 30d, and is none of the user's two")
+		"expire the access key after this `TIME`, such as 1h or 30d; it does not count toward the user's limit of two")
 	c.Flags().StringVar(&f.minSignature, "min-signature", "v1",
-		"weakest `SCHEME` that it may sign by: v1, or v3, which covers host and headers")
+		"weakest signature `SCHEME` allowed for the access key: v1, or v3, which also signs the host and headers")
 	cli.CompleteFlag(c, "min-signature", []string{"v1", "v3"})
 }
 
 // params validates the flags and returns the parameters of CreateAccessKey, without the user name.
 func (f *accessKeyFlags) params() (map[string]string, error) {
 	if f.minSignature != "v1" && f.minSignature != "v3" {
-		return nil, clierr.UsageError("--min-signature %q: want v1 or v3", f.minSignature)
+		return nil, clierr.UsageError("--min-signature %q: expected v1 or v3", f.minSignature)
 	}
 	params := map[string]string{"MinSignature": f.minSignature}
 	if f.lifetime == "" {
@@ -52,7 +53,8 @@ func (f *accessKeyFlags) params() (map[string]string, error) {
 	}
 	if err != nil || lifetime < time.Second || lifetime > protocol.MaxAccessKeyDays*day {
 		return nil, clierr.UsageError(
-			"--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lifetime, protocol.MaxAccessKeyDays,
+			"--for %q: expected a duration from 1s to %dd, such as 15m, 1h or 30d",
+			f.lifetime, protocol.MaxAccessKeyDays,
 		)
 	}
 	params["DurationSeconds"] = strconv.FormatInt(int64(lifetime/time.Second), 10)
@@ -109,13 +111,13 @@ func (k *issuedAccessKey) write(s *cli.Session) error {
 	}
 	if mode, readable := isReadableByOthers(s.Out); readable {
 		fmt.Fprintf(s.Err,
-			"Warning: others can read the file that has the secret (mode %04o): chmod 600 it, "+
-				"and next time umask 077 first.\n",
+			"Warning: other users can read the file that contains the secret (mode %04o). Run chmod 600 on it, and "+
+				"next time run umask 077 first.\n",
 			mode,
 		)
 	}
 	s.Hint(
-		"This is the only time that the secret of %s is shown. To use the file in a shell: set -a; . ./FILE; set +a",
+		"The secret of %s will not be shown again. To use the file in a shell: set -a; . ./FILE; set +a",
 		k.ID,
 	)
 	return nil
@@ -145,17 +147,17 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 			fmt.Fprintln(w, pair)
 		} else {
 			fmt.Fprintf(w,
-				"# Set %s yourself: %s can't be written so that every reader takes it.\n",
+				"# Set %s yourself: %s cannot be quoted in a way that works in every environment file.\n",
 				name, strconv.QuoteToASCII(value),
 			)
 		}
 	}
 	if k.CA != "" {
 		fmt.Fprintln(w,
-			"# SDKs read the authority from a file on their own host, named by SSL_CERT_FILE (Go), "+
+			"# SDKs read the CA from a file on their own host, named by SSL_CERT_FILE (Go), "+
 				"REQUESTS_CA_BUNDLE (Python)",
 		)
-		fmt.Fprintln(w, "# or NODE_EXTRA_CA_CERTS. To make it there: printenv MERIDIAN_CA | base64 -d > ca.crt")
+		fmt.Fprintln(w, "# or NODE_EXTRA_CA_CERTS. To create that file: printenv MERIDIAN_CA | base64 -d > ca.crt")
 	}
 }
 

@@ -47,12 +47,13 @@ func NewExplainCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "explain REQUEST-ID",
-		Short: "Say why a request was refused",
-		Long: `Shows the statement that denied a request, or the one that came nearest to allowing it, and how
-far the caller's clock was off. It takes ram:GetPolicy on all policies.
+		Short: "Explain why a request was denied",
+		Long: `Shows the policy statement that denied a request, or the statement that came
+closest to allowing it, and the caller's clock skew. You need ram:GetPolicy on
+all policies.
 
-Until it stops, each node keeps its last 10 000 refusals of access keys that it knows, without
-their parameters. All nodes of the region are asked.`,
+Each node keeps its last 10,000 denied requests from known access keys, without
+their parameters, until it stops. The command queries all nodes of the region.`,
 		Example: `  meridian explain 9c01f3a2-5b7e-4d10-8a66-0e2f4c7b91d3`,
 	}
 	v.AddTo(c)
@@ -105,7 +106,7 @@ func (e explanation) write(w io.Writer) {
 		"request", strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node),
 		"caller", e.Principal + ", access key " + e.AccessKeyID + ", from " + e.Source,
 		"clock", e.clockSkewText(),
-		"refused", e.ErrorCode,
+		"denied", e.ErrorCode,
 	}
 	p := e.Permission
 	if p == nil {
@@ -121,18 +122,20 @@ func (e explanation) write(w io.Writer) {
 
 // authenticationCauses explains the error codes of failed authentication, in which no policy is involved.
 var authenticationCauses = map[string]string{
-	protocol.CodeSignatureDoesNotMatch: "the secret is another one, or the request was changed on its way. " +
-		"The caller was told the text that the node signed",
-	protocol.CodeInvalidTimeStampExpired: "the caller's clock is off by more than 15 minutes, or the request is an old one",
-	protocol.CodeSignatureNonceUsed:      "the same signed request came before: each attempt has to be signed anew",
-	protocol.CodeForbiddenAccessKey:      "the access key or its user is disabled, or its time is over: meridian ak list",
+	protocol.CodeSignatureDoesNotMatch: "the secret is wrong, or the request was modified in transit. The error " +
+		"response contained the node's string to sign",
+	protocol.CodeInvalidTimeStampExpired: "the caller's clock is off by more than 15 minutes, " +
+		"or the request is too old",
+	protocol.CodeSignatureNonceUsed: "the same signed request was already received; sign each attempt again",
+	protocol.CodeForbiddenAccessKey: "the access key has expired, or it or its user is disabled; " +
+		"see meridian ak list",
 }
 
 // clockSkewText describes how far the caller's clock was from the node's.
 func (e explanation) clockSkewText() string {
 	switch skew := time.Duration(e.ClockAhead) * time.Second; {
 	case e.CallerTime == "":
-		return "the request had no date that could be read"
+		return "the request had no valid timestamp"
 	case skew.Abs() <= time.Second: // timestamps have a resolution of one second
 		return "agrees with the node's"
 	case skew > 0:
@@ -150,11 +153,11 @@ func (p *missingPermission) reasonFields() []string {
 	}
 	switch {
 	case p.Decision == "RootOnly":
-		return []string{"why", "that is for the root alone; no policy allows it"}
+		return []string{"why", "only root can do this; no policy can allow it"}
 	case p.Decision == "Denied":
 		return []string{"why", statement + " denies it"}
 	case p.Number == 0:
-		return []string{"why", "no statement allows the user anything: meridian policy attach"}
+		return []string{"why", "no statement grants the user any permission; see meridian policy attach"}
 	}
 	mismatches := strings.Join(mapSlice(p.Mismatches, mismatchText), ", and ")
 	return []string{"why", "no statement allows it", "nearest", statement + ": " + mismatches}
@@ -164,9 +167,9 @@ func (p *missingPermission) reasonFields() []string {
 func mismatchText(mismatch string) string {
 	switch mismatch {
 	case "Action":
-		return "it is for other actions"
+		return "it applies to other actions"
 	case "Resource":
-		return "it is for other resources"
+		return "it applies to other resources"
 	}
-	return "its condition " + mismatch + " does not hold"
+	return "its condition " + mismatch + " is not met"
 }

@@ -45,11 +45,11 @@ var actionGroups = []actionGroup{
 	},
 	{"list", "key list, alias list: ids and aliases of all keys", "ListAliases ListKeys", "ListAliases ListKeys"},
 	{
-		"move-out", "migrate, in the source; its verify needs decrypt too",
+		"move-out", "migrate, in the source region; migrate verify also needs decrypt",
 		"DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId ListTrustedRegions", "",
 	},
 	{
-		"move-in", "migrate, in the destination; likewise",
+		"move-in", "migrate, in the destination region; migrate verify also needs decrypt",
 		"DescribeKey Encrypt GetTransportKey ListAliasesByKeyId ListTrustedRegions", "",
 	},
 }
@@ -68,7 +68,8 @@ func allowFlagHelp() string {
 			explained += fmt.Sprintf("\n  %-10s %s", group.name, group.help)
 		}
 	}
-	return "--allow takes actions such as kms:CreateKeyVersion, and words for all that a verb needs:\n  " +
+	return "--allow accepts actions such as kms:CreateKeyVersion, and these keywords, each of\nwhich grants all " +
+		"permissions that a command needs:\n  " +
 		strings.TrimSuffix(plain, ", ") + explained
 }
 
@@ -76,10 +77,11 @@ func allowFlagHelp() string {
 type grantFlags struct{ keys, allow, context []string }
 
 func (g *grantFlags) addTo(c *cobra.Command, v *cli.APICommand) {
-	c.Flags().StringArrayVar(&g.keys, "key", nil, "a `KEY` that the user may use (repeatable)")
-	c.Flags().StringSliceVar(&g.allow, "allow", nil, "`WORDS` for what it may do with them, such as encrypt,decrypt")
+	c.Flags().StringArrayVar(&g.keys, "key", nil, "`KEY` that the user may use (repeatable)")
+	c.Flags().StringSliceVar(&g.allow, "allow", nil, "`WORDS` that select the operations allowed on the keys, such as "+
+		"encrypt,decrypt")
 	c.Flags().StringArrayVar(&g.context, "context", nil,
-		"`NAME=VALUE` that the encryption context must have (repeatable)")
+		"`NAME=VALUE` that the encryption context must contain (repeatable)")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 	cli.CompleteFlag(c, "allow", actionGroupNames())
 }
@@ -115,11 +117,12 @@ func parseAllowValue(text string) (actionGroup, error) {
 	switch traits, known := lookupPermission(name); {
 	case !prefixed || !known:
 		return actionGroup{}, clierr.UsageError(
-			"--allow %q: want %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),
+			"--allow %q: expected %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),
 		)
 	case traits.onAlias:
 		return actionGroup{}, clierr.UsageError(
-			"--allow %s: that is judged for an alias too, so it takes a policy of yours: meridian policy put, and --policy",
+			"--allow %s: this action also needs permission on an alias; create a custom policy with meridian policy "+
+				"put and pass it with --policy",
 			text,
 		)
 	}
@@ -134,10 +137,11 @@ func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string,
 		return "", nil
 	case len(g.keys) == 0:
 		return "", clierr.UsageError(
-			"--allow and --context need --key KEY; for all keys there is --policy AliyunKMSCryptoUserAccess",
+			"--allow and --context need --key KEY; to allow all keys, use --policy AliyunKMSCryptoUserAccess",
 		)
 	case len(g.allow) == 0:
-		return "", clierr.UsageError("--key needs --allow with some of %s", strings.Join(actionGroupNames(), ", "))
+		return "", clierr.UsageError(
+			"--key needs --allow with one or more of %s", strings.Join(actionGroupNames(), ", "))
 	}
 	if err := cli.AddContext(map[string]string{}, "", g.context); err != nil {
 		return "", err
@@ -185,7 +189,7 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 	for _, group := range allowed {
 		if !slices.ContainsFunc(keys, func(k cli.Key) bool { return group.actionsFor(k) != nil }) {
 			return "", clierr.UsageError(
-				"--allow %s: none of the keys can do that; meridian key list shows their specs", group.name,
+				"--allow %s: none of the keys supports this operation; meridian key list shows their specs", group.name,
 			)
 		}
 		for _, k := range keys {
@@ -204,7 +208,8 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 		}
 	}
 	if context != nil && withContext.Action == nil {
-		return "", clierr.UsageError("--context would bind nothing: none of what --allow names has an encryption context")
+		return "", clierr.UsageError(
+			"--context would have no effect: none of the operations in --allow uses an encryption context")
 	}
 	statements := []allowStatement{withContext, symmetric, asymmetric, region}
 	statements = slices.DeleteFunc(statements, func(s allowStatement) bool { return s.Action == nil })
@@ -214,8 +219,8 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 	}{"1", statements})
 	if len(text) > protocol.MaxPolicyBytes {
 		return "", clierr.UsageError(
-			"the policy would have %d bytes, and %d are the most: tag the keys, "+
-				"and name the tag in a policy of yours (meridian policy put)",
+			"the policy would be %d bytes, but the limit is %d; tag the keys and refer to the tag in a custom policy "+
+				"(meridian policy put)",
 			len(text), protocol.MaxPolicyBytes,
 		)
 	}
@@ -227,9 +232,10 @@ func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (str
 func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) error {
 	switch {
 	case isAsymmetric(k) && context != nil:
-		return clierr.UsageError("key %s is %s, and an asymmetric key takes no --context", k.ID, k.Spec)
+		return clierr.UsageError("key %s is %s, and --context cannot be used with an asymmetric key", k.ID, k.Spec)
 	case !slices.ContainsFunc(allowed, func(group actionGroup) bool { return group.actionsFor(k) != nil }):
-		return clierr.UsageError("key %s is %s for %s, and can do nothing of what --allow names", k.ID, k.Spec, k.Usage)
+		return clierr.UsageError(
+			"key %s is %s for %s, and supports none of the operations in --allow", k.ID, k.Spec, k.Usage)
 	}
 	return nil
 }

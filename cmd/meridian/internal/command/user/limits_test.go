@@ -77,7 +77,7 @@ func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
 			t.Errorf("region %s is not named in %q", region, &said)
 		}
 	}
-	if got, want := k.lastUseText(), "not since 2027-01-02T00:00:00Z (no answer from n2)"; got != want {
+	if got, want := k.lastUseText(), "not since 2027-01-02T00:00:00Z (no response from n2)"; got != want {
 		t.Errorf("last used: %q, want %q", got, want)
 	}
 }

@@ -36,15 +36,16 @@ func confirmPermissionLoss(
 		return nil, err
 	case f.Yes, f.DryRun:
 	case diff.Unknown != "" && !cliout.IsTerminal(s.In):
-		s.Warn("Who gains and loses what is not known: %s", diff.Unknown)
+		s.Warn("Cannot determine which permissions change: %s", diff.Unknown)
 		return diff, nil
 	case diff.Unknown == "" && !diff.MayReduceAccess():
 		return diff, nil
 	case !cliout.IsTerminal(s.In):
 		diff.Preview(s.Err)
 		return nil, clierr.UsageError(
-			"this takes rights away, and wants a confirmation: run it on a terminal with nothing piped in, " +
-				"or give --yes --reason TEXT",
+			"this change removes permissions and needs confirmation: " +
+				"run the command in a terminal with nothing piped " +
+				"in, or pass --yes --reason TEXT",
 		)
 	}
 	return diff, f.Prompt(s, name, prompt, diff.Preview)

@@ -19,8 +19,11 @@ func NewPolicyCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "policy",
-		Short: "Write policies, and give them to users",
-		Long:  `Policies are written in RAM's language. That of a single key: meridian key policy.`,
+		Short: "Create policies and attach them to users",
+		Long: `Creates policies and attaches them to users. Policies use the RAM policy
+language. For the policy of a single key, see "meridian key policy".`,
+		Example: `  meridian policy put payments-app --in policy.json
+  meridian policy attach AliyunKMSReadOnlyAccess auditor`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
@@ -171,11 +174,11 @@ func completePolicies(v *cli.APICommand) cobra.CompletionFunc {
 func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get POLICY",
-		Short: "Show the text of a policy",
+		Short: "Show a policy document",
 		Example: `  meridian policy get payments-app > policy.json
   meridian policy get payments-app --version v1 | meridian policy put payments-app    # go back`,
 	}
-	id := c.Flags().String("version", "", "`VERSION` such as v1 (default: the one that counts)")
+	id := c.Flags().String("version", "", "policy `VERSION`, such as v1 (default: the current version)")
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
@@ -198,9 +201,10 @@ type policyList struct {
 
 func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the system policies, and yours",
-		Args:  cli.NoArgs,
+		Use:     "list",
+		Short:   "List system and custom policies",
+		Example: `  meridian policy list`,
+		Args:    cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 			all, err := listPolicies(ctx, s)
 			if err != nil {
@@ -220,7 +224,11 @@ type versionList struct {
 }
 
 func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
-	c := &cobra.Command{Use: "versions POLICY", Short: "List the versions of a policy that are kept, the oldest first"}
+	c := &cobra.Command{
+		Use:     "versions POLICY",
+		Short:   "List the stored versions of a policy, oldest first",
+		Example: `  meridian policy versions payments-app`,
+	}
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {

@@ -70,9 +70,9 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "attach POLICY USER",
-		Short: "Give a user a policy",
-		Long: "If the user would lose something by a Deny, it shows what and when that was last used, " +
-			"and wants it confirmed.",
+		Short: "Attach a policy to a user",
+		Long: "Attaches a policy to a user. If a Deny statement would remove permissions from\nthe user, the command " +
+			"shows those permissions and when they were last used, and\nasks for confirmation.",
 		Example: `  meridian policy attach AliyunKMSReadOnlyAccess auditor`,
 	}
 	f.AddTo(c)
@@ -114,7 +114,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     "detach POLICY USER",
-		Short:   "Take a policy away from a user",
+		Short:   "Detach a policy from a user",
 		Example: `  meridian policy detach AliyunKMSReadOnlyAccess auditor --yes --reason "the audit is over"`,
 	}
 	f.AddTo(c)
@@ -127,7 +127,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 		}
 		if !isAttached && !s.Explain {
 			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-				"user %s has no policy %s; those it has: meridian user describe %[1]s", user, policy,
+				"user %s has no policy %s; to list the user's policies: meridian user describe %[1]s", user, policy,
 			))
 		}
 		result := changeResult{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
@@ -142,7 +142,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 			cliout.Fields(w,
 				"policy", policy,
 				"user", user,
-				"takes effect", takesEffect+"; nothing is lost: meridian policy attach",
+				"takes effect", takesEffect+"; to undo: meridian policy attach",
 			)
 			fmt.Fprintln(w)
 			result.Rights.Preview(w)

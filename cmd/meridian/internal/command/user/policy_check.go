@@ -43,16 +43,17 @@ func newPolicyCheckCommand(v *cli.APICommand) *cobra.Command {
 	var f checkFlags
 	c := &cobra.Command{
 		Use:   "check [POLICY]",
-		Short: "Find statements that never match, or show who gains and loses by a change",
-		Long: `Without arguments, lists the parts of the region's policies and key policies that can never
-match a request, each with its correction.
+		Short: "Find statements that never match, or preview a permission change",
+		Long: `Without arguments, lists the parts of the region's policies and key policies
+that can never match a request, each with a suggested fix.
 
-With a change, compares the permissions of each user on each key before and after it. A change
-is a new text for a policy, attaching or detaching a policy, or a new policy for a key. Only
---judge changes anything.
+Given a change, compares each user's permissions on each key before and after
+the change. A change is a new policy document, attaching or detaching a policy,
+or a new key policy. Only --judge modifies anything.
 
-Key policies that were stored before the region had users give nobody anything until they are
-judged. --judge shows what they would give and, once that is confirmed, has them judged.`,
+Key policies that were stored before the region had users grant no permissions
+until they are activated. --judge shows the permissions that they would grant
+and, after confirmation, activates them.`,
 		Example: `  meridian policy check --strict
   meridian policy check payments-app --in policy.json
   meridian policy check AliyunKMSReadOnlyAccess --attach payments-app
@@ -63,12 +64,12 @@ judged. --judge shows what they would give and, once that is confirmed, has them
 	}
 	fl := c.Flags()
 	f.in = addInFlag(c)
-	fl.StringVar(&f.attach, "attach", "", "`USER` who is to get the policy")
-	fl.StringVar(&f.detach, "detach", "", "`USER` who is to lose it")
-	fl.StringVar(&f.key, "key", "", "`KEY` whose policy the text is to be")
-	fl.StringVar(&f.user, "user", "", "show this `USER` alone")
-	fl.BoolVar(&f.activate, "judge", false, "have the stored policy of the KEY that follows judged")
-	fl.BoolVar(&f.all, "all", false, "with --judge: those of all keys")
+	fl.StringVar(&f.attach, "attach", "", "preview attaching the policy to this `USER`")
+	fl.StringVar(&f.detach, "detach", "", "preview detaching the policy from this `USER`")
+	fl.StringVar(&f.key, "key", "", "preview the document as the policy of this `KEY`")
+	fl.StringVar(&f.user, "user", "", "show only this `USER`")
+	fl.BoolVar(&f.activate, "judge", false, "activate the stored policy of the KEY given as the argument")
+	fl.BoolVar(&f.all, "all", false, "with --judge, activate the stored policies of all keys")
 	f.confirm.AddTo(c)
 	f.lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -96,13 +97,13 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 		return result.activateKeyPolicies(ctx, s, &f.confirm)
 	case params["Change"] == "Judge" && result.Truncated:
 		return fmt.Errorf(
-			"the next key's policy makes more than %d differences, too many to show: "+
-				"look at it by meridian key policy get, and have it judged by putting it anew",
+			"the next key's policy causes more than %d differences, too many to show; review it with meridian key "+
+				"policy get, then activate it with meridian key policy put",
 			protocol.MaxPolicyDifferences,
 		)
 	case params["Change"] == "Judge":
 		return printResult(s, result, func(w io.Writer) {
-			fmt.Fprintln(w, "no key policy that names users is left to be judged")
+			fmt.Fprintln(w, "no key policies that name users are waiting to be activated")
 		})
 	}
 	return printResult(s, result, result.write)
@@ -124,7 +125,8 @@ func (f *checkFlags) changeParams(
 	switch {
 	case validActivation:
 		if f.user != "" {
-			return nil, clierr.UsageError("--judge shows what every user gains: leave --user out")
+			return nil, clierr.UsageError(
+				"--judge shows the permissions that every user gains and cannot be used with --user")
 		}
 		params = map[string]string{"Change": "Judge"}
 		if !f.all {
@@ -133,12 +135,12 @@ func (f *checkFlags) changeParams(
 		return params, cmp.Or(err, dryRunIfUnconfirmable(s, &f.confirm))
 	case activates, !hasOneTarget, attachmentHasExtraFlags, f.attach != "" && f.detach != "":
 		return nil, clierr.UsageError(
-			"name one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, " +
-				"--key KEY [--in FILE], --judge KEY, or --judge --all",
+			"specify one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, --key KEY [--in " +
+				"FILE], --judge KEY, or --judge --all",
 		)
 	case f.confirm.Yes:
 		return nil, clierr.UsageError(
-			"--yes is for --judge; other changes are made by policy put, attach, detach and key policy put",
+			"--yes applies only to --judge; to apply other changes, use policy put, attach, detach or key policy put",
 		)
 	case f.key != "":
 		return f.keyPolicyChangeParams(ctx, s)
@@ -223,10 +225,10 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 	} else if f.DryRun {
 		return printResult(s, c, func(w io.Writer) {
 			c.write(w)
-			fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmedHint)
+			fmt.Fprintf(w, "%s to be activated: %s\n", policies, notConfirmedHint)
 		})
 	} else if !f.Yes {
-		if err := f.Prompt(s, "judge", "have "+policies+" judged", c.write); err != nil {
+		if err := f.Prompt(s, "judge", "activate "+policies, c.write); err != nil {
 			return err
 		}
 	}
@@ -234,13 +236,14 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 		params := f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest})
 		if _, err := s.CallMeridian(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
 			c.write(s.Err) // a rerun will not show what the policies activated so far grant
-			return clierr.Wrap(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
+			return clierr.Wrap(err,
+				"%d of %s activated; run the same command again to resume; key %s: ", i, policies, k.KeyID)
 		}
 	}
 	c.Activated = true
 	return printResult(s, c, func(w io.Writer) {
 		c.write(w)
-		fmt.Fprintln(w, policies, "judged from now on")
+		fmt.Fprintln(w, policies, "activated")
 	})
 }
 
@@ -250,16 +253,17 @@ func (c *checkResult) write(w io.Writer) {
 		if len(k.UnknownUsers) > 0 {
 			fmt.Fprintln(w, cliout.Printable(
 				"key "+k.KeyID+" names "+strings.Join(k.UnknownUsers, ", ")+
-					": no such user, and one that is made later gains nothing",
+					": no such user; a user created later will get no permissions from this policy",
 			))
 		}
 	}
 	if c.Truncated && len(c.PendingKeys) > 0 {
 		fmt.Fprintf(w,
-			"these are the first %d differences or keys: once they are judged, the same command goes on\n",
+			"showing the first %d differences or keys; after activating them, run the same command again to continue\n",
 			protocol.MaxPolicyDifferences,
 		)
 	} else if c.Truncated {
-		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", protocol.MaxPolicyDifferences)
+		fmt.Fprintf(w, "TRUNCATED after %d differences: use --user to show the differences for one user\n",
+			protocol.MaxPolicyDifferences)
 	}
 }

@@ -29,9 +29,10 @@ type policyDiff struct {
 func newPolicyDiffCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff POLICY [FROM [TO]]",
-		Short: "Show how a file differs from a policy, or one version from another",
-		Long: `Compares the version that counts with a file or stdin; or the version FROM with the file of
---in, with TO, or else with the one that counts. Blanks and the order of members are no difference.`,
+		Short: "Compare a policy with a file, or compare two versions",
+		Long: `Compares the current version of a policy with a file or stdin. If FROM is given,
+compares that version with the --in file, with version TO, or otherwise with the
+current version. Whitespace and the order of JSON fields are ignored.`,
 		Example: `  meridian policy diff payments-app --in policy.json
   meridian policy diff payments-app v1 v2`,
 		Args:              cobra.RangeArgs(1, 3),
@@ -42,7 +43,7 @@ func newPolicyDiffCommand(v *cli.APICommand) *cobra.Command {
 	lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if len(args) == 3 && *in != "" {
-			return clierr.UsageError("two versions and --in are three texts: give two")
+			return clierr.UsageError("cannot compare three documents: pass either a second version or --in")
 		}
 		args = append(args, "", "")
 		d, err := diffPolicy(ctx, s, args[0], args[1], args[2], *in)

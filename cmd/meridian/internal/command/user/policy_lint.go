@@ -18,7 +18,7 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 	documents, err := fetchCustomDocuments(ctx, s, policies)
 	switch {
 	case cli.IsPermissionDenied(err) && !lint.Strict:
-		s.Warn("Warning: the policy is not checked, because you lack ram:GetPolicy on it.")
+		s.Warn("Warning: the policy was not checked, because you lack ram:GetPolicy on it.")
 	case err != nil:
 		return err
 	}

@@ -23,11 +23,11 @@ func checkCustomPolicyName(p policyRef) error {
 	name := p.Name
 	switch {
 	case !policyNamePattern.MatchString(name):
-		return clierr.UsageError("%q is no name for a policy: take 1 to 128 letters, digits and -", name)
+		return clierr.UsageError("%q is not a valid policy name: use 1 to 128 letters, digits and -", name)
 	case p.Type == policyTypeSystem:
 		return clierr.UsageError(
-			"%s is a system policy, which stays as it is. A copy to change: "+
-				"meridian policy get %[1]s | meridian policy put NAME",
+			"%s is a system policy and cannot be changed. To create an editable copy: meridian policy get %[1]s | "+
+				"meridian policy put NAME",
 			name,
 		)
 	}
@@ -38,12 +38,14 @@ func newPolicyPutCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "put POLICY",
-		Short: "Make a policy, or give it a new version",
-		Long: `Reads a policy from a file or stdin: JSON, up to 6144 bytes without its blanks. The new
-version counts on every node when this command returns; the last five are kept. A text that
-says what the policy says already changes nothing.
+		Short: "Create a policy or add a new version",
+		Long: `Creates or updates a policy from a file or stdin. The document is JSON, up to
+6144 bytes without whitespace. The new version is in effect on every node when
+this command returns, and the last five versions are kept. A document that is
+equivalent to the current version changes nothing.
 
-If a user would lose something, it shows what and when that was last used, and wants it confirmed.`,
+If a user would lose permissions, the command shows those permissions and when
+they were last used, and asks for confirmation.`,
 		Example: `  meridian policy diff payments-app --in policy.json
   meridian policy put payments-app --in policy.json`,
 	}
@@ -103,7 +105,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	result.Version = body.PolicyVersion.VersionId
 	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return printResult(s, result, func(w io.Writer) {
-		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cliout.Printable(result.Version))
+		fmt.Fprintf(w, "policy %s is replaced: the current version is %s\n", name, cliout.Printable(result.Version))
 	})
 }
 
@@ -114,7 +116,12 @@ func deletePolicyParams(name string) map[string]string {
 
 func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
-	c := &cobra.Command{Use: "delete POLICY", Short: "Delete a policy that no user has, with all its versions"}
+	c := &cobra.Command{
+		Use:   "delete POLICY",
+		Short: "Delete an unattached policy and all its versions",
+		Example: `  meridian policy delete payments-app
+  meridian policy delete payments-app --yes --reason "no longer used"`,
+	}
 	f.AddTo(c)
 	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
 		name := p.Name
@@ -127,12 +134,12 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
 		}
 		if len(users) > 0 {
 			return fmt.Errorf(
-				"policy %s is attached to %s; first: meridian policy detach %[1]s %[3]s",
+				"policy %s is attached to %s; detach it first: meridian policy detach %[1]s %[3]s",
 				name, strings.Join(users, ", "), users[0],
 			)
 		}
 		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
-			cliout.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, for good")
+			cliout.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, permanently")
 		})
 		if err != nil {
 			return err

@@ -20,8 +20,13 @@ func NewCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "user",
-		Short: "Give each application a user of its own",
-		Long:  `A user calls with its access keys (meridian ak), and may do what its policies allow (meridian policy).`,
+		Short: "Create and manage users",
+		Long: `Creates and manages users. Give each application its own user.
+
+A user signs requests with its access keys ("meridian ak") and gets permissions
+from its policies ("meridian policy").`,
+		Example: `  meridian user list
+  meridian user describe payments-app`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
@@ -104,9 +109,10 @@ type userList struct {
 
 func newUserListCommand(v *cli.APICommand) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the users",
-		Args:  cli.NoArgs,
+		Use:     "list",
+		Short:   "List users",
+		Example: `  meridian user list`,
+		Args:    cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 			all, err := listUsers(ctx, s)
 			if err != nil {
@@ -171,7 +177,11 @@ func (d userDetails) otherRegions() []string {
 }
 
 func newUserDescribeCommand(v *cli.APICommand) *cobra.Command {
-	c := &cobra.Command{Use: "describe USER", Short: "Show a user with its policies and access keys"}
+	c := &cobra.Command{
+		Use:     "describe USER",
+		Short:   "Show a user with its policies and access keys",
+		Example: `  meridian user describe payments-app`,
+	}
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		d, err := describeUser(ctx, s, name)
 		if err != nil {

@@ -42,10 +42,11 @@ func newUserCreateCommand(v *cli.APICommand) *cobra.Command {
 	var uc userCreation
 	c := &cobra.Command{
 		Use:   "create USER",
-		Short: "Make a user with its policy and an access key",
-		Long: `Makes a user, a policy of that name that allows --allow on each --key, and an access key.
-If a step fails, those before it are undone. The policy names the key behind an alias: it
-does not follow when the alias is moved.
+		Short: "Create a user with a policy and an access key",
+		Long: `Creates a user, an access key, and a policy of the same name that allows the
+--allow operations on each --key. If a step fails, the earlier steps are rolled
+back. An alias is resolved to its key when the policy is created, so the policy
+does not follow the alias if it is retargeted.
 
 ` + envFileHelp + "\n\n" + allowFlagHelp(),
 		Example: `  umask 077
@@ -56,9 +57,9 @@ does not follow when the alias is moved.
 	uc.grant.addTo(c, v)
 	uc.accessKey.addTo(c)
 	c.Flags().StringSliceVar(&uc.policies, "policy", nil,
-		"`NAME` of a policy to attach, also a system policy (repeatable)")
+		"`NAME` of a custom or system policy to attach (repeatable)")
 	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // fails only for an unknown flag
-	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as whom to ask")
+	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as a contact person")
 	cli.AddDryRun(c, &uc.dryRun)
 	uc.lint.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
@@ -84,7 +85,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
 		if isOutcomeUnknown(err) {
 			return clierr.Wrap(err,
-				"user %s may have been made, without access key or policy (then: meridian user delete %s): ",
+				"user %s may have been created without an access key or policy (if so, run meridian user delete %s): ",
 				uc.name, uc.name,
 			)
 		}
@@ -96,7 +97,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	if uc.document == "" && len(uc.policies) == 0 {
-		s.Hint("User %s may do nothing yet: meridian policy attach POLICY %[1]s", uc.name)
+		s.Hint("User %s has no permissions yet. To grant some: meridian policy attach POLICY %[1]s", uc.name)
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func (uc *userCreation) ownPolicyName() string {
 // prepare checks everything that can be checked before the first write, and sets uc.document and uc.attached.
 func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error) {
 	if !userNamePattern.MatchString(uc.name) {
-		return clierr.UsageError("%q is no name for a user: take 1 to 64 letters, digits, and . _ -", uc.name)
+		return clierr.UsageError("%q is not a valid user name: use 1 to 64 letters, digits, and . _ -", uc.name)
 	}
 	if _, err := uc.accessKey.params(); err != nil {
 		return err
@@ -123,8 +124,8 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	}
 	if _, err := getUser(ctx, s, uc.name); err == nil && !s.Explain {
 		return fmt.Errorf(
-			"user %s exists already; nothing was changed. Another access key: meridian ak create %[1]s. "+
-				"To begin anew: meridian user delete %[1]s",
+			"user %s already exists; nothing was changed. To add an access key: meridian ak create %[1]s. To start "+
+				"over: meridian user delete %[1]s",
 			uc.name,
 		)
 	} else if ignoreNotFound(err) != nil {
@@ -141,7 +142,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	count := len(slices.DeleteFunc(append(slices.Clone(uc.policies), uc.ownPolicyName()), isSystem))
 	if count > protocol.MaxUserPolicies {
 		return clierr.UsageError(
-			"a user has at most %d policies beside system policies, and these are %d", protocol.MaxUserPolicies, count,
+			"a user can have at most %d custom policies, but this user would have %d", protocol.MaxUserPolicies, count,
 		)
 	}
 	for _, name := range uc.policies {
@@ -166,8 +167,8 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf(
-			"the user's own policy would be called %s, and there is one of that name; nothing was changed. "+
-				"Take another name, or give --policy %[1]s in place of --key",
+			"the user's own policy would be named %s, but that policy already exists; nothing was changed. Choose "+
+				"another name, or pass --policy %[1]s instead of --key",
 			uc.ownPolicyName(),
 		)
 	}
@@ -205,11 +206,11 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 func (uc *userCreation) rollBack(ctx context.Context, s *cli.Session, cause error) error {
 	if err := uc.deleteCreated(ctx, s); err != nil {
 		return clierr.Wrap(cause,
-			"user %s is half made and could not be removed (%v); meridian user delete %s does that. It failed at: ",
+			"user %s was partly created and could not be removed (%v); run meridian user delete %s. Creation failed: ",
 			uc.name, err, uc.name,
 		)
 	}
-	return clierr.Wrap(cause, "user %s was not made, and nothing of it is left: ", uc.name)
+	return clierr.Wrap(cause, "user %s was not created, and all changes were rolled back: ", uc.name)
 }
 
 // deleteCreated deletes the new user with its access keys, attachments and own policy. It asks the server which of

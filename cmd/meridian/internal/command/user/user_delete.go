@@ -16,10 +16,13 @@ func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "delete USER",
-		Short: "Delete a user with its access keys",
-		Long: `Deletes the access keys, detaches the policies, and deletes the user. The policy that
-"user create" made for it goes too, unless another user has it. If it is cut short, the
-same command goes on. A later user of the name gets nothing that key policies gave this one.`,
+		Short: "Delete a user and its access keys",
+		Long: `Deletes a user's access keys, detaches its policies, and deletes the user. The
+policy that "user create" created for the user is also deleted, unless it is
+attached to another user. If the command is interrupted, run it again to resume.
+
+A later user with the same name does not inherit permissions that key policies
+granted to the deleted user.`,
 		Example: `  meridian user delete payments-app
   meridian user delete payments-app --yes --reason "shut down"`,
 	}
@@ -39,8 +42,8 @@ same command goes on. A later user of the name gets nothing that key policies ga
 		}
 		err = f.Prompt(s, name, "delete it", func(w io.Writer) {
 			d.write(w,
-				"deleted", "the user and its access keys, for good, "+takesEffect,
-				"policy that goes too", result.Policy,
+				"deleted", "the user and its access keys, permanently, "+takesEffect,
+				"policy also deleted", result.Policy,
 			)
 		})
 		if err != nil {
@@ -50,7 +53,7 @@ same command goes on. A later user of the name gets nothing that key policies ga
 			result.ResponseInfo, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
 			if err != nil {
 				return clierr.Wrap(err,
-					"user %s may have lost access keys or policies, and the same command goes on: ", name,
+					"user %s may have lost access keys or policies; run the same command again to resume: ", name,
 				)
 			}
 		}

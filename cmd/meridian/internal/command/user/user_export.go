@@ -56,22 +56,25 @@ func newUserExportCommand(v *cli.APICommand) *cobra.Command {
 	var f exportFlags
 	c := &cobra.Command{
 		Use:   "export [USER...] --to REGION",
-		Short: "Seal users with their access keys and policies for another region",
-		Long: `Writes the users that are named, or all, for "meridian user import". Only that region
-opens the file; this one has to trust it (meridian region trust). For the root alone.
+		Short: "Export users with their access keys and policies for another region",
+		Long: `Exports the named users, or all users, as a file for "meridian user import".
+Only the destination region can decrypt the file, and this region must trust it
+("meridian region trust"). Only root can export users.
 
-The file is encrypted, but not authenticated. The command prints its SHA-256; pass that to
-"meridian user import --sha256" by another way than the file.
+The file is encrypted, but not authenticated. The command prints its SHA-256.
+Send that separately from the file, and pass it to "meridian user import
+--sha256".
 
-An access key that two regions take has to be disabled in both when it leaks. Better leave
-them out, and give each user a new one there.`,
+If an access key that is valid in two regions leaks, you must disable it in
+both. It is safer to export without access keys and create new ones in the
+destination region.`,
 		Example: `  meridian user export payments-app --to cn-shanghai --without-access-keys > users.json
   meridian user import users.json --region cn-shanghai`,
 		ValidArgsFunction: completeUsers(v),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, names []string) error { return f.run(ctx, v, s, names) })
-	c.Flags().StringVar(&f.to, "to", "", "`REGION` that is to open it")
-	c.Flags().BoolVar(&f.withoutKeys, "without-access-keys", false, "users and policies alone")
+	c.Flags().StringVar(&f.to, "to", "", "destination `REGION` that can decrypt the export")
+	c.Flags().BoolVar(&f.withoutKeys, "without-access-keys", false, "export only users and policies")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -79,7 +82,7 @@ them out, and give each user a new one there.`,
 // run exports the named users, or all users if names is empty, and writes the export file to stdout.
 func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, names []string) error {
 	if f.to == "" {
-		return clierr.UsageError("give --to REGION (meridian region list)")
+		return clierr.UsageError("--to REGION is required; to list regions: meridian region list")
 	}
 	key, err := fetchTransportKey(ctx, v, s, f.to)
 	if err != nil {
@@ -147,7 +150,8 @@ func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]st
 	}
 	all, err := listUsers(ctx, s)
 	if err == nil && len(all) == 0 && !s.Explain {
-		err = clierr.Fail(clierr.ExitNotFound, errors.New("this region has no user: meridian user create"))
+		err = clierr.Fail(clierr.ExitNotFound, errors.New(
+			"this region has no users; to create one: meridian user create"))
 	}
 	return mapSlice(all, func(u user) string { return u.Name }), err
 }

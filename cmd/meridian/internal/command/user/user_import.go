@@ -63,16 +63,18 @@ func newUserImportCommand(v *cli.APICommand) *cobra.Command {
 	var im userImport
 	c := &cobra.Command{
 		Use:   "import FILE|- [USER...]",
-		Short: "Import the users that another region has exported",
-		Long: `Shows what the file changes here and what cannot be mapped, and changes nothing until that is
-confirmed. Policies then name the keys that have the same aliases in this region. Only root
-may import, and an import may be repeated.
+		Short: "Import users exported from another region",
+		Long: `Imports users from an export file. The command first shows the changes and
+anything that cannot be mapped to this region, and changes nothing until you
+confirm. Imported policies refer to the keys that have the same aliases in this
+region. Only root can import, and an import can be repeated.
 
-An import never restores a user, access key or policy that was deleted, disabled or detached
-here, and rejects an export that is older than one that was imported before. It names the
-users that the source has deleted, but does not delete them here.
+An import never restores a user, access key or policy that was deleted, disabled
+or detached in this region, and rejects an export that is older than one already
+imported. It lists users that were deleted in the source region, but does not
+delete them here.
 
-The file is encrypted, but not authenticated: check it with --sha256.`,
+The file is encrypted, but not authenticated: verify it with --sha256.`,
 		Example: `  meridian user import users.json --region cn-shanghai
   meridian user import users.json --region cn-shanghai --sha256 "$SUM" --yes --reason "second region"`,
 		Args: cobra.MinimumNArgs(1),
@@ -80,15 +82,16 @@ The file is encrypted, but not authenticated: check it with --sha256.`,
 	im.confirm.AddTo(c)
 	im.lint.AddTo(c)
 	c.Flags().StringVar(&im.sha256, "sha256", "",
-		"fail unless the file has this SHA-256, in `HEX`, as user export printed it")
+		"fail unless the file has this SHA-256, in `HEX`, as printed by user export")
 	c.Flags().BoolVar(&im.recreate, "recreate", false,
-		"also create the users that were deleted in this region, with all policies of the export")
+		"also recreate users that were deleted in this region, with all their exported policies")
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if err := dryRunIfUnconfirmable(s, &im.confirm); err != nil {
 			return err
 		}
 		if c.Flags().Changed("sha256") && !sha256Pattern.MatchString(im.sha256) {
-			return clierr.UsageError("--sha256 %q: want the 64 hexadecimal digits that user export printed", im.sha256)
+			return clierr.UsageError(
+				"--sha256 %q: expected the 64 hexadecimal digits printed by user export", im.sha256)
 		}
 		if err := im.readExport(s, args[0], args[1:]); err != nil {
 			return err
@@ -107,7 +110,7 @@ func dryRunIfUnconfirmable(s *cli.Session, f *cli.ConfirmFlags) error {
 	return f.Check(s)
 }
 
-const notConfirmedHint = "nothing was changed; --yes --reason TEXT does it"
+const notConfirmedHint = "nothing was changed; to apply, pass --yes --reason TEXT"
 
 // readExport reads the export file and verifies it against --sha256. If only is not empty, it keeps only those users.
 func (im *userImport) readExport(s *cli.Session, path string, only []string) error {
@@ -126,13 +129,13 @@ func (im *userImport) readExport(s *cli.Session, path string, only []string) err
 	if im.sha256 != "" && !strings.EqualFold(im.sha256, im.digest) {
 		return clierr.Fail(clierr.ExitVerification,
 			fmt.Errorf(
-				"%s has the SHA-256 %s (in UTF-8, with LF), which is not that of --sha256; nothing was changed",
+				"%s has the SHA-256 %s (in UTF-8, with LF), which does not match --sha256; nothing was changed",
 				path, im.digest,
 			))
 	}
 	file := &im.file
 	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users) == 0 {
-		return clierr.UsageError("%s is not all of what meridian user export writes (%s)", path, exportFormat)
+		return clierr.UsageError("%s is not a complete export from meridian user export (%s)", path, exportFormat)
 	}
 	for _, name := range only {
 		if !slices.ContainsFunc(file.Users, func(p userBundle) bool { return p.User == name }) {
@@ -162,7 +165,8 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	}
 	if slices.ContainsFunc(plan.Users, func(u importedUser) bool { return u.Conflict != "" }) {
 		return errors.Join(printResult(s, plan, plan.write),
-			errors.New("nothing was changed: fix what is refused, or name the other users after the file"))
+			errors.New("nothing was changed: fix the conflicts of the rejected users, or list only the other users "+
+				"after the file name"))
 	}
 	if skipsWrite(s, f.DryRun) {
 		return printResult(s, plan, func(w io.Writer) {
@@ -177,7 +181,7 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	}
 	done, err := im.sendBundles(ctx, s, f.Params(map[string]string{"Apply": "true"}))
 	if err != nil {
-		return clierr.Wrap(err, "some of it may be imported, and the same command goes on: ")
+		return clierr.Wrap(err, "the import may be partly applied; run the same command again to resume: ")
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
@@ -231,8 +235,8 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 		findings += len(u.Findings)
 	}
 	for _, name := range plan.DeletedAtSource {
-		s.WarnAlways("user %s came from %s, which did not have that user at the time of this export. "+
-			"Unless the export is older than the user: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
+		s.WarnAlways("user %s was imported from %s, but did not exist there at the time of this export. Unless the "+
+			"export is older than the user, run: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
 	return im.lint.ApplyStrict(s, findings, nil)
 }
@@ -266,7 +270,7 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 		switch {
 		case resp.Region != "" && resp.Region != file.To:
 			return result, clierr.UsageError(
-				"the file is for region %q, and this is %s: give --region, or run it on a host of that one",
+				"the file is for region %q, but this is %s: pass --region, or run the command on a host in that region",
 				file.To, resp.Region,
 			)
 		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
@@ -275,7 +279,7 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 			return result, clierr.Wrap(err, "user %q: ", p.User)
 		case u.User != p.User:
 			return result, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-				"the file was changed: what it calls user %q is %q", p.User, u.User,
+				"the file was modified: the entry for user %q contains user %q", p.User, u.User,
 			))
 		}
 		result.Users = append(result.Users, u)
@@ -288,10 +292,10 @@ func (im importResult) write(w io.Writer) {
 		line := func(label, text string) { fmt.Fprintf(w, "  %-9s %s\n", label, cliout.Printable(text)) }
 		if u.Conflict != "" {
 			fmt.Fprintln(w, cliout.Printable("user "+u.User))
-			line("REFUSED", u.Conflict)
+			line("REJECTED", u.Conflict)
 			continue
 		}
-		fmt.Fprintln(w, cliout.Printable("user "+u.User+", as "+im.From+" had it at "+u.Exported))
+		fmt.Fprintln(w, cliout.Printable("user "+u.User+", exported from "+im.From+" at "+u.Exported))
 		for _, text := range u.Changes {
 			line("change", text)
 		}
@@ -299,7 +303,7 @@ func (im importResult) write(w io.Writer) {
 			line("change", "none")
 		}
 		for _, text := range u.Skipped {
-			line("left out", text)
+			line("skipped", text)
 		}
 	}
 }

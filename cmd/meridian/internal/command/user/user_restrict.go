@@ -37,7 +37,11 @@ func restrictUser(
 
 func newUserEnableCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
-	c := &cobra.Command{Use: "enable USER", Short: "Let a disabled user call again"}
+	c := &cobra.Command{
+		Use:     "enable USER",
+		Short:   "Enable a disabled user",
+		Example: `  meridian user enable payments-app`,
+	}
 	cli.AddDryRun(c, &dryRun)
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		_, origin, err := restrictUser(ctx, s, name, map[string]string{"Status": statusActive}, dryRun)
@@ -52,7 +56,7 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     "disable USER",
-		Short:   "Refuse all access keys of a user until it is enabled",
+		Short:   "Disable a user, rejecting all of its access keys",
 		Example: `  meridian user disable payments-app --yes --reason "host was stolen"`,
 	}
 	f.AddTo(c)
@@ -65,7 +69,7 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 			return err
 		}
 		err = f.Prompt(s, name, "disable it", func(w io.Writer) {
-			d.write(w, "takes effect", takesEffect+"; nothing is lost: meridian user enable")
+			d.write(w, "takes effect", takesEffect+"; to undo: meridian user enable")
 		})
 		if err != nil {
 			return err
@@ -87,9 +91,9 @@ const maxRate = 1_000_000
 // rateFlags lists the flags of `user limit`, each with its API parameter and the calls that it limits. limitsText
 // relies on this order.
 var rateFlags = []struct{ flag, param, calls string }{
-	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and the like"},
-	{"asymmetric", "AsymmetricRate", "calls that use a key pair, batches of migrate among them"},
-	{"key-making", "KeyMakingRate", "calls that make a key, a version or import parameters"},
+	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and similar requests"},
+	{"asymmetric", "AsymmetricRate", "requests that use a key pair, including migration batches"},
+	{"key-making", "KeyMakingRate", "requests that create a key, a key version or import parameters"},
 	{"writes", "WriteRate", "all writes, including rejected ones"},
 }
 
@@ -97,28 +101,31 @@ func newUserLimitCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "limit USER",
-		Short: "Bound how many calls a user makes in a second",
-		Long: `Each node counts for itself, and answers a call too many with Rejected.Throttling and
-Retry-After. 0 takes a limit away; one that is not named stays.`,
+		Short: "Set a user's request rate limits",
+		Long: `Sets how many requests per second a user can make. Each node enforces the limits
+separately, and rejects excess requests with Rejected.Throttling and Retry-After.
+
+A value of 0 removes a limit. Limits that you do not specify stay unchanged.`,
 		Example: `  meridian user limit payments-app --symmetric 2000 --key-making 1`,
 	}
 	cli.AddDryRun(c, &dryRun)
 	rates := make([]int, len(rateFlags))
 	for i, r := range rateFlags {
-		c.Flags().IntVar(&rates[i], r.flag, 0, "at most `N` a second on each node: "+r.calls)
+		c.Flags().IntVar(&rates[i], r.flag, 0, "allow at most `N` per second on each node: "+r.calls)
 	}
 	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		params := map[string]string{}
 		for i, r := range rateFlags {
 			if rates[i] < 0 || rates[i] > maxRate {
-				return clierr.UsageError("--%s is %d; take 1 to %d, or 0 for any number", r.flag, rates[i], maxRate)
+				return clierr.UsageError(
+					"--%s is %d, but must be between 1 and %d, or 0 for no limit", r.flag, rates[i], maxRate)
 			} else if c.Flags().Changed(r.flag) {
 				params[r.param] = strconv.Itoa(rates[i])
 			}
 		}
 		if len(params) == 0 {
 			return clierr.UsageError(
-				"give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: "+
+				"pass --symmetric, --asymmetric, --key-making or --writes; to show the current limits: "+
 					"meridian user describe %s",
 				name,
 			)
