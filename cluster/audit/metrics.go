@@ -15,15 +15,15 @@ func descByFile(name, help string) *prometheus.Desc {
 }
 
 var (
-	recordsDesc = descByFile("lines_total", "Lines written to the audit trail.")
-	bytesDesc   = descByFile("bytes", "Room that the audit trail takes on disk.")
-	failingDesc = descByFile("failing", "1 while the disk takes no lines.")
-	oldestDesc  = descByFile("oldest_record_age_seconds", "Age of the oldest record that this node keeps.")
-	evictedDesc = descByFile("evicted_files_total", "Files that were removed because of audit.keep or a full disk.")
-	lostDesc    = descByFile("lost_files_total", "Open files that another program removed, replaced or truncated.")
+	recordsDesc = descByFile("lines_total", "Records written to the audit log.")
+	bytesDesc   = descByFile("bytes", "Disk space used by the audit log.")
+	failingDesc = descByFile("failing", "1 while audit records cannot be written to disk.")
+	oldestDesc  = descByFile("oldest_record_age_seconds", "Age of the oldest audit record that this node retains.")
+	evictedDesc = descByFile("evicted_files_total", "Audit log files removed because of audit.keep or a full disk.")
+	lostDesc    = descByFile("lost_files_total", "Open audit log files that another program removed, replaced or truncated.")
 
 	diskFullEvictionsDesc = prometheus.NewDesc(
-		"meridian_audit_gave_way_total", "Files of uses that were removed for want of room on the disk.", nil, nil)
+		"meridian_audit_gave_way_total", "Audit log files of the kind uses that were evicted to free disk space.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

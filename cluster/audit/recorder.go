@@ -107,14 +107,14 @@ func (r *Recorder) Start(n Node) (err error) {
 	cfg.Key = r.signingKey
 	r.log, err = auditlog.Open(cfg)
 	if err != nil {
-		return fmt.Errorf("audit trail: %w", err)
+		return fmt.Errorf("audit log: %w", err)
 	}
 	unresolved, err := findUnfinished(cfg.Dir)
 	if err == nil && r.cfg.Metrics != nil {
 		err = r.cfg.Metrics.Register(collector{r})
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("audit trail: %w", err), r.log.Abort())
+		return errors.Join(fmt.Errorf("audit log: %w", err), r.log.Abort())
 	}
 	r.logError(r.log.Maintain())
 	n.HandlePeerQuery(topicCheckpoints, r.handleCheckpoints)
@@ -171,7 +171,7 @@ func (r *Recorder) digestKey() *digestKey {
 func (r *Recorder) logError(err error) {
 	if err != nil && !errors.Is(err, auditlog.ErrClosed) {
 		r.logLimiter.Do(func() {
-			r.cfg.Logger.Warn("The audit trail is not kept as it should be.",
+			r.cfg.Logger.Warn("Audit log maintenance failed.",
 				"event", "audit_upkeep_failed", "error", err.Error())
 		})
 	}

@@ -56,7 +56,7 @@ type Gap struct {
 }
 
 // ErrNotMember is returned when [Query.Node] is not a member of the region.
-var ErrNotMember = errors.New("no member of the region")
+var ErrNotMember = errors.New("not a member of the region")
 
 // Search sends q to the members and merges their results into one page. A member that does not respond is listed in the
 // page, and is not an error.

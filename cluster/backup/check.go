@@ -136,7 +136,8 @@ func (c *Checked) UnwrapError() error {
 	if len(c.unwrapFailures) == 0 {
 		return nil
 	}
-	return InvalidFileError(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)",
+	return InvalidFileError(fmt.Sprintf("is intact, but contains material that could not be decrypted in the region "+
+		"either: %s (%d in total)",
 		c.unwrapFailures[0], len(c.unwrapFailures)))
 }
 
@@ -147,7 +148,7 @@ func (c *Checked) Load(ctx context.Context, from io.Reader, into *store.Store) e
 		err = into.Load(r.Next)
 	}
 	if errors.As(err, new(InvalidFileError)) || err == nil && !bytes.Equal(c.sum, r.in.sum.Sum(nil)) {
-		return InvalidFileError("has changed since it was checked a moment ago: wait until it is copied, and try again")
+		return InvalidFileError("changed after it was checked a moment ago: wait until copying has finished, and try again")
 	}
 	return err
 }

@@ -28,18 +28,18 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	for at := range whole {
-		if _, err := r.check(whole[:at], nil); !isInvalidFile(err, "is cut short") {
+		if _, err := r.check(whole[:at], nil); !isInvalidFile(err, "is truncated") {
 			t.Fatalf("cut at %d: %v", at, err)
 		}
 		for bit := range 8 {
 			whole[at] ^= 1 << bit
-			if err := readWithoutKey(t, whole); !isInvalidFile(err, "damaged") && (at >= len(magicStem) || err != errNotBackup) {
+			if err := readWithoutKey(t, whole); !isInvalidFile(err, "corrupt") && (at >= len(magicStem) || err != errNotBackup) {
 				t.Fatalf("bit %d of byte %d: %v", bit, at, err)
 			}
 			whole[at] ^= 1 << bit
 		}
 	}
-	if _, err := r.check(append(whole, 0), nil); !isInvalidFile(err, "goes on after its end") {
+	if _, err := r.check(append(whole, 0), nil); !isInvalidFile(err, "extra data after its end") {
 		t.Errorf("a byte more: %v", err)
 	}
 }
@@ -71,15 +71,15 @@ func TestOnlyTheRegionMakesABackup(t *testing.T) {
 	if _, err := r.check(forged, nil); err != errForged {
 		t.Errorf("with all sums right: %v", err)
 	}
-	if _, err := newRegion(t).check(after, nil); !isInvalidFile(err, "needs the root key with the id "+r.manifest().RootKeys()) {
+	if _, err := newRegion(t).check(after, nil); !isInvalidFile(err, "needs the root key with id "+r.manifest().RootKeys()) {
 		t.Errorf("another root key: %v", err)
 	}
-	if _, err := r.check(r.backup(func(m *Manifest) { m.FeatureLevel, m.Build = store.FeatureLevel+1, "9.9" }), nil); !isInvalidFile(err, "take build 9.9") {
+	if _, err := r.check(r.backup(func(m *Manifest) { m.FeatureLevel, m.Build = store.FeatureLevel+1, "9.9" }), nil); !isInvalidFile(err, "use build 9.9") {
 		t.Errorf("of a later build: %v", err)
 	}
 	into := must(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
 	defer into.Close()
-	if err := must(r.check(after, nil)).Load(t.Context(), bytes.NewReader(forged), into); !isInvalidFile(err, "has changed") {
+	if err := must(r.check(after, nil)).Load(t.Context(), bytes.NewReader(forged), into); !isInvalidFile(err, "changed after it was checked") {
 		t.Errorf("exchanged after the check: %v", err)
 	}
 }
@@ -102,7 +102,7 @@ func TestVersionThatDoesNotOpenIsNamed(t *testing.T) {
 	r := newRegion(t)
 	r.key(1, "r1")
 	bad := r.key(2, "another")
-	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "of key "+bad.String()+" (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "of key "+bad.String()+" (1 in total)") {
 		t.Error(err)
 	}
 }
@@ -128,7 +128,7 @@ func TestList(t *testing.T) {
 			}
 		}
 	}
-	if _, err := r.check(backup, newRegion(t).listFile()); !isInvalidFile(err, "the data is of region r1, cluster") {
+	if _, err := r.check(backup, newRegion(t).listFile()); !isInvalidFile(err, "the data belongs to region r1, cluster") {
 		t.Errorf("of another cluster: %v", err)
 	}
 	r.apply(&storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: off[:]}}})
@@ -152,7 +152,7 @@ func TestDiff(t *testing.T) {
 	}) {
 		t.Error(got)
 	}
-	if got, err := Diff(read(before), read(before[:len(before)-1])); len(got) > 0 || !isInvalidFile(err, "cut short") {
+	if got, err := Diff(read(before), read(before[:len(before)-1])); len(got) > 0 || !isInvalidFile(err, "truncated") {
 		t.Error(got, err)
 	}
 }

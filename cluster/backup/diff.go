@@ -24,7 +24,7 @@ type RecordReader interface{ Next() (store.Record, error) }
 // CheckSameCluster returns an error unless the backup is of the same cluster as the region.
 func CheckSameCluster(backup, region Origin) error {
 	if backup.ClusterID != region.ClusterID {
-		return clusterMismatchError(backup, "the node that answers", region)
+		return clusterMismatchError(backup, "the responding node", region)
 	}
 	return nil
 }

@@ -101,8 +101,8 @@ func (d Dir) createPartial(region, node, suffix string) (*PartialFile, error) {
 // ListPath returns the path of a region's [RevocationFile].
 func (d Dir) ListPath(region string) string { return d.path(region + listSuffix) }
 
-var errOtherRegion = errors.New("is of a region of this name that began later: " +
-	"stop the one that is not to serve, or give each a folder of its own")
+var errOtherRegion = errors.New("belongs to a newer region with the same name: stop the region that should not be " +
+	"serving, or give each region its own directory")
 
 // putList writes l into the region's revocation file, replacing a file that is invalid. It does nothing if another node
 // has already written a later list of the same data epoch, and fails if the file is of a later epoch.

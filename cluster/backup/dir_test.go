@@ -66,7 +66,7 @@ func TestListInASharedFolderGoesForward(t *testing.T) {
 	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.listCount != 2 {
 		t.Errorf("%+v, %+v", c.Changes, c.Sequel)
 	}
-	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isInvalidFile(err, "cut short") {
+	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isInvalidFile(err, "truncated") {
 		t.Errorf("cut between two lists: %v", err)
 	}
 }

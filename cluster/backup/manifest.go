@@ -127,7 +127,7 @@ func (m *Manifest) openKeyring(ctx context.Context, root seal.Provider) (*crypto
 	ring, _, err := keys.UnwrapKeyring(ctx, root, region)
 	switch {
 	case errors.Is(err, seal.ErrOtherKey):
-		return nil, InvalidFileError(fmt.Sprintf("is of region %s and needs the root key with the id %s; this one is %v",
+		return nil, InvalidFileError(fmt.Sprintf("belongs to region %s and needs the root key with id %s; the given root key is %v",
 			m.Region, m.RootKeys(), root))
 	case errors.Is(err, seal.ErrUnwrap), errors.Is(err, crypto.ErrUnwrap):
 		return nil, errForged

@@ -32,10 +32,10 @@ func CreatePartial(path string) (*PartialFile, error) {
 	tempPath := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".partial")
 	f, err := os.OpenFile(tempPath, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("can't write in %s: %w", filepath.Dir(path), errors.Unwrap(err))
+		return nil, fmt.Errorf("cannot write to %s: %w", filepath.Dir(path), errors.Unwrap(err))
 	}
 	if !disk.TryLock(f) {
-		err = fmt.Errorf("another process is writing %s: wait for it", path)
+		err = fmt.Errorf("another process is writing %s: wait for it to finish", path)
 	} else {
 		err = f.Truncate(0)
 	}
@@ -86,20 +86,20 @@ func CheckReplaceable(path string, replacement Origin) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is no plain file: name one, or - for stdout", path)
+		return fmt.Errorf("%s is not a regular file: specify a regular file, or - for stdout", path)
 	case info.Size() == 0:
 		return nil
 	}
 	switch old, err := ReadManifest(path); {
 	case errors.As(err, new(InvalidFileError)):
-		return fmt.Errorf("%s is there, and no backup that this build reads: name another file, or remove it", path)
+		return fmt.Errorf("%s exists and is not a backup that this build can read: choose another file, or remove it", path)
 	case err != nil:
 		return err
 	case old.DataEpoch != replacement.DataEpoch:
 		return fmt.Errorf(
-			"%s is a backup of another region, or from before a restore: name another file, or move it away", path)
+			"%s is a backup of another region, or from before a restore: choose another file, or move it away", path)
 	case replacement.Before(old.Origin):
-		return fmt.Errorf("%s is a newer backup than this node can give: name another file", path)
+		return fmt.Errorf("%s is a newer backup than this node can provide: choose another file", path)
 	}
 	return nil
 }

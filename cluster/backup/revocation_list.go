@@ -132,8 +132,8 @@ func normalizeListFile(file []byte) ([]byte, error) {
 	}
 	text = bytes.TrimSpace(text)
 	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
-		return nil, InvalidFileError("is damaged, or no list of destroyed keys: that is REGION" + listSuffix +
-			", beside the scheduled backups")
+		return nil, InvalidFileError("is corrupt or is not a list of destroyed keys: the list is the file REGION" + listSuffix +
+			" in the directory of scheduled backups")
 	}
 	return text, nil
 }
@@ -149,7 +149,7 @@ func parseRevocationFile(name string, file []byte) (*RevocationFile, error) {
 		header, ok := parseList(rest)
 		more = header.Earlier > 0
 		if !ok || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
-			return nil, WithFileName(name, InvalidFileError("is cut short or damaged: take another copy"))
+			return nil, WithFileName(name, InvalidFileError("is truncated or corrupt: use another copy"))
 		}
 		f.lists = append(f.lists, header.RevocationList)
 	}

@@ -115,6 +115,6 @@ func (s *Revocations) wasDeletionCancelled(k *store.Key) bool {
 }
 
 func clusterMismatchError(file Origin, otherName string, other Origin) error {
-	return InvalidFileError(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s",
+	return InvalidFileError(fmt.Sprintf("belongs to region %s, cluster %s; %s belongs to region %s, cluster %s",
 		file.Region, file.ClusterID, otherName, other.Region, other.ClusterID))
 }

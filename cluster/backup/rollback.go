@@ -13,7 +13,7 @@ import (
 // rollbackSuffix is appended to the name of a revocation file that was found to be ahead of the region's data.
 const rollbackSuffix = ".before-rollback"
 
-var errRolledBack = errors.New("the region's data has gone back in time")
+var errRolledBack = errors.New("the region's data was rolled back")
 
 // checkRollback detects that the region's data was rolled back: the list in dir is of a later state than the region
 // has. That list is then the only record of the keys that were disabled or destroyed since, and must not be
@@ -73,6 +73,6 @@ func (d Dir) pendingRollback(region string) error {
 }
 
 func rollbackError(path string) error {
-	return fmt.Errorf("%w: %s lists the keys and users of a later state. "+
-		"Disable again what was disabled or destroyed by then, and remove that file", errRolledBack, path)
+	return fmt.Errorf("%w: %s lists the keys and users of a later state. Disable everything that was disabled or "+
+		"destroyed in that state, then remove the file", errRolledBack, path)
 }

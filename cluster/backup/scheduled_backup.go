@@ -15,7 +15,7 @@ import (
 // name. It then prunes old backups.
 func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region string) (err error) {
 	dir := Dir(schedule.To)
-	s.cfg.Logger.Info("a backup begins", "event", "backup_begins", "folder", schedule.To)
+	s.cfg.Logger.Info("starting a backup", "event", "backup_begins", "folder", schedule.To)
 	p, err := dir.createPartial(region, s.cfg.Node, backupSuffix)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 		return err
 	}
 	s.setNewest(info)
-	s.cfg.Logger.Info("a backup is made and checked",
+	s.cfg.Logger.Info("backup created and verified",
 		"event", "backup_made", "file", info.File, "index", info.Index, "bytes", c.Bytes)
 	return cmp.Or(dir.prune(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
 }

@@ -122,9 +122,9 @@ func (s *Scheduler) Status() protocol.BackupStatus {
 	status.Conflict = errors.Is(s.errList, errOtherRegion) || errors.Is(s.errList, errRolledBack)
 	switch err := cmp.Or(s.errBackup, s.errList); {
 	case !status.Busy.IsZero() && !isWithin(stallTimeout, status.Busy, s.cfg.Now()):
-		status.Error = s.schedule.To + " does not answer"
+		status.Error = s.schedule.To + " is not responding"
 	case errors.Is(err, syscall.EROFS):
-		status.Error = fmt.Sprintf("%v; under systemd allow ReadWritePaths=%s with systemctl edit, and restart",
+		status.Error = fmt.Sprintf("%v; under systemd, add ReadWritePaths=%s with systemctl edit, and restart",
 			err, s.schedule.To)
 	case err != nil:
 		status.Error = err.Error()
@@ -159,7 +159,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		return nil
 	})
 	if err != nil {
-		s.cfg.Logger.Warn("the folder of the backups does not answer", "folder", s.currentSchedule().To)
+		s.cfg.Logger.Warn("the backup directory is not responding", "folder", s.currentSchedule().To)
 	}
 }
 
@@ -187,7 +187,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	if err == nil {
 		err = cmp.Or(dir.putList(list, s.cfg.Node, s.cfg.Ring), dir.pendingRollback(list.Region))
 	}
-	s.setResult(ctx, &s.errList, "the list of destroyed keys is not written", err)
+	s.setResult(ctx, &s.errList, "cannot write the list of destroyed keys", err)
 	if err != nil {
 		return retryInterval
 	}
@@ -217,7 +217,7 @@ func (s *Scheduler) backupLoop(ctx context.Context) {
 		}
 		s.countUnbacked()
 		if s.claimBackup(ctx) {
-			s.setResult(ctx, &s.errBackup, "a scheduled backup has failed", s.createBackup(ctx, schedule, origin.Region))
+			s.setResult(ctx, &s.errBackup, "a scheduled backup failed", s.createBackup(ctx, schedule, origin.Region))
 		}
 		s.countUnbacked()
 		s.withLock(func() { s.status.Busy = time.Time{} })
@@ -244,7 +244,7 @@ func (s *Scheduler) countUnbacked() {
 	})
 	if err != nil {
 		s.recount.Store(true)
-		s.cfg.Logger.Warn("the key versions without a backup are not counted", "error", err)
+		s.cfg.Logger.Warn("cannot count the key versions that are not backed up", "error", err)
 		return
 	}
 	s.withLock(func() { s.status.Unbacked = unbacked })
@@ -258,7 +258,7 @@ func (s *Scheduler) markProgress() { s.withLock(func() { s.status.Busy = s.cfg.N
 func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 	s.markProgress()
 	all, err := dir.Backups(origin)
-	s.setResult(ctx, &s.errBackup, "the folder of the backups can't be read", err)
+	s.setResult(ctx, &s.errBackup, "cannot read the backup directory", err)
 	if len(all) > 0 {
 		s.withLock(func() { s.status.Newest = all[len(all)-1] })
 	}

@@ -40,8 +40,8 @@ type InvalidFileError string
 func (f InvalidFileError) Error() string { return string(f) }
 
 const (
-	errNotBackup InvalidFileError = "is not a backup of Meridian; if it is compressed or encrypted, unpack it first"
-	errForged    InvalidFileError = "was changed after the region had written it: take another copy"
+	errNotBackup InvalidFileError = "is not a Meridian backup; if it is compressed or encrypted, decompress or decrypt it first"
+	errForged    InvalidFileError = "was modified after the region wrote it: use another copy"
 )
 
 // WithFileName prefixes an [InvalidFileError] with the name of the file. It returns other errors unchanged.
@@ -118,7 +118,7 @@ func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case string(header[:len(magic)]) != magic:
-		return nil, InvalidFileError(fmt.Sprintf("is damaged, or of a format that takes a newer build (%q)", header[:len(magic)]))
+		return nil, InvalidFileError(fmt.Sprintf("is corrupt, or has a format that needs a newer build (%q)", header[:len(magic)]))
 	}
 	if err := r.readManifest(binary.BigEndian.Uint32(header[len(magic):])); err != nil {
 		return nil, err
@@ -197,7 +197,7 @@ func (r *Reader) readTrailer() error {
 	}
 	_, err = r.in.from.Peek(1)
 	if err == nil {
-		return r.corruptError("it goes on after its end")
+		return r.corruptError("there is extra data after its end")
 	}
 	return err
 }
@@ -216,7 +216,7 @@ func (r *Reader) verifyChecksum() error {
 	want := r.in.sum.Sum(nil)
 	got, err := r.read(len(want))
 	if err == nil && !bytes.Equal(got, want) {
-		return r.corruptError("a checksum is wrong")
+		return r.corruptError("a checksum does not match")
 	}
 	return err
 }
@@ -231,19 +231,19 @@ func (r *Reader) read(size int) ([]byte, error) {
 	return b[:n], err
 }
 
-const corruptAdvice = "take another copy, or an earlier backup"
+const corruptAdvice = "use another copy or an earlier backup"
 
 func (r *Reader) truncatedError() error {
-	return InvalidFileError(fmt.Sprintf("is cut short or damaged: it ends after %d bytes, before its trailer; %s",
+	return InvalidFileError(fmt.Sprintf("is truncated or corrupt: it ends after %d bytes, before its trailer; %s",
 		r.Bytes(), corruptAdvice))
 }
 
 func (r *Reader) corruptError(detail string) error {
-	return InvalidFileError(fmt.Sprintf("is damaged before byte %d: %s; %s", r.Bytes(), detail, corruptAdvice))
+	return InvalidFileError(fmt.Sprintf("is corrupt before byte %d: %s; %s", r.Bytes(), detail, corruptAdvice))
 }
 
 func (r *Reader) tooNewError() error {
 	return InvalidFileError(fmt.Sprintf(
-		"has feature level %d, and this build knows %d: take build %s, which made it, or a newer one",
+		"has feature level %d, but this build supports only up to %d: use build %s, which created it, or a newer build",
 		r.FeatureLevel, store.FeatureLevel, r.Build))
 }

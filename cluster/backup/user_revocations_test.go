@@ -128,7 +128,7 @@ func TestCheckOpensAccessKeys(t *testing.T) {
 		t.Errorf("%d users, %d access keys, %v", c.Users, c.AccessKeys, c.UnwrapError())
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
-	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, ": access key A2 (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, ": access key A2 (1 in total)") {
 		t.Error(err)
 	}
 }

@@ -141,7 +141,7 @@ func ParseCheckpoint(signed string) (Checkpoint, error) {
 	}
 	opened, err := note.Open([]byte(signed), note.VerifierList(verifier))
 	if err != nil || opened.Text != text+"\n" {
-		return Checkpoint{}, fmt.Errorf("%w: the signature of %s does not hold",
+		return Checkpoint{}, fmt.Errorf("%w: the signature of %s is invalid",
 			ErrInvalidCheckpoint, RecordID(c.Stream, c.LastRecord))
 	}
 	return c, nil
@@ -152,7 +152,7 @@ func ParseCheckpoint(signed string) (Checkpoint, error) {
 func ParseCheckpoints(file []byte) (all []Checkpoint, err error) {
 	text, err := textfile.Normalize(file)
 	if err != nil {
-		return nil, fmt.Errorf("it %w", err)
+		return nil, fmt.Errorf("the file %w", err)
 	}
 	var signed strings.Builder
 	for line := range bytes.Lines(text) {
@@ -172,7 +172,7 @@ func ParseCheckpoints(file []byte) (all []Checkpoint, err error) {
 		}
 	}
 	if signed.Len() > 0 {
-		return all, fmt.Errorf("%w: it ends without a signature", ErrInvalidCheckpoint)
+		return all, fmt.Errorf("%w: the file ends without a signature", ErrInvalidCheckpoint)
 	}
 	return all, nil
 }

@@ -21,7 +21,7 @@ type checkpointSlot struct {
 }
 
 // ErrSealed is returned when the region's signing key is needed while the node is sealed.
-var ErrSealed = errors.New("the audit trail has no key while the node is sealed")
+var ErrSealed = errors.New("the audit log's key is unavailable while the node is sealed")
 
 // loadCheckpoints reads the current chain's CHECKPOINTS file. A failure is only logged, because the records and the
 // other nodes have copies of the checkpoints. The caller holds mu.
@@ -29,7 +29,7 @@ func (l *Log) loadCheckpoints() {
 	all, err := ReadCheckpoints(filepath.Join(l.cfg.Dir, l.chain))
 	l.checkpointsSaved = err == nil
 	if !l.checkpointsSaved {
-		l.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.",
+		l.cfg.Logger.Warn("Cannot read the latest checkpoints of the audit log.",
 			"event", "audit_checkpoints_lost", "error", err.Error())
 	}
 	for _, c := range all {
@@ -43,7 +43,7 @@ func (l *Log) saveCheckpoints() error {
 		return nil
 	}
 	text := FormatCheckpoints(slices.Collect(maps.Values(l.checkpoints)))
-	err := l.cfg.Watchdog("audit trail: checkpoints", func() error {
+	err := l.cfg.Watchdog("audit log: checkpoints", func() error {
 		return durable.WriteFile(filepath.Join(l.cfg.Dir, l.chain, CheckpointsFile), text, 0o600)
 	})
 	l.checkpointsSaved = err == nil
@@ -177,7 +177,7 @@ func (l *Log) checkRollback(c Checkpoint) error {
 		return f
 	}
 	l.cfg.Logger.Error(
-		"Another node holds a checkpoint of lines that this one has lost. A new chain of the audit trail begins.",
+		"Another node holds a checkpoint of audit records that this node has lost. Starting a new audit chain.",
 		"event", "audit_behind", "line", RecordID(c.Stream, c.LastRecord))
 	l.checkpoints[checkpointSlot{c.Stream, false}] = c
 	return l.beginChain(BeganBehind)

@@ -127,7 +127,7 @@ var sharedDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 })
 
 // ErrUnreadable is returned for a file that is too large, is not a regular file, or cannot be decompressed.
-var ErrUnreadable = errors.New("no file of an audit trail")
+var ErrUnreadable = errors.New("not a readable audit log file")
 
 // Read returns the file's records, decompressed and without trailing zeros. If the file was compressed after it was
 // listed, Read uses the compressed copy.

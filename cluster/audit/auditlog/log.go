@@ -116,7 +116,7 @@ func Open(cfg Config) (*Log, error) {
 func lockDir(dir string) (*os.File, error) {
 	locked, err := os.Open(dir)
 	if err == nil && !disk.TryLock(locked) {
-		return nil, errors.Join(fmt.Errorf("another node writes its audit trail to %s", dir), locked.Close())
+		return nil, errors.Join(fmt.Errorf("another node is writing its audit log to %s", dir), locked.Close())
 	}
 	return locked, err
 }

@@ -51,7 +51,7 @@ func (w *writer) warnUnreadable(f *openFile, err error) {
 		return
 	}
 	f.warnedUnreadable = true
-	w.log.cfg.Logger.Warn("An open file of the audit trail can't be read, so a truncation may go unnoticed.",
+	w.log.cfg.Logger.Warn("Cannot read an open audit log file, so a truncation may go unnoticed.",
 		"event", "audit_upkeep_failed", "file", f.Path, "error", err.Error())
 }
 
@@ -63,7 +63,7 @@ func (w *writer) markLost(f *openFile) {
 	w.lost = append(w.lost, f)
 	w.lostCount.Add(1)
 	w.log.cfg.Logger.Error(
-		"An open file of the audit trail was removed, replaced or truncated. Its lines are lost, and a new chain begins.",
+		"An open audit log file was removed, replaced or truncated. Its records are lost. Starting a new audit chain.",
 		"event", "audit_file_lost", "file", f.Path)
 	wait.Signal(w.log.maintenanceDue)
 }

@@ -83,8 +83,8 @@ type Record struct {
 
 // Errors of [ParseRecord].
 var (
-	ErrTruncated = errors.New("the line is cut short")
-	ErrModified  = errors.New("the line is not as it was written")
+	ErrTruncated = errors.New("the record is truncated")
+	ErrModified  = errors.New("the record was modified")
 )
 
 // ParseRecord parses one record, including its line feed, and checks its CRC.

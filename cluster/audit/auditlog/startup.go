@@ -43,7 +43,7 @@ func bootID() string {
 	return strings.TrimSpace(string(id))
 }
 
-var errCorrupt = errors.New("lines are damaged that were synced")
+var errCorrupt = errors.New("records that were synced to disk are corrupt")
 
 // start resumes the newest chain or begins a new one, logs the "started" event, and creates the running marker.
 func (l *Log) start() error {
@@ -113,7 +113,7 @@ func (l *Log) resumeChain(rebooted bool) (reason string, err error) {
 	}
 	for _, kind := range Kinds {
 		if err := l.resumeStream(Stream{l.chain, kind}, rebooted); errors.Is(err, errCorrupt) {
-			l.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.",
+			l.cfg.Logger.Error("The audit log is corrupt. Leaving it unchanged and starting a new audit chain.",
 				"event", "audit_damaged", "error", err.Error())
 			reason = BeganCorrupt
 		} else if err != nil {

@@ -24,10 +24,10 @@ const (
 )
 
 // ErrClosed is returned for a write to a closed log.
-var ErrClosed = errors.New("the audit trail is closed")
+var ErrClosed = errors.New("the audit log is closed")
 
 // ErrQueued accompanies a write error if the record stays queued and will be written once the disk recovers.
-var ErrQueued = errors.New("a line waits")
+var ErrQueued = errors.New("the audit record is queued")
 
 // writer appends the records of one kind, with group commit. A caller that finds the writer idle writes immediately.
 // Records that arrive during that write form the next group, which the first of their callers writes for all.
@@ -251,12 +251,12 @@ func (w *writer) fail(err error) error {
 		return nil
 	}
 	f := &writeFailure{
-		error: fmt.Errorf("the audit trail can't be written: %w", err),
+		error: fmt.Errorf("cannot write the audit log: %w", err),
 		since: w.log.cfg.Now(),
 		after: w.end.lastRecord,
 	}
 	if w.failure.CompareAndSwap(nil, f) {
-		w.log.cfg.Logger.Error("The audit trail can't be written; requests are refused until it can.",
+		w.log.cfg.Logger.Error("Cannot write the audit log; requests are rejected until it is writable again.",
 			"event", "audit_failed", "error", err.Error())
 		wait.Signal(w.log.maintenanceDue)
 	}

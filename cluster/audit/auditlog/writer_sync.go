@@ -17,7 +17,7 @@ func (w *writer) sync() (Stream, streamPosition, error) {
 	defer w.syncMu.Unlock()
 	watched := w.log.cfg.Watchdog
 	// A hung write holds writeMu. Watching this lock detects it without the cost of watching every write.
-	_ = watched("audit trail: write", func() error {
+	_ = watched("audit log: write", func() error {
 		w.writeMu.Lock()
 		return nil
 	})
@@ -34,7 +34,7 @@ func (w *writer) sync() (Stream, streamPosition, error) {
 		if copies[i].lost {
 			continue
 		}
-		switch err := watched("audit trail: stat", copies[i].checkInPlace); {
+		switch err := watched("audit log: stat", copies[i].checkInPlace); {
 		case errors.Is(err, errNotInPlace):
 			w.markLost(files[i])
 		case err != nil:
@@ -47,7 +47,7 @@ func (w *writer) sync() (Stream, streamPosition, error) {
 	var err error
 	for _, f := range copies {
 		if err == nil && (f.synced < f.size || !f.dirSynced) {
-			err = watched("audit trail: sync", f.sync)
+			err = watched("audit log: sync", f.sync)
 		}
 	}
 	w.writeMu.Lock()
@@ -118,7 +118,7 @@ func (w *writer) repair() error {
 		return err
 	}
 	w.failure.Store(nil)
-	w.log.cfg.Logger.Info("The audit trail is written again.", "event", "audit_resumed")
+	w.log.cfg.Logger.Info("The audit log is writable again.", "event", "audit_resumed")
 	w.enqueue(Fields{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
 		Number("after", f.after).Number("refused", f.rejected.Load()), modeQueue)
 	return w.fail(w.flushAll())

@@ -30,7 +30,7 @@ type Cursor struct {
 }
 
 // ErrInvalidCursor is returned by [ParseCursor] for a malformed cursor.
-var ErrInvalidCursor = errors.New("not a cursor of the audit trail")
+var ErrInvalidCursor = errors.New("not a valid audit log cursor")
 
 const sincePrefix, GoneSuffix = "since=", ":gone"
 

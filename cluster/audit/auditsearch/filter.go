@@ -45,7 +45,7 @@ func ParseActions(list string) (found []string, _ error) {
 		}
 	}
 	if list != "" && found == nil {
-		return nil, errors.New("it names no action")
+		return nil, errors.New("the list contains no action")
 	}
 	slices.Sort(found)
 	return slices.Compact(found), nil
@@ -67,14 +67,14 @@ func ParseOutcome(text string) (string, error) {
 		return outcomes[i], nil
 	}
 	return "", fmt.Errorf(
-		"%w; give one of OK, refused, unknown, or an error code", unknownName("outcome", text, outcomes),
+		"%w; use OK, refused, unknown, or an error code", unknownName("outcome", text, outcomes),
 	)
 }
 
 func unknownName(kind, name string, known []string) error {
 	const maxTypos = 2
 	if nearest, ok := typo.Nearest(name, known, maxTypos); ok {
-		return fmt.Errorf("there is no %s %.64q, but there is %s", kind, name, nearest)
+		return fmt.Errorf("unknown %s %.64q (the closest match is %s)", kind, name, nearest)
 	}
-	return fmt.Errorf("there is no %s %.64q", kind, name)
+	return fmt.Errorf("unknown %s %.64q", kind, name)
 }

@@ -12,9 +12,9 @@ func TestAuditFiltersTranslateOrReject(t *testing.T) {
 		"kms:ReEncryptFrom":          "[ReEncrypt] <nil>",
 		"ram:CreateUser, DisableKey": "[CreateUser DisableKey] <nil>",
 		"DestroyKeys RestoreBackup":  "[DestroyKeys RestoreBackup] <nil>",
-		"Decrpyt":                    `[] there is no action "Decrpyt", but there is Decrypt`,
-		"kms:*":                      `[] there is no action "*"`,
-		",":                          "[] it names no action",
+		"Decrpyt":                    `[] unknown action "Decrpyt" (the closest match is Decrypt)`,
+		"kms:*":                      `[] unknown action "*"`,
+		",":                          "[] the list contains no action",
 	} {
 		if got := strings.TrimSpace(fmt.Sprintln(ParseActions(list))); got != want {
 			t.Errorf("actions %q: got %s, want %s", list, got, want)

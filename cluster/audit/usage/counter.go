@@ -174,7 +174,7 @@ func (c *Counter) markGap() { c.meta.since = max(c.meta.since, c.cfg.Now().UnixM
 
 func (c *Counter) logError(err error) {
 	if err != nil {
-		c.cfg.Logger.Warn("Who has used which key may be forgotten.",
+		c.cfg.Logger.Warn("Key usage statistics may be lost.",
 			"event", "usage_not_kept", "error", err.Error())
 	}
 }

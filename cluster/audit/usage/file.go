@@ -25,7 +25,7 @@ var (
 	daysBucket     = []byte("days")
 	metaKey        = []byte("1")
 
-	errCorrupt = errors.New("the file is damaged")
+	errCorrupt = errors.New("the file is corrupt")
 )
 
 // Key prefixes of the two indexes in a day's bucket.
@@ -111,7 +111,7 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 	if removeErr := os.Remove(c.cfg.Path); !errors.Is(removeErr, fs.ErrNotExist) {
 		err = errors.Join(err, removeErr)
 	}
-	return fmt.Errorf("%s is begun anew: %w", c.cfg.Path, err)
+	return fmt.Errorf("%s is being recreated: %w", c.cfg.Path, err)
 }
 
 // isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean

@@ -34,7 +34,7 @@ func (source checkpointSource) String() string {
 	case source.isFile:
 		return source.chain + "/" + auditlog.CheckpointsFile
 	}
-	return "the lines of " + source.chain
+	return "the log of " + source.chain
 }
 
 // knownCheckpoint is a checkpoint or removal without its note, together with the places where it was found.
@@ -180,7 +180,7 @@ func (s *checkpointIndex) dropOtherKeys(key string) (findings []Finding) {
 			continue
 		}
 		for _, source := range m.sources {
-			text := "it holds checkpoints of another key, " + m.key
+			text := "the chain holds checkpoints signed by another key, " + m.key
 			distinct[Finding{Kind: OtherKey, Fault: true, Stream: source.chain, Text: text}] = true
 		}
 		ms := s.streams[m.stream]
@@ -243,7 +243,7 @@ func (v *verifier) collectFromFile(c *chainDir) (problem string) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "the file is missing"
 	} else if err != nil {
-		return "the file is not as it was written: " + err.Error()
+		return "the file was modified: " + err.Error()
 	}
 	for _, kind := range auditlog.Kinds {
 		ms := v.index.streams[auditlog.Stream{Chain: c.name, Kind: kind}]
@@ -253,7 +253,7 @@ func (v *verifier) collectFromFile(c *chainDir) (problem string) {
 			})
 		}
 		if last(checkpointSource{c.name, true}) == 0 && last(checkpointSource{c.name, false}) > 0 {
-			return fmt.Sprintf("the checkpoint of its own %s was taken out", kind)
+			return fmt.Sprintf("the checkpoint of the chain's own %s stream was removed", kind)
 		}
 	}
 	return ""

@@ -16,7 +16,7 @@ func (r *streamVerifier) finish() StreamResult {
 	}
 	if r.hasTooManyBreaks() {
 		r.addFault(Disorder, recordRange{}, "",
-			"it has more than %d breaks, and was not read beyond line %d", maxBreaks, r.lastNumber)
+			"the stream has more than %d breaks and was not read beyond record %d", maxBreaks, r.lastNumber)
 	}
 	missing := allMissing()
 	r.checkOrder(&missing)
@@ -24,7 +24,7 @@ func (r *streamVerifier) finish() StreamResult {
 	s.Last = missing[len(missing)-1].first - 1
 	if r.torn.first > 0 {
 		s.Last = min(s.Last, r.torn.first-1)
-		r.addNote(Torn, r.torn, "the last write is not whole, and does not count; no checkpoint covers it")
+		r.addNote(Torn, r.torn, "the last write is incomplete and was ignored; no checkpoint covers it")
 	}
 	if !r.hasTooManyBreaks() {
 		r.checkGaps(missing, &s)
@@ -75,10 +75,10 @@ func (r *streamVerifier) summarize(s *StreamResult) {
 func (r *streamVerifier) checkOrder(missing *missingRanges) {
 	unique, repeated := missing.deduplicate(r.runs)
 	for _, run := range repeated {
-		r.addFault(Repeated, run.recordRange, r.pathOf(run), "there once more, %s", describePosition(run.after))
+		r.addFault(Repeated, run.recordRange, r.pathOf(run), "duplicated %s", describePosition(run.after))
 	}
 	for _, run := range findMoved(unique) {
-		r.addFault(Moved, run.recordRange, r.pathOf(run), "out of place, %s", describePosition(run.after))
+		r.addFault(Moved, run.recordRange, r.pathOf(run), "out of order, %s", describePosition(run.after))
 	}
 }
 
@@ -98,9 +98,9 @@ func (r *streamVerifier) pathOf(part recordRun) string {
 // describePosition describes the position after the given record, for a finding.
 func describePosition(number uint64) string {
 	if number == 0 {
-		return "before all others"
+		return "before the first record"
 	}
-	return fmt.Sprintf("behind line %d", number)
+	return fmt.Sprintf("after record %d", number)
 }
 
 // checkCorruption reports each corrupt range as the records that are missing at its position, and removes those from
@@ -120,7 +120,7 @@ func (r *streamVerifier) checkCorruption(missing *missingRanges) {
 		case d.kind == Foreign:
 			r.addFault(d.kind, at, d.path, "%s %s", describePosition(d.after), d.text)
 		default:
-			r.addFault(Inserted, at, d.path, "%s stands text that is no line of the trail", describePosition(d.after))
+			r.addFault(Inserted, at, d.path, "text that is not an audit record was inserted %s", describePosition(d.after))
 		}
 	}
 }
@@ -132,8 +132,8 @@ func (r *streamVerifier) checkGaps(missing missingRanges, s *StreamResult) {
 	last := r.checkpoints.lastRecord(anyCheckpoint)
 	if last > r.requiredLast && last > s.Last && s.Last >= r.requiredLast {
 		r.addNote(Later, recordRange{s.Last + 1, last},
-			"not here, and only other nodes know of them: they were written after this folder was copied, "+
-				"or taken from it")
+			"not in this directory and known only to other nodes: these records were written after the directory was "+
+				"copied, or were removed from it")
 	}
 	end.last = r.requiredLast
 	if len(r.files) == 0 {
@@ -160,7 +160,7 @@ func (r *streamVerifier) checkGaps(missing missingRanges, s *StreamResult) {
 	}
 	if len(r.runs) > 0 && r.runs[0].first < s.First {
 		r.addNote(Leftover, recordRange{r.runs[0].first, s.First - 1},
-			"some of these were removed and others are still there, of which nothing is proved")
+			"some of these records were removed; the rest are still present, but cannot be proved")
 	}
 }
 
@@ -175,15 +175,15 @@ func (r *streamVerifier) reportMissing(gap recordRange) {
 	fileIndex--
 	switch {
 	case len(r.files) == 0:
-		r.addFault(Missing, gap, "", "no file of this stream is there")
+		r.addFault(Missing, gap, "", "all files of this stream are missing")
 	case fileIndex < 0,
 		nextFileFollows && r.files[fileIndex].records.last == gap.first-1 && r.files[fileIndex].records.first > 0:
-		r.addFault(Missing, gap, "", "a whole file or more, or the end of one, is not there")
+		r.addFault(Missing, gap, "", "one or more files, or the end of a file, are missing")
 	case gap.last == r.requiredLast && gap.first > r.lastNumber:
-		r.addFault(Missing, gap, r.files[fileIndex].Path, "the stream ends before, and %s has a checkpoint of line %d",
+		r.addFault(Missing, gap, r.files[fileIndex].Path, "the stream ends early: %s has a checkpoint of record %d",
 			r.checkpoints[r.requiredLast][0].sources[0], r.requiredLast)
 	default:
-		r.addFault(Missing, gap, r.files[fileIndex].Path, "not there")
+		r.addFault(Missing, gap, r.files[fileIndex].Path, "not found")
 	}
 }
 
@@ -204,7 +204,7 @@ func (r *streamVerifier) checkFileNames() {
 	}
 	for _, f := range misnamed {
 		r.addFault(Renamed, recordRange{f.records.first, max(f.records.first, f.records.last)}, f.Path,
-			"the file begins with line %d of %s, which is not what its name says",
+			"the file starts with record %d from %s, which does not match its name",
 			f.records.first, formatTime(f.firstTime))
 	}
 }
@@ -264,14 +264,14 @@ func (r *streamVerifier) checkCheckpoints() {
 			cmp.Compare(a.source.String(), b.source.String()),
 		)
 	})
-	text := "the hashes were made anew before"
+	text := "the hashes were recomputed before"
 	if b.good != nil {
-		text = fmt.Sprintf("the hashes were made anew between the checkpoint of line %d at %s and",
+		text = fmt.Sprintf("the hashes were recomputed between the checkpoint of record %d at %s and",
 			b.good.record, formatTime(b.good.time))
 	}
-	text += fmt.Sprintf(" the checkpoint of line %d at %s (from %s)", b.bad.record, formatTime(b.bad.time), b.source)
+	text += fmt.Sprintf(" the checkpoint of record %d at %s (from %s)", b.bad.record, formatTime(b.bad.time), b.source)
 	if auditorBounds, ok := bounds[auditor]; ok && b.source != auditor {
-		text += fmt.Sprintf("; your checkpoint says within %s", auditorBounds.records())
+		text += fmt.Sprintf("; your checkpoint places the change within %s", auditorBounds.records())
 	}
 	r.addFault(Rehashed, b.records(), "", "%s", text)
 }

@@ -110,7 +110,7 @@ func (c *chainDir) unknownFiles() (findings []Finding, err error) {
 			findings = append(findings, Finding{
 				Kind: UnknownFile,
 				File: filepath.Join(c.dir, e.Name()),
-				Text: "no file of a trail has such a name; it was not read",
+				Text: "the name is not that of an audit log file; the file was not read",
 			})
 		}
 	}

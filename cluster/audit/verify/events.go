@@ -25,10 +25,11 @@ func (r *streamVerifier) readEvent(rec auditlog.Record) {
 		r.lost = append(r.lost, loss)
 		r.addNote(Lost, at, "%s", loss.describe())
 	case rec.Body.IsEvent(auditlog.EventResumed) && rec.Body.Decode(&e) == nil:
-		r.addNote(Resumed, at, "the disk took no lines from %s to %s, and %d were refused: %s",
+		r.addNote(Resumed, at, "records could not be written to disk from %s to %s, and %d were rejected: %s",
 			formatTime(e.Since), formatTime(rec.Time), e.Refused, e.Error)
 	case rec.Body.IsEvent(auditlog.EventBegan) && isChange && rec.Body.Decode(&e) == nil && e.Why != auditlog.BeganNew:
-		r.addNote(Began, at, "the node began this chain at %s, for its last one lacked lines that it had signed (%s)",
+		r.addNote(Began, at, "the node started this chain at %s, because its previous chain was missing records that "+
+			"it had signed (%s)",
 			formatTime(rec.Time), e.Why)
 	case len(r.Reports) > 0 && isChange:
 		if record, ok := ParseReportRecord(rec); ok && slices.Contains(r.Reports, record.Digest) {
@@ -40,13 +41,13 @@ func (r *streamVerifier) readEvent(rec auditlog.Record) {
 func (l Loss) describe() string {
 	if l.Cause != auditlog.LostPower {
 		return fmt.Sprintf(
-			"the write behind line %d was not whole at the start at %s; nothing of it had been answered",
+			"the write after record %d was found incomplete at startup at %s; none of its requests had received a response",
 			l.After, formatTime(l.Until))
 	}
-	text := fmt.Sprintf("the host lost power: what was written behind line %d, between %s and %s, may be lost",
+	text := fmt.Sprintf("the host lost power: records written after record %d, between %s and %s, may be lost",
 		l.After, formatTime(l.Since), formatTime(l.Until))
 	if l.Seen > l.After {
-		text += fmt.Sprintf("; what were %s surely is", recordRange{l.After + 1, l.Seen})
+		text += fmt.Sprintf("; definitely lost: the original %s", recordRange{l.After + 1, l.Seen})
 	}
 	return text
 }

@@ -43,7 +43,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 		if wantFaults(t, got); got.stream(changes).First != removed+1 {
 			t.Errorf("%+v", got.stream(changes))
 		}
-		wantNote(t, got, brief(Leftover, changes, left[0].First, removed), "nothing is proved")
+		wantNote(t, got, brief(Leftover, changes, left[0].First, removed), "cannot be proved")
 		wantFaults(t, c.verify(1, 4), brief(Unproved, changes, 1, r.kept[1][0].LastRecord))
 	}
 }

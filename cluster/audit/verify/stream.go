@@ -130,7 +130,7 @@ func (r *streamVerifier) readFiles(ctx context.Context, listed []auditlog.File, 
 			r.corrupt = append(r.corrupt, corruptRange{
 				recordRange: records,
 				kind:        Unreadable,
-				text:        "the file can't be read: " + err.Error(),
+				text:        "cannot read the file: " + err.Error(),
 				path:        f.Path,
 				after:       r.lastNumber,
 			})
@@ -160,7 +160,7 @@ func (r *streamVerifier) hasTooManyBreaks() bool {
 func (r *streamVerifier) compareWithCompressed(f auditlog.File, decompressed []byte) {
 	text, err := f.Read()
 	if err != nil {
-		r.addFault(Unreadable, recordRange{}, f.Path, "the file can't be read: %v", err)
+		r.addFault(Unreadable, recordRange{}, f.Path, "cannot read the file: %v", err)
 		return
 	}
 	number := f.First
@@ -169,7 +169,7 @@ func (r *streamVerifier) compareWithCompressed(f auditlog.File, decompressed []b
 		decompressed, same = bytes.CutPrefix(decompressed, raw)
 		if !same {
 			r.addFault(Changed, recordRange{number, number}, f.Path,
-				"it is not as in the packed file of the same name")
+				"the content differs from the compressed file of the same name")
 			return
 		}
 		number++
@@ -248,7 +248,7 @@ func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec
 	d := corruptRange{
 		recordRange: recordRange{r.lastNumber + 1, r.lastNumber + 1},
 		kind:        Changed,
-		text:        "not as it was written",
+		text:        "modified after it was written",
 		path:        f.Path,
 		after:       r.lastNumber,
 	}
@@ -257,10 +257,10 @@ func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec
 	}
 	if err == nil {
 		d.kind = Foreign
-		d.text = "there stands " + auditlog.RecordID(rec.Stream, rec.Number)
+		d.text = "this position holds " + auditlog.RecordID(rec.Stream, rec.Number)
 	} else if errors.Is(err, auditlog.ErrTruncated) {
 		d.kind = Truncated
-		d.text = "its end is missing"
+		d.text = "the end of the record is missing"
 	}
 	r.corrupt = append(r.corrupt, d)
 }
@@ -280,7 +280,7 @@ func (r *streamVerifier) trackRecord(f *scannedFile, rec auditlog.Record, afterC
 		}
 		if follows && r.groupStart > 0 {
 			r.addFault(Moved, recordRange{r.groupStart, rec.Number}, f.Path,
-				"they were written together, and stand in two files")
+				"these records were written together, but are split across two files")
 			r.prevHashes = nil
 			r.groupStart = 0
 		}
@@ -326,7 +326,7 @@ func (r *streamVerifier) verifyGroup(f *scannedFile, rec auditlog.Record, group 
 		r.prevHashes = []auditlog.Hash{rec.Hash, auditlog.GroupHash(r.prevHashes[0], group)}
 		r.brokenGroups++
 		r.addFault(Changed, recordRange{r.groupStart, rec.Number}, f.Path,
-			"the hash of this group does not follow from its lines and the hash before")
+			"the hash of this group does not match its records and the previous hash")
 	}
 	r.groupStart = 0
 	r.matchCheckpoints(rec.Number, r.prevHashes...)

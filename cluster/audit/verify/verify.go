@@ -21,9 +21,9 @@ type Options struct {
 
 // Errors that prevent a verification.
 var (
-	ErrNoAuditLog     = errors.New("no audit trail is in it or below it")
-	ErrDuplicateChain = errors.New("a chain is given twice")
-	ErrMixedKeys      = errors.New("the checkpoints that are given are signed by different keys")
+	ErrNoAuditLog     = errors.New("no audit log was found in this directory or its subdirectories")
+	ErrDuplicateChain = errors.New("the same chain was found twice")
+	ErrMixedKeys      = errors.New("the given checkpoints are signed by different keys")
 )
 
 // Dirs verifies the audit logs of one region. Each directory may be a chain's directory or any ancestor of it. Problems
@@ -119,16 +119,16 @@ func (v *verifier) checkAbsentChains() {
 		case checkpoints.lastRecord(isFromAuditor) >= f.First:
 			f.Kind = Missing
 			f.Fault = true
-			f.Text = "your checkpoint names this chain, and no folder has it"
+			f.Text = "your checkpoint names this chain, but no directory contains it"
 		case current && len(nodes) > 1:
 			f.Kind = Missing
 			f.Fault = true
-			f.Text = "a member of the region writes this chain, and no folder has it"
+			f.Text = "a member of the region writes this chain, but no directory contains it"
 		case current:
-			f.Text = "the folder of this node is not given"
+			f.Text = "this node's directory was not given"
 		default:
-			f.Text = "this chain has ended, and no folder has it: " +
-				"it was lost or replaced with its disk, or is not given"
+			f.Text = "this chain has ended and no directory contains it: its disk was lost or replaced, or its " +
+				"directory was not given"
 		}
 		v.result.add(f)
 	}
@@ -165,7 +165,7 @@ func (v *verifier) checkUnproved(s auditlog.Stream, removed uint64) (findings []
 		Stream: s.String(),
 		First:  1,
 		Last:   last.LastRecord,
-		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d",
+		Text: fmt.Sprintf("all records that your checkpoint covers were removed, so it proves nothing after record %d",
 			removed),
 	}}
 }

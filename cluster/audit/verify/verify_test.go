@@ -284,7 +284,7 @@ func TestActs(t *testing.T) {
 			addToUses(r, `{"line":"`+"\x00\x00\x00\"}\n"+`{"line":"n1`)
 			got := r.verify(2)
 			wantFaults(t, got)
-			wantNote(t, got, brief(Torn, uses, end+1, end+1), "not whole")
+			wantNote(t, got, brief(Torn, uses, end+1, end+1), "incomplete")
 		},
 		"an old line behind a torn tail": func(t *testing.T, r *region) {
 			addToUses(r, "\x00\n"+string(recordsOf(r.files("n1", auditlog.Uses)[0])[1]))
@@ -354,7 +354,7 @@ func TestFoldersCopiedInTurn(t *testing.T) {
 	changes, uses := r.stream("n1", auditlog.Changes), r.stream("n1", auditlog.Uses)
 	got := verifyDirs(Options{Checkpoints: r.kept[0]}, folders...)
 	wantFaults(t, got)
-	wantNote(t, got, brief(Later, uses, 6, 6), "only other nodes")
+	wantNote(t, got, brief(Later, uses, 6, 6), "known only to other nodes")
 	if s := got.stream(uses); s.Uncovered() != 3 {
 		t.Errorf("%+v", s)
 	}
@@ -377,7 +377,7 @@ func TestLossesAreNotes(t *testing.T) {
 	writeRecords(f, lines...)
 	got := r.verify(0)
 	wantFaults(t, got)
-	wantNote(t, got, brief(Torn, uses, 4, 5), "not whole")
+	wantNote(t, got, brief(Torn, uses, 4, 5), "incomplete")
 
 	check(os.RemoveAll(filepath.Join(r.dir, "n2")))
 	r.boot, r.now = "second", r.now.Add(time.Hour)
@@ -386,7 +386,7 @@ func TestLossesAreNotes(t *testing.T) {
 	r.round("alice")
 	got = r.close().verify(1)
 	wantFaults(t, got)
-	wantNote(t, got, brief(Lost, uses, 4, 4), "behind line 3, between 2026-12-01T08:01:00Z and 2026-12-01T09:01:00Z, may be lost; what were lines 4-5 surely")
+	wantNote(t, got, brief(Lost, uses, 4, 4), "after record 3, between 2026-12-01T08:01:00Z and 2026-12-01T09:01:00Z, may be lost; definitely lost: the original lines 4-5")
 	wantNote(t, got, brief(Absent, lostChain, 1, 2), "with its disk")
 	if lost := got.stream(uses).Lost; len(lost) != 1 || lost[0].Cause != auditlog.LostPower || lost[0].After != 3 || lost[0].Seen != 5 {
 		t.Errorf("%+v", lost)

@@ -32,7 +32,7 @@ func LockDir(dir string) (release func() error, err error) {
 	}
 	err = errors.Join(durable.Sync(f), durable.SyncDir(filepath.Dir(dir)))
 	if !disk.TryLock(f) {
-		err = fmt.Errorf("another init, join or restore is at work in %s: wait for it", dir)
+		err = fmt.Errorf("another init, join or restore is running in %s: wait for it to finish", dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -59,7 +59,7 @@ func LoadOrCreateKey(path string) (k Key, err error) {
 	case err == nil:
 		k.Signer, err = authority.ParseKey(k.PEM)
 		if err != nil {
-			err = fmt.Errorf("%s: %w; remove it", path, err)
+			err = fmt.Errorf("%s: %w; remove the file", path, err)
 		}
 	}
 	return k, err

@@ -50,8 +50,8 @@ func UnitFileExists() bool { return Exists(unitFile) }
 func CheckUnitCanRun(cfg *config.Config) error {
 	for _, dir := range []string{cfg.Node.Data, cfg.AuditDir()} {
 		if !strings.HasPrefix(dir+"/", SystemDataDir+"/") && !Exists(unitFile+".d") {
-			return fmt.Errorf("the unit may write below %s alone: mount the disk there, "+
-				"or first allow ReadWritePaths=%s in %s.d/", SystemDataDir, dir, unitFile)
+			return fmt.Errorf("the systemd unit can write only under %s: mount the disk there, or first add "+
+				"ReadWritePaths=%s in %s.d/", SystemDataDir, dir, unitFile)
 		}
 	}
 	_, err := binaryToInstall()
@@ -71,8 +71,8 @@ func binaryToInstall() ([]byte, error) {
 	case err != nil || bytes.Equal(running, installed):
 		return nil, err
 	}
-	return nil, fmt.Errorf("%s, which the unit starts, is another build than this one: "+
-		"run that, or put this one in its place", unitBinary)
+	return nil, fmt.Errorf("the systemd unit starts %s, which is a different build from this one: run that binary, or "+
+		"replace it with this one", unitBinary)
 }
 
 // Install installs the executable, the system user and the unit template, and gives that user ownership of
@@ -146,7 +146,7 @@ func (u Unit) ExplainFailure(ctx context.Context, cause error) error {
 	status, err := show.Output()
 	status = bytes.TrimSpace(status)
 	if err != nil || len(status) == 0 {
-		return fmt.Errorf("%s does not run (%w): see journalctl -u %[1]s", u, cause)
+		return fmt.Errorf("%s is not running (%w): see journalctl -u %[1]s", u, cause)
 	}
 	return fmt.Errorf("%s %s", u, status)
 }

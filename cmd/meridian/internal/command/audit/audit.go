@@ -14,9 +14,10 @@ import "github.com/spf13/cobra"
 func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",
-		Short: "Tell and prove who did what",
-		Long: `Each node writes a line for each request that it answers, and for what the region does
-itself. The lines are chained by hashes, which signed checkpoints vouch for.`,
+		Short: "Search and verify the audit log",
+		Long: `Each node writes an audit record for every request that it serves and for every
+action that the region takes itself. The records form a hash chain, which is
+authenticated by signed checkpoints.`,
 		Example: "  meridian audit search --key alias/payments --since 24h",
 	}
 	c.AddCommand(newSearchCommand(), newTailCommand(), newCheckpointCommand(), newVerifyCommand())

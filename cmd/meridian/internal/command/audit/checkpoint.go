@@ -35,13 +35,14 @@ func newCheckpointCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "checkpoint",
-		Short: "Have all nodes sign their trails, to keep that elsewhere",
-		Long: `Each node signs its audit trail as it is now. Keep what is printed where those who run the
-region can't reach it: with it "meridian audit verify --checkpoint FILE" proves that no line up to
-here was changed. It holds no secret. For a node that does not answer it has the last checkpoints
-that the others hold, and stderr says so.
+		Short: "Print signed checkpoints of all audit logs, to store elsewhere",
+		Long: `Has each node sign the current state of its audit log, and prints the checkpoints.
+Store the output where the region's operators cannot reach it. With it,
+"meridian audit verify --checkpoint FILE" proves that no record up to this point
+was changed. The output contains no secrets. For an unreachable node, it contains
+the latest checkpoints that the other nodes hold, with a warning on stderr.
 
-It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives it.`,
+Requires meridian:GetAuditCheckpoints, which the policy MeridianAuditAccess grants.`,
 		Example: "  meridian audit checkpoint > checkpoint.txt",
 		Args:    cobra.NoArgs,
 	}
@@ -73,10 +74,10 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 		for _, node := range view.UnreachableNodes {
 			isFromNode := func(c auditlog.Checkpoint) bool { return auditlog.NodeOf(c.Stream.Chain) == node }
 			if i := slices.IndexFunc(all, isFromNode); i < 0 {
-				s.Warn("There is %s, and the others hold no checkpoint of it.", unreachableText([]string{node}))
+				s.Warn("There is %s, and the other nodes hold no checkpoint for it.", unreachableText([]string{node}))
 			} else {
 				s.Warn(
-					"There is %s: its checkpoints are the last that the others hold, of %s.",
+					"There is %s: using its latest checkpoints that the other nodes hold, from %s.",
 					unreachableText([]string{node}), cliout.FormatTime(all[i].Time),
 				)
 			}
@@ -92,7 +93,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 func parseCheckpoints(notes []string) (all []auditlog.Checkpoint, err error) {
 	if len(notes) == 0 {
 		return nil, clierr.Fail(clierr.ExitUnavailable, errors.New(
-			"no node has signed its audit trail; meridian status says what is wrong",
+			"no node has signed its audit log; run meridian status to find out why",
 		))
 	}
 	for _, note := range notes {
@@ -102,7 +103,7 @@ func parseCheckpoints(notes []string) (all []auditlog.Checkpoint, err error) {
 			err = fmt.Errorf("%s and %s are signed by different keys", all[0].Stream, c.Stream)
 		}
 		if err != nil {
-			return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf("the answer is not to be trusted: %w", err))
+			return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf("the response cannot be trusted: %w", err))
 		}
 	}
 	return all, nil

@@ -33,7 +33,7 @@ func (f *onceFlag) Type() string   { return "string" }
 
 func (f *onceFlag) Set(value string) error {
 	if *f != "" {
-		return errors.New("the flag takes one value: search once for each")
+		return errors.New("this flag takes only one value: run a separate search for each")
 	}
 	*f = onceFlag(value)
 	return nil
@@ -41,17 +41,17 @@ func (f *onceFlag) Set(value string) error {
 
 func (f *filterFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.Var(&f.key, "key", "`KEY` by id, ARN or alias; an alias also stands for the key that it names now")
+	fl.Var(&f.key, "key", "`KEY` id, ARN or alias; an alias also matches the key that it currently points to")
 	fl.StringArrayVar(&f.users, "user", nil,
-		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; a user called root is user/root")
+		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; for a user named root, write user/root")
 	fl.StringArrayVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
 	fl.Var(&f.request, "request", "`ID` of the request")
-	fl.StringArrayVar(&f.contexts, "context", nil, "`NAME=VALUE` that the encryption context has; may be repeated")
+	fl.StringArrayVar(&f.contexts, "context", nil, "`NAME=VALUE` pair that the encryption context must contain; may be repeated")
 	fl.Var(&f.outcome, "outcome",
-		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, also of a row")
-	fl.Var(&f.node, "node", "`ID` of the only node to ask")
-	fl.Var(&f.file, "file", "`KIND` of lines: changes (writes, members) or uses (reads, uses of keys, refusals)")
-	fl.Var(&f.since, "since", "`TIME` to begin at: 90m, 24h or 30d ago, a date or 2026-12-25T08:00 in UTC, or RFC 3339")
+		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, including that of a single row")
+	fl.Var(&f.node, "node", "`ID` of the only node to query")
+	fl.Var(&f.file, "file", "`KIND` of records: changes (writes, membership) or uses (reads, key usage, rejected requests)")
+	fl.Var(&f.since, "since", "`TIME` to start at: an age (90m, 24h, 30d), a date or 2026-12-25T08:00 in UTC, or RFC 3339")
 	cli.CompleteFlag(c, "outcome", []string{auditsearch.OutcomeOK, auditsearch.OutcomeRejected, auditsearch.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
@@ -59,7 +59,7 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 // params validates the flags and returns them as parameters of SearchAuditTrail.
 func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
-		return nil, clierr.UsageError("--file %q: want changes or uses", f.file)
+		return nil, clierr.UsageError("--file %q: expected changes or uses", f.file)
 	}
 	names, err := auditsearch.ParseActions(strings.Join(f.actions, ","))
 	if err != nil {
@@ -99,8 +99,8 @@ func addTimeParam(p *cliout.Printer, params map[string]string, name, text string
 	t, ok := parseTime(text, time.Now())
 	if !ok {
 		return clierr.UsageError(
-			"--%s %q: want how long ago, such as 90m, 24h or 30d, or a time from 1970 on, "+
-				"such as 2026-12-25 or 2026-12-25T08:00:00Z",
+			"--%s %q: expected an age, such as 90m, 24h or 30d, or a time in 1970 or later, such as 2026-12-25 or "+
+				"2026-12-25T08:00:00Z",
 			strings.ToLower(name), text,
 		)
 	}
@@ -124,7 +124,7 @@ func timeCaveat(name, text string, t, now time.Time) string {
 	}
 	if _, offset := now.Zone(); offset != 0 && zonelessTimePattern.MatchString(text) {
 		caveats = append(
-			caveats, "is read as UTC; local time is written like "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"),
+			caveats, "is interpreted as UTC; for local time, write "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"),
 		)
 	}
 	return strings.Join(caveats, ", and ")

@@ -14,8 +14,8 @@ func TestTimeCaveats(t *testing.T) {
 		now        time.Time
 		want       string
 	}{
-		{"Since", "2026-12-25 15:50", shanghai, "is 7h50m0s in the future, so no record can match yet, and is read as UTC"},
-		{"Since", "2026-12-24", shanghai, "is read as UTC; local time is written like 2026-12-24T00:00:00+08:00"},
+		{"Since", "2026-12-25 15:50", shanghai, "is 7h50m0s in the future, so no record can match yet, and is interpreted as UTC"},
+		{"Since", "2026-12-24", shanghai, "is interpreted as UTC; for local time, write 2026-12-24T00:00:00+08:00"},
 		{"Since", "2026-12-25T15:50:00+08:00", shanghai, ""},
 		{"Since", "2026-12-25 07:50", utc, ""},
 		{"Until", "2027-01-01", utc, ""},

@@ -52,14 +52,15 @@ func (pager *searchPager) next(ctx context.Context) (*searchPage, error) {
 	}
 	if p.UnknownCallers == nil && strings.Contains(pager.params["Who"]+pager.params["ActionName"], ",") {
 		return nil, errors.New(
-			"node " + resp.Node + " runs an earlier release, which takes no lists: " +
-				"search for one user and one action at a time",
+			"node " + resp.Node + " runs an earlier release that does not support lists: search for one user and one " +
+				"action at a time",
 		)
 	}
 	_, isLaterPage := pager.params["Cursor"]
 	if !isLaterPage && p.KeyId == "" && pager.params["KeyId"] != "" {
 		pager.s.Warn(
-			"%s names no key now, so only lines with that name are found. A Decrypt has the key's id alone.",
+			"%s does not currently refer to a key, so only records that contain this name are found. Decrypt records "+
+				"contain only the key id.",
 			pager.params["KeyId"],
 		)
 	}
@@ -78,31 +79,31 @@ type auditGap struct {
 }
 
 func (g auditGap) String() string {
-	lines := fmt.Sprintf("%s, lines %d to %d", g.Stream, g.From, g.To)
+	lines := fmt.Sprintf("%s, records %d to %d", g.Stream, g.From, g.To)
 	switch g.To {
 	case 0:
-		lines = fmt.Sprintf("%s, any lines from %d on", g.Stream, g.From)
+		lines = fmt.Sprintf("%s, any records from %d on", g.Stream, g.From)
 	case g.From:
-		lines = fmt.Sprintf("%s, line %d", g.Stream, g.From)
+		lines = fmt.Sprintf("%s, record %d", g.Stream, g.From)
 	}
 	if g.Before != "" {
 		lines += " (before " + g.Before + ")"
 	}
 	switch g.Why {
 	case auditsearch.GapRemoved:
-		return lines + ": no longer kept."
+		return lines + ": no longer retained."
 	case auditsearch.GapGone:
-		return lines + ": out of reach, because no member has this chain. Node " +
-			auditlog.NodeOf(path.Dir(g.Stream)) + " was removed, or has lost these files."
+		return lines + ": unavailable, because no member has this chain. Node " +
+			auditlog.NodeOf(path.Dir(g.Stream)) + " was removed or has lost these files."
 	case auditsearch.GapRolledBack:
-		return lines + ": the node's disk has gone back, and gives these numbers to other lines."
+		return lines + ": the node's disk was rolled back, and these numbers are being reused for other records."
 	}
-	return lines + ": damaged or missing. On a copy of the node's folder meridian audit verify says more."
+	return lines + ": corrupt or missing. For details, run meridian audit verify on a copy of the node's directory."
 }
 
 // unreachableText names the nodes that did not respond, for use in a sentence.
 func unreachableText(nodes []string) string {
-	return "no answer from " + strings.Join(nodes, ", ") + " (down, or without an audit trail)"
+	return "no response from " + strings.Join(nodes, ", ") + " (down, or without an audit log)"
 }
 
 // findReportRecords returns the audit records of successful RecordReport calls for the report with the given SHA-256,

@@ -58,7 +58,7 @@ func (l auditRecord) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
 func parseLogLine(text string) (auditlog.Record, error) {
 	l, err := auditlog.ParseRecord([]byte(text + "\n"))
 	if err != nil {
-		return l, fmt.Errorf("the answer can't be read: %w", err)
+		return l, fmt.Errorf("cannot parse the response: %w", err)
 	}
 	return l, nil
 }
@@ -66,7 +66,7 @@ func parseLogLine(text string) (auditlog.Record, error) {
 func parseRecord(text string) (auditRecord, error) {
 	l := auditRecord{raw: text}
 	if err := json.Unmarshal([]byte(text), &l); err != nil {
-		return l, fmt.Errorf("the answer can't be read: %w", err)
+		return l, fmt.Errorf("cannot parse the response: %w", err)
 	}
 	return l, nil
 }

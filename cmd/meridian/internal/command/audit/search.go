@@ -38,15 +38,17 @@ func newSearchCommand() *cobra.Command {
 	limit := 0
 	c := &cobra.Command{
 		Use:   "search",
-		Short: "Find who did what, on all nodes",
-		Long: `Shows the requests that meet all conditions, the oldest first, from the trails of all members.
-The table has a row for a request. json, yaml and jsonl have the lines with all their members,
-and for a write two: begun and ended. The values of --context go to one node, which looks for
+		Short: "Search the audit logs of all nodes",
+		Long: `Searches the audit logs of all members and shows the requests that match every
+filter, oldest first. The table has one row per request. The json, yaml and jsonl
+formats contain the records with all their fields, and two records per write:
+begun and ended. The values of --context are sent to one node, which searches for
 their digests.
 
-It needs meridian:SearchAuditTrail, as the policy MeridianAuditAccess gives it. What was found is
-printed also if a node did not answer (exit code 5) or lines are damaged (6). The search warns
-of lines that are out of reach, because they were evicted or went with a removed node.`,
+Requires meridian:SearchAuditTrail, which the policy MeridianAuditAccess grants.
+Results are printed even if a node did not respond (exit code 5) or records are
+corrupt (exit code 6). The command warns about records that are unavailable
+because they were evicted or belonged to a removed node.`,
 		Example: `  meridian audit search --key alias/payments --since 24h
   meridian audit search --context customer=42 --action Decrypt --output jsonl
   meridian audit search --user app --outcome refused --since 2026-12-01 --until 2026-12-08`,
@@ -54,7 +56,7 @@ of lines that are out of reach, because they were evicted or went with a removed
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if limit < 0 {
-			return clierr.UsageError("--limit is a number of lines, or 0 for all")
+			return clierr.UsageError("--limit must be a number of records, or 0 for all")
 		} else if !c.Flags().Changed("limit") && s.Format != "jsonl" {
 			limit = defaultLimit
 		}
@@ -83,11 +85,11 @@ of lines that are out of reach, because they were evicted or went with a removed
 	})
 	v.AddTo(c)
 	filter.addTo(c)
-	c.Flags().StringVar(&until, "until", "", "`TIME` to end before, as for --since")
+	c.Flags().StringVar(&until, "until", "", "`TIME` to stop at (exclusive), in the same formats as --since")
 	c.Flags().BoolVar(&all, "all", false,
-		"also what a trail says of itself: checkpoints, starts, losses, counts of refusals")
+		"include the audit log's own events: checkpoints, starts, losses and counts of rejected requests")
 	c.Flags().IntVar(&limit, "limit", 0,
-		fmt.Sprintf("`NUMBER` of rows or lines at the most; 0: all (default %d, and all for jsonl)", defaultLimit))
+		fmt.Sprintf("maximum `NUMBER` of rows or records, or 0 for all (default %d; all for jsonl)", defaultLimit))
 	return c
 }
 
@@ -192,9 +194,9 @@ func (s *searchRun) finish() error {
 	}
 	s.warnAboutMissingRecords()
 	if s.view.More {
-		s.Warn("There are more than these %d: go on with --since %s, or give --limit 0.", s.limit, s.nextTime)
+		s.Warn("Showing only the first %d results: continue with --since %s, or pass --limit 0.", s.limit, s.nextTime)
 	} else if s.count == 0 && s.IsHuman() {
-		s.Warn("No line matches.")
+		s.Warn("No records match.")
 	}
 	return incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps))
 }
@@ -237,7 +239,7 @@ func incompleteResultError(unreachable []string, corrupt bool) error {
 	case len(unreachable) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
 	case corrupt:
-		return clierr.Fail(clierr.ExitVerification, errors.New("the result is incomplete: lines are damaged or missing"))
+		return clierr.Fail(clierr.ExitVerification, errors.New("the result is incomplete: records are corrupt or missing"))
 	}
 	return nil
 }

@@ -39,17 +39,20 @@ func newTailCommand() *cobra.Command {
 	follow := false
 	c := &cobra.Command{
 		Use:   "tail",
-		Short: "Print the lines of all nodes as they come, for a log shipper",
-		Long: `Prints lines as JSON, whatever --output says: those among the last ten that meet the
-conditions, or all from --since on, or all behind --after. Each has one member more than in its
-file, "cursor", which says how far all nodes have been read. Given the last line that has arrived,
-or its cursor, --after goes on without losing or repeating one, through any node and across
-restarts. Given nothing, as by an empty file, it begins at --since or with the oldest that is kept.
+		Short: "Stream the audit records of all nodes, for a log shipper",
+		Long: `Prints audit records as JSON lines, regardless of --output. It prints the matching
+records among the last ten, or all from --since on, or all that follow --after.
+Each record has an extra field, "cursor", with the read position on all nodes.
+Pass the last record received, or its cursor, to --after to resume without losing
+or repeating a record, through any node and across restarts. If --after is empty,
+for example from an empty file, output starts at --since or at the oldest
+retained record.
 
-Only lines that are on disk are printed. Those of a node that does not answer come when it does.
-Stderr says who is silent, and which lines were removed before they were read. --follow outlasts
-nodes that are away, and ends with exit code 0 by Ctrl-C, SIGTERM or a closed pipe; without it the
-codes are those of search. It needs meridian:SearchAuditTrail.`,
+Only records that are on disk are printed. Records of an unreachable node follow
+once it responds again. Warnings on stderr name unreachable nodes and records that
+were removed before they were read. --follow keeps running while nodes are down,
+and exits with code 0 on Ctrl-C, SIGTERM or a closed pipe. Without --follow, the
+exit codes are those of "audit search". Requires meridian:SearchAuditTrail.`,
 		Example: `  meridian audit tail --follow --key alias/payments
   touch audit.jsonl; meridian audit tail --follow --after "$(tail -n 1 audit.jsonl)" >> audit.jsonl`,
 		Args: cobra.NoArgs,
@@ -79,8 +82,8 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 	v.AddTo(c)
 	filter.addTo(c)
 	c.Flags().StringVar(&after, "after", "",
-		"the last `LINE` that this verb has printed, or its cursor; - reads it from stdin")
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for more")
+		"resume after the last `LINE` that this command printed, or its cursor; - reads it from stdin")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep running and print new records")
 	return c
 }
 
@@ -90,7 +93,7 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if after == "-" {
 		text, err := textfile.Read(in, "stdin", auditsearch.MaxPageBytes)
 		if err != nil {
-			return "", clierr.UsageError("--after: %w: want one line", err)
+			return "", clierr.UsageError("--after: %w: expected one line", err)
 		}
 		after = string(text)
 	}
@@ -99,19 +102,19 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 		var l struct{ Cursor string }
 		if json.Unmarshal([]byte(after), &l) != nil {
 			return "", clierr.UsageError(
-				"--after: this is not one whole line. If it was cut, remove it and give the one before",
+				"--after: the value is not one complete line. If the last line was truncated, remove it and pass the previous line",
 			)
 		}
 		after = l.Cursor
 		if after == "" {
 			return "", clierr.UsageError(
-				`--after: the line has no "cursor". Give one that meridian audit tail has printed, or begin with --since`,
+				"--after: the record has no \"cursor\" field. Pass a record that meridian audit tail printed, or start with --since",
 			)
 		}
 	}
 	if _, err := auditsearch.ParseCursor(after); err != nil {
 		return "", clierr.UsageError(
-			`--after: want a line that meridian audit tail has printed, or the value of its "cursor"`,
+			"--after: expected a record that meridian audit tail printed, or the value of its \"cursor\" field",
 		)
 	}
 	return after, nil
@@ -183,13 +186,13 @@ func (t *tailRun) catchUp(ctx context.Context, pager *searchPager) (sawActivity 
 // reportChanges warns about the page's gaps, and about changes in reachability since the previous page.
 func (t *tailRun) reportChanges(p *searchPage) {
 	if t.failing {
-		t.Warn("The region answers again.")
+		t.Warn("The region is responding again.")
 	}
 	if unreachable := p.SilentNodes.NodeId; t.follow && !slices.Equal(unreachable, t.unreachable) {
 		if len(unreachable) == 0 {
-			t.Warn("All members answer again.")
+			t.Warn("All members are responding again.")
 		} else {
-			t.Warn("Going on with %s. Lines from there come later.", unreachableText(unreachable))
+			t.Warn("Continuing with %s. The missing records will follow later.", unreachableText(unreachable))
 		}
 	}
 	t.failing = false
@@ -206,7 +209,7 @@ func (t *tailRun) reportChanges(p *searchPage) {
 func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
 	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {
-		return false, fmt.Errorf("the answer can't be read: %w", err)
+		return false, fmt.Errorf("cannot parse the response: %w", err)
 	}
 	searchAction := []byte(auditsearch.EncodeField("action", protocol.ActionSearchAuditTrail))
 	for i, text := range p.Lines.Line {

@@ -101,7 +101,7 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 		}
 	}
 	said := strings.Split(stderr.String(), "\n")
-	for i, want := range []string{"Waiting: ", "answers again", "no answer from b", "b/uses, lines 1 to 9: no longer kept", "All members answer"} {
+	for i, want := range []string{"Waiting: ", "responding again", "no response from b", "b/uses, records 1 to 9: no longer retained", "All members are responding"} {
 		if number != 7 || len(said) != 6 || !strings.Contains(said[i], want) {
 			t.Fatalf("%d lines; stderr lacks %q: %s", number-1, want, stderr)
 		}
@@ -112,9 +112,9 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 	const cursor = tailedChain + ":1:2"
 	whole := `{"cursor": "` + cursor + `"}`
 	for after, want := range map[string]string{
-		cursor: "", whole + "\r\n": "", whole[:20]: "not one whole line", whole + "\n" + whole: "not one whole line",
-		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "want a line", `{"cursor":"x"}`: "want a line",
-		whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)+1): "want one line",
+		cursor: "", whole + "\r\n": "", whole[:20]: "not one complete line", whole + "\n" + whole: "not one complete line",
+		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "expected a record", `{"cursor":"x"}`: "expected a record",
+		whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)): "", whole + strings.Repeat(" ", auditsearch.MaxPageBytes-len(whole)+1): "expected one line",
 	} {
 		got, err := parseAfterFlag("-", strings.NewReader(after))
 		if want == "" && got != cursor || want != "" && (clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), want)) {
@@ -155,7 +155,7 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 2026-12-25 08:00:00  ann  a     DisableKey  -    OK       r1       context=\u001b[2J reason="a\u202e b"
 2026-12-25 08:00:00  ann  a     DisableKey  -    begun    r2
 `
-	if said := stderr.String(); stdout.String() != want || !strings.Contains(said, "a/uses, line 3: damaged") || !strings.Contains(said, "more than these 2") {
+	if said := stderr.String(); stdout.String() != want || !strings.Contains(said, "a/uses, record 3: corrupt") || !strings.Contains(said, "only the first 2") {
 		t.Errorf("%s%s", stdout, stderr)
 	}
 }

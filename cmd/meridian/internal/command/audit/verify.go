@@ -41,17 +41,21 @@ func newVerifyCommand() *cobra.Command {
 	checkpointFiles := []string{}
 	c := &cobra.Command{
 		Use:   "verify FOLDER... [--checkpoint FILE]",
-		Short: "Prove that the files of a trail are as they were written",
-		Long: `Reads the trails of one region in and below the folders, without a server and without writing
-anything. It names the lines that were changed, cut, moved or are missing, or, where hashes were
-made anew, the two checkpoints around them; and it says what no checkpoint covers, what was removed
-and what was lost with power. Exit code 6: there is a fault.
+		Short: "Verify that audit log files have not been modified",
+		Long: `Verifies the audit logs of one region in the given directories and their
+subdirectories. It needs no server and writes nothing. It reports records that
+were modified, truncated, moved or are missing; if hashes were recomputed, it
+reports the two checkpoints around them. It also reports records that no
+checkpoint covers, that were removed, or that were lost in a power failure. The
+exit code is 6 if verification fails.
 
-Without --checkpoint that is the trail's own word. With what "meridian audit checkpoint" has
-printed earlier it is proof up to there, also against those who run the region.
+Without --checkpoint, the command shows only that the log is consistent with
+itself. With earlier output of "meridian audit checkpoint", it proves integrity up
+to that checkpoint, even against the region's operators.
 
-An argument that is a file is a report of "meridian migrate report --record": its record is looked
-for in the folders. Without a folder the region is asked, which needs meridian:SearchAuditTrail.`,
+An argument that is a file must be a report from "meridian migrate report --record".
+The command looks for the report's audit record in the directories. Without a
+directory it queries the region, which requires meridian:SearchAuditTrail.`,
 		Example: `  meridian audit verify copy/ --checkpoint january.txt --checkpoint today.txt
   meridian audit verify report.md copy/
   meridian audit verify report.md --region cn-shanghai`,
@@ -67,11 +71,11 @@ for in the folders. Without a folder the region is asked, which needs meridian:S
 		case err != nil:
 			return err
 		case len(dirs) == 0 && len(checkpointFiles) > 0:
-			return clierr.UsageError("--checkpoint proves files: give the folders of the trail too")
+			return clierr.UsageError("--checkpoint verifies files: also pass the audit log directories")
 		case len(dirs) == 0:
 			return v.Run(view.searchRegion)(c, nil)
 		case v.Explain:
-			return clierr.UsageError("--explain-api: with a folder no request is sent")
+			return clierr.UsageError("--explain-api: no request is sent when a directory is given")
 		}
 		if err := view.verifyDirs(c.Context(), dirs, checkpointFiles); err != nil {
 			return err
@@ -80,7 +84,7 @@ for in the folders. Without a folder the region is asked, which needs meridian:S
 	}
 	v.AddTo(c)
 	c.Flags().StringArrayVar(&checkpointFiles, "checkpoint", nil,
-		"`FILE` with checkpoints that were kept elsewhere; may be repeated")
+		"`FILE` with checkpoints that were stored elsewhere; may be repeated")
 	return c
 }
 
@@ -91,14 +95,14 @@ func (v *verifyView) classifyArgs(args []string) (dirs []string, err error) {
 		info, err := os.Stat(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, clierr.UsageError("%q is not there: give the folder of a trail, or a report", path)
+			return nil, clierr.UsageError("%q does not exist: pass an audit log directory or a report", path)
 		case err != nil:
 			return nil, err
 		case info.IsDir():
 			dirs = append(dirs, path)
 			continue
 		case !info.Mode().IsRegular():
-			return nil, clierr.UsageError("%q is neither a folder nor a file", path)
+			return nil, clierr.UsageError("%q is neither a directory nor a regular file", path)
 		}
 		digest, err := reportDigest(path)
 		if err != nil {
@@ -123,12 +127,12 @@ func reportDigest(path string) (string, error) {
 	}
 	if notes, _ := auditlog.ParseCheckpoints(prefix); len(notes) > 0 {
 		return "", clierr.UsageError(
-			"%q has checkpoints: give it as --checkpoint FILE, beside the folders of the trail", path,
+			"%q contains checkpoints: pass it as --checkpoint FILE, together with the audit log directories", path,
 		)
 	}
 	if strings.HasPrefix(string(prefix), `{"line":"`) || strings.HasSuffix(path, ".jsonl.zst") {
 		return "", clierr.UsageError(
-			"%q has lines of a trail, which are verified together: give the folder of its node", path,
+			"%q is a single audit log file, which cannot be verified alone: pass its node's directory", path,
 		)
 	}
 	sum := sha256.New()
@@ -144,7 +148,7 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	for _, path := range checkpointFiles {
 		all, err := readCheckpointFile(path)
 		if err != nil {
-			return clierr.UsageError("--checkpoint %q: %w; want what meridian audit checkpoint has printed", path, err)
+			return clierr.UsageError("--checkpoint %q: %w; expected the output of meridian audit checkpoint", path, err)
 		}
 		o.Checkpoints = append(o.Checkpoints, all...)
 	}
@@ -154,11 +158,11 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	result, err := verify.Dirs(ctx, dirs, o)
 	switch {
 	case errors.Is(err, verify.ErrNoAuditLog):
-		return clierr.UsageError("%w; a node has it in the folder audit of its data, or in audit.dir", err)
+		return clierr.UsageError("%w; a node keeps its audit log in the audit subdirectory of its data directory, or in audit.dir", err)
 	case errors.Is(err, verify.ErrDuplicateChain):
 		return clierr.UsageError("%w; verify one copy at a time", err)
 	case errors.Is(err, verify.ErrMixedKeys):
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("%w: they are of two regions, or one is forged", err))
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("%w: they come from two regions, or one is forged", err))
 	case err != nil:
 		return err
 	}
@@ -174,7 +178,7 @@ func readCheckpointFile(path string) ([]auditlog.Checkpoint, error) {
 	}
 	all, err := auditlog.ParseCheckpoints(text)
 	if err == nil && len(all) == 0 {
-		err = errors.New("it is empty")
+		err = errors.New("the file is empty")
 	}
 	return all, err
 }
@@ -191,7 +195,7 @@ func (v *verifyView) searchRegion(ctx context.Context, s *cli.Session, _ []strin
 		for _, l := range lines {
 			at, err := time.Parse(auditlog.TimeLayout, l.Time)
 			if err != nil {
-				return fmt.Errorf("the answer can't be read: %w", err)
+				return fmt.Errorf("cannot parse the response: %w", err)
 			}
 			v.Records = append(v.Records, verify.ReportRecord{Digest: r.Digest, RecordID: l.Line, Time: at, Who: l.Who})
 		}
@@ -222,7 +226,7 @@ func (v *verifyView) finish(p *cliout.Printer) error {
 	switch reports := strings.Join(unrecorded, ", "); {
 	case v.Faults > 0:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the trail does not verify: %s", cliout.FormatCount(uint64(v.Faults), "fault", "faults"),
+			"the audit log failed verification: %s", cliout.FormatCount(uint64(v.Faults), "fault", "faults"),
 		))
 	case reports != "" && len(v.UnreachableNodes) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
@@ -230,11 +234,11 @@ func (v *verifyView) finish(p *cliout.Printer) error {
 		))
 	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"no record of %s is proved: take a checkpoint after it, and copy the folders again", reports,
+			"no record of %s is proved: take a checkpoint after the report was recorded, and copy the directories again", reports,
 		))
 	case reports != "":
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"this trail has no record of %s: the file was changed, or recorded elsewhere, or never", reports,
+			"this audit log has no record of %s: the file was modified, recorded elsewhere, or never recorded", reports,
 		))
 	}
 	return nil

@@ -39,23 +39,23 @@ func TestVerify(t *testing.T) {
 		exit int
 		says string
 	}{
-		{"golden", 0, `(?s)/changes +1-\d+ +2026-12-01T08:00:00Z +- +\d+ +0 +0\n.*note  removed: n3.*Key: cn-test\+.*only the trail's own word`},
-		{"golden --checkpoint golden.txt", 0, `No fault in \d+ lines. Older changes were removed: .* Your checkpoint proves \d+ lines.\n$`},
+		{"golden", 0, `(?s)/changes +1-\d+ +2026-12-01T08:00:00Z +- +\d+ +0 +0\n.*note  removed: n3.*Key: cn-test\+.*only that the log is consistent with itself`},
+		{"golden --checkpoint golden.txt", 0, `No faults found in \d+ records. Older change records were removed: .* Your checkpoint proves \d+ records.\n$`},
 		{"golden --checkpoint golden/" + n1 + "/CHECKPOINTS --checkpoint golden.txt -q", 0, `^$`},
-		{"cut -q", clierr.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: a whole file.*\nmeridian: the trail does not verify: 1 fault\n$`},
+		{"cut -q", clierr.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: one or more files.*\nmeridian: the audit log failed verification: 1 fault\n$`},
 		{"cut --output jsonl", clierr.ExitVerification, `"faults":1,"findings":\[{"kind":"missing","fault":true,"stream":"` + n1 + `/uses","first":1,"last":5,`},
-		{"report golden --checkpoint golden.txt", 0, `report was recorded by dora at 2026-12-04T08:01:00Z, in n3.*/changes/\d+. Your checkpoint proves that line.`},
-		{"report golden", 0, `A checkpoint of the trail's own covers that line.`},
+		{"report golden --checkpoint golden.txt", 0, `report was recorded by dora at 2026-12-04T08:01:00Z, in n3.*/changes/\d+. Your checkpoint proves that record.`},
+		{"report golden", 0, `One of the log's own checkpoints covers that record.`},
 		{"report golden --checkpoint early.txt", clierr.ExitVerification, `no record of report is proved`},
 		{"report changed golden", clierr.ExitVerification, `no record of changed: `},
-		{"empty", clierr.ExitUsage, `empty: no audit trail is in it`},
-		{"nowhere", clierr.ExitUsage, `"nowhere" is not there`},
-		{"golden cut", clierr.ExitUsage, `given twice: .*one copy at a time`},
-		{"golden golden.txt", clierr.ExitUsage, `give it as --checkpoint`},
-		{"golden/" + n1 + "/uses-000000000001-20261201T080000Z.jsonl.zst", clierr.ExitUsage, `give the folder of its node`},
+		{"empty", clierr.ExitUsage, `empty: no audit log was found`},
+		{"nowhere", clierr.ExitUsage, `"nowhere" does not exist`},
+		{"golden cut", clierr.ExitUsage, `found twice: .*one copy at a time`},
+		{"golden golden.txt", clierr.ExitUsage, `pass it as --checkpoint`},
+		{"golden/" + n1 + "/uses-000000000001-20261201T080000Z.jsonl.zst", clierr.ExitUsage, `pass its node's directory`},
 		{"golden --checkpoint report", clierr.ExitUsage, `not a signed checkpoint`},
-		{"golden --checkpoint nothing", clierr.ExitUsage, `it is empty`},
-		{"report --checkpoint golden.txt", clierr.ExitUsage, `give the folders`},
+		{"golden --checkpoint nothing", clierr.ExitUsage, `the file is empty`},
+		{"report --checkpoint golden.txt", clierr.ExitUsage, `also pass the audit log directories`},
 	} {
 		var printed bytes.Buffer
 		c := newVerifyCommand()

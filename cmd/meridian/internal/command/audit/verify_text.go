@@ -17,7 +17,7 @@ func (v *verifyView) write(p *cliout.Printer, w io.Writer) {
 		for _, s := range v.Streams {
 			rows = append(rows, streamRow(s))
 		}
-		p.Table(w, []string{"STREAM", "LINES", "SINCE", "PROVED TO", "COVERED TO", "UNCOVERED", "FAULTS"}, rows)
+		p.Table(w, []string{"STREAM", "RECORDS", "SINCE", "PROVED TO", "COVERED TO", "UNCOVERED", "FAULTS"}, rows)
 		fmt.Fprintln(w)
 	}
 	for _, f := range v.Findings {
@@ -83,17 +83,17 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 	if v.Faults > 0 {
 		return
 	}
-	fmt.Fprintf(w, "No fault in %s. ", cliout.FormatCount(lines, "line", "lines"))
+	fmt.Fprintf(w, "No faults found in %s. ", cliout.FormatCount(lines, "record", "records"))
 	if uncovered > 0 {
-		fmt.Fprintf(w, "No checkpoint covers %s. ", cliout.FormatCount(uncovered, "last line", "last lines"))
+		fmt.Fprintf(w, "No checkpoint covers %s. ", cliout.FormatCount(uncovered, "trailing record", "trailing records"))
 	}
 	if v.Trimmed {
-		fmt.Fprint(w, "Older changes were removed: compare SINCE with what is to be kept. ")
+		fmt.Fprint(w, "Older change records were removed: compare SINCE with your retention requirements. ")
 	}
 	if v.Checkpoint {
-		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cliout.FormatCount(proved, "line", "lines"))
+		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cliout.FormatCount(proved, "record", "records"))
 	} else {
-		fmt.Fprintln(w, "Without --checkpoint that is only the trail's own word.")
+		fmt.Fprintln(w, "Without --checkpoint, this shows only that the log is consistent with itself.")
 	}
 }
 
@@ -101,11 +101,11 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 func (v *verifyView) evidenceText(r verify.ReportRecord) string {
 	switch {
 	case len(v.Streams) == 0:
-		return "That is the region's word; the folders of its trail prove it."
+		return "The region reported this; to prove it, verify the audit log directories."
 	case r.Proved:
-		return "Your checkpoint proves that line."
+		return "Your checkpoint proves that record."
 	case r.Covered:
-		return "A checkpoint of the trail's own covers that line."
+		return "One of the log's own checkpoints covers that record."
 	}
-	return "No checkpoint vouches for that line."
+	return "No checkpoint covers that record."
 }

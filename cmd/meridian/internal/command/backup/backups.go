@@ -18,10 +18,14 @@ func NewCommand(restore *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
 		Short: "Save, check and restore backups of a region",
-		Long: `A backup is one file with all keys, aliases, users, authorities and the root's access key.
-Its secrets open only with the region's root key, which is not in it: keep that elsewhere.
-Names, descriptions, tags and policies are in clear.
-With backups.to in their configuration the nodes make them on schedule.`,
+		Long: `A backup is a single file with all keys, aliases, users, CAs and root's access key.
+Its secrets can be decrypted only with the region's root key, which is not in the
+backup: store the root key separately. Names, descriptions, tags and policies are
+in plaintext.
+
+To have the nodes take backups on a schedule, set backups.to in their configuration.`,
+		Example: `  meridian backup save hz.backup
+  meridian backup check hz.backup --root-key root.key`,
 	}
 	c.AddCommand(newSaveCommand(), newCheckCommand(), newDiffCommand(), restore, newDrillCommand())
 	return c
@@ -84,6 +88,6 @@ func (v backupView) staleWarning() string {
 	if v.StaleSince.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("%s had no leader, so its state may have been %v old: writes after %s may be missing",
+	return fmt.Sprintf("%s had no leader, so its state may have been stale by %v: writes after %s may be missing",
 		cliout.Printable(v.Node), max(0, v.Time.Sub(v.StaleSince)).Round(time.Second), cliout.FormatTime(v.StaleSince))
 }

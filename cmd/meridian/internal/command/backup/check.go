@@ -30,7 +30,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 	)
 	output.AddTo(c)
 	c.Flags().StringVar(&rootKey, "root-key", "",
-		"`FILE` with the region's root key (default: that of this host's node)")
+		"`FILE` with the region's root key (default: the root key of this host's node)")
 	c.Flags().StringVar(&destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, as for a restore")
 	c.Args = cobra.ExactArgs(1)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -52,7 +52,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 			return backupfile.BackupError(o.file.Name, err)
 		}
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
-			fmt.Fprintf(o.Err, "! %s is whole, but older than the backup: a restore would not use it\n", destroyed)
+			fmt.Fprintf(o.Err, "! %s is intact but older than the backup, so a restore would not use it\n", destroyed)
 		}
 		return run(c.Context(), o)
 	}
@@ -69,15 +69,16 @@ func (o *offlineBackup) view() backupView {
 func newCheckCommand() *cobra.Command {
 	return offlineCommand(&cobra.Command{
 		Use:   "check BACKUP --root-key FILE",
-		Short: "Prove that a backup is whole and that every key in it opens",
-		Long: `Reads every record and opens every key version and access key, without a server and without
-writing anything; - is stdin. Exit code 6: it is damaged, was changed, or needs another root key.`,
+		Short: "Verify that a backup is intact and that all its keys can be decrypted",
+		Long: `Reads every record and decrypts every key version and access key. The command
+needs no server and writes nothing. Pass - to read from stdin. The exit code is 6
+if the backup is corrupt, was modified, or needs a different root key.`,
 		Example: "  meridian backup check hz.backup --root-key root.key",
 	}, func(_ context.Context, o *offlineBackup) error {
 		view := o.view()
 		return o.Value(view, func(w io.Writer) {
 			if !o.Quiet {
-				fmt.Fprintln(w, strings.TrimSuffix(view.summary("is whole and opens")+"; "+view.staleWarning(), "; "))
+				fmt.Fprintln(w, strings.TrimSuffix(view.summary("is intact and can be decrypted")+"; "+view.staleWarning(), "; "))
 			}
 		})
 	})

@@ -25,10 +25,11 @@ func newDiffCommand() *cobra.Command {
 	var v cli.APICommand
 	c := &cobra.Command{
 		Use:   "diff FILE",
-		Short: "Compare a backup with the region as it is now",
-		Long: `Lists everything that a restore of the backup would change: keys with their versions, settings,
-tags and policies; aliases; users with their limits, access keys and policies; trusted regions,
-transport keys and CAs. It needs no root key. Differences are no failure: the exit code is 0.`,
+		Short: "Compare a backup with the region's current state",
+		Long: `Lists everything that restoring the backup would change: keys with their versions,
+settings, tags and policies; aliases; users with their limits, access keys and
+policies; and trusted regions, transport keys and CAs. The root key is not needed.
+The exit code is 0 even if there are differences.`,
 		Example: "  meridian backup diff hz.backup",
 		Args:    cobra.ExactArgs(1),
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -94,7 +95,7 @@ func (s *diffSource) Next() (store.Record, error) {
 func (v diffView) show(p *cliout.Printer) error {
 	if len(v.Differences) == 0 && p.IsHuman() && !p.Quiet {
 		_, err := fmt.Fprintf(p.Out,
-			"the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
+			"the backup from %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
 			cliout.FormatTime(v.Backup.Time), v.Region.Region)
 		return err
 	}

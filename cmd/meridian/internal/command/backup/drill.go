@@ -27,10 +27,12 @@ func newDrillCommand() *cobra.Command {
 	var scratch string
 	c := offlineCommand(&cobra.Command{
 		Use:   "drill FILE",
-		Short: "Restore a backup on a scratch node, use every key, and leave nothing",
-		Long: `Checks and restores the backup in a temporary folder, starts a node on loopback, and through
-its API encrypts and decrypts with each key, or signs and verifies; keys that are out of use
-are enabled for that. The node calls nobody, so this may run beside the region.`,
+		Short: "Test a backup by restoring it to a temporary node and using every key",
+		Long: `Checks the backup, restores it into a temporary directory and starts a node on the
+loopback interface. Through that node's API it encrypts and decrypts, or signs and
+verifies, with every key; keys that are not enabled are enabled for the test. The
+node makes no outgoing connections, so a drill is safe while the region is
+running. The temporary files are removed afterwards.`,
 		Example: "  meridian backup drill hz.backup --root-key root.key",
 	}, func(ctx context.Context, o *offlineBackup) error {
 		ctx, stop := process.Interruptible(ctx)
@@ -40,12 +42,13 @@ are enabled for that. The node calls nobody, so this may run beside the region.`
 			return backupfile.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
 		}
 		if o.checked.Roster.Api == nil {
-			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, "+
-				"keep it or a certificate of it (--api-cert), or: meridian cluster authority import")
+			fmt.Fprintln(o.Err, "! The API's CA is not in the backup. For clients to keep working after a restore, "+
+				"keep the CA or a certificate that it issued (--api-cert), or run: meridian cluster authority import")
 		}
 		return o.Value(view, view.write)
 	})
-	c.Flags().StringVar(&scratch, "scratch", "", "`FOLDER` with room for three times the backup (default: TMPDIR)")
+	c.Flags().StringVar(&scratch, "scratch", "", "`FOLDER` for temporary files, with free space for three times the "+
+		"backup's size (default: TMPDIR)")
 	return c
 }
 
@@ -57,7 +60,7 @@ func drill(ctx context.Context, o *offlineBackup, parentDir string) (view drillV
 		return view, err
 	}
 	readyAt := time.Now()
-	o.Hint("The node serves; now each key is used.")
+	o.Hint("The node is serving; testing each key.")
 	view.keyUseCounts, err = exerciseKeys(ctx, s)
 	view.Backup = o.view()
 	view.Restore = readyAt.Sub(o.start).Seconds()
@@ -68,11 +71,11 @@ func drill(ctx context.Context, o *offlineBackup, parentDir string) (view drillV
 func (v drillView) write(w io.Writer) {
 	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cliout.FormatNumber(v.Decrypted), cliout.FormatNumber(v.Signed))
 	if v.WithoutMaterial > 0 {
-		used += ", " + cliout.FormatNumber(v.WithoutMaterial) + " without material"
+		used += ", " + cliout.FormatNumber(v.WithoutMaterial) + " without key material"
 	}
 	fmt.Fprintln(w, v.Backup.summary("passed the drill"))
 	cliout.Fields(w,
-		"restored", fmt.Sprintf("in %.1f s, until the node served", v.Restore),
+		"restored", fmt.Sprintf("in %.1f s, until the node was serving", v.Restore),
 		"keys used", used,
 		"stale", v.Backup.staleWarning(),
 	)

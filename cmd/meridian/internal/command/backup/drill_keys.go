@@ -92,8 +92,8 @@ func exerciseKey(ctx context.Context, s *cli.Session, k *store.Key, check func(*
 		t.call(protocol.ActionCancelKeyDeletion)
 	}
 	if !check(t) {
-		cause := cmp.Or(t.err, errors.New("its answer is wrong"))
-		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cause))
+		cause := cmp.Or(t.err, errors.New("the node returned a wrong result"))
+		return clierr.Fail(clierr.ExitVerification, fmt.Errorf("key %s failed the drill: %w", k.ID, cause))
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (s *scratchNode) makeTempDir(parentDir string) (string, error) {
 	f, err := os.Open(dir)
 	s.cleanups = append(s.cleanups, f.Close, func() error { return os.RemoveAll(dir) })
 	if err == nil && !disk.TryLock(f) {
-		err = fmt.Errorf("another process has %s", dir)
+		err = fmt.Errorf("another process has locked %s", dir)
 	}
 	return dir, err
 }
@@ -182,7 +182,7 @@ func (s *scratchNode) waitUntilReady(ctx context.Context) error {
 		}
 		giveUp := errors.Is(err, cluster.ErrStopped) || time.Now().After(deadline)
 		if giveUp || wait.Sleep(ctx, 20*time.Millisecond, nil) != nil {
-			return fmt.Errorf("the scratch node does not serve: %w", err)
+			return fmt.Errorf("the temporary node is not serving: %w", err)
 		}
 	}
 }

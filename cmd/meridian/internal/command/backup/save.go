@@ -23,10 +23,12 @@ func newSaveCommand() *cobra.Command {
 	var v cli.APICommand
 	c := &cobra.Command{
 		Use:   "save FILE",
-		Short: "Write a backup of the region, from any node",
-		Long: `The backup has all that any node has answered before. Without a leader it is what the node
-has, and says how old that may be. FILE appears once it is whole, and replaces nothing but an
-earlier backup of the same region; - is stdout.`,
+		Short: "Save a backup of the region from any node",
+		Long: `Saves a backup that includes every write acknowledged by any node so far. If there
+is no leader, it saves the node's local state and reports how stale that may be.
+
+FILE appears only once it is complete. An existing file is overwritten only if it
+is an earlier backup of the same region. Pass - to write to stdout.`,
 		Example: "  meridian backup save hz.backup\n  meridian backup save - | zstd -o hz.backup.zst",
 		Args:    cobra.ExactArgs(1),
 		RunE:    v.Run(save),
@@ -41,7 +43,7 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	case path != "-" && !s.Explain:
 		view, err = saveFile(ctx, s, path)
 	case cliout.IsTerminal(s.Out) && !s.Explain:
-		return clierr.UsageError("a backup is not for a terminal: name a file, or a command behind |")
+		return clierr.UsageError("cannot write a backup to a terminal: specify a file, or pipe the output to a command")
 	default:
 		view, err = download(ctx, s, "stdout", s.Out, func(backup.Origin) error { return nil })
 		s.Out = s.Err
@@ -54,7 +56,7 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	}
 	return s.Value(view, func(w io.Writer) {
 		if !s.Quiet {
-			fmt.Fprintln(w, view.summary("is saved"))
+			fmt.Fprintln(w, view.summary("was saved"))
 		}
 	})
 }
@@ -108,7 +110,7 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
-		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that",
+		err = fmt.Errorf("%s runs a build that does not support backups: upgrade one node of the region and use that node",
 			s.Client.Endpoint())
 	}
 	return stream, err
@@ -117,7 +119,7 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 // streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
 	if errors.Is(err, client.ErrDownloadInterrupted) {
-		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("%w: its log may say why; try again, or at another node", err))
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("%w: check the node's log, then try again or use another node", err))
 	}
-	return backupfile.BackupError("what the node has sent", err)
+	return backupfile.BackupError("the backup that the node sent", err)
 }

@@ -21,7 +21,9 @@ func NewClusterCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "The nodes of a region: who they are, their certificates and builds",
+		Short: "Manage a region's nodes, certificates and upgrades",
+		Example: `  meridian cluster status
+  meridian cluster token`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
@@ -40,7 +42,7 @@ func NewClusterCommand() *cobra.Command {
 }
 
 // errDryRunOK means that the server accepted a dry run: the real call would succeed.
-var errDryRunOK = errors.New("it would be done")
+var errDryRunOK = errors.New("the dry run succeeded")
 
 // callClusterAction calls an action that changes the cluster, and decodes the response into out. It sets DryRun in
 // params. It returns errDryRunOK for a successful dry run, and cli.ErrExplained under --explain-api.
@@ -67,7 +69,7 @@ func callClusterAction(
 func printOutcome(s *cli.Session, err error, view any, dryRunText string, table func(io.Writer)) error {
 	if errors.Is(err, errDryRunOK) {
 		err = nil
-		table = func(w io.Writer) { fmt.Fprintln(w, dryRunText+"; nothing was done") }
+		table = func(w io.Writer) { fmt.Fprintln(w, dryRunText+"; nothing was changed") }
 	}
 	if err != nil {
 		return err
@@ -88,15 +90,15 @@ func newClusterUpgradeCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Use what is new in the builds of all nodes now",
-		Long: `Raises the feature level of the region to the highest that its nodes know. Until then the
-nodes use nothing that the build before does not understand, so that a region works while
-it is upgraded node by node, and each node can go back. Afterwards an older build refuses
-to start on the region's data.
+		Short: "Raise the region's feature level after an upgrade",
+		Long: `Raises the region's feature level to the highest level that its nodes support.
+Until then the nodes use only features that the previous build understands, so
+the region keeps working during a rolling upgrade and each node can be
+downgraded. Afterwards, an older build cannot start on the region's data.
 
-Without this command a region does so by itself, once every node has run the newer build
-for 24 hours. It is refused while a node that answers runs an older build; one that does
-not answer has to be upgraded before it can take part again.`,
+Without this command, the region raises the level automatically once every node
+has run the newer build for 24 hours. The command fails while a reachable node
+runs an older build. An unreachable node must be upgraded before it can rejoin.`,
 		Example: `  meridian cluster upgrade --dry-run
   meridian cluster upgrade`,
 		Args: cli.NoArgs,
@@ -130,19 +132,19 @@ not answer has to be upgraded before it can take part again.`,
 
 func (view *featureLevelView) write(w io.Writer, dryRun bool) {
 	if dryRun && view.KnownLevel > view.FeatureLevel {
-		fmt.Fprintf(w, "feature level %d would become %d; nothing was done\n", view.FeatureLevel, view.KnownLevel)
+		fmt.Fprintf(w, "feature level %d would be raised to %d; nothing was changed\n", view.FeatureLevel, view.KnownLevel)
 	} else {
-		fmt.Fprintf(w, "feature level %d, the highest that all nodes know\n", view.FeatureLevel)
+		fmt.Fprintf(w, "feature level %d, the highest that all nodes support\n", view.FeatureLevel)
 	}
 	if len(view.OlderNodes) > 0 {
 		fmt.Fprintf(w,
-			"older builds run on %s: upgrade them first for a higher one\n",
+			"older builds are running on %s: upgrade those nodes to reach a higher level\n",
 			cliout.Printable(strings.Join(view.OlderNodes, ", ")),
 		)
 	}
 	if len(view.UnreachableNodes) > 0 {
 		fmt.Fprintf(w,
-			"no answer from %s: upgrade them before they start again\n",
+			"no response from %s: upgrade those nodes before they start again\n",
 			cliout.Printable(strings.Join(view.UnreachableNodes, ", ")),
 		)
 	}

@@ -61,7 +61,7 @@ func (view *certificatesView) reissue(
 		}
 	}
 	err = printOutcome(s, err, view, dryRunText, func(w io.Writer) {
-		s.Table(w, []string{"NODE", "NODE UNTIL", "API UNTIL"}, rows)
+		s.Table(w, []string{"NODE", "NODE EXPIRES", "API EXPIRES"}, rows)
 	})
 	if err == nil && failed != nil {
 		return fmt.Errorf("no new certificates yet on %s; %s", strings.Join(failed, ", "), failureHint)
@@ -73,16 +73,18 @@ func newRenewCommand(v *cli.APICommand) *cobra.Command {
 	var view certificatesView
 	c := &cobra.Command{
 		Use:   "renew [NODE]",
-		Short: "Renew the certificates of all nodes, or of one, now",
-		Long: `Certificates last 90 days, and each node renews its own 30 days before their end, or at
-its start if it was off then. This does it now. The keys stay.`,
+		Short: "Renew the certificates of one node or all nodes now",
+		Long: `Renews certificates immediately, without changing their keys.
+
+Certificates are valid for 90 days. Each node renews its own 30 days before they
+expire, or at startup if it was down at that time.`,
 		Example: "  meridian cluster renew hz-3",
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		params := map[string]string{"NodeId": strings.Join(args, "")}
 		return view.reissue(ctx, s, protocol.ActionRenewCertificates, params,
-			"certificates would be renewed", "repeat this once that is mended")
+			"certificates would be renewed", "fix the cause and run this command again")
 	})
 	cli.AddDryRun(c, &view.DryRun)
 	return c
@@ -95,13 +97,14 @@ func newCACommand(v *cli.APICommand) *cobra.Command {
 	var trusted bool
 	c := &cobra.Command{
 		Use:   "import --cert FILE --key FILE",
-		Short: "Have the region issue its certificates with another authority",
-		Long: `Replaces the region's authorities by yours, or brings in those of a region that was formed
-by hand. The key is sealed in the region's state, and every node takes new certificates at
-once, without a restart. Give the region an intermediate authority that signs nothing else.
+		Short: "Import a CA to issue the region's certificates",
+		Long: `Replaces the region's CAs with your own, or imports the CAs of a region that was
+set up manually. The private key is stored encrypted in the region's state, and
+every node gets new certificates immediately, without a restart. Use an
+intermediate CA that signs nothing else.
 
-The API's present authority vouches for the new one, so that clients which trust only the old
-go on. Where it can't, the import is refused until you say --clients-trust-it.`,
+The current API CA cross-signs the new one, so clients that trust only the old CA
+keep working. If it cannot, the import fails unless you pass --clients-trust-it.`,
 		Example: `  meridian cluster authority import --cert chain.crt --key issuing.key
   meridian cluster authority import --for nodes --cert nodes.crt --key nodes.key`,
 		Args: cli.NoArgs,
@@ -117,18 +120,22 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 			params["PrivateKey"] = "{content of " + key + "}"
 		}
 		return view.reissue(ctx, s, protocol.ActionImportAuthority, params,
-			"the authority would be imported",
-			"the authority is imported, and each takes its own once that is mended",
+			"the CA would be imported",
+			"the CA was imported, and each node gets its certificates once the cause is fixed",
 		)
 	})
 	c.Flags().StringVar(&cert, "cert", "",
-		"PEM `FILE`: the authority's certificate, then those above it up to the root")
-	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with its private key")
-	c.Flags().StringVar(&use, "for", "both", "`WHAT` it signs: nodes, api or both")
-	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "all clients have its root already")
+		"PEM `FILE` with the CA certificate, followed by its chain up to the root")
+	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with the CA's private key")
+	c.Flags().StringVar(&use, "for", "both", "`WHAT` the CA issues certificates for: nodes, api or both")
+	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "confirm that all clients already trust the new CA's root")
 	cli.CompleteFlag(c, "for", []string{"both", "nodes", "api"})
 	cli.AddDryRun(c, &view.DryRun)
-	group := &cobra.Command{Use: "authority", Short: "Who signs the certificates of the nodes and of the API"}
+	group := &cobra.Command{
+		Use:     "authority",
+		Short:   "Manage the CAs that issue node and API certificates",
+		Example: "  meridian cluster authority import --cert chain.crt --key issuing.key",
+	}
 	group.AddCommand(c)
 	return group
 }
@@ -137,7 +144,7 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 // again, so that nothing else in the files is sent.
 func readCAParams(certFile, keyFile string) (map[string]string, error) {
 	if certFile == "" || keyFile == "" {
-		return nil, errors.New("which authority? Give --cert FILE and --key FILE")
+		return nil, errors.New("no CA was specified: pass --cert FILE and --key FILE")
 	}
 	pair, err := transport.LoadPair(certFile, keyFile)
 	if err != nil {

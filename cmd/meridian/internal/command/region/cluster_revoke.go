@@ -18,13 +18,14 @@ func newRevokeCommand(v *cli.APICommand) *cobra.Command {
 	var neverJoined bool
 	c := &cobra.Command{
 		Use:   "revoke NODE",
-		Short: "Shut out whoever has a node's certificate",
-		Long: `Ends every certificate of a node for good, and the connections that were made with one.
-Unlike "remove" it does not wait for the node to hand over and leave. All join tokens end.
-Refused if the other voters are no majority. On a terminal the id has to be typed once more.
+		Short: "Revoke a node's certificates and disconnect it",
+		Long: `Permanently revokes every certificate of a node and closes the connections that
+use them. Unlike "remove", it does not wait for the node to hand over and leave.
+All join tokens become invalid. The command fails if the other voters are not a
+quorum. In a terminal, you must retype the node id to confirm.
 
-The node itself ends too. Its host comes back with a new key, under a new id, by
-"meridian join TOKEN --rejoin".`,
+The revoked node exits. To add its host again with a new key and a new id, run
+"meridian join TOKEN --rejoin" there.`,
 		Example: "  meridian cluster revoke hz-3",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -41,11 +42,11 @@ The node itself ends too. Its host comes back with a new key, under a new id, by
 		}
 		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
 		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
-			fmt.Fprintf(w, "%s is revoked. To bring its host back, there: meridian join TOKEN --rejoin\n", view.ID)
+			fmt.Fprintf(w, "%s is revoked. To add its host again, run there: meridian join TOKEN --rejoin\n", view.ID)
 		})
 	})
 	cli.AddDryRun(c, &flags.DryRun)
 	addRemovalFlags(c, &flags)
-	c.Flags().BoolVar(&neverJoined, "never-joined", false, "the certificate is for an id that never was a member's")
+	c.Flags().BoolVar(&neverJoined, "never-joined", false, "revoke a certificate whose node id was never a member")
 	return c
 }

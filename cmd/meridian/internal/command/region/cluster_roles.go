@@ -33,30 +33,32 @@ type roleView struct {
 func newPromoteCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "voter", "a voter", &cobra.Command{
 		Use:   "promote NODE",
-		Short: "Make a non-voter a voter",
-		Long: `Makes a voter of a node that joined or was demoted as a non-voter. Other joiners need no
-command: the leader promotes them once they have kept up for 10 s.`,
+		Short: "Promote a non-voter to a voter",
+		Long: `Promotes a node that joined as a non-voter or was demoted. Other new nodes do not
+need this command: the leader promotes them once they have kept up for 10 s.`,
 	})
 }
 
 func newDemoteCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "non-voter", "a non-voter", &cobra.Command{
 		Use:   "demote NODE",
-		Short: "Make a voter a non-voter",
-		Long: `The node goes on answering every call, but does not count for the majority until it is
-promoted. Refused if that would cost the majority. A leader hands over first.`,
+		Short: "Demote a voter to a non-voter",
+		Long: `Demotes a voter. The node keeps serving all requests, but does not count toward
+the quorum until it is promoted. The command fails if the region would lose its
+quorum. If the node is the leader, it transfers leadership first.`,
 	})
 }
 
 func newRemoveCommand(v *cli.APICommand) *cobra.Command {
 	return newRoleCommand(v, "removed", "removed", &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node out of the region for good",
-		Long: `Removes a node, running or lost. Refused if that would cost the majority. A leader hands
-over first. The node ends and does not start again, and its id is never used again.
-On a terminal the id has to be typed once more.
+		Short: "Remove a node from the region permanently",
+		Long: `Removes a running or lost node. The command fails if the region would lose its
+quorum. If the node is the leader, it transfers leadership first. The node exits
+and cannot be started again, and its id is never reused. In a terminal, you must
+retype the node id to confirm.
 
-Its host keeps the data and the root key: wipe it, or bring it back with
+The data and the root key remain on the host. Wipe the host, or add it again with
 "meridian join TOKEN --rejoin".`,
 	})
 }
@@ -94,8 +96,8 @@ func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) 
 }
 
 func addRemovalFlags(c *cobra.Command, flags *cli.ConfirmFlags) {
-	c.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "do not ask")
-	c.Flags().StringVar(&flags.Reason, "reason", "", "`TEXT` that says why, for the record")
+	c.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().StringVar(&flags.Reason, "reason", "", "`TEXT` to record as the reason")
 }
 
 // prepareRemoval returns a session that also knows the HTTPS endpoints of the other members, so that it keeps working
@@ -113,7 +115,7 @@ func prepareRemoval(
 	if err == nil && ask {
 		_, err = callClusterAction(ctx, s, action, params, true, nil)
 		if errors.Is(err, errDryRunOK) {
-			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", quorumSummary(members), id)
+			fmt.Fprintf(s.Err, "Currently %s. %s can rejoin only under a new id.\n", quorumSummary(members), id)
 			err = s.ConfirmByTyping(id, "remove it")
 		}
 	}
@@ -140,9 +142,10 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Membe
 			return members, nil
 		}
 		if time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
-			cause := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has been given another role since")))
+			cause := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has since been assigned another role")))
 			return nil, clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-				"it is decided and goes on by itself, as `meridian cluster status` will show, but was not seen to end: %v",
+				"the change was accepted and continues in the background (check `meridian cluster status`), but this "+
+					"command did not see it finish: %v",
 				cause,
 			))
 		}
@@ -152,9 +155,10 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Membe
 func newTransferCommand(v *cli.APICommand) *cobra.Command {
 	view := roleView{Role: "leader"}
 	c := &cobra.Command{
-		Use:     "transfer-leader [NODE]",
-		Short:   "Have another voter lead",
-		Long:    "Hands leadership to a voter, to any other if none is named. No call fails; writes wait for a moment.",
+		Use:   "transfer-leader [NODE]",
+		Short: "Transfer leadership to another voter",
+		Long: "Transfers leadership to the named voter, or to any other voter if none is named.\nNo request fails; " +
+			"writes are delayed briefly.",
 		Example: "  meridian cluster transfer-leader hz-2",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -163,7 +167,7 @@ func newTransferCommand(v *cli.APICommand) *cobra.Command {
 		params := map[string]string{"NodeId": body.NodeId}
 		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionTransferLeadership, params, view.DryRun, &body)
 		view.ID = body.NodeId
-		dryRunText := cmp.Or(view.ID, "another voter") + " would lead"
+		dryRunText := cmp.Or(view.ID, "another voter") + " would become the leader"
 		return printOutcome(s, err, view, dryRunText, func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })
 	})
 	cli.AddDryRun(c, &view.DryRun)

@@ -17,10 +17,11 @@ import (
 func newMembersCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "List the members, what each waits for, and when its certificates end",
-		Long: `Lists the members as one node sees them now. Whether the region serves, and why not,
-is what "meridian status" says.`,
-		Args: cli.NoArgs,
+		Short: "List the members with their state and certificate expiry",
+		Long: `Lists the members as one node currently sees them. To check whether the region is
+serving requests, and if not why, use "meridian status".`,
+		Example: "  meridian cluster status",
+		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		members, err := s.Members(ctx)
@@ -29,7 +30,7 @@ is what "meridian status" says.`,
 		}
 		header := []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}
 		err = cliout.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
-			state := strings.TrimSuffix(cmp.Or(m.Problem, "keeps up")+"; "+m.Pending, "; ")
+			state := strings.TrimSuffix(cmp.Or(m.Problem, "up to date")+"; "+m.Pending, "; ")
 			return []string{m.ID, m.Role, cliout.Printable(m.Address), certificateExpiryText(m), state}
 		})
 		if err == nil && s.IsHuman() && !s.Quiet {
@@ -50,7 +51,7 @@ func certificateExpiryText(m cli.Member) string {
 	case m.RenewsCertificates:
 		return "until " + expiry
 	}
-	return "until " + expiry + ", by hand"
+	return "until " + expiry + ", renewed manually"
 }
 
 // writeAdvice prints the quorum summary and what to do about unreachable members and failed renewals. Without a quorum
@@ -60,8 +61,8 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Reachable })
 	if reachable <= voters/2 {
 		fmt.Fprintf(w,
-			"! no majority: %d of %d voters answer this node, and %d have to before members can change. "+
-				"Start the others, or ask one of them"+recoverHint+"\n",
+			"! no quorum: this node can reach %d of %d voters, and membership changes need %d. Start the other voters, "+
+				"or query one of them"+recoverHint+"\n",
 			reachable,
 			voters,
 			voters/2+1,
@@ -70,7 +71,7 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 	}
 	for _, m := range members.Nodes {
 		if !m.Reachable {
-			fmt.Fprintf(w, "! %s does not answer: start it. %s\n", m.ID, replaceNodeHint(m.ID))
+			fmt.Fprintf(w, "! %s is not responding: start it. %s\n", m.ID, replaceNodeHint(m.ID))
 		}
 		if m.CertificateError != "" {
 			fmt.Fprintf(w, "! %s\n", renewalFailureText(m.ID, m.CertificateError))
@@ -79,12 +80,12 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 }
 
 func replaceNodeHint(id string) string {
-	return "If it is lost: meridian cluster token, then on a new host: meridian join TOKEN --replace " + id
+	return "If it is lost, run meridian cluster token, then on a new host: meridian join TOKEN --replace " + id
 }
 
 func renewalFailureText(id, reason string) string {
 	return fmt.Sprintf(
-		"%s has not renewed a certificate: %s. Mend that, then: meridian cluster renew %[1]s",
+		"%s failed to renew a certificate: %s. Fix the cause, then run: meridian cluster renew %[1]s",
 		id, cliout.Printable(reason),
 	)
 }

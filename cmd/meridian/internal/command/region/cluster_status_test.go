@@ -8,7 +8,7 @@ import (
 )
 
 func TestReplacingIsAdvisedWhereItCanWork(t *testing.T) {
-	for second, want := range map[bool]string{true: "join TOKEN --replace c\n", false: "Start the others, or ask one of them. If a majority is gone for good: meridian recover\n"} {
+	for second, want := range map[bool]string{true: "join TOKEN --replace c\n", false: "Start the other voters, or query one of them. If quorum is permanently lost, run: meridian recover\n"} {
 		var said strings.Builder
 		writeAdvice(&said, &cli.Members{Nodes: []cli.Member{
 			{ID: "a", Role: "voter", Reachable: true}, {ID: "b", Role: "voter", Reachable: second}, {ID: "c", Role: "voter"}, {ID: "d", Role: "non-voter", Reachable: true},

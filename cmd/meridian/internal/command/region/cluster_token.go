@@ -25,10 +25,10 @@ func newTokenCommand(v *cli.APICommand) *cobra.Command {
 	var view tokenView
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Make a token with which a host joins",
-		Long: `Prints the line that makes another host a node of this region; with --quiet the token
-alone. It is good for 15 minutes. Whoever uses it gets the root key and the root's access
-key: carry it as you would a password.`,
+		Short: "Create a token for joining a host to the region",
+		Long: `Prints the command that joins another host to this region, or only the token with
+--quiet. The token is valid for 15 minutes. A host that uses it receives the root
+key and root's access key, so protect it like a password.`,
 		Example: `  meridian cluster token
   meridian cluster token --quiet | ssh root@10.0.1.14 meridian join - --address 10.0.1.14`,
 		Args: cli.NoArgs,
@@ -39,8 +39,8 @@ key: carry it as you would a password.`,
 		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
 		view.Token = body.Token
 		view.Expires = body.ExpireTime
-		return printOutcome(s, err, view, "a token would be made", func(w io.Writer) {
-			s.Hint("On the new host, within 15 minutes, with --address HOST behind it:")
+		return printOutcome(s, err, view, "a token would be created", func(w io.Writer) {
+			s.Hint("Run this on the new host within 15 minutes, adding --address HOST:")
 			if !s.Quiet {
 				fmt.Fprint(w, "meridian join ")
 			}

@@ -17,10 +17,11 @@ func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 	withKey := false
 	c := &cobra.Command{
 		Use:   "describe",
-		Short: "Print what another region needs to trust this one",
-		Long: `Prints id, endpoints, authority and the fingerprint of the transport key, as
-"meridian region trust" and --regions read them. Nothing of it is secret, unless
---with-access-key adds the access key with which this command calls.`,
+		Short: "Print the details that another region needs to trust this one",
+		Long: `Prints the region's id, endpoints, CA and transport key fingerprint, in the format
+that "meridian region trust" and --regions read. The output contains no secrets
+unless you pass --with-access-key, which adds the access key that this command
+uses.`,
 		Example: "  meridian region describe > sh-prod.region\n  " + cli.TrustCommand,
 		Args:    cli.NoArgs,
 	}
@@ -38,6 +39,6 @@ func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 		}
 		return s.Value(descriptionView{[]cli.RegionDescriptor{*d}}, nil)
 	})
-	c.Flags().BoolVar(&withKey, "with-access-key", false, "add the access key and its secret")
+	c.Flags().BoolVar(&withKey, "with-access-key", false, "include the access key and its secret")
 	return c
 }

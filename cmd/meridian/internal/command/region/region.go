@@ -11,9 +11,10 @@ func NewCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{
 		Use:   "region",
-		Short: "Let regions know each other",
-		Long: `Data keys come in from other regions sealed to a region's transport key, and leave for
-those alone that it trusts, or that its configuration allows (peers, export.allow).`,
+		Short: "Manage trust between regions",
+		Long: `Manages trust between regions. Data keys arrive from other regions encrypted under
+this region's transport key. A region exports data keys only to regions that it
+trusts or that its configuration allows (peers, export.allow).`,
 		Example: "  " + cli.TrustCommand,
 	}
 	v.AddTo(c)

@@ -24,21 +24,24 @@ func NewStatusCommand() *cobra.Command {
 	var check bool
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show on one screen what callers of a region get",
-		Long: `Says whether reads, cryptography and writes are answered, how many more nodes
-may fail before they are not, and for each shortfall why and what to do.
+		Short: "Show the health of a region on one screen",
+		Long: `Shows whether the region serves reads, cryptographic operations and writes, how
+many more node failures it can tolerate, and the cause and fix of each problem.
 
-Where the address of a node's listen.ops is known (--ops, or the dev instance),
-that node asks all members. Without it the endpoints are tried: that tells
-neither whether the disks have room nor how many more nodes may fail. --ops
-alone needs no endpoint and no access key; of several addresses all are asked.
+If the address of a node's listen.ops is known (from --ops or the dev instance),
+that node queries all members. Otherwise the command probes the API endpoints,
+which reveals neither free disk space nor how many more nodes may fail. With
+--ops, no endpoint or access key is needed, and every address given is queried.
 
-If this host's own node is down, the command asks the other members.
+If this host's own node is down, the command queries the other members.
 
-The exit code is 5 if reads or writes are refused, else 0. --check prints one
-line, for cron and monitoring, and ends with 1 if the region works but not at
-full strength. An answer takes some seconds at most: an election that is under
-way is waited for, a node that hangs is not.`,
+The exit code is 5 if reads or writes are rejected, and otherwise 0. --check
+prints one line for cron and monitoring, and exits with 1 if the region is
+serving but degraded. The command takes a few seconds at most: it waits for an
+election in progress, but not for a node that hangs.`,
+		Example: `  meridian status
+  meridian status --ops http://10.0.1.11:9412
+  meridian status --check`,
 		Args: cli.NoArgs,
 	}
 	runWithSession := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
@@ -61,9 +64,9 @@ way is waited for, a node that hangs is not.`,
 	}
 	v.AddTo(c)
 	c.Flags().StringSliceVar(&ops, "ops", nil,
-		"`URL` of a node's health listener (listen.ops), or several of one region")
+		"`URL` of a node's health listener (listen.ops), or several URLs in one region")
 	c.Flags().BoolVar(&check, "check", false,
-		"one line for cron and monitoring; exit code 0: full strength, 1: it works and bears less, 5: refused")
+		"print one line for cron and monitoring; exit code 0: healthy, 1: degraded, 5: requests are rejected")
 	return c
 }
 
@@ -163,7 +166,7 @@ func (r statusTarget) fetchStatus(ctx context.Context) regionStatus {
 	}
 	return regionStatus{
 		Source: "ops", State: stateUnavailable, Reads: readsNone, Writes: writesUnknown, Nodes: []nodeStatus{},
-		Problems: []string{"no node that was asked answers: " + strings.Join(failed, "; ")},
+		Problems: []string{"none of the queried nodes responded: " + strings.Join(failed, "; ")},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
 // probeTimeout bounds each call to an endpoint. It is longer than an election, so that a probe outlasts one.
@@ -67,12 +68,12 @@ func (r *regionStatus) evaluateProbes(hasLeader, reached bool) {
 	switch {
 	case hasLeader:
 		r.Writes = writesUnknown
-		r.Unknown = []string{"whether the disks have room for writes", "how many more nodes may fail"}
+		r.Unknown = []string{"whether the disks have free space for writes", "how many more nodes may fail"}
 	case reached:
-		problem = "no leader with a majority of the region answers: writes are refused. " +
-			"Start the nodes that are down; a node's listen.ops tells which (--ops URL)"
+		problem = "no leader with a quorum is responding: writes are rejected. Start the nodes that are down; to find " +
+			"them, query a node's listen.ops (--ops URL)"
 	default:
-		problem = "no endpoint could be asked"
+		problem = "no endpoint could be queried"
 	}
 	if problem != "" {
 		r.Problems = append([]string{problem}, r.Problems...)
@@ -119,7 +120,7 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 		if probe.node.Sealed {
 			probe.node.NotServing = protocol.NotReadySealed
 		}
-		probe.problems = append(probe.problems, probe.node.ID+" refuses: "+reason)
+		probe.problems = append(probe.problems, probe.node.ID+" rejects requests: "+reason)
 	}
 	return probe
 }
@@ -154,12 +155,25 @@ func (probe endpointProbe) asDown(err error) endpointProbe {
 	probe.node.Role = "down"
 	probe.node.NotServing = reasonDown
 	probe.node.Error = err.Error()
-	text := strings.TrimPrefix(err.Error(), "no node answers: ") // only this endpoint was tried
+	text := err.Error()
+	if cause := networkCause(err); cause != nil {
+		// The session's message is about all nodes, but only this endpoint was tried.
+		text = cause.Error() + ". Check --endpoint and that the node is running" + cli.PortHint(cause)
+	}
 	if !strings.Contains(text, probe.node.Address) {
 		text = probe.node.Address + ": " + text
 	}
 	probe.problems = append(probe.problems, text)
 	return probe
+}
+
+// networkCause returns the client's error inside a session's error for an unreachable endpoint, and nil for any other
+// error. The session wraps the client's error twice: in an explanation, and then in an exit code.
+func networkCause(err error) error {
+	if clierr.ExitCode(err) != clierr.ExitUnavailable || errors.As(err, new(*client.Error)) {
+		return nil
+	}
+	return errors.Unwrap(errors.Unwrap(err))
 }
 
 // unavailableReason returns why a call found the node unavailable: no response, or status 503. It returns "" for
@@ -170,7 +184,7 @@ func unavailableReason(err error) string {
 	case err == nil:
 		return ""
 	case !errors.As(err, &apiErr):
-		return "no answer in time"
+		return "timed out"
 	case apiErr.Status == http.StatusServiceUnavailable:
 		return cli.PlainMessage(apiErr)
 	}

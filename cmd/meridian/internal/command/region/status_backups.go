@@ -36,7 +36,7 @@ func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 		all[m.ID] = s
 		interval = max(interval, s.Every)
 		if s.Error != "" {
-			r.Problems = append(r.Problems, m.ID+" fails at its backups: "+s.Error)
+			r.Problems = append(r.Problems, m.ID+" has a backup failure: "+s.Error)
 		}
 	}
 	if interval == 0 {
@@ -55,7 +55,7 @@ func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 	}
 	if r.Backups.age > 2*interval+backupGracePeriod {
 		r.Problems = append(r.Problems, fmt.Sprintf(
-			"the newest backup is %v old, and one is due every %v. Meanwhile: meridian backup save FILE",
+			"the newest backup is %v old, but one is scheduled every %v. To take one now: meridian backup save FILE",
 			r.Backups.age, interval,
 		))
 	}
@@ -65,13 +65,13 @@ func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 func (b *backupsStatus) summary() string {
 	switch {
 	case b == nil:
-		return "none is scheduled (backups.to)"
+		return "not scheduled (backups.to)"
 	case b.Newest == nil:
-		return "scheduled, and none is known yet"
+		return "scheduled, but no backup is known yet"
 	}
-	text := fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
+	text := fmt.Sprintf("%v ago, verified: %s on %s", b.age, b.Newest.File, b.Newest.Node)
 	if b.Unbacked > 0 {
-		text += "; " + cliout.FormatCount(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
+		text += "; " + cliout.FormatCount(uint64(b.Unbacked), "key version is", "key versions are") + " not backed up yet"
 	}
 	return text
 }

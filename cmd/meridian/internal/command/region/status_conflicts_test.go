@@ -16,7 +16,7 @@ func TestConflictsTakeARegionBelowFullStrength(t *testing.T) {
 		"none":                  {func(*protocol.NodeStatus) {}, stateOK, ""},
 		"an earlier release":    {func(s *protocol.NodeStatus) { s.RootKeys = "" }, stateOK, ""},
 		"another root secret":   {func(s *protocol.NodeStatus) { s.RootKeys = "old" }, stateDegraded, "(a, b versus c)"},
-		"a second region":       {func(s *protocol.NodeStatus) { s.Strays = []protocol.DuplicateNode{{ID: "x", Foreign: true}} }, stateDegraded, "another region of the same name"},
+		"a second region":       {func(s *protocol.NodeStatus) { s.Strays = []protocol.DuplicateNode{{ID: "x", Foreign: true}} }, stateDegraded, protocol.DuplicateNode{ID: "x", Foreign: true}.String()},
 		"a list of another one": {func(s *protocol.NodeStatus) { s.Backups.Conflict, s.Backups.Error = true, "began later" }, stateDegraded, "began later"},
 	} {
 		all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}

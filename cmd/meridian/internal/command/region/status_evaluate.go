@@ -99,7 +99,7 @@ func summarizeMembers(members []*member) memberSummary {
 		}
 		summary.activeVoters++
 		if m.Status.LeaderError != "" {
-			summary.leaderErrorNote = " (" + m.ID + " says: " + m.Status.LeaderError + ")"
+			summary.leaderErrorNote = " (" + m.ID + " reports: " + m.Status.LeaderError + ")"
 		}
 		if m.Status.Role == "leader" && (summary.leader == nil || m.Status.Term > summary.leader.Status.Term) {
 			summary.leader = m
@@ -175,7 +175,7 @@ func (r *regionStatus) evaluate(summary *memberSummary, noQuorumText string) {
 	}
 }
 
-const recoverHint = ". If a majority is gone for good: meridian recover"
+const recoverHint = ". If quorum is permanently lost, run: meridian recover"
 
 // evaluateWrites sets r.Writes and returns why writes are rejected, or "" if they are accepted. It also sets r.electing
 // if an election may resolve the problem.
@@ -183,11 +183,11 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 	r.Writes = writesRejected
 	switch {
 	case summary.voters == 0:
-		return "the region is still being formed, or the nodes that were asked take no part in it yet: " +
-			"start all of bootstrap.voters, or ask another node (--ops)"
+		return "the region is still bootstrapping, or the queried nodes have not joined it yet: start every node in " +
+			"bootstrap.voters, or query another node (--ops)"
 	case summary.activeVoters < summary.quorum() && summary.notAdmitted != nil:
 		return fmt.Sprintf(
-			"no quorum: %d of %d voters must take part, and %s is not let in: %s"+recoverHint,
+			"no quorum: %d of %d voters are needed, and %s is not admitted: %s"+recoverHint,
 			summary.quorum(),
 			summary.voters,
 			summary.notAdmitted.ID,
@@ -195,8 +195,8 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 		)
 	case summary.activeVoters < summary.quorum():
 		return fmt.Sprintf(
-			"no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, "+
-				"ask another node (--ops): this one may be cut off"+recoverHint,
+			"no quorum: %d of %d voters responding (need %d): %s. Start the voters that are down; if they are running, "+
+				"this node may be partitioned, so query another node (--ops)"+recoverHint,
 			summary.activeVoters,
 			summary.voters,
 			summary.quorum(),
@@ -204,28 +204,28 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 		)
 	case summary.leader == nil:
 		r.electing = true
-		return "no leader is elected: writes are held and then refused. If that lasts, " +
-			"check the network between the nodes (listen.cluster), their certificates and disks"
+		return "no leader is elected: writes wait and are then rejected. If this persists, check the network between " +
+			"the nodes (listen.cluster), their certificates and their disks"
 	}
 	if l := summary.leader.Status.Leading; l != nil && !l.Commits {
 		r.electing = true
-		return summary.leader.ID + " leads, but no majority confirms it" + summary.leaderErrorNote +
-			": writes are held and then refused. If that lasts, check the network between the nodes (listen.cluster)"
+		return summary.leader.ID + " is the leader, but no quorum confirms it" + summary.leaderErrorNote +
+			": writes wait and are then rejected. If this persists, check the network between the nodes (listen.cluster)"
 	}
 	if isForming(summary.leader.Status) {
-		return "no writes are taken before the region has been made"
+		return "writes are rejected until the region has been created"
 	}
 	switch full := summary.nodeBlockingWrites(); full {
 	case "":
 		r.Writes = writesAccepted
 		return ""
 	case summary.leader.ID:
-		return "writes are refused: the disk of " + full +
-			", which leads, is nearly full. Free space there; if a majority has room without it, " +
-			"another node leads in some seconds"
+		return "writes are rejected: the disk of " + full +
+			", the leader, is nearly full. Free up space there; if the other voters form a quorum with enough free " +
+			"space, one of them becomes the leader within seconds"
 	default:
-		return "writes are refused: so many disks are nearly full, that of " + full +
-			" among them, that no majority has room. Free space there, or start voters that are down"
+		return "writes are rejected: too many disks are nearly full, including that of " + full +
+			", so no quorum has enough free space. Free up space there, or start the voters that are down"
 	}
 }
 

@@ -37,7 +37,7 @@ func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsSt
 	for i, url := range urls {
 		err := errs[i]
 		if err == nil && all[i].Status == nil {
-			err = errors.New("the server only starts")
+			err = errors.New("the server is still starting")
 		}
 		switch {
 		case err == nil:
@@ -56,14 +56,14 @@ func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsSt
 func fetchPeerStatuses(ctx context.Context, node *config.Config) (statuses []*cli.OpsStatus, failed []string) {
 	members, err := cluster.QueryMemberStatuses(ctx, nodeconfig.From(node))
 	if err != nil {
-		return nil, []string{"the other members cannot be asked from this host: " + err.Error()}
+		return nil, []string{"cannot query the other members from this host: " + err.Error()}
 	}
 	for _, m := range members {
 		switch {
 		case m.Status != nil:
 			statuses = append(statuses, &cli.OpsStatus{Status: m.Status, Members: members})
 		case m.ID != node.Node.ID:
-			failed = append(failed, m.ID+" "+unreachableText+" ("+rootCause(m.Error)+")")
+			failed = append(failed, m.ID+" is not responding ("+rootCause(m.Error)+")")
 		}
 	}
 	return statuses, failed
@@ -89,7 +89,7 @@ func fetchOpsStatus(ctx context.Context, url string) (*cli.OpsStatus, error) {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf(
-			"%s answered with status %d. Is it a node's listen.ops, port %s unless configured?",
+			"%s responded with status %d. Check that this is a node's listen.ops address (default port %s)",
 			url, resp.StatusCode, opsPort,
 		)
 	}
@@ -187,15 +187,16 @@ func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
 		view.Nodes = append(view.Nodes, n)
 	}
 	view.evaluate(&summary, cli.NoQuorumText(baseNode.Lease, baseNode.Hold))
+	duplicates := duplicateNodes(members)
 	for _, m := range members {
-		view.Problems = append(view.Problems, m.problems(&summary)...)
+		view.Problems = append(view.Problems, m.problems(&summary, duplicates)...)
 	}
-	view.Problems = addDuplicateNodes(view.Problems, members)
+	view.Problems = addDuplicateNodes(view.Problems, members, duplicates)
 	view.addBackupStatus(members, time.Now())
 	view.addConflicts(members)
 	for _, s := range nonMembers {
 		view.Problems = append(view.Problems, fmt.Sprintf(
-			"--ops: %s of region %s is no member of region %s: ask nodes of one region at a time",
+			"--ops: %s of region %s is not a member of region %s: query nodes of one region at a time",
 			s.Status.NodeID, s.Status.Region, view.ID,
 		))
 	}
@@ -223,7 +224,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) nodeStatu
 	case m.Status == nil:
 		n.Role = "down"
 		if n.Error == "" {
-			n.Error = "no answer"
+			n.Error = "no response"
 		}
 	case isForming(m.Status):
 		n.Role = "forming"

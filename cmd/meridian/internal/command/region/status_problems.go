@@ -10,7 +10,7 @@ import (
 
 // reasonLabels maps each reason for not serving to its text in the STATE column of the status screen.
 var reasonLabels = map[string]string{
-	reasonDown:                   "no answer",
+	reasonDown:                   "no response",
 	reasonRebuilding:             "rebuilding",
 	reasonNotReady:               "not ready",
 	protocol.NotReadyStarting:    "forming",
@@ -21,27 +21,25 @@ var reasonLabels = map[string]string{
 	protocol.NotReadyNoLease:     "no lease",
 	protocol.NotReadyBehind:      "catching up",
 	protocol.NotReadySealed:      "sealed",
-	protocol.NotReadyAPI:         "API refuses",
-	protocol.NotReadyWaiting:     "not let in",
-	protocol.NotReadyOldDisk:     "old disk",
+	protocol.NotReadyAPI:         "API rejecting",
+	protocol.NotReadyWaiting:     "not admitted",
+	protocol.NotReadyOldDisk:     "rolled-back disk",
 	protocol.NotReadyUnreachable: "unreachable",
 }
 
-// unreachableText follows a node's id at the start of the problem that reports the node as down. addDuplicateNodes
-// finds those problems by this prefix.
-const unreachableText = "does not answer"
-
-// problems returns one message for each thing that is wrong with a member, with advice on what to do.
-func (m *member) problems(summary *memberSummary) []string {
+// problems returns one message for each thing that is wrong with a member, with advice on what to do. duplicates are
+// the processes that members have rejected for claiming a member's id.
+func (m *member) problems(summary *memberSummary, duplicates []protocol.DuplicateNode) []string {
 	var all []string
-	if text := m.notServingProblem(summary.hasLeader()); text != "" {
+	// A member that seems down may be running at another address. Advice to start it would then be wrong.
+	runsElsewhere := m.Status == nil && slices.ContainsFunc(duplicates, m.hasMovedTo)
+	if text := m.notServingProblem(summary.hasLeader()); text != "" && !runsElsewhere {
 		all = append(all, m.ID+" "+text)
 	}
 	if m.Status != nil && m.Status.Disk.Low {
 		d := m.Status.Disk
 		all = append(all, fmt.Sprintf(
-			"%s has a disk that is nearly full: %d MiB are left and disk.min_free is %d MiB. "+
-				"Free space on the volume of %s",
+			"%s has a nearly full disk: %d MiB are free and disk.min_free is %d MiB. Free up space on the volume of %s",
 			m.ID, d.Free>>20, d.LowWater>>20, d.Dir,
 		))
 	}
@@ -56,61 +54,75 @@ func (m *member) problems(summary *memberSummary) []string {
 func (m *member) notServingProblem(hasLeader bool) string {
 	switch m.notServingReason(hasLeader) {
 	case reasonDown:
-		text := unreachableText + " (" + rootCause(m.Error) +
-			"). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
+		text := "is not responding (" + rootCause(m.Error) +
+			"). Start it; if it exits, check its log; if it is running, check the network connection to it (listen.cluster)"
 		if hasLeader {
 			text += ". " + replaceNodeHint(m.ID)
 		}
 		return text
 	case reasonRebuilding:
-		return "is rebuilding its state and takes part once it has one (" + phaseText(m.Status) + ")"
+		return "is rebuilding its state and will rejoin when that is done (" + phaseText(m.Status) + ")"
 	case protocol.NotReadyStarting, protocol.NotReadyNoRegion:
 		return "is " + phaseText(m.Status)
 	case protocol.NotReadyWaiting, protocol.NotReadyOldDisk, protocol.NotReadyUnreachable:
-		return "may not take part: " + m.Status.Obstacle
+		return "is not admitted: " + m.Status.Obstacle
 	case protocol.NotReadyStopping:
 		return "is stopping"
 	case protocol.NotReadyFatalError:
-		return "is not healthy: " + m.Status.Fault + ". Its log says more; start it again once that is mended"
+		return "is unhealthy: " + m.Status.Fault + ". See its log, fix the cause and restart it"
 	case protocol.NotReadyRemoved:
 		return "was removed from the region: stop it"
 	case protocol.NotReadyNoLease:
 		if hasLeader {
-			return "refuses, because it hears no leader and so has no lease" + leaderErrorSuffix(m.Status) +
-				". Check the network between it and the others (listen.cluster)"
+			return "rejects requests because it has no contact with a leader and therefore no lease" + leaderErrorSuffix(m.Status) +
+				". Check the network between it and the other nodes (listen.cluster)"
 		}
 	case protocol.NotReadyBehind:
-		return "refuses until it has caught up with the region. If that lasts, look at its disk"
+		return "rejects requests until it has caught up with the region. If this persists, check its disk"
 	case protocol.NotReadySealed:
 		return "is sealed: " + sealReason(m.Status) +
-			". It refuses cryptography until its root key (seal.path) is the region's"
+			". It rejects cryptographic operations until it has the region's root key (seal.path)"
 	case protocol.NotReadyAPI:
-		return "refuses calls: " + m.Status.APIError
+		return "rejects API requests: " + m.Status.APIError
 	case reasonNotReady:
 		return "is not ready: " + m.notReady
 	}
 	return ""
 }
 
-// addDuplicateNodes adds a problem for each process that members have rejected for claiming a member's id, unless an
-// existing problem already ends with that text.
-func addDuplicateNodes(problems []string, members []*member) []string {
+// hasMovedTo reports whether duplicate is the only running process with the member's id.
+func (m *member) hasMovedTo(duplicate protocol.DuplicateNode) bool {
+	return duplicate.ID == m.ID && !duplicate.Copy
+}
+
+// duplicateNodes returns the distinct processes that members have rejected for claiming a member's id.
+func duplicateNodes(members []*member) []protocol.DuplicateNode {
+	var all []protocol.DuplicateNode
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
 		for _, duplicate := range m.Status.Strays {
-			if !duplicate.Copy {
-				// The member is running at another address, so drop the advice to start it.
-				reportsDown := func(text string) bool {
-					return strings.HasPrefix(text, duplicate.ID+" "+unreachableText)
-				}
-				problems = slices.DeleteFunc(problems, reportsDown)
+			if duplicate.Copy || duplicate.Foreign {
+				duplicate.Known = "" // not reported for these, so it must not tell two reports apart
 			}
-			reportsDuplicate := func(text string) bool { return strings.HasSuffix(text, duplicate.String()) }
-			if !slices.ContainsFunc(problems, reportsDuplicate) {
-				problems = append(problems, duplicate.String())
+			if !slices.Contains(all, duplicate) {
+				all = append(all, duplicate)
 			}
+		}
+	}
+	return all
+}
+
+// addDuplicateNodes adds a problem for each duplicate, except for a moved member that reports the rejection itself.
+func addDuplicateNodes(problems []string, members []*member, duplicates []protocol.DuplicateNode) []string {
+	for _, duplicate := range duplicates {
+		reportsItself := func(m *member) bool {
+			return m.hasMovedTo(duplicate) && !duplicate.Foreign &&
+				m.notServingReason(true) == protocol.NotReadyUnreachable && m.Status.Address == duplicate.Address
+		}
+		if !slices.ContainsFunc(members, reportsItself) {
+			problems = append(problems, duplicate.String())
 		}
 	}
 	return problems
@@ -150,9 +162,9 @@ func rootCause(text string) string {
 	text = strings.Trim(text, `"`)
 	switch text {
 	case "":
-		return "no answer"
+		return "no response"
 	case "context deadline exceeded":
-		return "no answer in time"
+		return "timed out"
 	}
 	return text
 }

@@ -102,30 +102,30 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"two nodes", members{leader, b}, "ok", "all", "taken", failureTolerance{0, 0}, ""},
 		{"four nodes", members{leader, b, c, d}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
 
-		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c does not answer (connection refused). Start it"},
-		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", failureTolerance{1, 1}, "e does not answer"},
-		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 2 voters answers (need 2)"},
-		{"two of three down", members{notServing("a", protocol.NotReadyNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
-		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers"},
+		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is not responding (connection refused). Start it"},
+		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", failureTolerance{1, 1}, "e is not responding"},
+		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 2 voters responding (need 2)"},
+		{"two of three down", members{notServing("a", protocol.NotReadyNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters responding (need 2): " + cli.NoQuorumText(0, 0)},
+		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters responding"},
 
 		{"no leader yet", members{serving("a", "candidate", 10), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "no leader is elected"},
 		{"no leader any more", members{notServing("a", protocol.NotReadyNoLease), notServing("b", protocol.NotReadyNoLease), notServing("c", protocol.NotReadyNoLease)}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
-		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it"},
+		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "a is the leader, but no quorum confirms it"},
 
-		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), withLeaderError(b), c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it (b says: a at a:9411 does not answer): writes"},
+		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), withLeaderError(b), c}, "refused", "all", "refused", failureTolerance{0, 0}, "a is the leader, but no quorum confirms it (b reports: a at a:9411 does not answer): writes"},
 
 		{"one sealed", members{leader, b, sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", failureTolerance{1, 1}, "c is sealed: no root key"},
 		{"two sealed", members{leader, sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", failureTolerance{0, 1}, "b is sealed: no root key"},
 		{"all sealed", members{sealed(serving("a", "leader", 10)), sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "refused", "none", "taken", failureTolerance{0, 1}, "a is sealed: no root key"},
 
-		{"disk low on one follower", members{leader, b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a disk that is nearly full: 12 MiB are left"},
-		{"disk low on the leader", members{diskLow(withoutSpace(serving("a", "leader", 10), "a")), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: the disk of a, which leads, is nearly full"},
-		{"disk low on a majority", members{withoutSpace(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: so many disks are nearly full, that of c among them"},
-		{"disk low on one, another down", members{withoutSpace(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "writes are refused: so many disks"},
+		{"disk low on one follower", members{leader, b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a nearly full disk: 12 MiB are free"},
+		{"disk low on the leader", members{diskLow(withoutSpace(serving("a", "leader", 10), "a")), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are rejected: the disk of a, the leader, is nearly full"},
+		{"disk low on a majority", members{withoutSpace(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are rejected: too many disks are nearly full, including that of c"},
+		{"disk low on one, another down", members{withoutSpace(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "writes are rejected: too many disks"},
 
-		{"no lease", members{leader, b, notServing("c", protocol.NotReadyNoLease)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
-		{"no lease, and sealed", members{leader, b, notServing("c", protocol.NotReadyNoLease, protocol.NotReadySealed)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
-		{"behind", members{leader, b, notServing("c", protocol.NotReadyBehind)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses until it has caught up"},
+		{"no lease", members{leader, b, notServing("c", protocol.NotReadyNoLease)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c rejects requests because it has no contact with a leader"},
+		{"no lease, and sealed", members{leader, b, notServing("c", protocol.NotReadyNoLease, protocol.NotReadySealed)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c rejects requests because it has no contact with a leader"},
+		{"behind", members{leader, b, notServing("c", protocol.NotReadyBehind)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c rejects requests until it has caught up"},
 		{"rebuilding", members{leader, b, rebuilding("c")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is rebuilding its state"},
 		{"one forms", members{leader, b, formingMember("c", "forming: waits for d (connection refused)")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is forming: waits for d (connection refused)"},
 		{"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
@@ -136,9 +136,9 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"old follower", members{leader, b, firstRelease(serving("c", "follower", 10))}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
 		{"old, one sealed", members{leader, b, firstRelease(sealed(serving("c", "follower", 10)))}, "reduced", "some", "taken", failureTolerance{1, 1}, "c is sealed: no root key"},
 		{"old, two of three down", members{firstRelease(serving("a", "candidate", 10)), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum"},
-		{"old leader with a low disk", members{firstRelease(diskLow(serving("a", "leader", 10))), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: the disk of a, which leads"},
-		{"old leader, one low disk", members{firstRelease(serving("a", "leader", 10)), b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a disk that is nearly full"},
-		{"old leader, two low disks", members{firstRelease(serving("a", "leader", 10)), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: so many disks"},
+		{"old leader with a low disk", members{firstRelease(diskLow(serving("a", "leader", 10))), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are rejected: the disk of a, the leader"},
+		{"old leader, one low disk", members{firstRelease(serving("a", "leader", 10)), b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a nearly full disk"},
+		{"old leader, two low disks", members{firstRelease(serving("a", "leader", 10)), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are rejected: too many disks"},
 	} {
 		view := statusFromOps(&cli.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
 		first := ""
@@ -175,7 +175,7 @@ func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 	a := serving("a", "candidate", 10)
 	a.Status.Lease, a.Status.Hold = 4*time.Second, 3*time.Second
 	view := statusFromOps(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
-	if want := "until their leases end, 4s at most, and then refuse; writes are held up to 3s (raft.hold)"; !strings.Contains(view.Problems[0], want) {
+	if want := cli.NoQuorumText(4*time.Second, 3*time.Second); !strings.Contains(view.Problems[0], want) {
 		t.Errorf("says %q, want %q", view.Problems[0], want)
 	}
 }
@@ -206,7 +206,7 @@ func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 	other := serving("z", "leader", 10)
 	other.Status.Region = "elsewhere"
 	view = statusFromOps(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: []protocol.MemberStatus{other}})
-	if len(view.Nodes) != 3 || !strings.Contains(strings.Join(view.Problems, "\n"), "z of region elsewhere is no member of region r") {
+	if len(view.Nodes) != 3 || !strings.Contains(strings.Join(view.Problems, "\n"), "z of region elsewhere is not a member of region r") {
 		t.Errorf("a node of another region: %+v", view)
 	}
 }
@@ -214,16 +214,16 @@ func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 func TestRegionThatIsNotFormed(t *testing.T) {
 	m := formingMember("a", "forming: waits for b (connection refused)")
 	view := statusFromOps(&cli.OpsStatus{Status: m.Status})
-	if view.State != stateUnavailable || view.Nodes[0].Role != "forming" || !strings.Contains(strings.Join(view.Problems, "\n"), "still being formed") || !strings.Contains(strings.Join(view.Problems, "\n"), "a is forming: waits for b") {
+	if view.State != stateUnavailable || view.Nodes[0].Role != "forming" || !strings.Contains(strings.Join(view.Problems, "\n"), "still bootstrapping") || !strings.Contains(strings.Join(view.Problems, "\n"), "a is forming: waits for b") {
 		t.Errorf("%+v", view)
 	}
 }
 
 func TestCausesOfSilenceAreShort(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "no answer", "x": "x",
+		"": "no response", "x": "x",
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.1.12:9411: connect: connection refused"`: "connection refused",
-		"rpc error: code = DeadlineExceeded desc = context deadline exceeded":                                                                                  "no answer in time",
+		"rpc error: code = DeadlineExceeded desc = context deadline exceeded":                                                                                  "timed out",
 	} {
 		if got := rootCause(text); got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)

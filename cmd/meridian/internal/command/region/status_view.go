@@ -155,17 +155,17 @@ func (r *regionStatus) serviceSummary() []string {
 	case readsSome:
 		parts[0] += fmt.Sprintf(" on %d of %d nodes", r.Serving, len(r.Nodes))
 	case readsNone:
-		parts[0] = "reads or crypto REFUSED"
+		parts[0] = "reads or crypto REJECTED"
 	}
 	switch {
 	case r.Writes == writesRejected:
-		parts[1] = "writes REFUSED"
+		parts[1] = "writes REJECTED"
 	case r.Writes == writesUnknown && r.Reads == readsNone:
 		parts[1] = "writes unknown"
 	case r.Writes == writesUnknown:
 		parts[1] = "writes have a leader"
 	case r.Unsealed == 0:
-		parts[1] = "writes ok but for new keys"
+		parts[1] = "writes ok except for new keys"
 	}
 	if text := r.toleranceText(); text != "" {
 		parts = append(parts, text)
@@ -191,7 +191,7 @@ func (r *regionStatus) toleranceText() string {
 func mayFailText(n int) string {
 	switch n {
 	case 0:
-		return "no more node may fail"
+		return "no more nodes may fail"
 	case 1:
 		return "1 more node may fail"
 	}
@@ -221,13 +221,13 @@ func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
 	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
 		fmt.Fprintf(w,
-			"builds   feature level %d of %d: raised once every node has run such a build for 24 h, "+
-				"or by meridian cluster upgrade\n",
+			"builds   feature level %d of %d: raised once every node has run the newer build for 24 h, or by meridian "+
+				"cluster upgrade\n",
 			r.FeatureLevel, r.NewestLevel,
 		)
 	}
 	if len(r.Unknown) > 0 {
-		fmt.Fprintf(w, "unknown  %s (--ops URL tells)\n", strings.Join(r.Unknown, "; "))
+		fmt.Fprintf(w, "unknown  %s (pass --ops URL to find out)\n", strings.Join(r.Unknown, "; "))
 	}
 	if len(r.Nodes) > 0 {
 		fmt.Fprintln(w)
@@ -251,7 +251,7 @@ func rootUseText(use *cli.RootKeyUsage) string {
 		text = "not used since " + cliout.FormatTime(use.KnownSince)
 	}
 	if len(use.UnreachableNodes) > 0 {
-		text += " (no answer from " + strings.Join(use.UnreachableNodes, ", ") + ")"
+		text += " (no response from " + strings.Join(use.UnreachableNodes, ", ") + ")"
 	}
 	return text
 }
@@ -283,7 +283,7 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cliout.Printer) {
 			n.stateText(),
 		})
 	}
-	p.Table(w, []string{"NODE", "ROLE", "ADDRESS", "APPLIED", "LAG", "ANSWERED IN", "BUILD", "STATE"}, cells)
+	p.Table(w, []string{"NODE", "ROLE", "ADDRESS", "APPLIED", "LAG", "LATENCY", "BUILD", "STATE"}, cells)
 }
 
 // stateText returns the node's entry in the STATE column.

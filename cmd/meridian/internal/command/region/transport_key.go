@@ -24,12 +24,14 @@ func newRegionTransportKeyCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   "transport-key",
-		Short: "Show the key under which data keys come in, as other regions pin it",
-		Long: `Shows the fingerprint of the key pair under which data keys come in from other regions.
-They pin it with "meridian region trust".
+		Short: "Show or rotate the region's transport key",
+		Long: `Shows the fingerprint of the transport key: the key pair under which other regions
+encrypt the data keys that they send here. They pin it with
+"meridian region trust".
 
---rotate makes a new one. What is on its way under the one before still opens; for new
-runs the other regions have to trust this one again.`,
+--rotate creates a new transport key. Data keys in transit under the previous key
+can still be decrypted, but other regions must trust this region again before
+they start a new migration.`,
 		Example: `  meridian region transport-key --region cn-local-2
   meridian region transport-key --rotate --region cn-local-2`,
 		Args: cobra.NoArgs,
@@ -50,10 +52,10 @@ runs the other regions have to trust this one again.`,
 		}
 		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.NewResponseInfo(resp)}
 		return s.Value(view, func(w io.Writer) {
-			fmt.Fprintf(w, "version %d, made %s\n%s\n", view.Version, view.Created, view.Fingerprint)
+			fmt.Fprintf(w, "version %d, created %s\n%s\n", view.Version, view.Created, view.Fingerprint)
 		})
 	})
-	c.Flags().BoolVar(&rotate, "rotate", false, "make a new one first")
+	c.Flags().BoolVar(&rotate, "rotate", false, "rotate the transport key, then show the new one")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

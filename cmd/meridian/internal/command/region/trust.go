@@ -42,22 +42,23 @@ func newRegionTrustCommand(v *cli.APICommand) *cobra.Command {
 	var f trustFlags
 	c := &cobra.Command{
 		Use:   "trust FILE|-|URL",
-		Short: "Let data keys go to another region, and remember where it is",
-		Long: `Pins the transport key, the endpoints and the authority of another region, on all nodes.
-Then migrate, reencrypt --to-region and --region find it by its id. Trusting it again
-replaces all three.
+		Short: "Allow exporting data keys to another region, and save its endpoints",
+		Long: `Pins another region's transport key, endpoints and CA on all nodes. Afterwards,
+migrate, reencrypt --to-region and --region find that region by its id. Trusting
+it again replaces all three values.
 
-FILE is what "meridian region describe" prints there, or a file as for --regions. A URL is
-asked, if --other-ca or the system's authorities vouch for it; that takes an access key of
-the other region, and so does --both. One that is given is tried and then kept on this
-host alone, mode 0600.`,
+FILE is the output of "meridian region describe" in the other region, or a file in
+the --regions format. A URL is queried if its certificate is signed by --other-ca
+or a system CA. Both a URL and --both need an access key for the other region. An
+access key that you supply is tested and then stored only on this host, with
+mode 0600.`,
 		Example: "  " + cli.TrustCommand + `
   meridian region trust https://10.0.2.11:9410 --other-ca sh.crt --other-access-key-id root --other-secret-file sh.secret`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, s, args[0]) })
 	f.other.addTo(c)
-	c.Flags().BoolVar(&f.both, "both", false, "have the other region trust this one as well")
+	c.Flags().BoolVar(&f.both, "both", false, "also make the other region trust this one")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -77,8 +78,8 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 	if claimed.AccessKeyID == "" {
 		if f.both || claimed.TransportKey == "" {
 			return clierr.UsageError(
-				"the other region has to be asked, which takes an access key of it: describe it --with-access-key, " +
-					"or give --other-access-key-id and --other-secret-file",
+				"an access key is needed to query the other region: describe that region with --with-access-key, or " +
+					"pass --other-access-key-id and --other-secret-file",
 			)
 		}
 		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, claimed.AccessKey)
@@ -106,7 +107,7 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"no authority that is trusted here vouches for %s: give --other-ca FILE, the ca.crt of that region's hosts",
+			"the certificate of %s is not signed by a trusted CA: pass --other-ca FILE with the ca.crt from that region's hosts",
 			claimed.Endpoints[0],
 		))
 	case err != nil:
@@ -116,11 +117,11 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 		d.TransportKey = cli.Placeholder("Fingerprint", protocol.ActionGetTransportKey)
 	case cmp.Or(claimed.ID, d.ID) != d.ID:
 		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the endpoints of %s answer as %s: describe it anew", claimed.ID, d.ID,
+			"the endpoints of %s respond as region %s: run meridian region describe there again", claimed.ID, d.ID,
 		))
 	case cmp.Or(claimed.TransportKey, d.TransportKey) != d.TransportKey:
 		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s has another transport key than its description says: describe it anew", d.ID,
+			"the transport key of %s does not match its description: run meridian region describe there again", d.ID,
 		))
 	}
 	return d, nil
@@ -142,7 +143,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	}
 	if view.AccessKeyFile != "" && !f.dryRun {
 		if err := view.AccessKeyFile.Write(key); err != nil {
-			return fmt.Errorf("%s is trusted, but its access key is not kept: %w", pins[0].Trusts.ID, err)
+			return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", pins[0].Trusts.ID, err)
 		}
 	}
 	return s.Value(view, view.write)
@@ -165,7 +166,7 @@ func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 		if err != nil {
 			return clierr.Wrap(err, "%sregion %s: ", progress, p.Region)
 		}
-		progress = fmt.Sprintf("%s trusts %s, and the same command does the rest; ", p.Region, p.Trusts.ID)
+		progress = fmt.Sprintf("%s now trusts %s (run the same command again to finish); ", p.Region, p.Trusts.ID)
 	}
 	return nil
 }
@@ -175,18 +176,18 @@ func (view trustView) write(w io.Writer) {
 	other := view.Pins[0].Trusts.ID
 	trusts := "trusts"
 	is := "is"
-	last := "move data keys: meridian migrate run INPUT --out FILE --from " + local + " --to " + other
+	last := "to migrate data keys: meridian migrate run INPUT --out FILE --from " + local + " --to " + other
 	if view.DryRun {
 		trusts = "would trust"
 		is = "would be"
-		last = "nothing was done"
+		last = "nothing was changed"
 	}
 	for _, p := range view.Pins {
 		fmt.Fprintln(w, cliout.Printable(p.Region), trusts, p.Trusts.ID)
 		cliout.Fields(w, "  transport key", p.Trusts.TransportKey, "  endpoints", strings.Join(p.Trusts.Endpoints, ", "))
 	}
 	if view.AccessKeyFile != "" {
-		fmt.Fprintf(w, "the access key of %s %s kept on this host alone, in %s\n", other, is, view.AccessKeyFile)
+		fmt.Fprintf(w, "the access key for %s %s stored only on this host, in %s\n", other, is, view.AccessKeyFile)
 	}
 	fmt.Fprintln(w, last)
 }

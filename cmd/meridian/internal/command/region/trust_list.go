@@ -27,9 +27,10 @@ type knownRegion struct {
 
 func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the regions that this one trusts, or has as peers in its configuration",
-		Args:  cli.NoArgs,
+		Use:     "list",
+		Short:   "List trusted regions and configured peers",
+		Example: "  meridian region list",
+		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		trust, err := s.Trust(ctx)
@@ -46,7 +47,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
 		}
 		if len(view.Regions) == 0 {
-			s.Hint("To trust the region of a HOST: %s", cli.TrustCommand)
+			s.Hint("To trust the region that runs on HOST: %s", cli.TrustCommand)
 		}
 		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}
 		return cliout.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
@@ -57,7 +58,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 func (r knownRegion) row() []string {
 	key := "–"
 	if r.AccessKeyFile != "" {
-		key = "kept here"
+		key = "stored here"
 	}
 	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, cmp.Or(strings.Join(r.Endpoints, ", "), "–")}
 }

@@ -21,18 +21,18 @@ type otherRegionFlags struct {
 
 func (f *otherRegionFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.region, "other-region", "", "`ID` of the other region, where FILE has several")
+	fl.StringVar(&f.region, "other-region", "", "`ID` of the other region, if FILE describes several")
 	fl.StringVar(&f.ca, "other-ca", "",
-		"PEM `FILE` of the authority that vouches for it (default: that of FILE, else the system's)")
-	fl.StringVar(&f.accessKeyID, "other-access-key-id", "", "`ID` of an access key of the other region")
-	fl.StringVar(&f.secretFile, "other-secret-file", "", "`FILE` with its secret, - for stdin")
+		"PEM `FILE` with the other region's CA (default: the CA in FILE, or else the system CAs)")
+	fl.StringVar(&f.accessKeyID, "other-access-key-id", "", "`ID` of an access key for the other region")
+	fl.StringVar(&f.secretFile, "other-secret-file", "", "`FILE` with that access key's secret, or - for stdin")
 }
 
 // readDescription returns the description of the other region from source and the flags. It rejects endpoints without
 // TLS. localID is the id of this region, and in is stdin.
 func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.RegionDescriptor, error) {
 	if (f.accessKeyID == "") != (f.secretFile == "") {
-		return nil, clierr.UsageError("--other-access-key-id and --other-secret-file go together")
+		return nil, clierr.UsageError("--other-access-key-id and --other-secret-file must be used together")
 	}
 	r, err := f.pickRegion(source, localID, in)
 	if err != nil {
@@ -48,7 +48,7 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 	}
 	d, err := r.Descriptor()
 	if err == nil && slices.ContainsFunc(d.Endpoints, cli.LacksTLS) {
-		return nil, clierr.UsageError("nobody vouches for a region without TLS: name its endpoints as https://HOST:PORT")
+		return nil, clierr.UsageError("a region without TLS cannot be authenticated: specify its endpoints as https://HOST:PORT")
 	}
 	return d, err
 }
@@ -69,19 +69,19 @@ func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cl
 	}
 	if err != nil {
 		return nil, clierr.UsageError(
-			"%w; want what meridian region describe prints in the other region, or its https://HOST:PORT", err,
+			"%w; expected the output of meridian region describe in the other region, or that region's https://HOST:PORT", err,
 		)
 	}
 	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == localID })
 	switch {
 	case len(file.Regions) == 0:
 		return nil, clierr.UsageError(
-			"%s describes %s, which is this region: describe the other one. "+
-				"Two regions need different ids (meridian init --region)",
+			"%s describes %s, which is this region: describe the other region instead. Two regions must have different "+
+				"ids (meridian init --region)",
 			source, localID,
 		)
 	case len(file.Regions) > 1 && f.region == "":
-		return nil, clierr.UsageError("%s has several other regions: choose one with --other-region ID", source)
+		return nil, clierr.UsageError("%s describes several other regions: choose one with --other-region ID", source)
 	}
 	return cli.PickRegion(file, f.region, source)
 }

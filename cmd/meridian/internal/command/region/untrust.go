@@ -28,10 +28,13 @@ func newRegionUntrustCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   "untrust REGION",
-		Short: "Let no more data keys go to a region",
-		Long: `Takes "meridian region trust" back, on every node by the time that it returns, and removes
-the access key that this host has kept. Whether the other region trusts this one stays
-as it is, and so does what the configuration allows (peers, export.allow).`,
+		Short: "Stop exporting data keys to a region",
+		Long: `Reverses "meridian region trust" and deletes the access key stored on this host.
+The change is in effect on every node when the command returns. It does not affect
+the other region's trust in this one, or exports that the configuration allows
+(peers, export.allow).`,
+		Example: `  meridian region untrust cn-local-2 --dry-run
+  meridian region untrust cn-local-2`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -63,11 +66,11 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
 	case unknown:
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"region %s trusts no region %q. Those there are: meridian region list", trust.Region, id,
+			"region %s does not trust a region named %q. To list trusted regions: meridian region list", trust.Region, id,
 		))
 	case view.AccessKeyFile != "" && !dryRun:
 		if err := os.Remove(string(view.AccessKeyFile)); err != nil {
-			return fmt.Errorf("%s is no longer trusted, but its access key is still kept: %w", id, err)
+			return fmt.Errorf("%s is no longer trusted, but its stored access key could not be deleted: %w", id, err)
 		}
 	}
 	return s.Value(view, view.write)
@@ -78,9 +81,9 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 func remainingExportRule(trust *cli.Trust, id string) string {
 	switch {
 	case trust.ExportToAny:
-		return "export.allow is any: set it to pinned-peers on every node, and reload"
+		return "export.allow is set to any: set it to pinned-peers on every node, and reload"
 	case slices.Contains(trust.Peers, id):
-		return "peers of the configuration names it: take it out on every node, and reload"
+		return "the peers setting lists it: remove it from peers on every node, and reload"
 	}
 	return ""
 }
@@ -89,7 +92,7 @@ func (view untrustView) write(w io.Writer) {
 	done := "%s no longer trusts %s\n"
 	removed := "removed"
 	if view.DryRun {
-		done = "%s would no longer trust %s; nothing was done\n"
+		done = "%s would no longer trust %s; nothing was changed\n"
 		removed = "would remove"
 	}
 	fmt.Fprintf(w, done, cliout.Printable(view.Region), view.Untrusted)
@@ -97,6 +100,6 @@ func (view untrustView) write(w io.Writer) {
 		fmt.Fprintln(w, removed, view.AccessKeyFile)
 	}
 	if view.StillAllowed != "" {
-		fmt.Fprintln(w, "! Data keys may still go there, for", view.StillAllowed)
+		fmt.Fprintln(w, "! Data keys can still be exported to that region, because", view.StillAllowed)
 	}
 }

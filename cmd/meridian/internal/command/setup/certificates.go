@@ -21,11 +21,11 @@ type keyPair struct {
 // readKeyPair reads the files of --USE-cert and --USE-key, and rejects an expired certificate.
 func readKeyPair(use, certFile, keyFile string) (p keyPair, err error) {
 	if certFile == "" || keyFile == "" {
-		return p, clierr.UsageError("--%s-cert and --%[1]s-key go together", use)
+		return p, clierr.UsageError("--%s-cert and --%[1]s-key must be used together", use)
 	}
 	p.tlsCert, err = transport.LoadPair(certFile, keyFile)
 	if err == nil && time.Now().After(p.tlsCert.Leaf.NotAfter) {
-		err = fmt.Errorf("%s has run out: have a new one made, or set this host's clock", certFile)
+		err = fmt.Errorf("%s has expired: get a new certificate, or correct this host's clock", certFile)
 	}
 	if err != nil {
 		return p, clierr.UsageError("--%s-cert: %w", use, err)
@@ -39,9 +39,9 @@ type apiCertFlags struct{ cert, key, ca string }
 
 func (a *apiCertFlags) addFlags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&a.cert, "api-cert", "", "PEM `FILE` with a ready certificate for the API")
-	f.StringVar(&a.key, "api-key", "", "PEM `FILE` with its key")
-	f.StringVar(&a.ca, "api-ca", "", "PEM `FILE` with its authority, for the command line on this host")
+	f.StringVar(&a.cert, "api-cert", "", "PEM `FILE` with an existing certificate for the API")
+	f.StringVar(&a.key, "api-key", "", "PEM `FILE` with the private key for --api-cert")
+	f.StringVar(&a.ca, "api-ca", "", "PEM `FILE` with the CA of --api-cert, for CLI commands on this host")
 }
 
 // readCA returns the PEM certificates in the --api-ca file, or nil if the flag is not set.

@@ -26,7 +26,7 @@ func (h *host) stagingPath(name ...string) string {
 // lockStaging creates the staging directory and locks out other setup commands until release is called.
 func (h *host) lockStaging() (release func() error, err error) {
 	if err := os.MkdirAll(h.stagingPath(), 0o700); err != nil {
-		return nil, fmt.Errorf("%w: run this as a user who may write there, or name another folder with --dir", err)
+		return nil, fmt.Errorf("%w: run this command as a user with write access there, or choose another directory with --dir", err)
 	}
 	return install.LockDir(h.dir)
 }
@@ -105,7 +105,7 @@ func (h *host) moveAuditLog(next *config.Config) error {
 	}
 	stranded, err := install.MoveAuditLog(h.node, next)
 	if stranded {
-		fmt.Fprintf(h.Err, "! the audit trail of %s stays in %s, where no node searches it: archive it\n",
+		fmt.Fprintf(h.Err, "! the audit log of %s remains in %s, where searches will not find it: archive it\n",
 			h.node.Node.ID, h.node.AuditDir())
 	}
 	return err

@@ -48,15 +48,15 @@ type host struct {
 func (h *host) addFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&h.address, "address", "",
-		"`HOST`, name or IP address, by which the other nodes and clients reach this one")
-	f.StringVar(&h.name, "name", "", "`ID` of the node, for good (default: the host's name)")
+		"`HOST` name or IP address at which other nodes and clients reach this host")
+	f.StringVar(&h.name, "name", "", "permanent `ID` of the node (default: the host name)")
 	f.StringVar(&h.dir, "dir", "",
-		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, else ~/.config/meridian)")
+		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, otherwise ~/.config/meridian)")
 	f.IntVar(&h.port, "port", 0,
-		"`PORT` of the API (default 9410); the next is for the other nodes, the one after it for health")
-	f.StringVar(&h.rootKey, "root-key", "", "`FILE` with the region's root key, which is copied into the folder")
-	f.StringArrayVar(&h.set, "set", nil, "one value for the configuration, as `PATH=VALUE`; may be repeated")
-	f.BoolVar(&h.noStart, "no-start", false, "only write the files")
+		"`PORT` of the API (default 9410); the next two ports are for cluster traffic and health checks")
+	f.StringVar(&h.rootKey, "root-key", "", "`FILE` with the region's root key, which is copied into the configuration directory")
+	f.StringArrayVar(&h.set, "set", nil, "set a configuration value, as `PATH=VALUE`; may be repeated")
+	f.BoolVar(&h.noStart, "no-start", false, "write the files, but do not start the node")
 	h.output.AddTo(c)
 }
 
@@ -65,13 +65,13 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9
 func (h *host) checkFlags() error {
 	switch ip := net.ParseIP(h.address); {
 	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostNamePattern.MatchString(h.address)):
-		return clierr.UsageError("--address %q: want the name or IP address by which others reach this host, "+
-			"and nothing else; a port goes into --port", h.address)
+		return clierr.UsageError("--address %q: expected only the name or IP address at which other hosts reach this "+
+			"one; set the port with --port", h.address)
 	case h.name != "" && !settings.ValidNodeID(h.name):
 		return clierr.UsageError(
-			"--name %q: take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first", h.name)
+			"--name %q: use 1 to 64 letters, digits, dots, hyphens or underscores, starting with a letter or digit", h.name)
 	case h.port < 0 || h.port > 65533:
-		return clierr.UsageError("--port %d: it is the first of three, from 1 to 65533", h.port)
+		return clierr.UsageError("--port %d: must be from 1 to 65533, because it is the first of three consecutive ports", h.port)
 	}
 	return nil
 }
@@ -161,13 +161,13 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*config.Loaded,
 
 // reservedSettings are the settings that --set must not change, each with advice on what to do instead.
 var reservedSettings = []struct{ prefix, advice string }{
-	{"node.id", "give --name"},
-	{"region.", "only init chooses that, by --region and --account"},
-	{"bootstrap.", "that is for regions formed by hand"},
-	{"seal.", "give --root-key"},
+	{"node.id", "use --name instead"},
+	{"region.", "only init sets this, with --region and --account"},
+	{"bootstrap.", "this setting is only for regions that are set up manually"},
+	{"seal.", "use --root-key instead"},
 	{"access.root.secret", "change it in the configuration afterwards"},
-	{"listen.api.tls.", "join and restore take --api-cert, or change it in the configuration afterwards"},
-	{"listen.cluster.tls.", "join takes --node-cert"},
+	{"listen.api.tls.", "use --api-cert with join or restore, or change it in the configuration afterwards"},
+	{"listen.cluster.tls.", "use --node-cert with join instead"},
 }
 
 // checkStartable looks for reasons why a node with this configuration could not start. It runs before any file is
@@ -180,15 +180,15 @@ func (h *host) checkStartable(cfg *config.Config) error {
 	}
 	if cfg.Listen.API.Address == "" || cfg.Listen.Ops.Address == "" {
 		return clierr.UsageError(
-			"listen.api.address and listen.ops.address tell whether the node serves: leave them on until it does")
+			"listen.api.address and listen.ops.address are needed to check that the node is serving: leave them enabled until it is")
 	}
 	if h.node != nil && cluster.InUse(h.node.Node.Data) {
-		return fmt.Errorf("%s runs on this host: stop it first%s", h.node.Node.ID, h.systemctlHint("stop"))
+		return fmt.Errorf("%s is running on this host: stop it first%s", h.node.Node.ID, h.systemctlHint("stop"))
 	}
 	for _, address := range []string{cfg.Listen.API.Address, cfg.Listen.Cluster.Address, cfg.Listen.Ops.Address} {
 		l, err := net.Listen("tcp", address)
 		if err != nil {
-			return fmt.Errorf("%w: stop what has that port, or take others with --port", err)
+			return fmt.Errorf("%w: stop the process that uses that port, or choose other ports with --port", err)
 		}
 		_ = l.Close() // nothing was accepted
 	}

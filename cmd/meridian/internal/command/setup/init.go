@@ -38,25 +38,25 @@ func NewInitCommand(server ServerFunc) *cobra.Command {
 	b := &bootstrapper{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "init --address HOST",
-		Short: "Make a new region, with this host as its first node",
-		Long: `Makes the region's authorities, root key and access key, and this node's certificates and
-configuration. Then it starts the node, waits until it can decrypt, makes a first key
-(` + firstAlias + `), and prints the line with which two more hosts join.
+		Short: "Create a region with this host as its first node",
+		Long: `Creates the region's CAs, root key and access key, and this node's certificates and
+configuration. It then starts the node, waits until the node can decrypt, creates a
+first key (` + firstAlias + `), and prints the command that joins two more hosts.
 
 ` + startHelp,
 		Example: "  meridian init --address 10.0.1.11 --region cn-hangzhou-self",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if b.address == "" {
-				return clierr.UsageError("how do other hosts reach this one? meridian init --address HOST")
+				return clierr.UsageError("the address at which other hosts reach this one is required: meridian init --address HOST")
 			}
 			return b.run(c, b.write, b.report)
 		},
 	}
 	b.addFlags(c)
 	c.Flags().StringVar(&b.region, "region", "",
-		"`ID` of the region, for good: every ciphertext names it (default: a new one, such as region-k3x9qa)")
-	c.Flags().StringVar(&b.account, "account", defaultAccount, "`ID` of the account, as in ARNs")
+		"permanent `ID` of the region, which every ciphertext contains (default: generated, such as region-k3x9qa)")
+	c.Flags().StringVar(&b.account, "account", defaultAccount, "`ID` of the account, as used in ARNs")
 	return c
 }
 
@@ -66,13 +66,13 @@ func (b *bootstrapper) write(ctx context.Context) error {
 		return nil
 	}
 	if b.node != nil {
-		return fmt.Errorf("%s has node %s of region %s already: start it with `%s`; "+
-			"for a new region name another folder with --dir", b.dir, b.node.Node.ID, b.node.Region.ID, b.startCommand())
+		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
+			"with --dir to create a new region", b.dir, b.node.Node.ID, b.node.Region.ID, b.startCommand())
 	}
 	// The default name is random, because two regions with the same name could not transfer data keys to each other.
 	region := cmp.Or(b.region, "region-"+strings.ToLower(rand.Text()[:6]))
 	if !crypto.ValidRegion(region) {
-		return clierr.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens",
+		return clierr.UsageError("--region %q: use 1 to %d lower-case letters, digits or hyphens",
 			region, crypto.MaxRegionBytes)
 	}
 	l, err := b.buildConfig(b.nodeName(), "region.id="+region, "region.account="+b.account, "access.root.id=root")
@@ -153,7 +153,7 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			err = createFirstKey(ctx, s)
 		}
 		if err != nil {
-			return clierr.Wrap(err, "the region is made, and the same command goes on to its first key and token: ")
+			return clierr.Wrap(err, "the region was created; run the same command again to create its first key and join token: ")
 		}
 		view.Token = token
 		view.Key = firstAlias
@@ -164,14 +164,14 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			return
 		}
 		view.write(w, b.dir)
-		fmt.Fprintf(w, "\n! Keep a copy of %s away from these hosts: without it every key of the region is lost.\n\n",
+		fmt.Fprintf(w, "\n! Keep a copy of %s outside these hosts: without it, every key in the region is lost.\n\n",
 			view.RootKeyFile)
 		if s == nil {
-			fmt.Fprintf(w, "Start it with: %s\nFor other hosts to join: meridian cluster token --uses 2\n"+
-				"For a first key: meridian key create --alias %s\n", b.startCommand(), firstAlias)
+			fmt.Fprintf(w, "Start the node with: %s\nTo let other hosts join: meridian cluster token --uses 2\nTo "+
+				"create a first key: meridian key create --alias %s\n", b.startCommand(), firstAlias)
 			return
 		}
-		fmt.Fprintf(w, "On two more hosts, within 15 minutes, with --address HOST behind it:\n\nmeridian join %s\n",
+		fmt.Fprintf(w, "Run this on two more hosts within 15 minutes, adding --address HOST:\n\nmeridian join %s\n",
 			view.Token)
 	})
 }

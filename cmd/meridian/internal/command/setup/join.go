@@ -34,15 +34,18 @@ func NewJoinCommand(server ServerFunc) *cobra.Command {
 	j := &joiner{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "join TOKEN --address HOST",
-		Short: "Make this host a node of a region",
-		Long: `Gets certificates, configuration, root key and access key from a member, starts the node,
-and waits until it has caught up. The leader makes it a voter after 10 s; in a region of one,
-when two have joined. TOKEN is printed by "meridian init" and "meridian cluster token"; - reads
-it from stdin. With --root-key the root key does not travel. Without --address it is the one
-that this host had, or from which it reaches the member.
+		Short: "Join this host to a region as a new node",
+		Long: `Fetches certificates, configuration, the root key and the access key from a member,
+starts the node, and waits until it has caught up. The leader promotes the node to
+a voter after 10 s; in a single-node region, it waits until two nodes have joined.
 
-Other users of this host can read arguments, and a token lets its holder into the region:
-where there are any, give it on stdin.
+"meridian init" and "meridian cluster token" print TOKEN; pass - to read it from
+stdin. With --root-key, the root key is not sent over the network. --address
+defaults to this host's previous address, or to the local address from which it
+reaches the member.
+
+A token gives its holder access to the region, and other users of this host can
+read command-line arguments. On a shared host, pass the token on stdin.
 
 ` + startHelp,
 		Example: `  meridian join TOKEN --address 10.0.1.12
@@ -60,14 +63,14 @@ where there are any, give it on stdin.
 	j.addFlags(c)
 	f := c.Flags()
 	f.StringVar(&j.replace, "replace", "",
-		"`NODE` that is removed for this one: at once if it is dead, else once this one votes")
-	f.BoolVar(&j.rejoin, "rejoin", false, "set the data of this host's node aside, and take its place under a new id")
-	f.BoolVar(&j.nonVoter, "non-voter", false, "answer calls, but do not become a voter")
+		"`NODE` to remove in favor of this one: immediately if it is down, otherwise once this node is a voter")
+	f.BoolVar(&j.rejoin, "rejoin", false, "move the data of this host's node aside, and replace that node under a new id")
+	f.BoolVar(&j.nonVoter, "non-voter", false, "serve requests, but do not become a voter")
 	f.StringVar(&j.via, "via", "",
-		"`HOST:PORT` (listen.cluster) of the member to ask, in place of the one that made the token")
+		"`HOST:PORT` (listen.cluster) of the member to contact, instead of the member that created the token")
 	f.StringVar(&j.nodeCert.cert, "node-cert", "",
-		"PEM `FILE` with a ready certificate of this node, for a region that issues none")
-	f.StringVar(&j.nodeCert.key, "node-key", "", "PEM `FILE` with its key")
+		"PEM `FILE` with an existing certificate for this node, if the region does not issue certificates")
+	f.StringVar(&j.nodeCert.key, "node-key", "", "PEM `FILE` with the private key for --node-cert")
 	j.api.addFlags(c)
 	return c
 }
@@ -88,7 +91,7 @@ func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	}
 	j.token.Address = cmp.Or(j.via, j.token.Address)
 	if _, _, err := net.SplitHostPort(j.token.Address); err != nil {
-		return fmt.Errorf("--via: %w; want HOST:PORT, such as 10.0.1.12:9411", err)
+		return fmt.Errorf("--via: %w; expected HOST:PORT, such as 10.0.1.12:9411", err)
 	}
 	return nil
 }
@@ -100,14 +103,14 @@ func (j *joiner) checkExistingNode() error {
 	case j.node == nil:
 		return nil
 	case j.node.Region.ID != j.token.Region:
-		return fmt.Errorf("the token is of another region, %s: this host has node %s of %s. "+
-			"Take a token of that one, or to give it up, move %s away",
+		return fmt.Errorf("the token is for another region, %s: this host has node %s of region %s. Use a token for "+
+			"the host's region, or move %s away to abandon that node",
 			j.token.Region, j.node.Node.ID, j.node.Region.ID, j.dir)
 	case j.rejoin, j.replace == j.node.Node.ID:
 		return nil
 	}
-	return fmt.Errorf("this host has joined already, as %s: start it with `%s`; if it was removed, has lost its data "+
-		"or is to join in another way, take a new token and add --rejoin", j.node.Node.ID, j.startCommand())
+	return fmt.Errorf("this host has already joined as %s: start it with `%s`; if the node was removed, has lost its "+
+		"data or must join with different options, get a new token and add --rejoin", j.node.Node.ID, j.startCommand())
 }
 
 // write asks a member to admit this host and writes the new node's files, unless an interrupted run of the same command
@@ -141,7 +144,7 @@ func (j *joiner) write(ctx context.Context) error {
 		return err
 	}
 	if err := j.installNode(ctx, req, response); err != nil {
-		return clierr.Wrap(err, "%s is admitted, and the same command goes on once this is mended: ", response.Node)
+		return clierr.Wrap(err, "%s was admitted; fix this error and run the same command again to resume: ", response.Node)
 	}
 	return nil
 }
@@ -154,7 +157,7 @@ func (j *joiner) detectAddress() error {
 	}
 	conn, err := net.Dial("udp", j.token.Address) // sends nothing
 	if err != nil {
-		return clierr.UsageError("how do other hosts reach this one? Give --address HOST (%w)", err)
+		return clierr.UsageError("cannot detect the address at which other hosts reach this one: pass --address HOST (%w)", err)
 	}
 	j.address = conn.LocalAddr().(*net.UDPAddr).IP.String()
 	return conn.Close()
@@ -192,7 +195,7 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 
 func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 	view := j.view()
-	next := "Start it within the 15 minutes of its token, or it is taken out: " + j.startCommand()
+	next := "Start the node within the token's 15 minutes, or it will be removed: " + j.startCommand()
 	if s != nil {
 		var role string
 		role, view.Problems = j.checkConnectivity(ctx, s)
@@ -216,16 +219,16 @@ func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role string, problems []string) {
 	members, err := s.Members(ctx)
 	if err != nil {
-		return "", []string{"the command line on this host does not reach its API: " + err.Error()}
+		return "", []string{"CLI commands on this host cannot reach the node's API: " + err.Error()}
 	}
 	self := members.Find(j.node.Node.ID)
 	for _, m := range members.Nodes {
 		if !m.Reachable {
 			problems = append(problems, fmt.Sprintf(
-				"%s does not answer this node at %s: if it runs, open that port for this host", m.ID, m.Address))
+				"%s does not respond to this node at %s: if it is running, open that port to this host", m.ID, m.Address))
 		} else if m.ID != self.ID && cannotReach(ctx, s, m, self.ID) {
 			problems = append(problems, fmt.Sprintf(
-				"%s does not reach this node at %s: open that port for it", m.ID, self.Address))
+				"%s cannot reach this node at %s: open that port to it", m.ID, self.Address))
 		}
 	}
 	return ", and " + cmp.Or(self.Pending, "is a "+self.Role), problems

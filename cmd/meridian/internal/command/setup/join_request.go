@@ -62,7 +62,7 @@ func (req *joinRequest) applyCertificates() (err error) {
 	if req.node.chainPEM != nil {
 		_, id, err := authority.NodeName(req.node.tlsCert.Leaf)
 		if err == nil && !r.AnyName && id != r.Name {
-			err = fmt.Errorf("it names %s, and --name %s: leave --name out", id, r.Name)
+			err = fmt.Errorf("the certificate is for %s, but --name is %s: omit --name", id, r.Name)
 		}
 		if err != nil {
 			return clierr.UsageError("--node-cert: %w", err)

@@ -44,17 +44,20 @@ func NewRecoverCommand(server ServerFunc) *cobra.Command {
 	r := &recoverer{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "recover [--config FILE] --lost NODE,...",
-		Short: "Go on with this host's node alone, when a majority is lost for good",
-		Long: `Says what each node holds that can be reached, which has most, and what may be lost. If --lost
-names every voter that is missing, it waits until no lease can be left, makes this node a region
-of one with all that it has, starts it, and prints the line with which two more hosts join.
+		Short: "Recover from permanent loss of quorum, using this host's node",
+		Long: `Shows the last log entry of each reachable node, which node is the most up to date,
+and which writes may be lost. If --lost lists every missing voter, the command waits
+until all leases have expired, restarts this node as a single-node region with all
+of its data, and prints the command that joins two more hosts.
 
-It refuses while the region can elect by itself, or another node has more. The other nodes can't
-take part afterwards, but a majority of them would serve as a second region: make sure that they
-are off. The old files stay in the data folder, as ` + cluster.FormerPrefix + `TIME.
+The command fails if the region can still elect a leader, or if another node has
+newer data. The other nodes are excluded afterwards, but a quorum of them would
+serve as a second region, so make sure that they are stopped. The old files remain
+in the data directory as ` + cluster.FormerPrefix + `TIME.
 
-Under systemd it stops and starts the unit. Otherwise stop the node first; it then runs in the
-foreground. If the command is broken off, the same one goes on.`,
+Under systemd, the command stops and starts the unit. Otherwise, stop the node
+first; it then runs in the foreground. If the command is interrupted, run it again
+to resume.`,
 		Example: "  meridian recover\n  meridian recover --lost hz-2,hz-3",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -69,14 +72,14 @@ foreground. If the command is broken off, the same one goes on.`,
 	r.output.AddTo(c)
 	cli.AddDryRun(c, &r.confirm.DryRun)
 	f := c.Flags()
-	f.StringSliceVar(&r.lost, "lost", nil, "`NODES` that are gone for good, with commas between")
+	f.StringSliceVar(&r.lost, "lost", nil, "comma-separated `NODES` that are permanently lost")
 	f.StringVar(&r.destroyed, "destroyed", "",
-		"`FILE` with the list of destroyed keys, or none (default: the one in backups.to)")
-	f.BoolVar(&r.withoutLog, "without-log", false, "go by the state file alone, where raft.db is damaged or missing")
+		"`FILE` with the list of destroyed keys, or none (default: the list in backups.to)")
+	f.BoolVar(&r.withoutLog, "without-log", false, "use only the state file, if raft.db is corrupt or missing")
 	f.BoolVar(&r.resetTime, "reset-time", false,
-		"set the region's time back to this host's clock, after a clock jumped ahead")
-	f.BoolVarP(&r.confirm.Yes, "yes", "y", false, "do not ask on a terminal")
-	f.BoolVar(&r.noStart, "no-start", false, "only write the files")
+		"reset the region's time to this host's clock, after a clock jumped ahead")
+	f.BoolVarP(&r.confirm.Yes, "yes", "y", false, "do not ask for confirmation in a terminal")
+	f.BoolVar(&r.noStart, "no-start", false, "write the files, but do not start the node")
 	return c
 }
 
@@ -87,8 +90,8 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 	if r.flags.File == "" {
 		r.flags.File, err = cli.HostConfig()
 		if errors.Is(err, fs.ErrNotExist) {
-			return clierr.UsageError("which node has survived? On its host: meridian recover --config FILE. " +
-				"If none has: meridian backup restore")
+			return clierr.UsageError("no node configuration was found. On the host of a surviving node, run: meridian " +
+				"recover --config FILE. If no node survived, run: meridian backup restore")
 		}
 	}
 	if err := cmp.Or(err, r.output.Check(c)); err != nil {
@@ -145,7 +148,7 @@ func (r *recoverer) isResumingRecovery() (bool, error) {
 // stopNode stops the running node through systemd, or returns an error that asks the operator to stop it. It runs the
 // preflight check first, so that a node is not stopped for a recovery that would be rejected.
 func (r *recoverer) stopNode(ctx context.Context) error {
-	errRunning := fmt.Errorf("%s runs: stop it%s, and give the same command again",
+	errRunning := fmt.Errorf("%s is running: stop it%s, then run the same command again",
 		r.node.Node.ID, r.systemctlHint("stop"))
 	status, err := r.fetchStatus(ctx)
 	if err != nil || len(status.Members) == 0 || r.resetTime {
@@ -185,18 +188,18 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	}
 	lists, err := r.readDestroyedLists()
 	if err == nil && lists != nil && errKey != nil {
-		err = fmt.Errorf("the list of destroyed keys takes the root key: put that back as %s, or give --destroyed none",
+		err = fmt.Errorf("reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
 			r.node.Seal.Path)
 	}
 	if err == nil {
-		r.Hint("Waiting until no lease can be left, then copying the data.")
+		r.Hint("Waiting for all leases to expire, then copying the data.")
 		err = source.Recover(ctx, r.lost, lists)
 	}
 	if errors.As(err, new(backup.InvalidFileError)) {
-		err = fmt.Errorf("%w, or give --destroyed none", err)
+		err = fmt.Errorf("%w, or pass --destroyed none", err)
 	}
 	if err != nil {
-		return clierr.Wrap(err, "%s is as it was, and stopped: ", r.node.Node.ID)
+		return clierr.Wrap(err, "%s is unchanged and stopped: ", r.node.Node.ID)
 	}
 	return nil
 }
@@ -237,7 +240,7 @@ func (r *recoverer) askConfirmation() error {
 	if r.confirm.Yes || !cliout.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID, "go on with it alone")
+	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID, "recover the region from this node alone")
 }
 
 // report prints the result of the recovery, including where the newest set of old files is kept.

@@ -39,15 +39,15 @@ func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 		return
 	}
 	missing := strings.Join(preflight.Missing(), ", ")
-	fmt.Fprintf(r.Out, "! May be lost: writes that were acknowledged without %s, after its last entry. "+
-		"The longer it was away or cut off, the more.\n", preflight.Self)
+	fmt.Fprintf(r.Out, "! May be lost: writes that were acknowledged without %s, after its last log entry. The longer "+
+		"it was down or partitioned, the more writes are affected.\n", preflight.Self)
 	if newer := r.findNewerBackup(preflight); newer != nil {
-		fmt.Fprintf(r.Out, "! %s has more than %s (index %d): restore that instead.\n",
+		fmt.Fprintf(r.Out, "! %s has newer data than %s (index %d): restore that backup instead.\n",
 			cliout.Printable(newer.File), preflight.Self, newer.Index)
 	}
 	if missing != "" {
 		fmt.Fprintf(r.Out,
-			"! %s may still be serving where this host can't reach them. Make sure that they are off.\n\n", missing)
+			"! %s may still be serving but unreachable from this host. Make sure that they are stopped.\n\n", missing)
 	}
 }
 
@@ -90,7 +90,7 @@ func readBackupDir[T any](dir string, read func(backup.Dir) (T, error)) (zero T,
 	if dir == "" {
 		return zero, fs.ErrNotExist
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), 5*time.Second, errors.New(dir+" does not answer"))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), 5*time.Second, errors.New(dir+" is not responding"))
 	defer cancel()
 	var found T
 	err = wait.Await(ctx, func() (err error) {

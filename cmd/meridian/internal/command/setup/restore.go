@@ -40,15 +40,16 @@ func NewRestoreCommand(server ServerFunc) *cobra.Command {
 	r := &restorer{host: host{server: server}}
 	c := &cobra.Command{
 		Use:   "restore BACKUP --root-key FILE --address HOST",
-		Short: "Make a region from a backup, with this host as its first node",
-		Long: `Checks the backup, and makes a region of one with the same id, keys, authorities and access
-key, so that clients go on. Nodes from before can't take part in it; it is
-refused while one of them answers. Do it on one host: it prints the line with which two more join.
+		Short: "Restore a region from a backup, with this host as its first node",
+		Long: `Checks the backup and creates a single-node region with the same id, keys, CAs and
+access key, so that clients keep working. The region's former nodes are excluded,
+and the command fails while any of them responds. Run it on one host only: it
+prints the command that joins two more hosts.
 
-Without --destroyed, keys, users and access keys that were destroyed, deleted or disabled after
-the backup are in use again. Policies are those of the backup in any case.
-No key is destroyed in the first seven days. If a node still has its data, "meridian recover"
-loses less.
+Without --destroyed, keys, users and access keys that were destroyed, deleted or
+disabled after the backup become usable again. Policies always revert to those in
+the backup. No key is destroyed in the first seven days after a restore. If a node
+still has its data, "meridian recover" loses fewer writes.
 
 ` + startHelp,
 		Example: "  meridian backup restore hz.backup --destroyed hz.destroyed --root-key root.key --address 10.0.2.11",
@@ -57,7 +58,8 @@ loses less.
 			r.path = args[0]
 			if r.address == "" && r.replace == "" {
 				return clierr.UsageError(
-					"how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
+					"the address at which other hosts reach this one is required: meridian backup restore BACKUP " +
+						"--root-key FILE --address HOST")
 			}
 			r.in = c.InOrStdin()
 			return r.run(c, r.write, r.report)
@@ -67,8 +69,8 @@ loses less.
 	r.api.addFlags(c)
 	cli.AddDryRun(c, &r.dryRun)
 	c.Flags().StringVar(&r.destroyed, "destroyed", "",
-		"`FILE` with the list of destroyed keys, REGION.destroyed beside the scheduled backups, or none")
-	c.Flags().StringVar(&r.replace, "replace", "", "`NODE` that this host has: its data is set aside")
+		"`FILE` with the list of destroyed keys (REGION.destroyed in the directory of scheduled backups), or none")
+	c.Flags().StringVar(&r.replace, "replace", "", "existing `NODE` on this host to replace; its data is moved aside")
 	return c
 }
 
@@ -127,8 +129,8 @@ func (r *restorer) confirmWithoutList(region string) error {
 	if at < 0 {
 		return nil
 	}
-	r.WarnAlways("%s lies beside the backup, but is not used. Without --destroyed %[1]s, keys, users and "+
-		"access keys that were disabled or destroyed after the backup work again.", candidates[at])
+	r.WarnAlways("%s is in the same directory as the backup, but is not used. Without --destroyed %[1]s, keys, users "+
+		"and access keys that were disabled or destroyed after the backup become usable again.", candidates[at])
 	if r.dryRun || !cliout.IsTerminal(r.in) {
 		return nil
 	}
@@ -148,10 +150,11 @@ func (r *restorer) report(ctx context.Context, s *cli.Session) error {
 func (r *restorer) checkExistingNode() error {
 	switch {
 	case r.node == nil && r.replace != "":
-		return clierr.UsageError("--replace %s: %s has no node; leave it out", r.replace, r.dir)
+		return clierr.UsageError("--replace %s: %s contains no node; omit the flag", r.replace, r.dir)
 	case r.node != nil && r.replace != r.node.Node.ID:
-		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts; if its data is whole, "+
-			"`meridian recover` loses less. To set that data aside for the backup, add --replace %[1]s",
+		return fmt.Errorf("this host already has node %s of region %s, which you can start with `%s`; if its data is "+
+			"intact, `meridian recover` loses fewer writes. To move that data aside and restore the backup, add "+
+			"--replace %[1]s",
 			r.node.Node.ID, r.node.Region.ID, r.startCommand())
 	}
 	return nil
@@ -192,7 +195,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	} {
 		if err := step(); err != nil {
 			return clierr.Wrap(backupfile.BackupError(file.Name, err),
-				"the region is not restored yet, and the same command goes on once this is mended: ")
+				"the region is not restored yet; fix this error and run the same command again to resume: ")
 		}
 	}
 	return nil
@@ -201,8 +204,8 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 // configure chooses the restored node's name and builds its configuration on top of the backup's settings in values.
 func (r *restorer) configure(b *backup.Checked, values []string) (*config.Loaded, error) {
 	if r.node != nil && r.node.Region.ID != b.Region {
-		return nil, fmt.Errorf("the backup is of another region, %s: this host has node %s of %s. "+
-			"Take another host, or another folder with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
+		return nil, fmt.Errorf("the backup is from another region, %s: this host has node %s of region %s. Use another "+
+			"host, or choose another directory with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
 	}
 	id, err := cluster.RestoredName(b,
 		roster.Application{Name: r.nodeName(), AnyName: r.name == "", Former: r.replace})
@@ -233,16 +236,15 @@ func (r *restorer) plan(
 		return nil, err
 	}
 	plan.Warnings = append(plan.Warnings,
-		"The root's access key, the settings and the transport key are those of the backup: "+
-			"if you have changed any since, do so again",
-		"Where the addresses are new, give them to the clients, "+
-			"and to regions that trust this one (meridian region trust)")
+		"Root's access key, the settings and the transport key come from the backup: if you changed any of them after "+
+			"the backup, repeat the change",
+		"If the addresses have changed, update the clients and the regions that trust this one (meridian region trust)")
 	switch {
 	case r.destroyed == "" && cfg.Backups.To != "":
-		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. "+
-			"The region kept one, for --destroyed: "+backup.Dir(cfg.Backups.To).ListPath(b.Region))
+		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept a list that you "+
+			"can pass to --destroyed: "+backup.Dir(cfg.Backups.To).ListPath(b.Region))
 	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
-		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and was not used")
+		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup and was not used")
 	}
 	return plan, nil
 }

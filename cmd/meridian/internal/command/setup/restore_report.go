@@ -40,18 +40,18 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 	view.nodeView = h.view()
 	view.Succession, err = cluster.PendingRecoveryReport(h.node.Node.Data)
 	if view.Succession == nil || err != nil {
-		return cmp.Or(err, errors.New("another command has finished this meanwhile: look at `meridian status`"))
+		return cmp.Or(err, errors.New("another command finished this operation in the meantime: check `meridian status`"))
 	}
-	next := "Start it with: " + h.startCommand() + "\nFor other hosts to join: meridian cluster token --uses 2"
+	next := "Start the node with: " + h.startCommand() + "\nTo let other hosts join: meridian cluster token --uses 2"
 	if s != nil {
 		view.Token, err = createJoinToken(ctx, s)
 		if err != nil {
 			// not an error: that would stop a node that is serving
-			view.Problems = []string{"There is no token: " + err.Error()}
-			next = "! " + cliout.Printable(view.Problems[0]) + "\nOnce that is mended: meridian cluster token --uses 2"
+			view.Problems = []string{"Could not create a join token: " + err.Error()}
+			next = "! " + cliout.Printable(view.Problems[0]) + "\nFix the cause, then run: meridian cluster token --uses 2"
 		} else {
-			next = "On two more hosts, within 15 minutes, with --address HOST behind it, " +
-				"or --rejoin where one has a node:\n\nmeridian join " + view.Token
+			next = "Run this on two more hosts within 15 minutes, adding --address HOST, or --rejoin on a host that " +
+				"already has a node:\n\nmeridian join " + view.Token
 		}
 	}
 	err = h.Value(view, func(w io.Writer) {
@@ -65,7 +65,7 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 		printRestoreSummary(w, view.Succession)
 		if view.FormerData != "" {
 			fmt.Fprintln(w,
-				"! Remove the old data once all is well: keys that are destroyed from now on would live on in it.")
+				"! Delete the old data once the region works: it would retain keys that are destroyed from now on.")
 		}
 		fmt.Fprintf(w, "\n%s\n", next)
 	})
@@ -78,26 +78,26 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 // printRestoreSummary prints the state that the region is back at, the later revocations that were applied again, and
 // what the operator must check.
 func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
-	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n",
+	fmt.Fprintf(w, "\nThe region has %s and every write up to %s (index %d).\n",
 		cliout.FormatCount(s.Keys, "key", "keys"), cliout.FormatTime(s.Complete), s.Index)
-	printList(w, "Destroyed since, and taken out", s.Destroyed)
-	printList(w, "Disabled since, or to be deleted, and back as disabled", s.Disabled)
-	printList(w, "Back without their imported material, which was deleted since", s.WithoutMaterial)
-	printList(w, "Users and access keys that were out of use since, and stay so", revocationLines(s))
-	printList(w, "! Their deletion was cancelled since; back as disabled (meridian key enable KEY)", s.Cancelled)
-	printList(w, "! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
-	printList(w, "! Changed since, and now back as they were; repeat these changes", differenceLines(s))
-	printList(w, "Trusted regions and CAs from now on; if you untrusted or replaced any since, do so again",
+	printList(w, "Keys that were destroyed later, now removed", s.Destroyed)
+	printList(w, "Keys that were disabled or scheduled for deletion later, restored as disabled", s.Disabled)
+	printList(w, "Keys restored without their imported material, which was deleted later", s.WithoutMaterial)
+	printList(w, "Users and access keys that were revoked later and remain revoked", revocationLines(s))
+	printList(w, "! Keys whose deletion was cancelled later, restored as disabled (meridian key enable KEY)", s.Cancelled)
+	printList(w, "! Keys that will be destroyed unless you cancel the deletion (meridian key undelete KEY)", deletionLines(s))
+	printList(w, "! Later changes that were reverted; repeat these changes", differenceLines(s))
+	printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
 		trustLines(s))
-	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. "+
-		"All else is as it was then.")
-	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: "+
-		"such keys are in use again, and so are such users and access keys.\n", cliout.FormatTime(s.Known))
-	fmt.Fprintf(w, "! Policies, of users and of keys, are as of %s: rights that were taken away later are back.\n",
+	fmt.Fprintln(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
+		"them. Everything else is as it was at that time.")
+	fmt.Fprintf(w, "! Deletions and revocations after %s are unknown: keys, users and access keys that were destroyed "+
+		"or disabled after that time are usable again.\n", cliout.FormatTime(s.Known))
+	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
 		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
-		fmt.Fprintf(w, "! Refused from now on: %s. "+
-			"Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
+		fmt.Fprintf(w, "! These nodes are now excluded: %s. Keep them stopped, because a quorum of them would serve as "+
+			"a second region.\n", strings.Join(s.Former, ", "))
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))
@@ -146,10 +146,10 @@ func deletionLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Deletions {
 		line := d.Key.String() + "  on " + cliout.FormatTime(d.Due)
 		if !d.Due.Equal(d.WasDue) {
-			line += ", moved from " + cliout.FormatTime(d.WasDue)
+			line += ", rescheduled from " + cliout.FormatTime(d.WasDue)
 		}
 		if d.Deleted {
-			line += "; deleted already"
+			line += "; already deleted"
 		}
 		lines = append(lines, line)
 	}

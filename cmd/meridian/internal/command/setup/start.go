@@ -27,9 +27,10 @@ import (
 	"meridian/store/textfile"
 )
 
-const startHelp = `For root on a host with systemd, in the default folder, it makes the user meridian and starts
-the unit meridian@NODE. Otherwise the node runs in the foreground, and later by
-"meridian server". If the command is broken off, the same one goes on.`
+const startHelp = `When run as root on a systemd host with the default directory, the command creates
+the user meridian and starts the unit meridian@NODE. Otherwise the node runs in the
+foreground; start it later with "meridian server". If the command is interrupted,
+run it again to resume.`
 
 // startTimeout is how long a starting node may be unreachable or blocked before the command fails with the reason. Time
 // spent catching up with the leader does not count.
@@ -67,7 +68,7 @@ func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
 		case err == errDryRun:
 			return nil
 		case err != nil && ctx.Err() != nil:
-			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the same command goes on"))
+			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; run the same command again to resume"))
 		case err != nil:
 			return err
 		}
@@ -83,7 +84,7 @@ func (h *host) finishInstall(ctx context.Context) error {
 	h.configFile = h.nodeConfigPath()
 	if h.systemd {
 		return h.unit().Install(ctx, h.dir, h.node, func(err error) {
-			fmt.Fprintln(h.Err, "! there will be no backups on this host:", err)
+			fmt.Fprintln(h.Err, "! scheduled backups will not work on this host:", err)
 		})
 	}
 	return nil
@@ -127,7 +128,7 @@ func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
 	if err != nil {
 		cancel()
 	} else {
-		h.Hint("\nThe node runs here until Ctrl-C. Later: %s", h.startCommand())
+		h.Hint("\nThe node runs in the foreground until Ctrl-C. To start it later: %s", h.startCommand())
 	}
 	return cmp.Or(<-serverErr, err)
 }
@@ -167,14 +168,14 @@ func (h *host) waitUntilReady(ctx context.Context) error {
 			lastProgress = time.Now()
 			if time.Since(lastHint) > 5*time.Second {
 				lastHint = time.Now()
-				h.Hint("%s catches up: at index %d", h.node.Node.ID, status.Status.Applied)
+				h.Hint("%s is catching up: at index %d", h.node.Node.ID, status.Status.Applied)
 			}
 		}
 		if time.Since(lastProgress) > startTimeout {
 			if status == nil && h.systemd {
 				return h.unit().ExplainFailure(ctx, err)
 			}
-			return fmt.Errorf("%s does not serve: %s. Then the same command goes on",
+			return fmt.Errorf("%s is not serving: %s. Then run the same command again to resume",
 				h.node.Node.ID, strings.TrimSuffix(err.Error(), "."))
 		}
 		if err := wait.Sleep(ctx, 100*time.Millisecond, nil); err != nil {
@@ -203,7 +204,7 @@ func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
 	status := new(cli.OpsStatus)
 	err = json.NewDecoder(response.Body).Decode(status)
 	if err != nil || status.Status == nil || status.Status.NodeID != h.node.Node.ID {
-		return nil, fmt.Errorf("something else answers at %s; stop that", h.node.OpsURL())
+		return nil, fmt.Errorf("another process is responding at %s; stop it", h.node.OpsURL())
 	}
 	return status, nil
 }

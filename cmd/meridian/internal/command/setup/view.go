@@ -60,10 +60,10 @@ func (v *nodeView) write(w io.Writer, dir string) {
 		"node", v.Node,
 		"endpoint", v.Endpoint,
 		"clients trust", v.CAFile,
-		"access key", v.AccessKeyID+", its secret is in "+v.SecretFile,
+		"access key", v.AccessKeyID+", with its secret in "+v.SecretFile,
 		"first key", v.Key,
 		"configuration", v.Config,
 		"old data", v.FormerData,
-		"for other verbs", shell,
+		"for other commands", shell,
 	)
 }
