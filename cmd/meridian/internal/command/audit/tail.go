@@ -199,7 +199,7 @@ func (t *tailRun) reportChanges(p *searchPage) {
 	t.unreachable = p.SilentNodes.NodeId
 	t.sawCorruption = t.sawCorruption || hasCorruptGap(p.Gaps.Gap)
 	for _, g := range p.Gaps.Gap {
-		t.Warn("%s", g)
+		t.WarnAlways("%s", g)
 	}
 }
 

@@ -108,6 +108,20 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	}
 }
 
+func TestTailReportsGapsUnderQuiet(t *testing.T) {
+	gap := auditGap{Stream: "b/uses", From: 1, To: 9, Why: auditsearch.GapRemoved}
+	page := pageOf(0)
+	page.Gaps.Gap = []auditGap{gap}
+	s, _, stderr, _ := scriptedSession(t, page)
+	s.Quiet = true
+	if err := (&tailRun{Session: s}).run(t.Context(), newSearchPager(s, map[string]string{})); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(stderr.String(), gap.String()) {
+		t.Errorf("stderr is %q, want %q", stderr, gap)
+	}
+}
+
 func TestAfterTakesALineOrItsCursor(t *testing.T) {
 	const cursor = tailedChain + ":1:2"
 	whole := `{"cursor": "` + cursor + `"}`

@@ -50,6 +50,9 @@ they start a new migration.`,
 		if err != nil || s.Explain {
 			return err
 		}
+		if rotate && dryRun {
+			s.WarnAlways("--dry-run: nothing was rotated. This is the current transport key.")
+		}
 		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.NewResponseInfo(resp)}
 		return s.Value(view, func(w io.Writer) {
 			fmt.Fprintf(w, "version %d, created %s\n%s\n", view.Version, view.Created, view.Fingerprint)
