@@ -20,10 +20,12 @@ var (
 	failingDesc = descByFile("failing", "1 while audit records cannot be written to disk.")
 	oldestDesc  = descByFile("oldest_record_age_seconds", "Age of the oldest audit record that this node retains.")
 	evictedDesc = descByFile("evicted_files_total", "Audit log files removed because of audit.keep or a full disk.")
-	lostDesc    = descByFile("lost_files_total", "Open audit log files that another program removed, replaced or truncated.")
+	lostDesc    = descByFile("lost_files_total",
+		"Open audit log files that another program removed, replaced or truncated.")
 
 	diskFullEvictionsDesc = prometheus.NewDesc(
-		"meridian_audit_gave_way_total", "Audit log files of the kind uses that were evicted to free disk space.", nil, nil)
+		"meridian_audit_gave_way_total",
+		"Audit log files of the kind uses that were evicted to free disk space.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

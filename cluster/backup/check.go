@@ -148,7 +148,8 @@ func (c *Checked) Load(ctx context.Context, from io.Reader, into *store.Store) e
 		err = into.Load(r.Next)
 	}
 	if errors.As(err, new(InvalidFileError)) || err == nil && !bytes.Equal(c.sum, r.in.sum.Sum(nil)) {
-		return InvalidFileError("changed after it was checked a moment ago: wait until copying has finished, and try again")
+		return InvalidFileError(
+			"changed after it was checked a moment ago: wait until copying has finished, and try again")
 	}
 	return err
 }

@@ -78,7 +78,7 @@ func TestWhatASavedBackupReplaces(t *testing.T) {
 	by := r.manifest().Origin
 	r.key(2, "r1")
 	for content, want := range map[string]string{
-		"": "<nil>", string(earlier): "<nil>", "a root key": "no backup", string(r.backup()): "newer", string(newRegion(t).backup()): "another region",
+		"": "<nil>", string(earlier): "<nil>", "a root key": "not a backup", string(r.backup()): "newer", string(newRegion(t).backup()): "another region",
 	} {
 		r.ok(os.WriteFile(path, []byte(content), 0o600))
 		if err := CheckReplaceable(path, by); !strings.Contains(fmt.Sprint(err), want) {

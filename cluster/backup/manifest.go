@@ -127,7 +127,8 @@ func (m *Manifest) openKeyring(ctx context.Context, root seal.Provider) (*crypto
 	ring, _, err := keys.UnwrapKeyring(ctx, root, region)
 	switch {
 	case errors.Is(err, seal.ErrOtherKey):
-		return nil, InvalidFileError(fmt.Sprintf("belongs to region %s and needs the root key with id %s; the given root key is %v",
+		return nil, InvalidFileError(fmt.Sprintf(
+			"belongs to region %s and needs the root key with id %s; the given root key is %v",
 			m.Region, m.RootKeys(), root))
 	case errors.Is(err, seal.ErrUnwrap), errors.Is(err, crypto.ErrUnwrap):
 		return nil, errForged

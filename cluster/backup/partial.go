@@ -92,7 +92,8 @@ func CheckReplaceable(path string, replacement Origin) error {
 	}
 	switch old, err := ReadManifest(path); {
 	case errors.As(err, new(InvalidFileError)):
-		return fmt.Errorf("%s exists and is not a backup that this build can read: choose another file, or remove it", path)
+		return fmt.Errorf(
+			"%s exists and is not a backup that this build can read: choose another file, or remove it", path)
 	case err != nil:
 		return err
 	case old.DataEpoch != replacement.DataEpoch:

@@ -132,8 +132,9 @@ func normalizeListFile(file []byte) ([]byte, error) {
 	}
 	text = bytes.TrimSpace(text)
 	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
-		return nil, InvalidFileError("is corrupt or is not a list of destroyed keys: the list is the file REGION" + listSuffix +
-			" in the directory of scheduled backups")
+		return nil, InvalidFileError(
+			"is corrupt or is not a list of destroyed keys: the list is the file REGION" + listSuffix +
+				" in the directory of scheduled backups")
 	}
 	return text, nil
 }

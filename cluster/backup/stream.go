@@ -40,8 +40,9 @@ type InvalidFileError string
 func (f InvalidFileError) Error() string { return string(f) }
 
 const (
-	errNotBackup InvalidFileError = "is not a Meridian backup; if it is compressed or encrypted, decompress or decrypt it first"
-	errForged    InvalidFileError = "was modified after the region wrote it: use another copy"
+	errNotBackup InvalidFileError = "is not a Meridian backup; if it is compressed or encrypted, " +
+		"decompress or decrypt it first"
+	errForged InvalidFileError = "was modified after the region wrote it: use another copy"
 )
 
 // WithFileName prefixes an [InvalidFileError] with the name of the file. It returns other errors unchanged.
@@ -118,7 +119,8 @@ func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case string(header[:len(magic)]) != magic:
-		return nil, InvalidFileError(fmt.Sprintf("is corrupt, or has a format that needs a newer build (%q)", header[:len(magic)]))
+		return nil, InvalidFileError(fmt.Sprintf(
+			"is corrupt, or has a format that needs a newer build (%q)", header[:len(magic)]))
 	}
 	if err := r.readManifest(binary.BigEndian.Uint32(header[len(magic):])); err != nil {
 		return nil, err

@@ -120,7 +120,8 @@ func (r *streamVerifier) checkCorruption(missing *missingRanges) {
 		case d.kind == Foreign:
 			r.addFault(d.kind, at, d.path, "%s %s", describePosition(d.after), d.text)
 		default:
-			r.addFault(Inserted, at, d.path, "text that is not an audit record was inserted %s", describePosition(d.after))
+			r.addFault(Inserted, at, d.path,
+				"text that is not an audit record was inserted %s", describePosition(d.after))
 		}
 	}
 }

@@ -41,7 +41,8 @@ func (r *streamVerifier) readEvent(rec auditlog.Record) {
 func (l Loss) describe() string {
 	if l.Cause != auditlog.LostPower {
 		return fmt.Sprintf(
-			"the write after record %d was found incomplete at startup at %s; none of its requests had received a response",
+			"the write after record %d was found incomplete at startup at %s; "+
+				"none of its requests had received a response",
 			l.After, formatTime(l.Until))
 	}
 	text := fmt.Sprintf("the host lost power: records written after record %d, between %s and %s, may be lost",

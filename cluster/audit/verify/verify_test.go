@@ -387,7 +387,7 @@ func TestLossesAreNotes(t *testing.T) {
 	got = r.close().verify(1)
 	wantFaults(t, got)
 	wantNote(t, got, brief(Lost, uses, 4, 4), "after record 3, between 2026-12-01T08:01:00Z and 2026-12-01T09:01:00Z, may be lost; definitely lost: the original lines 4-5")
-	wantNote(t, got, brief(Absent, lostChain, 1, 2), "with its disk")
+	wantNote(t, got, brief(Absent, lostChain, 1, 2), "this chain has ended")
 	if lost := got.stream(uses).Lost; len(lost) != 1 || lost[0].Cause != auditlog.LostPower || lost[0].After != 3 || lost[0].Seen != 5 {
 		t.Errorf("%+v", lost)
 	}

@@ -43,15 +43,20 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.Var(&f.key, "key", "`KEY` id, ARN or alias; an alias also matches the key that it currently points to")
 	fl.StringArrayVar(&f.users, "user", nil,
-		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; for a user named root, write user/root")
+		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; for a user named root, "+
+			"write user/root")
 	fl.StringArrayVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
 	fl.Var(&f.request, "request", "`ID` of the request")
-	fl.StringArrayVar(&f.contexts, "context", nil, "`NAME=VALUE` pair that the encryption context must contain; may be repeated")
+	fl.StringArrayVar(&f.contexts, "context", nil,
+		"`NAME=VALUE` pair that the encryption context must contain; may be repeated")
 	fl.Var(&f.outcome, "outcome",
-		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, including that of a single row")
+		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, "+
+			"including that of a single row")
 	fl.Var(&f.node, "node", "`ID` of the only node to query")
-	fl.Var(&f.file, "file", "`KIND` of records: changes (writes, membership) or uses (reads, key usage, rejected requests)")
-	fl.Var(&f.since, "since", "`TIME` to start at: an age (90m, 24h, 30d), a date or 2026-12-25T08:00 in UTC, or RFC 3339")
+	fl.Var(&f.file, "file",
+		"`KIND` of records: changes (writes, membership) or uses (reads, key usage, rejected requests)")
+	fl.Var(&f.since, "since",
+		"`TIME` to start at: an age (90m, 24h, 30d), a date or 2026-12-25T08:00 in UTC, or RFC 3339")
 	cli.CompleteFlag(c, "outcome", []string{auditsearch.OutcomeOK, auditsearch.OutcomeRejected, auditsearch.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
@@ -124,7 +129,8 @@ func timeCaveat(name, text string, t, now time.Time) string {
 	}
 	if _, offset := now.Zone(); offset != 0 && zonelessTimePattern.MatchString(text) {
 		caveats = append(
-			caveats, "is interpreted as UTC; for local time, write "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"),
+			caveats,
+			"is interpreted as UTC; for local time, write "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"),
 		)
 	}
 	return strings.Join(caveats, ", and ")

@@ -239,7 +239,8 @@ func incompleteResultError(unreachable []string, corrupt bool) error {
 	case len(unreachable) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
 	case corrupt:
-		return clierr.Fail(clierr.ExitVerification, errors.New("the result is incomplete: records are corrupt or missing"))
+		return clierr.Fail(clierr.ExitVerification, errors.New(
+			"the result is incomplete: records are corrupt or missing"))
 	}
 	return nil
 }

@@ -102,13 +102,15 @@ func parseAfterFlag(after string, in io.Reader) (string, error) {
 		var l struct{ Cursor string }
 		if json.Unmarshal([]byte(after), &l) != nil {
 			return "", clierr.UsageError(
-				"--after: the value is not one complete line. If the last line was truncated, remove it and pass the previous line",
+				"--after: the value is not one complete line. If the last line was truncated, " +
+					"remove it and pass the previous line",
 			)
 		}
 		after = l.Cursor
 		if after == "" {
 			return "", clierr.UsageError(
-				"--after: the record has no \"cursor\" field. Pass a record that meridian audit tail printed, or start with --since",
+				"--after: the record has no \"cursor\" field. Pass a record that meridian audit tail printed, " +
+					"or start with --since",
 			)
 		}
 	}

@@ -158,7 +158,8 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	result, err := verify.Dirs(ctx, dirs, o)
 	switch {
 	case errors.Is(err, verify.ErrNoAuditLog):
-		return clierr.UsageError("%w; a node keeps its audit log in the audit subdirectory of its data directory, or in audit.dir", err)
+		return clierr.UsageError(
+			"%w; a node keeps its audit log in the audit subdirectory of its data directory, or in audit.dir", err)
 	case errors.Is(err, verify.ErrDuplicateChain):
 		return clierr.UsageError("%w; verify one copy at a time", err)
 	case errors.Is(err, verify.ErrMixedKeys):
@@ -234,7 +235,8 @@ func (v *verifyView) finish(p *cliout.Printer) error {
 		))
 	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"no record of %s is proved: take a checkpoint after the report was recorded, and copy the directories again", reports,
+			"no record of %s is proved: take a checkpoint after the report was recorded, "+
+				"and copy the directories again", reports,
 		))
 	case reports != "":
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(

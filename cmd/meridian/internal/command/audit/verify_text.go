@@ -85,7 +85,8 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 	}
 	fmt.Fprintf(w, "No faults found in %s. ", cliout.FormatCount(lines, "record", "records"))
 	if uncovered > 0 {
-		fmt.Fprintf(w, "No checkpoint covers %s. ", cliout.FormatCount(uncovered, "trailing record", "trailing records"))
+		fmt.Fprintf(w,
+			"No checkpoint covers %s. ", cliout.FormatCount(uncovered, "trailing record", "trailing records"))
 	}
 	if v.Trimmed {
 		fmt.Fprint(w, "Older change records were removed: compare SINCE with your retention requirements. ")

@@ -78,7 +78,8 @@ if the backup is corrupt, was modified, or needs a different root key.`,
 		view := o.view()
 		return o.Value(view, func(w io.Writer) {
 			if !o.Quiet {
-				fmt.Fprintln(w, strings.TrimSuffix(view.summary("is intact and can be decrypted")+"; "+view.staleWarning(), "; "))
+				fmt.Fprintln(w, strings.TrimSuffix(view.summary(
+					"is intact and can be decrypted")+"; "+view.staleWarning(), "; "))
 			}
 		})
 	})

@@ -110,7 +110,8 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeInvalidActionNotFound {
-		err = fmt.Errorf("%s runs a build that does not support backups: upgrade one node of the region and use that node",
+		err = fmt.Errorf(
+			"%s runs a build that does not support backups: upgrade one node of the region and use that node",
 			s.Client.Endpoint())
 	}
 	return stream, err
@@ -119,7 +120,8 @@ func openBackupStream(ctx context.Context, s *cli.Session) (io.ReadCloser, error
 // streamError adds advice and an exit code to an error from reading a backup that a node sends.
 func streamError(err error) error {
 	if errors.Is(err, client.ErrDownloadInterrupted) {
-		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("%w: check the node's log, then try again or use another node", err))
+		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
+			"%w: check the node's log, then try again or use another node", err))
 	}
 	return backupfile.BackupError("the backup that the node sent", err)
 }

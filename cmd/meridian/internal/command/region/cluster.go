@@ -132,7 +132,8 @@ runs an older build. An unreachable node must be upgraded before it can rejoin.`
 
 func (view *featureLevelView) write(w io.Writer, dryRun bool) {
 	if dryRun && view.KnownLevel > view.FeatureLevel {
-		fmt.Fprintf(w, "feature level %d would be raised to %d; nothing was changed\n", view.FeatureLevel, view.KnownLevel)
+		fmt.Fprintf(w,
+			"feature level %d would be raised to %d; nothing was changed\n", view.FeatureLevel, view.KnownLevel)
 	} else {
 		fmt.Fprintf(w, "feature level %d, the highest that all nodes support\n", view.FeatureLevel)
 	}

@@ -61,7 +61,8 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Reachable })
 	if reachable <= voters/2 {
 		fmt.Fprintf(w,
-			"! no quorum: this node can reach %d of %d voters, and membership changes need %d. Start the other voters, "+
+			"! no quorum: this node can reach %d of %d voters, and membership changes need %d. "+
+				"Start the other voters, "+
 				"or query one of them"+recoverHint+"\n",
 			reachable,
 			voters,

@@ -70,7 +70,8 @@ func (r *regionStatus) evaluateProbes(hasLeader, reached bool) {
 		r.Writes = writesUnknown
 		r.Unknown = []string{"whether the disks have free space for writes", "how many more nodes may fail"}
 	case reached:
-		problem = "no leader with a quorum is responding: writes are rejected. Start the nodes that are down; to find " +
+		problem = "no leader with a quorum is responding: writes are rejected. " +
+			"Start the nodes that are down; to find " +
 			"them, query a node's listen.ops (--ops URL)"
 	default:
 		problem = "no endpoint could be queried"

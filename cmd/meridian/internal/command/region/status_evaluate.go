@@ -195,7 +195,8 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 		)
 	case summary.activeVoters < summary.quorum():
 		return fmt.Sprintf(
-			"no quorum: %d of %d voters responding (need %d): %s. Start the voters that are down; if they are running, "+
+			"no quorum: %d of %d voters responding (need %d): %s. Start the voters that are down; "+
+				"if they are running, "+
 				"this node may be partitioned, so query another node (--ops)"+recoverHint,
 			summary.activeVoters,
 			summary.voters,
@@ -210,7 +211,8 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 	if l := summary.leader.Status.Leading; l != nil && !l.Commits {
 		r.electing = true
 		return summary.leader.ID + " is the leader, but no quorum confirms it" + summary.leaderErrorNote +
-			": writes wait and are then rejected. If this persists, check the network between the nodes (listen.cluster)"
+			": writes wait and are then rejected. If this persists, " +
+			"check the network between the nodes (listen.cluster)"
 	}
 	if isForming(summary.leader.Status) {
 		return "writes are rejected until the region has been created"

@@ -55,7 +55,8 @@ func (m *member) notServingProblem(hasLeader bool) string {
 	switch m.notServingReason(hasLeader) {
 	case reasonDown:
 		text := "is not responding (" + rootCause(m.Error) +
-			"). Start it; if it exits, check its log; if it is running, check the network connection to it (listen.cluster)"
+			"). Start it; if it exits, check its log; if it is running, " +
+			"check the network connection to it (listen.cluster)"
 		if hasLeader {
 			text += ". " + replaceNodeHint(m.ID)
 		}
@@ -74,7 +75,8 @@ func (m *member) notServingProblem(hasLeader bool) string {
 		return "was removed from the region: stop it"
 	case protocol.NotReadyNoLease:
 		if hasLeader {
-			return "rejects requests because it has no contact with a leader and therefore no lease" + leaderErrorSuffix(m.Status) +
+			return "rejects requests because it has no contact with a leader and " +
+				"therefore no lease" + leaderErrorSuffix(m.Status) +
 				". Check the network between it and the other nodes (listen.cluster)"
 		}
 	case protocol.NotReadyBehind:

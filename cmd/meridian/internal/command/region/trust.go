@@ -107,7 +107,8 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the certificate of %s is not signed by a trusted CA: pass --other-ca FILE with the ca.crt from that region's hosts",
+			"the certificate of %s is not signed by a trusted CA: "+
+				"pass --other-ca FILE with the ca.crt from that region's hosts",
 			claimed.Endpoints[0],
 		))
 	case err != nil:

@@ -48,7 +48,8 @@ func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader)
 	}
 	d, err := r.Descriptor()
 	if err == nil && slices.ContainsFunc(d.Endpoints, cli.LacksTLS) {
-		return nil, clierr.UsageError("a region without TLS cannot be authenticated: specify its endpoints as https://HOST:PORT")
+		return nil, clierr.UsageError(
+			"a region without TLS cannot be authenticated: specify its endpoints as https://HOST:PORT")
 	}
 	return d, err
 }
@@ -69,14 +70,16 @@ func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cl
 	}
 	if err != nil {
 		return nil, clierr.UsageError(
-			"%w; expected the output of meridian region describe in the other region, or that region's https://HOST:PORT", err,
+			"%w; expected the output of meridian region describe in the other region, "+
+				"or that region's https://HOST:PORT", err,
 		)
 	}
 	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == localID })
 	switch {
 	case len(file.Regions) == 0:
 		return nil, clierr.UsageError(
-			"%s describes %s, which is this region: describe the other region instead. Two regions must have different "+
+			"%s describes %s, which is this region: describe the other region instead. "+
+				"Two regions must have different "+
 				"ids (meridian init --region)",
 			source, localID,
 		)

@@ -66,7 +66,8 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
 	case unknown:
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"region %s does not trust a region named %q. To list trusted regions: meridian region list", trust.Region, id,
+			"region %s does not trust a region named %q. To list trusted regions: "+
+				"meridian region list", trust.Region, id,
 		))
 	case view.AccessKeyFile != "" && !dryRun:
 		if err := os.Remove(string(view.AccessKeyFile)); err != nil {

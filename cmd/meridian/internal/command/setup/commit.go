@@ -26,7 +26,8 @@ func (h *host) stagingPath(name ...string) string {
 // lockStaging creates the staging directory and locks out other setup commands until release is called.
 func (h *host) lockStaging() (release func() error, err error) {
 	if err := os.MkdirAll(h.stagingPath(), 0o700); err != nil {
-		return nil, fmt.Errorf("%w: run this command as a user with write access there, or choose another directory with --dir", err)
+		return nil, fmt.Errorf(
+			"%w: run this command as a user with write access there, or choose another directory with --dir", err)
 	}
 	return install.LockDir(h.dir)
 }

@@ -51,10 +51,12 @@ func (h *host) addFlags(c *cobra.Command) {
 		"`HOST` name or IP address at which other nodes and clients reach this host")
 	f.StringVar(&h.name, "name", "", "permanent `ID` of the node (default: the host name)")
 	f.StringVar(&h.dir, "dir", "",
-		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, otherwise ~/.config/meridian)")
+		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, "+
+			"otherwise ~/.config/meridian)")
 	f.IntVar(&h.port, "port", 0,
 		"`PORT` of the API (default 9410); the next two ports are for cluster traffic and health checks")
-	f.StringVar(&h.rootKey, "root-key", "", "`FILE` with the region's root key, which is copied into the configuration directory")
+	f.StringVar(&h.rootKey, "root-key", "",
+		"`FILE` with the region's root key, which is copied into the configuration directory")
 	f.StringArrayVar(&h.set, "set", nil, "set a configuration value, as `PATH=VALUE`; may be repeated")
 	f.BoolVar(&h.noStart, "no-start", false, "write the files, but do not start the node")
 	h.output.AddTo(c)
@@ -69,9 +71,11 @@ func (h *host) checkFlags() error {
 			"one; set the port with --port", h.address)
 	case h.name != "" && !settings.ValidNodeID(h.name):
 		return clierr.UsageError(
-			"--name %q: use 1 to 64 letters, digits, dots, hyphens or underscores, starting with a letter or digit", h.name)
+			"--name %q: use 1 to 64 letters, digits, dots, hyphens or underscores, "+
+				"starting with a letter or digit", h.name)
 	case h.port < 0 || h.port > 65533:
-		return clierr.UsageError("--port %d: must be from 1 to 65533, because it is the first of three consecutive ports", h.port)
+		return clierr.UsageError(
+			"--port %d: must be from 1 to 65533, because it is the first of three consecutive ports", h.port)
 	}
 	return nil
 }
@@ -180,7 +184,8 @@ func (h *host) checkStartable(cfg *config.Config) error {
 	}
 	if cfg.Listen.API.Address == "" || cfg.Listen.Ops.Address == "" {
 		return clierr.UsageError(
-			"listen.api.address and listen.ops.address are needed to check that the node is serving: leave them enabled until it is")
+			"listen.api.address and listen.ops.address are needed to check that the node is serving: " +
+				"leave them enabled until it is")
 	}
 	if h.node != nil && cluster.InUse(h.node.Node.Data) {
 		return fmt.Errorf("%s is running on this host: stop it first%s", h.node.Node.ID, h.systemctlHint("stop"))

@@ -48,7 +48,8 @@ first key (` + firstAlias + `), and prints the command that joins two more hosts
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if b.address == "" {
-				return clierr.UsageError("the address at which other hosts reach this one is required: meridian init --address HOST")
+				return clierr.UsageError(
+					"the address at which other hosts reach this one is required: meridian init --address HOST")
 			}
 			return b.run(c, b.write, b.report)
 		},
@@ -153,7 +154,8 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			err = createFirstKey(ctx, s)
 		}
 		if err != nil {
-			return clierr.Wrap(err, "the region was created; run the same command again to create its first key and join token: ")
+			return clierr.Wrap(err,
+				"the region was created; run the same command again to create its first key and join token: ")
 		}
 		view.Token = token
 		view.Key = firstAlias

@@ -64,7 +64,8 @@ read command-line arguments. On a shared host, pass the token on stdin.
 	f := c.Flags()
 	f.StringVar(&j.replace, "replace", "",
 		"`NODE` to remove in favor of this one: immediately if it is down, otherwise once this node is a voter")
-	f.BoolVar(&j.rejoin, "rejoin", false, "move the data of this host's node aside, and replace that node under a new id")
+	f.BoolVar(&j.rejoin, "rejoin", false,
+		"move the data of this host's node aside, and replace that node under a new id")
 	f.BoolVar(&j.nonVoter, "non-voter", false, "serve requests, but do not become a voter")
 	f.StringVar(&j.via, "via", "",
 		"`HOST:PORT` (listen.cluster) of the member to contact, instead of the member that created the token")
@@ -144,7 +145,8 @@ func (j *joiner) write(ctx context.Context) error {
 		return err
 	}
 	if err := j.installNode(ctx, req, response); err != nil {
-		return clierr.Wrap(err, "%s was admitted; fix this error and run the same command again to resume: ", response.Node)
+		return clierr.Wrap(err,
+			"%s was admitted; fix this error and run the same command again to resume: ", response.Node)
 	}
 	return nil
 }
@@ -157,7 +159,8 @@ func (j *joiner) detectAddress() error {
 	}
 	conn, err := net.Dial("udp", j.token.Address) // sends nothing
 	if err != nil {
-		return clierr.UsageError("cannot detect the address at which other hosts reach this one: pass --address HOST (%w)", err)
+		return clierr.UsageError(
+			"cannot detect the address at which other hosts reach this one: pass --address HOST (%w)", err)
 	}
 	j.address = conn.LocalAddr().(*net.UDPAddr).IP.String()
 	return conn.Close()
@@ -225,7 +228,8 @@ func (j *joiner) checkConnectivity(ctx context.Context, s *cli.Session) (role st
 	for _, m := range members.Nodes {
 		if !m.Reachable {
 			problems = append(problems, fmt.Sprintf(
-				"%s does not respond to this node at %s: if it is running, open that port to this host", m.ID, m.Address))
+				"%s does not respond to this node at %s: if it is running, "+
+					"open that port to this host", m.ID, m.Address))
 		} else if m.ID != self.ID && cannotReach(ctx, s, m, self.ID) {
 			problems = append(problems, fmt.Sprintf(
 				"%s cannot reach this node at %s: open that port to it", m.ID, self.Address))

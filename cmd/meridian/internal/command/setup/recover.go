@@ -90,8 +90,9 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 	if r.flags.File == "" {
 		r.flags.File, err = cli.HostConfig()
 		if errors.Is(err, fs.ErrNotExist) {
-			return clierr.UsageError("no node configuration was found. On the host of a surviving node, run: meridian " +
-				"recover --config FILE. If no node survived, run: meridian backup restore")
+			return clierr.UsageError(
+				"no node configuration was found. On the host of a surviving node, run: meridian " +
+					"recover --config FILE. If no node survived, run: meridian backup restore")
 		}
 	}
 	if err := cmp.Or(err, r.output.Check(c)); err != nil {
@@ -188,7 +189,8 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	}
 	lists, err := r.readDestroyedLists()
 	if err == nil && lists != nil && errKey != nil {
-		err = fmt.Errorf("reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
+		err = fmt.Errorf(
+			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
 			r.node.Seal.Path)
 	}
 	if err == nil {
@@ -240,7 +242,8 @@ func (r *recoverer) askConfirmation() error {
 	if r.confirm.Yes || !cliout.IsTerminal(r.in) {
 		return nil
 	}
-	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID, "recover the region from this node alone")
+	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(r.node.Node.ID,
+		"recover the region from this node alone")
 }
 
 // report prints the result of the recovery, including where the newest set of old files is kept.

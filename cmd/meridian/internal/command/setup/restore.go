@@ -204,8 +204,9 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 // configure chooses the restored node's name and builds its configuration on top of the backup's settings in values.
 func (r *restorer) configure(b *backup.Checked, values []string) (*config.Loaded, error) {
 	if r.node != nil && r.node.Region.ID != b.Region {
-		return nil, fmt.Errorf("the backup is from another region, %s: this host has node %s of region %s. Use another "+
-			"host, or choose another directory with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
+		return nil, fmt.Errorf(
+			"the backup is from another region, %s: this host has node %s of region %s. Use another "+
+				"host, or choose another directory with --dir", b.Region, r.node.Node.ID, r.node.Region.ID)
 	}
 	id, err := cluster.RestoredName(b,
 		roster.Application{Name: r.nodeName(), AnyName: r.name == "", Former: r.replace})

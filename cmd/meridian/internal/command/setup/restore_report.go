@@ -40,7 +40,8 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 	view.nodeView = h.view()
 	view.Succession, err = cluster.PendingRecoveryReport(h.node.Node.Data)
 	if view.Succession == nil || err != nil {
-		return cmp.Or(err, errors.New("another command finished this operation in the meantime: check `meridian status`"))
+		return cmp.Or(err, errors.New(
+			"another command finished this operation in the meantime: check `meridian status`"))
 	}
 	next := "Start the node with: " + h.startCommand() + "\nTo let other hosts join: meridian cluster token --uses 2"
 	if s != nil {
@@ -48,7 +49,8 @@ func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restored
 		if err != nil {
 			// not an error: that would stop a node that is serving
 			view.Problems = []string{"Could not create a join token: " + err.Error()}
-			next = "! " + cliout.Printable(view.Problems[0]) + "\nFix the cause, then run: meridian cluster token --uses 2"
+			next = "! " + cliout.Printable(view.Problems[0]) + "\nFix the cause, then run: " +
+				"meridian cluster token --uses 2"
 		} else {
 			next = "Run this on two more hosts within 15 minutes, adding --address HOST, or --rejoin on a host that " +
 				"already has a node:\n\nmeridian join " + view.Token
@@ -84,8 +86,10 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w, "Keys that were disabled or scheduled for deletion later, restored as disabled", s.Disabled)
 	printList(w, "Keys restored without their imported material, which was deleted later", s.WithoutMaterial)
 	printList(w, "Users and access keys that were revoked later and remain revoked", revocationLines(s))
-	printList(w, "! Keys whose deletion was cancelled later, restored as disabled (meridian key enable KEY)", s.Cancelled)
-	printList(w, "! Keys that will be destroyed unless you cancel the deletion (meridian key undelete KEY)", deletionLines(s))
+	printList(w,
+		"! Keys whose deletion was cancelled later, restored as disabled (meridian key enable KEY)", s.Cancelled)
+	printList(w,
+		"! Keys that will be destroyed unless you cancel the deletion (meridian key undelete KEY)", deletionLines(s))
 	printList(w, "! Later changes that were reverted; repeat these changes", differenceLines(s))
 	printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
 		trustLines(s))
@@ -96,8 +100,9 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
 		cliout.FormatTime(s.Complete))
 	if len(s.Former) > 0 {
-		fmt.Fprintf(w, "! These nodes are now excluded: %s. Keep them stopped, because a quorum of them would serve as "+
-			"a second region.\n", strings.Join(s.Former, ", "))
+		fmt.Fprintf(w,
+			"! These nodes are now excluded: %s. Keep them stopped, because a quorum of them would serve as "+
+				"a second region.\n", strings.Join(s.Former, ", "))
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))
