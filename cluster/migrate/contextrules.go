@@ -26,11 +26,11 @@ func ParseContextRules(texts []string) (ContextRules, error) {
 		name, value, sets := strings.Cut(text, "=")
 		switch {
 		case name == "":
-			return nil, fmt.Errorf("%q: write NAME=VALUE to set a name, or NAME to remove it", text)
+			return nil, fmt.Errorf("%q: use NAME=VALUE to set an entry, or NAME to remove it", text)
 		case !utf8.ValidString(text):
 			return nil, fmt.Errorf("%q is not UTF-8", text)
 		case slices.ContainsFunc(rules, func(r contextRule) bool { return r.name == name }):
-			return nil, fmt.Errorf("%q is in two rules", name)
+			return nil, fmt.Errorf("%q appears in two rules", name)
 		}
 		rules = append(rules, contextRule{name: name, value: value, remove: !sets})
 	}

@@ -88,7 +88,7 @@ func (f *Files) matchOutputHeader(head rowfile.HeaderFormat) error {
 		}
 	}
 	return fmt.Errorf(
-		"%w: %s does not begin with the header of the run; --restart begins again", ErrOutputChanged, f.path,
+		"%w: %s does not begin with the header that the run wrote; use --restart to start over", ErrOutputChanged, f.path,
 	)
 }
 
@@ -102,19 +102,19 @@ func (f *Files) openInput() (err error) {
 }
 
 // ErrOutputChanged means that the output was modified or removed after the run wrote it.
-var ErrOutputChanged = errors.New("the output is not as the run left it")
+var ErrOutputChanged = errors.New("the output has changed since the run wrote it")
 
 // CheckUnchanged verifies, for a finished run, that the output still has its size and the input still has the same
 // rows.
 func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	switch info, err := os.Stat(f.path); {
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
+		return fmt.Errorf("%w: %s is missing; use --restart to start over", ErrOutputChanged, f.path)
 	case err != nil:
 		return err
 	case info.Size() != h.Last().Output:
 		return fmt.Errorf(
-			"%w: %s has %d bytes, and the run has written %d; --restart begins again", ErrOutputChanged, f.path,
+			"%w: %s has %d bytes, but the run wrote %d; use --restart to start over", ErrOutputChanged, f.path,
 			info.Size(), h.Last().Output,
 		)
 	}
@@ -127,7 +127,8 @@ func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	switch _, err := f.Next(ctx); {
 	case err == nil:
 		return fmt.Errorf(
-			"%w: it has more rows than the %d that were moved; another output takes all, or --restart begins again",
+			"%w: it has more rows than the %d that were moved; use another output file to move all of them, or "+
+				"--restart to start over",
 			journal.ErrInputChanged, h.Last().Rows,
 		)
 	case err != io.EOF:
@@ -146,7 +147,7 @@ func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 	f.file, err = runfile.OpenLocked(f.path, flags)
 	switch {
 	case h.Begun && errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
+		return fmt.Errorf("%w: %s is missing; use --restart to start over", ErrOutputChanged, f.path)
 	case errors.Is(err, runfile.ErrInUse):
 		return fmt.Errorf("%s: %w", f.path, runfile.ErrOutputInUse)
 	case err != nil:
@@ -159,14 +160,14 @@ func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 		return err
 	case !h.Begun && info.Size() > 0:
 		return fmt.Errorf(
-			"%s: %w, and there is no journal of a run that wrote it: give another name, or delete it", f.path,
+			"%s: %w, and no journal shows that a run wrote it; choose another name, or delete the file", f.path,
 			os.ErrExist,
 		)
 	case !h.Begun:
 		return durable.SyncDir(filepath.Dir(f.path))
 	case info.Size() < last:
 		return fmt.Errorf(
-			"%w: %s has %d bytes, and the journal knows of %d; --restart begins again", ErrOutputChanged, f.path,
+			"%w: %s has %d bytes, but the journal records %d; use --restart to start over", ErrOutputChanged, f.path,
 			info.Size(), last,
 		)
 	}

@@ -43,12 +43,12 @@ func (p *formatPairs) Next(context.Context) (before, after *rowfile.Row, err err
 	case !before.WellFormed():
 		if !bytes.Equal(before.Text(), after.Text()) {
 			return nil, nil, fmt.Errorf(
-				"%w: row %d, which cannot be read, is another one in the output", ErrRowMismatch, before.Number,
+				"%w: unreadable row %d differs in the output", ErrRowMismatch, before.Number,
 			)
 		}
 		after = before // the output's extra columns may make a malformed row parse
 	case before.ID != after.ID:
-		return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRowMismatch, before.Number)
+		return nil, nil, fmt.Errorf("%w: row %d has a different id in the output", ErrRowMismatch, before.Number)
 	}
 	p.rows++
 	return before, after, nil

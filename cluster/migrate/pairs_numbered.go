@@ -82,7 +82,7 @@ func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err e
 			after = row
 		}
 		if before.ID != after.ID {
-			return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRowMismatch, number)
+			return nil, nil, fmt.Errorf("%w: row %d has a different id in the output", ErrRowMismatch, number)
 		}
 		return before, after, nil
 	}
@@ -113,7 +113,7 @@ func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	h.rows[number] = row.Detach() // drop the parts that pairing does not need
 	if len(h.rows) > maxUnpaired {
 		return fmt.Errorf(
-			"%w: they are further apart than a run lets them get, from row %d on", ErrRowMismatch, h.firstUnpaired(),
+			"%w: from row %d on, the rows are further out of order than a run allows", ErrRowMismatch, h.firstUnpaired(),
 		)
 	}
 	return nil
@@ -136,9 +136,9 @@ func (p *numberedPairs) checkEnd() error {
 	case before > 0:
 		return fmt.Errorf("%w: row %d is not in the output", ErrRowMismatch, before)
 	case after > 0:
-		return fmt.Errorf("%w: the output has a row %d that the input has not, or has it twice", ErrRowMismatch, after)
+		return fmt.Errorf("%w: row %d of the output is not in the input, or is a duplicate", ErrRowMismatch, after)
 	case len(p.malformed) > 0:
-		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only", ErrRowMismatch, len(p.malformed))
+		return fmt.Errorf("%w: %d unreadable rows are in only one of them", ErrRowMismatch, len(p.malformed))
 	}
 	return io.EOF
 }
@@ -151,7 +151,7 @@ func (p *numberedPairs) countMalformed(row *rowfile.Row, side int64) error {
 		delete(p.malformed, key)
 	}
 	if len(p.malformed) > maxUnpaired {
-		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only so far", ErrRowMismatch, maxUnpaired)
+		return fmt.Errorf("%w: %d unreadable rows so far are in only one of them", ErrRowMismatch, maxUnpaired)
 	}
 	return nil
 }

@@ -175,7 +175,7 @@ func MoveBatch(ctx context.Context, method Method, rows []*rowfile.Row) ([]rowfi
 		return nil, err
 	}
 	if len(moved) != len(readable) {
-		return nil, fmt.Errorf("%d outcomes of %d rows", len(moved), len(readable))
+		return nil, fmt.Errorf("got %d outcomes for %d rows", len(moved), len(readable))
 	}
 	for i, o := range moved {
 		outcomes[indexes[i]] = o

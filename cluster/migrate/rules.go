@@ -31,7 +31,7 @@ func (r Rules) Apply(row *rowfile.Row) {
 	target, err := r.Contexts.Map(row.Context)
 	if err != nil {
 		rowErr, _ := errors.AsType[*crypto.ContextError](err) // Map returns no other type
-		row.Reject(rowfile.CodeContext, "the one that it is to go into: %s", rowErr.Reason)
+		row.Reject(rowfile.CodeContext, "destination encryption context: %s", rowErr.Reason)
 		return
 	}
 	row.Target = &target

@@ -77,7 +77,7 @@ var (
 	// ErrTooManyFailures means that a run exceeded MaxFailures or MaxFailureRate.
 	ErrTooManyFailures = errors.New("too many rows failed")
 	// ErrStopped means that a run was interrupted. Starting it again resumes it.
-	ErrStopped = errors.New("stopped before the end; the same command goes on")
+	ErrStopped = errors.New("stopped before the end; run the same command to resume")
 )
 
 // Run moves every row of cfg.Store, resuming from the journal if there is one. It returns the last checkpoint, and an

@@ -50,7 +50,7 @@ type unchangedChecker interface {
 
 // ErrNoContexts means that a run has context rules but its RowStore cannot write encryption contexts.
 var ErrNoContexts = errors.New(
-	"rows cannot be sealed in other encryption contexts here: there is no place to write them",
+	"cannot change the encryption contexts of these rows: there is nowhere to store the new contexts",
 )
 
 // SkipRows reads past the rows that earlier starts have processed, and checks at each checkpoint that the input is
@@ -61,7 +61,7 @@ func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 	for _, c := range h.Checkpoints {
 		for rows < c.Rows {
 			if _, err := m.Next(ctx); err == io.EOF {
-				return fmt.Errorf("%w: it has %d rows, and %d were moved", journal.ErrInputChanged, rows, h.Last().Rows)
+				return fmt.Errorf("%w: it has %d rows, but %d were already moved", journal.ErrInputChanged, rows, h.Last().Rows)
 			} else if err != nil {
 				return fmt.Errorf("reading the input after row %d: %w", rows, err)
 			}
@@ -69,7 +69,7 @@ func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 		}
 		if m.Position() != c.Position {
 			return fmt.Errorf(
-				"%w: rows %d to %d are not what was moved; --restart begins again", journal.ErrInputChanged,
+				"%w: rows %d to %d differ from the rows that were moved; use --restart to start over", journal.ErrInputChanged,
 				begin.Rows+1, c.Rows,
 			)
 		}

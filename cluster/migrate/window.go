@@ -21,9 +21,9 @@ func ParseWindow(text string) (w Window, err error) {
 	}
 	switch {
 	case !ok:
-		return Window{}, fmt.Errorf("%q: write HH:MM-HH:MM, such as 22:00-06:00", text)
+		return Window{}, fmt.Errorf("%q: use HH:MM-HH:MM, such as 22:00-06:00", text)
 	case w.from == w.to:
-		return Window{}, fmt.Errorf("%q: it is empty; leave it out to run at any time", text)
+		return Window{}, fmt.Errorf("%q: the window is empty; omit it to run at any time", text)
 	}
 	return w, nil
 }

@@ -149,7 +149,7 @@ const (
 
 var (
 	// ErrCorrupt means that a journal has content that no run wrote.
-	ErrCorrupt = errors.New("the journal is damaged")
+	ErrCorrupt = errors.New("the journal is corrupt")
 	// ErrOtherRun means that a journal or undo log belongs to a different run.
 	ErrOtherRun = errors.New("the journal belongs to another run")
 	// ErrInputChanged means that the input differs from the input that the journal recorded.
@@ -257,24 +257,24 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 			}
 			if first {
 				return header, history, validBytes, fmt.Errorf(
-					"%w, or the file is none: its first line does not fit its sum", ErrCorrupt,
+					"%w, or the file is not a journal: its first line fails its checksum", ErrCorrupt,
 				)
 			}
 			return header, history, validBytes, fmt.Errorf(
-				"%w: the line at byte %d does not fit its sum", ErrCorrupt, validBytes,
+				"%w: the line at byte %d fails its checksum", ErrCorrupt, validBytes,
 			)
 		}
 		switch last := history.Last(); {
 		case first != (e.Header != nil) || e.countParts() != 1:
 			return header, history, validBytes, fmt.Errorf(
-				"%w: the line at byte %d does not belong there", ErrCorrupt, validBytes,
+				"%w: unexpected line at byte %d", ErrCorrupt, validBytes,
 			)
 		case first:
 			history.Begun = true
 			header = *e.Header
 			if header.Version < 1 || header.Version > formatVersion {
 				return header, history, validBytes, fmt.Errorf(
-					"the journal has format %d, and this version of Meridian reads 1 to %d", header.Version,
+					"the journal has format %d, but this version of Meridian reads only formats 1 to %d", header.Version,
 					formatVersion,
 				)
 			}
@@ -284,10 +284,10 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 			history.Starts = append(history.Starts, *e.Start)
 		case e.Start != nil || last.Done ||
 			e.Checkpoint.Rows < last.Rows || e.Checkpoint.Input < last.Input || e.Checkpoint.Output < last.Output:
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d goes back", ErrCorrupt, validBytes)
+			return header, history, validBytes, fmt.Errorf("%w: the checkpoint at byte %d is behind the previous one", ErrCorrupt, validBytes)
 		case header.Version > 1 && !history.names.expand(&e):
 			return header, history, validBytes, fmt.Errorf(
-				"%w: the line at byte %d counts a group that none has named", ErrCorrupt, validBytes,
+				"%w: the line at byte %d refers to an undefined group", ErrCorrupt, validBytes,
 			)
 		default:
 			kept.add(*e.Checkpoint)
@@ -312,10 +312,10 @@ func checkSameRun(found, want Header) error {
 		if recorded == current {
 			return nil
 		}
-		return fmt.Errorf("%s was %q and is %q now", setting, recorded, current)
+		return fmt.Errorf("%s was %q but is now %q", setting, recorded, current)
 	}
 	errs := []error{
-		differs("way", found.Method, want.Method), differs("source region", found.From, want.From),
+		differs("migration method", found.Method, want.Method), differs("source region", found.From, want.From),
 		differs("destination region", found.To, want.To),
 		differs("input", found.Input, want.Input), differs("output", found.Output, want.Output),
 	}
@@ -353,7 +353,7 @@ func (e entry) encode() ([]byte, error) {
 	}
 	line := runfile.AppendLine(nil, text)
 	if len(line) > maxEntryBytes {
-		return nil, fmt.Errorf("a journal's line of %d bytes, more than %d", len(line), maxEntryBytes)
+		return nil, fmt.Errorf("a journal line of %d bytes exceeds the limit of %d", len(line), maxEntryBytes)
 	}
 	return line, nil
 }

@@ -47,13 +47,13 @@ func isInProgress(path string) *bool {
 func (p RunStatus) DescribeUnfinished() string {
 	switch {
 	case p.InProgress == nil:
-		return "not done: the same command goes on"
+		return "not done: run the same command to resume"
 	case !*p.InProgress:
-		return "ended before it was done: the same command goes on"
+		return "stopped before it was done: run the same command to resume"
 	case p.CheckpointAge == nil:
-		return "a run is at work on it now, and has no checkpoint yet"
+		return "in progress, no checkpoint yet"
 	}
 	return fmt.Sprintf(
-		"a run is at work on it now, and its last checkpoint was %s ago", time.Duration(*p.CheckpointAge)*time.Second,
+		"in progress, last checkpoint %s ago", time.Duration(*p.CheckpointAge)*time.Second,
 	)
 }

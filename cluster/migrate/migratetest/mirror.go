@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/rowfile"
 )
 
@@ -38,7 +39,7 @@ func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 		switch row.Blob[0] {
 		case 'x':
 			outcomes[i] = rowfile.Outcome{
-				Status: rowfile.Failed, Err: rowfile.RowErrorf("Rejected.Disabled", "key is Disabled"),
+				Status: rowfile.Failed, Err: rowfile.RowErrorf(protocol.CodeRejectedDisabled, "key is Disabled"),
 			}
 		case 'k':
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept, From: "b/k/v"}

@@ -117,10 +117,10 @@ func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	}
 	switch {
 	case row.ID == "" || strings.ContainsFunc(row.ID, unicode.IsControl):
-		row.Reject(CodeNoID, "it has no id that could be acknowledged on a line")
+		row.Reject(CodeNoID, "the id is missing or contains a control character, so the program cannot acknowledge the row")
 	case len(row.ID) > maxIDBytes:
 		row.Reject(
-			CodeNoID, "its id has %d bytes, and one that can be acknowledged %d at most", len(row.ID), maxIDBytes,
+			CodeNoID, "the id has %d bytes, but the program can acknowledge ids of at most %d", len(row.ID), maxIDBytes,
 		)
 	default:
 		return row, nil
@@ -212,18 +212,18 @@ func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 		line, err := e.writer.stdout.ReadSlice('\n')
 		switch {
 		case (err == io.EOF || errors.Is(err, os.ErrClosed)) && e.writer.wasStopped(): // the run was stopped
-			return fmt.Errorf("%w: %s had not answered for row %d", migrate.ErrStopped, e.writer.name, row.Number)
+			return fmt.Errorf("%w: %s had not acknowledged row %d", migrate.ErrStopped, e.writer.name, row.Number)
 		case err == io.EOF:
-			return fmt.Errorf("%s ended before it answered for row %d", e.writer.name, row.Number)
+			return fmt.Errorf("%s exited before it acknowledged row %d", e.writer.name, row.Number)
 		case errors.Is(err, bufio.ErrBufferFull):
-			return fmt.Errorf("%s answered for row %d with a line that is too long", e.writer.name, row.Number)
+			return fmt.Errorf("%s acknowledged row %d with a line that is too long", e.writer.name, row.Number)
 		case err != nil:
 			return fmt.Errorf("%s: %w", e.writer.name, err)
 		}
 		id, reason, rejected := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
 		if id != row.ID {
 			return fmt.Errorf(
-				"%s answered for %q where row %d is %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number,
+				"%s acknowledged id %q, but row %d has id %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number,
 				row.ID,
 			)
 		}

@@ -157,7 +157,7 @@ func (p *process) finish(grace time.Duration) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopped && waitErr == nil {
-		return fmt.Errorf("%s did not end after its input had", p.name)
+		return fmt.Errorf("%s did not exit after its input was closed", p.name)
 	}
 	return errors.Join(err, waitErr)
 }

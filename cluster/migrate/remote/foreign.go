@@ -15,10 +15,10 @@ import (
 // routeForeign picks the route for a ciphertext without a Meridian header. Between two Meridian regions such a row is
 // rejected.
 func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
-	rowErr := rowfile.RowErrorf(rowfile.CodeNoBlob, "it is no ciphertext blob of Meridian")
+	rowErr := rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a Meridian ciphertext")
 	if crypto.IsBase64OfBlob(row.Blob) {
 		return route{}, rowfile.RowErrorf(
-			rowfile.CodeNoBlob, "it is a ciphertext that is Base64-encoded twice: decode it once",
+			rowfile.CodeNoBlob, "the ciphertext is Base64-encoded twice; decode it once",
 		), nil
 	}
 	if r.headersOnly || r.from.isMeridian && r.to.isMeridian {

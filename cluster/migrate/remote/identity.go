@@ -11,7 +11,7 @@ import (
 )
 
 // ErrAnotherRegion means that the endpoints configured for a region belong to a different region.
-var ErrAnotherRegion = errors.New("the endpoints are those of another region")
+var ErrAnotherRegion = errors.New("the endpoints belong to another region")
 
 // Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. Another service
 // does not report its id. Call Identify once, before the first row. It returns [ErrAnotherRegion], a
@@ -38,7 +38,7 @@ const maxNewBlobBytes = 16 << 10
 func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
 	if len(blob) > maxNewBlobBytes {
 		return rowfile.RowErrorf(
-			CodeDiffers, "what %s answered is no blob, but %d bytes: it was not written", r.to.ID, len(blob),
+			CodeDiffers, "%s returned %d bytes that are not a ciphertext; the result was not written", r.to.ID, len(blob),
 		)
 	}
 	if !r.to.isMeridian {
@@ -51,7 +51,7 @@ func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
 func (r *Region) checkBlobKey(blob []byte, key crypto.KeyID) *rowfile.RowError {
 	if parsed, err := crypto.ParseBlob(blob); err != nil || parsed.Region != r.ID || parsed.KeyID != key {
 		return rowfile.RowErrorf(
-			CodeDiffers, "what %s answered is no blob of the key that was asked for: it was not written", r.ID,
+			CodeDiffers, "%s did not return a ciphertext under the requested key; the result was not written", r.ID,
 		)
 	}
 	return nil

@@ -28,17 +28,17 @@ func ParseMapping(rules []string) (Mapping, error) {
 		r := mappingRule{from: strings.TrimSpace(from), to: strings.TrimSpace(to)}
 		switch {
 		case !ok || r.from == "" || r.to == "":
-			return m, fmt.Errorf("mapping %q: write FROM => TO", text)
+			return m, fmt.Errorf("mapping %q: use FROM => TO", text)
 		case strings.Count(r.from, "*") > 1 || strings.Count(r.to, "*") > 1:
-			return m, fmt.Errorf("mapping %q: one star on a side at the most", text)
+			return m, fmt.Errorf("mapping %q: each side can have at most one *", text)
 		case strings.Contains(r.to, "*") && !strings.Contains(r.from, "*"):
-			return m, fmt.Errorf("mapping %q: the star in %q stands for nothing", text, r.to)
+			return m, fmt.Errorf("mapping %q: the * in %q has no matching * on the left side", text, r.to)
 		}
 		if strings.HasPrefix(r.from, arnPrefix) {
 			r.region, r.from, ok = parseARN(r.from)
 			if !ok {
 				return m, fmt.Errorf(
-					"mapping %q: the ARN of a key is acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME",
+					"mapping %q: a key ARN must be acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME",
 					text,
 				)
 			}
@@ -71,7 +71,7 @@ func parseARN(arn string) (region, name string, ok bool) {
 func (m Mapping) CheckSource(region string) error {
 	for _, r := range m.rules {
 		if r.region != "" && r.region != region {
-			return fmt.Errorf("%s is named as a key of region %s, and the rows are from %s", r.from, r.region, region)
+			return fmt.Errorf("%s is given as a key of region %s, but the source region is %s", r.from, r.region, region)
 		}
 	}
 	return nil

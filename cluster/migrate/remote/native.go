@@ -10,6 +10,7 @@ import (
 
 	wire "meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -31,7 +32,8 @@ type nativeTransport struct {
 }
 
 // ErrNotMeridian means that a region lacks the actions that the native method needs.
-var ErrNotMeridian = errors.New("it has no native way: it is another service, or an older version of Meridian")
+var ErrNotMeridian = errors.New("the native migration method is not supported: this is another service, or an older " +
+	"version of Meridian")
 
 // NewNative returns the native method between two regions. Its errors include [ErrNotMeridian] with the region's name,
 // [ErrAnotherRegion] and [*NoResponseError].
@@ -55,9 +57,9 @@ func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) 
 		PublicKey           []byte
 		RegionId            string
 	}
-	err := r.CallExtension(ctx, "GetTransportKey", nil, &k)
+	err := r.CallExtension(ctx, protocol.ActionGetTransportKey, nil, &k)
 	apiErr, ok := errors.AsType[*client.Error](err)
-	if ok && (apiErr.Code == "InvalidVersion" || apiErr.Code == "InvalidAction.NotFound") {
+	if ok && (apiErr.Code == protocol.CodeInvalidVersion || apiErr.Code == protocol.CodeInvalidActionNotFound) {
 		return nativeTransport{}, fmt.Errorf("%s: %w", r.ID, ErrNotMeridian)
 	}
 	if err != nil {
@@ -65,7 +67,7 @@ func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) 
 	}
 	if k.RegionId != "" && k.RegionId != r.ID { // older releases omit RegionId
 		return nativeTransport{}, fmt.Errorf(
-			"%w: those of %s answer as %s; change the file of regions", ErrAnotherRegion, r.ID, k.RegionId,
+			"%w: the endpoints of %s respond as %s; fix the regions file", ErrAnotherRegion, r.ID, k.RegionId,
 		)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)
@@ -212,7 +214,7 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 	if len(sent) == 0 {
 		return nil
 	}
-	resp, err := c.method.to.CallRows(ctx, "ImportDataKeys", transport.params("From", c.method.from.ID), body)
+	resp, err := c.method.to.CallRows(ctx, protocol.ActionImportDataKeys, transport.params("From", c.method.from.ID), body)
 	if err != nil {
 		return err
 	}
@@ -228,7 +230,7 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 		case string(tag) != string(tags[i]):
 			r.Bytes() // skip the blob
 			o.Status = rowfile.Failed
-			o.Err = rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key: it was not written")
+			o.Err = rowfile.RowErrorf(CodeDiffers, "the new ciphertext contains a different data key and was not written")
 		default:
 			o.Status = rowfile.Moved
 			o.Blob = r.Bytes()
@@ -237,7 +239,7 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 			}
 		}
 	}
-	return checkFullyRead(r, c.method.to, "ImportDataKeys")
+	return checkFullyRead(r, c.method.to, protocol.ActionImportDataKeys)
 }
 
 // Values of the Carries parameter of ExportDataKeys.
@@ -266,7 +268,7 @@ func (n *Native) export(
 	}
 	params := transport.params("To", n.to.ID)
 	params["Carries"] = carries
-	resp, err := n.from.CallRows(ctx, "ExportDataKeys", params, body)
+	resp, err := n.from.CallRows(ctx, protocol.ActionExportDataKeys, params, body)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -281,13 +283,13 @@ func (n *Native) export(
 			results[i].Err = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		}
 	}
-	return message, tags, checkFullyRead(r, n.from, "ExportDataKeys")
+	return message, tags, checkFullyRead(r, n.from, protocol.ActionExportDataKeys)
 }
 
 // checkFullyRead returns an error if a batch response was malformed or has trailing data.
 func checkFullyRead(r *wire.Reader, region *Region, action string) error {
 	if r.Err() != nil || r.More() {
-		return fmt.Errorf("%s: the answer of %s is not of its form", region.ID, action)
+		return fmt.Errorf("%s: malformed response to %s", region.ID, action)
 	}
 	return nil
 }
@@ -304,7 +306,7 @@ func (n *Native) dryRunSource(ctx context.Context, row *rowfile.Row, _ route) er
 	body = wire.AppendBytes(wire.AppendBytes(body, row.Blob), row.Context.Canonical())
 	params := transport.params("To", n.to.ID)
 	params["DryRun"] = "true"
-	_, err := n.from.CallRows(ctx, "ExportDataKeys", params, body)
+	_, err := n.from.CallRows(ctx, protocol.ActionExportDataKeys, params, body)
 	return dryRunResult(err)
 }
 
@@ -325,6 +327,6 @@ func (n *Native) dryRunDestination(ctx context.Context, row *rowfile.Row, rt rou
 	body = wire.AppendBytes(body, targetContext.Canonical())
 	params := transport.params("From", n.from.ID)
 	params["DryRun"] = "true"
-	_, err = n.to.CallRows(ctx, "ImportDataKeys", params, body)
+	_, err = n.to.CallRows(ctx, protocol.ActionImportDataKeys, params, body)
 	return dryRunResult(err)
 }

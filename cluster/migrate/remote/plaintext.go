@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -40,10 +41,10 @@ func (p *Plaintext) exportKey(ctx context.Context, row *rowfile.Row) (exportedKe
 		Plaintext           client.Plaintext
 		KeyId, KeyVersionId string
 	}
-	err := p.from.Call(ctx, "Decrypt", decryptParams(row), &decrypted)
+	err := p.from.Call(ctx, protocol.ActionDecrypt, decryptParams(row), &decrypted)
 	rowErr, err := splitRowError(err)
 	if err == nil && rowErr == nil && len(decrypted.Plaintext) == 0 {
-		err = fmt.Errorf("%s: Decrypt answered with no plaintext", p.from.ID)
+		err = fmt.Errorf("%s: Decrypt returned no plaintext", p.from.ID)
 	}
 	return exportedKey{
 		plaintext: crypto.Secret(decrypted.Plaintext), key: decrypted.KeyId, version: decrypted.KeyVersionId,
@@ -72,12 +73,12 @@ func (p *Plaintext) wrapKey(
 		CiphertextBlob      []byte
 		KeyId, KeyVersionId string
 	}
-	err := p.to.callSecret(ctx, "Encrypt", encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp)
+	err := p.to.callSecret(ctx, protocol.ActionEncrypt, encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return wrappedKey{}, rowErr, err
 	}
 	if len(resp.CiphertextBlob) == 0 {
-		return wrappedKey{}, nil, fmt.Errorf("%s: Encrypt answered with no ciphertext", p.to.ID)
+		return wrappedKey{}, nil, fmt.Errorf("%s: Encrypt returned no ciphertext", p.to.ID)
 	}
 	return wrappedKey{blob: resp.CiphertextBlob, key: resp.KeyId, version: resp.KeyVersionId}, nil, nil
 }
@@ -103,7 +104,7 @@ func redactError(err error, plaintext string) error {
 		return err
 	}
 	clean := client.Error{Status: apiErr.Status, Code: apiErr.Code, Endpoint: apiErr.Endpoint,
-		Message: "the region refuses it, in words that are not shown because they may hold the plaintext"}
+		Message: "the region rejected the request; its message is hidden because it may contain the plaintext"}
 	if !errorCodePattern.MatchString(clean.Code) || strings.Contains(clean.Code, plaintext) {
 		clean.Code = "NotShown"
 	}
@@ -120,12 +121,12 @@ func (p *Plaintext) Plan(ctx context.Context, rows rowfile.Format, each func(jou
 
 // dryRunSource checks by a dry run that the source would decrypt the row's blob.
 func (p *Plaintext) dryRunSource(ctx context.Context, row *rowfile.Row, _ route) error {
-	return p.from.dryRun(ctx, "Decrypt", decryptParams(row))
+	return p.from.dryRun(ctx, protocol.ActionDecrypt, decryptParams(row))
 }
 
 // dryRunDestination checks by a dry run, with an all-zero data key, that the destination would encrypt the row.
 func (p *Plaintext) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
-	return p.to.dryRun(ctx, "Encrypt", encryptParams(
+	return p.to.dryRun(ctx, protocol.ActionEncrypt, encryptParams(
 		row, rt.target, base64.StdEncoding.EncodeToString(make([]byte, 32)),
 	))
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
@@ -267,14 +268,14 @@ func (g *Group) reject(err error) error {
 
 // dryRunSource checks by a dry run that the source would export the row's data key.
 func (s *Standard) dryRunSource(ctx context.Context, row *rowfile.Row, _ route) error {
-	return s.from.dryRun(ctx, "ExportDataKey", exportParams(row, s.transport.public))
+	return s.from.dryRun(ctx, protocol.ActionExportDataKey, exportParams(row, s.transport.public))
 }
 
 // dryRunDestination checks by a dry run, with a random data key, that the destination would re-encrypt the row.
 func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
 	public, ok := s.transport.parsed.(*rsa.PublicKey)
 	if !ok {
-		return errors.New("the transport key is no RSA key")
+		return errors.New("the transport key is not an RSA key")
 	}
 	sample := make([]byte, 32)
 	rand.Read(sample)
@@ -282,7 +283,7 @@ func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt r
 	if err != nil {
 		return err
 	}
-	return s.to.dryRun(ctx, "ReEncrypt", s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target))
+	return s.to.dryRun(ctx, protocol.ActionReEncrypt, s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target))
 }
 
 // dryRun calls an action with DryRun set, and returns nil if the real call would succeed.
@@ -293,11 +294,11 @@ func (r *Region) dryRun(ctx context.Context, action string, params map[string]st
 
 // dryRunResult converts DryRunOperationError, which means that the call would have succeeded, to nil.
 func dryRunResult(err error) error {
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "DryRunOperationError" {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 		return nil
 	}
 	if err == nil {
-		return errors.New("a dry run was answered with success: the region does not know dry runs")
+		return errors.New("the region does not support dry runs: it responded to one with an ordinary success")
 	}
 	return err
 }
@@ -309,7 +310,7 @@ func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		rowfile.CodeTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(),
+		rowfile.CodeTooLarge, "the plaintext has %d bytes, but the standard method transfers at most %d", blob.PlaintextBytes(),
 		maxExportedBytes,
 	)
 }

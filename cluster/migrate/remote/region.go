@@ -12,6 +12,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -136,7 +137,7 @@ func (r *Region) tryNodes(ctx context.Context, call func(*client.Client) (client
 		}
 		// The last error is formatted with %v, so that the caller cannot mistake it for a rejection of the request.
 		if result != attemptOK && result != attemptRejected && ctx.Err() != nil {
-			return backoff.Permanent(fmt.Errorf("%w; the last answer was: %v", context.Cause(ctx), err))
+			return backoff.Permanent(fmt.Errorf("%w; last error: %v", context.Cause(ctx), err))
 		}
 		if result != attemptOK && result != attemptRejected {
 			r.liveness.recordFailure(err)
@@ -193,7 +194,7 @@ func classifyAttempt(err error) attemptResult {
 	case !errors.As(err, &apiErr):
 		return attemptUnreachable
 	case apiErr.Status == http.StatusTooManyRequests,
-		strings.HasPrefix(apiErr.Code, "Rejected.Throttling"),
+		strings.HasPrefix(apiErr.Code, protocol.CodeRejectedThrottling),
 		strings.HasPrefix(apiErr.Code, "Throttling"):
 		return attemptThrottled
 	case apiErr.Status == http.StatusServiceUnavailable:
@@ -237,7 +238,7 @@ func (r *Region) describeKey(ctx context.Context, name string) (Key, error) {
 			KeyId, KeyState, KeySpec, KeyUsage string
 		}
 	}
-	err := r.Call(ctx, "DescribeKey", map[string]string{"KeyId": name}, &described)
+	err := r.Call(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": name}, &described)
 	m := described.KeyMetadata
 	return Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}, err
 }
@@ -252,7 +253,7 @@ func (r *Region) listAliases(ctx context.Context, id string) (names []string, er
 			TotalCount int
 		}
 		params := map[string]string{"KeyId": id, "PageNumber": fmt.Sprint(page), "PageSize": "100"}
-		if err := r.Call(ctx, "ListAliasesByKeyId", params, &listed); err != nil {
+		if err := r.Call(ctx, protocol.ActionListAliasesByKeyId, params, &listed); err != nil {
 			return nil, err
 		}
 		for _, alias := range listed.Aliases.Alias {
@@ -262,7 +263,7 @@ func (r *Region) listAliases(ctx context.Context, id string) (names []string, er
 			return names, nil
 		}
 	}
-	return nil, fmt.Errorf("%s: the list of the aliases of key %s does not end", r.ID, id)
+	return nil, fmt.Errorf("%s: the alias list of key %s has too many pages", r.ID, id)
 }
 
 // maxAliasPages limits the pages of 100 aliases that are fetched for one key.

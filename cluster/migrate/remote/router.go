@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -91,7 +92,7 @@ func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
 	if a.rowErr == nil && a.value.kept && row.ChangesContext() {
 		return rowfile.RowErrorf(
 			rowfile.CodeContext,
-			"it is sealed under the destination's key already, and in another context than it is to have",
+			"the row is already encrypted under the destination key, but not with the requested encryption context",
 		)
 	}
 	return a.rowErr
@@ -122,7 +123,7 @@ func (r *router) resolve(ctx context.Context, row *rowfile.Row) (a lookupResult[
 	}
 	if a.rowErr == nil && blob.Text && !r.allowsText && !a.value.kept {
 		a.rowErr = rowfile.RowErrorf(
-			rowfile.CodeText, "it holds a text, and no data key; a run of its own with --allow-plaintext moves it",
+			rowfile.CodeText, "the ciphertext contains text, not a data key; move it in a separate run with --allow-plaintext",
 		)
 	}
 	if header, err := crypto.BlobHeader(row.Blob); err == nil && len(row.To) <= maxCachedNameBytes {
@@ -162,7 +163,7 @@ func (u keyRef) name() string {
 func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
 	found := route{source: ref.name()}
 	if ref.region != r.from.ID && ref.region != r.to.ID {
-		return found, rowfile.RowErrorf(rowfile.CodeRegion, "it was sealed in region %s", ref.region), nil
+		return found, rowfile.RowErrorf(rowfile.CodeRegion, "the ciphertext belongs to region %s", ref.region), nil
 	}
 	name := row.To
 	if name == "" {
@@ -176,7 +177,7 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	if len(name) > maxKeyNameBytes {
 		return found, rowfile.RowErrorf(
 			rowfile.CodeNoTarget,
-			"what is named for it to be sealed under is no key: no name of one has more than %d bytes", maxKeyNameBytes,
+			"the destination key name is invalid: a key name has at most %d bytes", maxKeyNameBytes,
 		), nil
 	}
 	target, rowErr, err := r.resolveTarget(ctx, name)
@@ -190,7 +191,7 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	found.kept = ref.region == r.to.ID && ref.key == target
 	if ref.region == r.to.ID && !found.kept {
 		return found, rowfile.RowErrorf(
-			rowfile.CodeRegion, "it was sealed in region %s, where it is to go, under another key", ref.region,
+			rowfile.CodeRegion, "the ciphertext already belongs to the destination region %s, but under a different key", ref.region,
 		), nil
 	}
 	return found, nil, nil
@@ -204,7 +205,7 @@ func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.R
 	}
 	if ref.key == "" {
 		return "", rowfile.RowErrorf(
-			rowfile.CodeNoTarget, "the row names no key to seal it under, and %s does not say which key it is under",
+			rowfile.CodeNoTarget, "the row names no destination key, and %s does not report which key encrypted it",
 			ref.region,
 		), nil
 	}
@@ -222,7 +223,7 @@ func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.R
 	})
 	if name == "" && rowErr == nil && err == nil {
 		rowErr = rowfile.RowErrorf(
-			rowfile.CodeNoTarget, "the row names no key to seal it under, and no mapping fits key %s", ref.key,
+			rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s", ref.key,
 		)
 	}
 	return name, rowErr, err
@@ -255,8 +256,8 @@ func splitRowError(err error) (*rowfile.RowError, error) {
 		return nil, err
 	}
 	switch apiErr.Code {
-	case "Forbidden.ExportNotAllowed", "InvalidAccessKeyId.NotFound", "Forbidden.AccessKey",
-		"SignatureDoesNotMatch", "InvalidTimeStamp.Expired", "InvalidAction.NotFound", "InvalidVersion":
+	case protocol.CodeForbiddenExportNotAllowed, protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeForbiddenAccessKey,
+		protocol.CodeSignatureDoesNotMatch, protocol.CodeInvalidTimeStampExpired, protocol.CodeInvalidActionNotFound, protocol.CodeInvalidVersion:
 		return nil, err
 	}
 	return &rowfile.RowError{Code: apiErr.Code, Reason: apiErr.Message}, nil

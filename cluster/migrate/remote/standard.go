@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/rowfile"
 )
 
@@ -23,7 +24,7 @@ type Transport struct {
 }
 
 // ErrNoTransportKey means that a key has the wrong spec or usage for a transport key.
-var ErrNoTransportKey = errors.New("a transport key is RSA_2048 for ENCRYPT/DECRYPT")
+var ErrNoTransportKey = errors.New("a transport key must be RSA_2048 with usage ENCRYPT/DECRYPT")
 
 // FindTransport fetches the newest public key of the named destination key, which must be an RSA_2048 key for
 // ENCRYPT/DECRYPT.
@@ -40,7 +41,7 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 			KeyVersion []struct{ KeyVersionId string }
 		}
 	}
-	if err := to.Call(ctx, "ListKeyVersions", map[string]string{"KeyId": k.ID, "PageSize": "1"}, &listed); err != nil {
+	if err := to.Call(ctx, protocol.ActionListKeyVersions, map[string]string{"KeyId": k.ID, "PageSize": "1"}, &listed); err != nil {
 		return Transport{}, err
 	}
 	if len(listed.KeyVersions.KeyVersion) == 0 {
@@ -49,7 +50,7 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 	t := Transport{Key: k.ID, Version: listed.KeyVersions.KeyVersion[0].KeyVersionId}
 	var found struct{ PublicKey string }
 	if err := to.Call(
-		ctx, "GetPublicKey", map[string]string{"KeyId": t.Key, "KeyVersionId": t.Version}, &found,
+		ctx, protocol.ActionGetPublicKey, map[string]string{"KeyId": t.Key, "KeyVersionId": t.Version}, &found,
 	); err != nil {
 		return Transport{}, err
 	}
@@ -89,7 +90,7 @@ func (s *Standard) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Out
 // exportKey has the source export a row's data key under the transport key.
 func (s *Standard) exportKey(ctx context.Context, row *rowfile.Row) (exportedKey, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey, KeyId, KeyVersionId string }
-	err := s.from.Call(ctx, "ExportDataKey", exportParams(row, s.transport.public), &exported)
+	err := s.from.Call(ctx, protocol.ActionExportDataKey, exportParams(row, s.transport.public), &exported)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return exportedKey{}, cmp.Or(s.checkSize(row), rowErr), err
 	}
@@ -111,13 +112,13 @@ func (s *Standard) wrapKey(
 	ctx context.Context, row *rowfile.Row, target string, o exportedKey,
 ) (wrappedKey, *rowfile.RowError, error) {
 	var resp struct{ CiphertextBlob, KeyId, KeyVersionId string }
-	err := s.to.Call(ctx, "ReEncrypt", s.reEncryptParams(o.exported, row, target), &resp)
+	err := s.to.Call(ctx, protocol.ActionReEncrypt, s.reEncryptParams(o.exported, row, target), &resp)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return wrappedKey{}, rowErr, err
 	}
 	blob, err := base64.StdEncoding.DecodeString(resp.CiphertextBlob)
 	if err != nil || len(blob) == 0 {
-		return wrappedKey{}, nil, errors.New("ReEncrypt answered with no ciphertext")
+		return wrappedKey{}, nil, errors.New("ReEncrypt returned no ciphertext")
 	}
 	return wrappedKey{blob: blob, key: resp.KeyId, version: resp.KeyVersionId}, nil, nil
 }

@@ -27,7 +27,7 @@ const (
 type timeouts struct{ row, warning time.Duration }
 
 // errTimedOut is the cancellation cause of a call that has waited too long.
-var errTimedOut = errors.New("the region was waited for in vain")
+var errTimedOut = errors.New("timed out waiting for the region")
 
 // RegionError wraps the error of a call with the id of the region that was called.
 type RegionError struct {
@@ -50,11 +50,11 @@ type NoResponseError struct {
 
 func (e *NoResponseError) Error() string {
 	text := fmt.Sprintf(
-		"region %s did not answer for %s; asked were %s", e.Region, e.Waited.Round(time.Second),
+		"region %s did not respond for %s; tried %s", e.Region, e.Waited.Round(time.Second),
 		strings.Join(e.Endpoints, ", "),
 	)
 	if e.Last != nil {
-		text += "; the last error: " + e.Last.Error()
+		text += "; last error: " + e.Last.Error()
 	}
 	return text
 }

@@ -91,5 +91,5 @@ func (v *verifyCollector) record(before *rowfile.Row, rowErr *rowfile.RowError) 
 
 // errDiffers returns the error of a row whose data key has changed.
 func errDiffers() *rowfile.RowError {
-	return rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key")
+	return rowfile.RowErrorf(CodeDiffers, "the new ciphertext contains a different data key")
 }

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	wire "meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -29,7 +30,7 @@ func (n *Native) Verify(
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		if !isBlob(before) || !isBlob(after) {
 			v.record(before, rowfile.RowErrorf(
-				rowfile.CodeNoBlob, "before or after the move it is no ciphertext blob of Meridian",
+				rowfile.CodeNoBlob, "the old or the new value is not a Meridian ciphertext",
 			))
 			return nil
 		}
@@ -118,7 +119,7 @@ func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c p
 	if len(sent) == 0 {
 		return found, nil
 	}
-	resp, err := n.to.CallRows(ctx, "TagDataKeys", transport.params("From", n.from.ID), body)
+	resp, err := n.to.CallRows(ctx, protocol.ActionTagDataKeys, transport.params("From", n.from.ID), body)
 	if err != nil {
 		return nil, err
 	}
@@ -132,5 +133,5 @@ func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c p
 			found[i] = errDiffers()
 		}
 	}
-	return found, checkFullyRead(r, n.to, "TagDataKeys")
+	return found, checkFullyRead(r, n.to, protocol.ActionTagDataKeys)
 }

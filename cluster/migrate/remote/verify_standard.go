@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -75,17 +76,17 @@ func (v *standardVerifier) fetchDataKey(
 	ctx context.Context, r *Region, row *rowfile.Row,
 ) (crypto.Secret, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey string }
-	err := r.Call(ctx, "ExportDataKey", exportParams(row, v.public), &exported)
+	err := r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), &exported)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return nil, rowErr, err
 	}
 	ciphertext, err := base64.StdEncoding.DecodeString(exported.ExportedDataKey)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: ExportDataKey answered with no Base64", r.ID)
+		return nil, nil, fmt.Errorf("%s: ExportDataKey returned invalid Base64", r.ID)
 	}
 	dataKey, err := rsa.DecryptOAEP(sha256.New(), nil, v.pair, ciphertext, nil)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: what ExportDataKey answered does not decrypt", r.ID)
+		return nil, nil, fmt.Errorf("%s: cannot decrypt the data key that ExportDataKey returned", r.ID)
 	}
 	return dataKey, nil, nil
 }

@@ -56,7 +56,7 @@ func (c *Census) Add(rows rowfile.Format) error {
 	}
 	if absent > 0 && absent == c.Rows-before { // a file without any ciphertext must use another field name
 		c.Unreadable += absent
-		c.FirstError = cmp.Or(c.FirstError, "every row of a file: "+reason+"; --col-ciphertext names the member")
+		c.FirstError = cmp.Or(c.FirstError, "every row of a file: "+reason+"; name the field with --col-ciphertext")
 	}
 	c.sortCounts()
 	return nil

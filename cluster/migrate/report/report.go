@@ -143,11 +143,11 @@ func State(done bool, status journal.RunStatus, rollback undo.Status) string {
 	case !rollback.Begun:
 		return state
 	case !rollback.Ended:
-		return state + ", and being taken back by a rollback that has not ended: start it again"
+		return state + ", and partly rolled back: run the rollback again to finish it"
 	case rollback.Left > 0:
-		return fmt.Sprintf("%s, and taken back by a rollback, but for %s rows", state, formatCount(rollback.Left))
+		return fmt.Sprintf("%s, and rolled back except for %s rows", state, formatCount(rollback.Left))
 	}
-	return state + ", and taken back by a rollback"
+	return state + ", and rolled back"
 }
 
 // keyCounts sums the groups by the key version that keyOf selects.
@@ -177,10 +177,10 @@ func digestOutput(ctx context.Context, path string, last journal.Checkpoint) (Fi
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		d.Problem = "it is not there"
+		d.Problem = "the file is missing"
 		return d, nil
 	case err == nil && !info.Mode().IsRegular():
-		d.Problem = "it is no file any more"
+		d.Problem = "no longer a regular file"
 		return d, nil
 	}
 	file, err := os.Open(path)
@@ -196,9 +196,9 @@ func digestOutput(ctx context.Context, path string, last journal.Checkpoint) (Fi
 	d.Digest = hex.EncodeToString(hash.Sum(nil))
 	switch {
 	case last.Done && d.Bytes != last.Output, d.Bytes < last.Output:
-		d.Problem = "it was changed: it does not have the length that the run left it with"
+		d.Problem = "modified: its length has changed since the run wrote it"
 	case d.Bytes > last.Output:
-		d.Problem = "the run is not done: it has more than the last checkpoint covers"
+		d.Problem = "the run is not done: the file has data after the last checkpoint"
 	}
 	return d, nil
 }

@@ -101,7 +101,7 @@ func (f *Dir) Open() (err error) {
 		return nil
 	}
 	if _, err := path.Match(f.cfg.Glob, ""); err != nil || f.cfg.Glob == "" {
-		return fmt.Errorf("%q is no pattern of names", f.cfg.Glob)
+		return fmt.Errorf("%q is not a valid file name pattern", f.cfg.Glob)
 	}
 	f.root, err = os.OpenRoot(f.cfg.Dir)
 	if err != nil {
@@ -177,7 +177,7 @@ func (f *Dir) openOut(h journal.History) (err error) {
 	switch {
 	case len(names) > 0:
 		err = fmt.Errorf(
-			"%s: %w and is not empty, and there is no journal of a run that wrote it", f.cfg.Out, os.ErrExist,
+			"%s: %w and is not empty, and no journal shows that a run wrote it", f.cfg.Out, os.ErrExist,
 		)
 	case err == io.EOF:
 		err = nil
@@ -186,7 +186,7 @@ func (f *Dir) openOut(h journal.History) (err error) {
 }
 
 // ErrInside means that the output directory is inside the input directory.
-var ErrInside = errors.New("the output needs a folder elsewhere")
+var ErrInside = errors.New("the output directory must be outside the input directory")
 
 // checkOutside returns [ErrInside] if out is dir or is below it, after resolving symbolic links.
 func checkOutside(dir, out string) error {
@@ -230,7 +230,7 @@ func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
 	file := &blobFile{info: info, siblings: &f.blobs}
 	row := &rowfile.Row{Number: f.number, ID: at, Context: f.cfg.Context, To: f.cfg.To, Source: file}
 	if !utf8.ValidString(at) {
-		row.Reject(CodeFile, "its name is not UTF-8")
+		row.Reject(CodeFile, "the file name is not UTF-8")
 		return row, nil
 	}
 	if dirErr != nil {
@@ -296,7 +296,7 @@ func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.Row
 	}
 	content, rowErr := readSmall(f.root, row.ID+contextSuffix, info, 4*crypto.MaxContextBytes)
 	if rowErr != nil {
-		return rowfile.RowErrorf(rowfile.CodeContext, "the file of its context: %s", rowErr.Reason)
+		return rowfile.RowErrorf(rowfile.CodeContext, "context file: %s", rowErr.Reason)
 	}
 	file.context = &contextFile{info, content}
 	row.ReadContextFile(content)
@@ -308,9 +308,9 @@ func (f *Dir) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.Row
 func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte, *rowfile.RowError) {
 	switch {
 	case info.Mode()&fs.ModeSymlink != 0:
-		return nil, rowfile.RowErrorf(CodeFile, "it is a symbolic link, which is not followed")
+		return nil, rowfile.RowErrorf(CodeFile, "the file is a symbolic link, and links are not followed")
 	case !info.Mode().IsRegular():
-		return nil, rowfile.RowErrorf(CodeFile, "it is no regular file")
+		return nil, rowfile.RowErrorf(CodeFile, "not a regular file")
 	}
 	// O_NONBLOCK keeps the open from hanging if the file has just been replaced by a FIFO.
 	file, err := root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -319,7 +319,7 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte
 	}
 	defer file.Close()
 	if opened, err := file.Stat(); err != nil || !opened.Mode().IsRegular() || !os.SameFile(info, opened) {
-		return nil, rowfile.RowErrorf(rowfile.CodeChanged, "another writer replaced it meanwhile")
+		return nil, rowfile.RowErrorf(rowfile.CodeChanged, "another writer replaced the file during the run")
 	}
 	content, err := bounded.Read(file, "it", maxBytes)
 	switch {

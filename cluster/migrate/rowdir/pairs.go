@@ -48,11 +48,11 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 		return nil, nil, fmt.Errorf("%w: only the input has %q", migrate.ErrRowMismatch, before.ID)
 	case before.ID != after.ID:
 		return nil, nil, fmt.Errorf(
-			"%w: where the input has %q the output has %q", migrate.ErrRowMismatch, before.ID, after.ID,
+			"%w: the input has %q where the output has %q", migrate.ErrRowMismatch, before.ID, after.ID,
 		)
 	case before.Err == nil && after.Err != nil: // the reverse is possible, as when a context file is a link
 		return nil, nil, fmt.Errorf(
-			"%w: of %q only the input can be read: %s", migrate.ErrRowMismatch, before.ID, after.Err.Reason,
+			"%w: %q is readable in the input but not in the output: %s", migrate.ErrRowMismatch, before.ID, after.Err.Reason,
 		)
 	}
 	return before, after, nil

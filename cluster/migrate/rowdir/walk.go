@@ -99,7 +99,7 @@ func (w *walker) skipDenied(err error) (string, fs.FileInfo, error) {
 	}
 	at := w.stack[last].path
 	w.stack = w.stack[:last]
-	return at, nil, rowfile.RowErrorf(CodeFile, "the folder cannot be read: %v", err)
+	return at, nil, rowfile.RowErrorf(CodeFile, "cannot read the directory: %v", err)
 }
 
 // isDenied reports whether err is due to permissions or a read-only file system, rather than an I/O failure.

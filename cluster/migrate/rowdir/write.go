@@ -37,7 +37,7 @@ func (f *Dir) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.O
 				*o = rowfile.Outcome{
 					Status: rowfile.Failed, From: o.From,
 					Err: rowfile.RowErrorf(
-						CodeFile, "it would have %d bytes, and %d are the most", len(after), maxReplacedBytes,
+						CodeFile, "the new file would have %d bytes, more than the limit of %d", len(after), maxReplacedBytes,
 					),
 				}
 				continue
@@ -87,7 +87,7 @@ func (f *Dir) markDirty(name string) {
 func (f *Dir) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	rowErr, err := f.tryReplace(c, info)
 	if err != nil && isDenied(err) {
-		return rowfile.RowErrorf(CodeFile, "it cannot be replaced: %v", err), nil
+		return rowfile.RowErrorf(CodeFile, "cannot replace the file: %v", err), nil
 	}
 	return rowErr, err
 }
@@ -100,7 +100,7 @@ func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, er
 	}
 	current, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
-		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted it meanwhile"), f.root.Remove(temp)
+		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the file during the run"), f.root.Remove(temp)
 	}
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, er
 	content, rowErr := readSmall(f.root, c.Key, current, maxReplacedBytes)
 	if rowErr != nil || !bytes.Equal(content, c.Before) {
 		return rowfile.RowErrorf(
-			rowfile.CodeChanged, "another writer changed it meanwhile; that stays",
+			rowfile.CodeChanged, "another writer changed the file during the run; that change is kept",
 		), f.root.Remove(temp)
 	}
 	if err := f.root.Rename(temp, c.Key); err != nil {
@@ -221,7 +221,7 @@ func copyAttributes(file *os.File, like fs.FileInfo, keepOwner bool) (*rowfile.R
 	if statOK && wantOK && (stat.Uid != want.Uid || stat.Gid != want.Gid) {
 		err := file.Chown(int(want.Uid), int(want.Gid))
 		if err != nil && keepOwner {
-			return rowfile.RowErrorf(CodeFile, "its owner and group cannot be kept: %v", err), nil
+			return rowfile.RowErrorf(CodeFile, "cannot preserve the file's owner and group: %v", err), nil
 		}
 	}
 	return nil, file.Chmod(like.Mode() & preservedModes)

@@ -26,7 +26,7 @@ const (
 const MaxWindow = 32 << 20
 
 // ErrInputCorrupt means that compressed input is corrupt or truncated. The rows before that point are still moved.
-var ErrInputCorrupt = errors.New("the compressed input is damaged")
+var ErrInputCorrupt = errors.New("the compressed input is corrupt")
 
 // CompressionOf returns the compression that a file name's extension indicates, and the name without that extension.
 func CompressionOf(path string) (c Compression, inner string) {
@@ -140,13 +140,13 @@ func (u *decompressor) explain(err error) error {
 	switch {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		return fmt.Errorf(
-			"%w: a zstd frame near byte %d asks for a window of more than %d MiB; "+
-				"unpack it first (zstd -d --long=31), or pack it with less",
+			"%w: a zstd frame near byte %d needs a window of more than %d MiB; decompress the file first (zstd -d "+
+				"--long=31), or compress it with a smaller window",
 			ErrInputCorrupt, at, MaxWindow>>20,
 		)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf(
-			"%w: the %s data is cut off at byte %d, or something else follows its end", ErrInputCorrupt, u.compression,
+			"%w: the %s data is truncated at byte %d, or is followed by other data", ErrInputCorrupt, u.compression,
 			at,
 		)
 	}

@@ -42,7 +42,7 @@ type CSV struct {
 const tab = '\t'
 
 // ErrHeader means that a file lacks a header with the required columns.
-var ErrHeader = errors.New("the columns are not found")
+var ErrHeader = errors.New("cannot find the columns")
 
 // NewCSV reads the header, and any lines above it, from r. If separator is 0, it is detected from the header.
 func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
@@ -96,7 +96,7 @@ func (c *CSV) Next() (*Row, error) {
 			return row, nil
 		}
 		if row.Err == nil && !rec.complete {
-			row.Err = RowErrorf(CodeSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
+			row.Err = RowErrorf(CodeSyntax, "the row has %d values, but the header has %d", len(rec.fields), len(c.header))
 		}
 		if c.guessed && row.Err == nil {
 			if err := c.checkGuess(rec); err != nil {

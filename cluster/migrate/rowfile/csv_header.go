@@ -92,9 +92,9 @@ func (c *CSV) assignRoles() error {
 		case at >= 0 && c.roles[at] == roleNone:
 			c.roles[at] = n.role
 		case at == nameAmbiguous:
-			return fmt.Errorf("%w: %q is there twice; rename the one that is not meant", ErrHeader, n.name)
+			return fmt.Errorf("%w: %q appears twice; rename the column that should not be used", ErrHeader, n.name)
 		case at == nameMissing && (n.role == roleBlob || slices.Contains(c.columns.Required, n.name)):
-			return fmt.Errorf("%w: there is no %q; there are %s", ErrHeader, n.name, strings.Join(c.header, ", "))
+			return fmt.Errorf("%w: %q is missing; found %s", ErrHeader, n.name, strings.Join(c.header, ", "))
 		}
 	}
 	names := outcomeNames[0]
@@ -182,8 +182,8 @@ func (c *CSV) checkGuess(rec *record) error {
 	status := value(ColumnStatus)
 	if from+status != "" && !isOutcome(from, status) {
 		return fmt.Errorf(
-			"line %d: the columns %q and %q are the application's, "+
-				"but above they look like those of an earlier run and would be replaced; rename one of them",
+			"line %d: the columns %q and %q hold application data, but in the rows above they look like the output of "+
+				"an earlier run and would be overwritten; rename one of them",
 			rec.row.Line, ColumnFrom, ColumnStatus,
 		)
 	}

@@ -36,8 +36,8 @@ func (r *record) bytes(f field) []byte {
 
 // Reasons why a record is malformed.
 const (
-	reasonMisplacedQuote = "a quote stands in the middle of a value"
-	reasonOpenQuote      = "a quote is opened and not closed"
+	reasonMisplacedQuote = "unexpected quote in the middle of a value"
+	reasonOpenQuote      = "a quoted value has no closing quote"
 )
 
 // readRecord reads the next record, which should have the given number of values; 0 accepts any number. If several
@@ -124,7 +124,7 @@ func (c *CSV) newRecord(s *splitter, text []byte, open bool) *record {
 	c.input.commit()
 	switch {
 	case len(text) > maxLineBytes:
-		r.err = RowErrorf(CodeSyntax, "it is longer than %d bytes", maxLineBytes)
+		r.err = RowErrorf(CodeSyntax, "the row is longer than %d bytes", maxLineBytes)
 	case open:
 		r.err = RowErrorf(CodeSyntax, reasonOpenQuote)
 	case s.misplacedQuote:

@@ -11,12 +11,12 @@ import (
 )
 
 // ErrNoText means that the input is a binary file of a known kind.
-var ErrNoText = errors.New("it is no text")
+var ErrNoText = errors.New("the input is not text")
 
 // binaryKinds describes, by their first bytes, the binary files that users mistake for text.
 var binaryKinds = map[string]string{
-	"PK\x03\x04":       "a zip archive or an Excel workbook (.xlsx): unpack it, or save it as CSV",
-	"\xd0\xcf\x11\xe0": "an old Excel workbook (.xls): save it as CSV",
+	"PK\x03\x04":       "a zip archive or an Excel workbook (.xlsx); extract it, or save it as CSV",
+	"\xd0\xcf\x11\xe0": "an old Excel workbook (.xls); save it as CSV",
 }
 
 // decodeToUTF8 converts text with a UTF-16 byte order mark, as Windows programs write it, to UTF-8. It passes other

@@ -18,7 +18,7 @@ const feedBytes = 128 << 10
 const maxRowBytes = 16 << 20
 
 // errTooLong means that a row exceeds maxRowBytes.
-var errTooLong = fmt.Errorf("it has a row of more than %d bytes", maxRowBytes)
+var errTooLong = fmt.Errorf("a row is longer than %d bytes", maxRowBytes)
 
 // Feed is a line reader that distinguishes committed bytes, which belong to complete rows, from bytes that a format has
 // only read ahead. Its offset and hash cover the committed bytes only. Uncommitted bytes can be read again.
@@ -114,7 +114,7 @@ func (f *Feed) peekText() []byte {
 
 // ErrLineEnds means that the input uses a bare carriage return as its line ending.
 var ErrLineEnds = errors.New(
-	"its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'",
+	"the lines end with a carriage return only, as on old Macs; convert them with: tr '\\r' '\\n'",
 )
 
 // checkText examines the first line, so that input that is not line-oriented text is rejected before anything is

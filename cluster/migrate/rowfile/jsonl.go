@@ -105,7 +105,7 @@ func (j *JSONLines) Next() (*Row, error) {
 			return &r.row, nil
 		}
 		if len(text) > maxLineBytes {
-			r.row.Err = RowErrorf(CodeSyntax, "it is longer than %d bytes", maxLineBytes)
+			r.row.Err = RowErrorf(CodeSyntax, "the row is longer than %d bytes", maxLineBytes)
 		} else {
 			j.parse(r)
 		}
@@ -168,7 +168,7 @@ func (j *JSONLines) parseFields(r *jsonRow) {
 		switch {
 		case role == roleNone || exact[role]: // the application's own field
 		case !inexact[role]:
-			r.row.Reject(CodeSyntax, "%q is there twice, but for letter case", m.name)
+			r.row.Reject(CodeSyntax, "field %q appears twice, differing only in letter case", m.name)
 		default:
 			inexact[role] = false
 			j.parseField(r, m, role)
@@ -199,7 +199,7 @@ func (j *JSONLines) inexactRole(name []byte) columnRole {
 const maxCachedNames = 1000
 
 // ErrNotLines means that the input is JSON but not one object per line.
-var ErrNotLines = errors.New("rows are one JSON object a line")
+var ErrNotLines = errors.New("the input must have one JSON object per line")
 
 // Check examines the first rows without consuming them. It returns an error if the input is not JSON lines, or if none
 // of these rows has a required field.
@@ -211,9 +211,9 @@ func (j *JSONLines) Check() error {
 	first = bytes.TrimSpace(first)
 	switch {
 	case len(first) > 0 && first[0] == '[':
-		return fmt.Errorf("%w, and this is an array: jq -c '.[]' makes them of it", ErrNotLines)
+		return fmt.Errorf("%w, but it is an array; convert it with: jq -c '.[]'", ErrNotLines)
 	case string(first) == "{":
-		return fmt.Errorf("%w, and these have several: jq -c . makes one of them", ErrNotLines)
+		return fmt.Errorf("%w, but its objects span several lines; convert it with: jq -c .", ErrNotLines)
 	}
 	var seen fieldNames
 	for line := range bytes.Lines(j.input.peekText()) {
@@ -222,7 +222,7 @@ func (j *JSONLines) Check() error {
 	for _, name := range j.columns.Required {
 		if len(seen.names) > 0 && !seen.has(name) {
 			return fmt.Errorf(
-				"%w a %q; there are %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "),
+				"%w a field %q; found %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "),
 			)
 		}
 	}
@@ -241,7 +241,7 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		} else if ok || string(m.value) == "null" {
 			row.rejectMissingBlob(j.columns.Blob)
 		} else {
-			row.Reject(CodeNoBlob, "%q is not a text", j.columns.Blob)
+			row.Reject(CodeNoBlob, "%q is not a string", j.columns.Blob)
 		}
 	case roleID:
 		if text, ok := m.text(); ok {
@@ -259,7 +259,7 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 		if text, ok := m.text(); ok {
 			row.To = string(text)
 		} else if string(m.value) != "null" {
-			row.Reject(CodeSyntax, "%q is not a text", j.columns.To)
+			row.Reject(CodeSyntax, "%q is not a string", j.columns.To)
 		}
 	case roleFrom:
 		r.from[0] = at

@@ -22,9 +22,9 @@ type object struct {
 }
 
 const (
-	notJSON        = "it is not valid JSON"
-	notObject      = "it is not a JSON object"
-	duplicateField = "it has a member twice"
+	notJSON        = "the row is not valid JSON"
+	notObject      = "the row is not a JSON object"
+	duplicateField = "the row has a duplicate JSON field"
 )
 
 // split finds the fields of a JSON object in one pass, without modifying the line. It returns a reason if the line is

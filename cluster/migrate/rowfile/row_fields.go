@@ -53,7 +53,7 @@ func (r *Row) ReadContextFile(content []byte) {
 // rejectMissingBlob rejects a row that has no ciphertext in the given column.
 func (r *Row) rejectMissingBlob(column string) {
 	r.Empty = r.Err == nil
-	r.Reject(CodeNoBlob, "it has no %q", column)
+	r.Reject(CodeNoBlob, "the row has no %q", column)
 }
 
 // Reject sets the row's Err, unless it is already set.

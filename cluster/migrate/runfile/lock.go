@@ -10,11 +10,11 @@ import (
 
 var (
 	// ErrInUse means that another process is working on the same run.
-	ErrInUse = errors.New("another process is at this run")
+	ErrInUse = errors.New("another process is working on this run")
 	// ErrOutputInUse means that another run is writing the same output file.
-	ErrOutputInUse = errors.New("another run writes it: give each run an output of its own")
+	ErrOutputInUse = errors.New("another run is writing this file; give each run its own output")
 	// ErrDirInUse means that another run or a rollback is changing files in the same directory.
-	ErrDirInUse = errors.New("another run or rollback is at this folder: start again when it has ended")
+	ErrDirInUse = errors.New("another run or rollback is using this directory; try again when it has finished")
 )
 
 // OpenLocked opens a file and holds an exclusive lock on it until it is closed. It returns [ErrInUse] instead of

@@ -16,7 +16,7 @@ import (
 
 var (
 	// ErrUnsupported means that a table cannot be migrated as it is. The wrapping error gives the reason.
-	ErrUnsupported = errors.New("this table cannot be moved")
+	ErrUnsupported = errors.New("cannot migrate this table")
 	// ErrNoTable means that a table or column does not exist or is not visible to the user.
 	ErrNoTable = errors.New("not found")
 )
@@ -44,13 +44,12 @@ func wrapError(db database, op string, err error) error {
 	switch class {
 	case classCanceled:
 		err = fmt.Errorf(
-			"the server ended the statement each time, for a time limit of its own or because somebody asked it to: %w",
+			"the database server canceled the statement on every attempt, because of a server timeout or a cancel request: %w",
 			err,
 		)
 	case classConflict:
 		err = fmt.Errorf(
-			"another transaction holds it all the time, as LOCK TABLE and ALTER TABLE do; "+
-				"try again when that has ended: %w",
+			"another transaction kept the table locked, as LOCK TABLE and ALTER TABLE do; try again when it has finished: %w",
 			err,
 		)
 	case classFatal:
@@ -66,24 +65,24 @@ func withURLHint(err error) error {
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf(
-			"%w. The URL has to name the server as its certificate does; sslmode=verify-ca for PostgreSQL, "+
-				"or tls=skip-verify for MySQL, takes it under any name",
+			"%w. The host name in the URL must match the server's certificate; to accept any name, use "+
+				"sslmode=verify-ca for PostgreSQL or tls=skip-verify for MySQL",
 			err,
 		)
 	case errors.As(err, &unknown):
 		return fmt.Errorf(
-			"%w. Name the authority of its certificate in the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL",
+			"%w. Add the server's CA to the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL",
 			err,
 		)
 	case errors.Is(err, mysql.ErrNoTLS), strings.Contains(err.Error(), "server refused TLS connection"):
 		return fmt.Errorf(
-			"%w. Where data keys may go to it in clear text, the URL says so: sslmode=disable for PostgreSQL, "+
-				"tls=false for MySQL",
+			"%w. To allow an unencrypted connection for the wrapped data keys, add sslmode=disable to the URL for "+
+				"PostgreSQL, or tls=false for MySQL",
 			err,
 		)
 	case errors.As(err, &pgErr) && isPreparedElsewhere(pgErr):
 		return fmt.Errorf(
-			"%w. Behind a pooler no statement stays prepared: leave default_query_exec_mode out of the URL", err,
+			"%w. Prepared statements do not persist behind a connection pooler; remove default_query_exec_mode from the URL", err,
 		)
 	}
 	return err
@@ -99,17 +98,17 @@ func keyNotUniqueError(key, primary string) error {
 	switch {
 	case strings.Contains(primary, ", "):
 		return fmt.Errorf(
-			"%w: column %q is not unique by itself. The primary key has several columns (%s), "+
-				"which is not supported: name a column with a unique index of its own",
+			"%w: column %q is not unique by itself, and a composite primary key (%s) is not supported; choose a column "+
+				"that has its own unique index",
 			ErrUnsupported, key, primary,
 		)
 	case primary != "":
 		return fmt.Errorf(
-			"%w: no unique index says that column %q names a row; the primary key is %s", ErrUnsupported, key, primary,
+			"%w: column %q has no unique index; the primary key is %s", ErrUnsupported, key, primary,
 		)
 	}
 	return fmt.Errorf(
-		"%w: no unique index over column %q alone, whole and always valid, says that it names a row", ErrUnsupported,
+		"%w: column %q needs its own unique index that covers whole values and is always valid", ErrUnsupported,
 		key,
 	)
 }
@@ -117,8 +116,7 @@ func keyNotUniqueError(key, primary string) error {
 // keyGeneratedError returns the error for a generated key column.
 func keyGeneratedError(key string) error {
 	return fmt.Errorf(
-		"%w: the key column %q is generated from other columns, and may change when a row is written; "+
-			"name another unique column",
+		"%w: the key column %q is generated from other columns and may change when a row is written; choose another unique column",
 		ErrUnsupported, key,
 	)
 }
@@ -126,7 +124,7 @@ func keyGeneratedError(key string) error {
 // noColumnError returns the error for a missing column, with a list of the existing columns.
 func noColumnError(name string, columns map[string]column) error {
 	return fmt.Errorf(
-		"%w: there is no column %q; there are %s", ErrNoTable, name,
+		"%w: there is no column %q; the columns are %s", ErrNoTable, name,
 		strings.Join(slices.Sorted(maps.Keys(columns)), ", "),
 	)
 }

@@ -54,7 +54,7 @@ func inspect(ctx context.Context, i inspector, spec Spec, types columnTypes, l *
 	switch {
 	case key.nullable:
 		return fmt.Errorf(
-			"%w: the key column %q may be NULL, and such rows would never be found; declare it NOT NULL",
+			"%w: the key column %q is nullable, and rows with a NULL key would be missed; declare it NOT NULL",
 			ErrUnsupported, spec.Key,
 		)
 	case !ok:
@@ -99,7 +99,7 @@ func checkReadable(ctx context.Context, db interface {
 	if spec.Where != "" {
 		err := db.explain(ctx, "SELECT 1 FROM "+table+" AS t WHERE CASE WHEN\n"+spec.Where+"\nTHEN 1 ELSE 0 END = 1")
 		if err != nil && !db.classify(err).isTransient() && !errors.Is(err, context.Canceled) {
-			return fmt.Errorf("%w: the condition: %w", ErrUnsupported, err)
+			return fmt.Errorf("%w: invalid condition: %w", ErrUnsupported, err)
 		}
 		if err != nil {
 			return err

@@ -201,7 +201,7 @@ func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guar
 	err = conn.Raw(func(c any) error {
 		exec, ok := c.(driver.ExecerContext)
 		if !ok {
-			return errors.New("the driver takes no several statements")
+			return errors.New("the driver does not support multiple statements")
 		}
 		result, err := exec.ExecContext(ctx, statements, args)
 		if err != nil {
@@ -209,7 +209,7 @@ func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guar
 		}
 		each, ok := result.(mysql.Result)
 		if !ok || len(each.AllRowsAffected()) != n {
-			return errors.New("the driver does not tell what each statement did")
+			return errors.New("the driver does not report the result of each statement")
 		}
 		for _, rows := range each.AllRowsAffected() {
 			applied = append(applied, rows == 1)

@@ -49,7 +49,7 @@ type mySQLInspector struct {
 var mySQLTypes = columnTypes{
 	texts: "char varchar tinytext text mediumtext longtext", bytes: "varbinary tinyblob blob mediumblob longblob",
 	json:  "json",
-	blobs: "char, varchar or a text (Base64), or varbinary or a blob",
+	blobs: "char, varchar or a text type (Base64), or varbinary or a blob type",
 }
 
 func (i *mySQLInspector) findTable(ctx context.Context, schema, name string) error {
@@ -61,7 +61,7 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return fmt.Errorf(
-			"%w: there is no table %s.%s, or this user has no right to it", ErrNoTable, quoteName(schema, mySQLQuote),
+			"%w: table %s.%s does not exist, or this user has no permission to access it", ErrNoTable, quoteName(schema, mySQLQuote),
 			quoteName(name, mySQLQuote),
 		)
 	case err != nil:
@@ -69,7 +69,7 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	}
 	i.layout.name = quoteName(i.schema, mySQLQuote) + "." + quoteName(i.name, mySQLQuote)
 	if kind != "BASE TABLE" && kind != "SYSTEM VERSIONED" {
-		return fmt.Errorf("%w: %s is no table: a view has no unique key to go by", ErrUnsupported, i.layout.name)
+		return fmt.Errorf("%w: %s is not a table, and a view has no unique key", ErrUnsupported, i.layout.name)
 	}
 	var transactions string
 	err = i.db.QueryRowContext(
@@ -80,7 +80,7 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	}
 	if transactions != "YES" {
 		return fmt.Errorf(
-			"%w: the engine of %s is %s, which has no transactions and locks whole tables; it can be moved in InnoDB",
+			"%w: %s uses the %s engine, which has no transactions and locks whole tables; convert it to InnoDB",
 			ErrUnsupported, i.layout.name, engine,
 		)
 	}
@@ -174,7 +174,7 @@ func (m *mySQL) checkWritable(ctx context.Context) error {
 		return err
 	}
 	if isReadOnly(readOnly) {
-		return fmt.Errorf("%w: this server takes no writes (read_only), as a replica does", ErrUnsupported)
+		return fmt.Errorf("%w: this server is read-only (read_only) and may be a replica", ErrUnsupported)
 	}
 	placeholders := map[columnKind]string{
 		kindInteger: "0", kindUnsigned: "0", kindUUID: "00000000-0000-0000-0000-000000000000",

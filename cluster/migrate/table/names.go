@@ -15,7 +15,7 @@ func parseTable(text string, quote byte) (schema, name string, err error) {
 	}
 	second, rest, err := cutName(rest[1:], quote)
 	if err == nil && rest != "" {
-		err = errors.New("a table has a schema and a name at the most")
+		err = errors.New("a table name has at most two parts, the schema and the name")
 	}
 	return first, second, err
 }
@@ -41,7 +41,7 @@ func cutName(text string, quote byte) (name, rest string, err error) {
 			continue
 		}
 		if at < len(text) && text[at] != '.' {
-			return "", "", fmt.Errorf("%s: a dot or nothing follows the closing quote", text)
+			return "", "", fmt.Errorf("%s: only a dot may follow the closing quote", text)
 		}
 		return b.String(), text[at:], checkName(b.String())
 	}
@@ -54,7 +54,7 @@ func checkName(name string) error {
 		return errors.New("a name is empty")
 	}
 	if strings.IndexByte(name, 0) >= 0 {
-		return errors.New("a name has a zero byte")
+		return errors.New("a name contains a zero byte")
 	}
 	return nil
 }

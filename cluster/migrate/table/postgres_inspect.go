@@ -59,23 +59,23 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	case errors.Is(err, sql.ErrNoRows):
 		hint := ""
 		if strings.ToLower(i.spec.Table) != i.spec.Table {
-			hint = "; names are taken as they stand, and PostgreSQL has those that were not quoted in lower case"
+			hint = "; names are case-sensitive here, and PostgreSQL stores unquoted names in lower case"
 		}
 		return fmt.Errorf("%w: there is no table %s%s", ErrNoTable, quoted, hint)
 	case err != nil:
 		return err
 	case kind != "r" && kind != "p":
 		return fmt.Errorf(
-			"%w: %s is no table: views, foreign tables and the like have no unique key to go by", ErrUnsupported, found,
+			"%w: %s is not an ordinary table; views, foreign tables and the like have no unique key", ErrUnsupported, found,
 		)
 	case children:
 		return fmt.Errorf(
-			"%w: %s has tables that inherit from it, over which no key is unique; move each by itself", ErrUnsupported,
+			"%w: other tables inherit from %s, and no key is unique across them; migrate each table separately", ErrUnsupported,
 			found,
 		)
 	case hidden:
 		return fmt.Errorf(
-			"%w: row-level security hides rows of %s from this user; use one that may see all (BYPASSRLS)",
+			"%w: row-level security hides rows of %s from this user; connect as a user that can see all rows (BYPASSRLS)",
 			ErrUnsupported, found,
 		)
 	}
@@ -189,10 +189,11 @@ func (p *postgres) checkWritable(ctx context.Context) error {
 	}
 	switch {
 	case replica:
-		return fmt.Errorf("%w: this server is a replica, and takes no writes", ErrUnsupported)
+		return fmt.Errorf("%w: this server is a replica and does not accept writes", ErrUnsupported)
 	case readOnly:
-		return fmt.Errorf("%w: transactions are read-only here: default_transaction_read_only is on for this user, the database or the server. "+
-			"Where that may be lifted, the URL does so for the move: ?default_transaction_read_only=off", ErrUnsupported)
+		return fmt.Errorf("%w: transactions are read-only because default_transaction_read_only is on for this user, "+
+			"the database or the server. If you may override it for the migration, add "+
+			"?default_transaction_read_only=off to the URL", ErrUnsupported)
 	}
 	before, after := p.layout.values(nil)
 	if err := p.explain(ctx, p.guarded, []string{}, before, after, []string{}); err != nil {

@@ -71,7 +71,7 @@ func scanRecord(rows *sql.Rows) (r record, err error) {
 		&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex,
 	)
 	if err == nil && !utf8.ValidString(r.key) {
-		err = fmt.Errorf("the key %q is not UTF-8: a journal cannot hold it", r.key)
+		err = fmt.Errorf("the key %q is not UTF-8 and cannot be stored in the journal", r.key)
 	}
 	return r, err
 }

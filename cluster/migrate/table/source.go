@@ -42,8 +42,8 @@ func ParseSource(text string) (*Source, error) {
 		return nil, errors.New("want a URL that begins with postgres://, mysql:// or mariadb://")
 	case hasUnescapedPassword(text[strings.Index(text, "://")+len("://"):]):
 		return nil, errors.New(
-			"the URL has an @ or # where none belongs; what is special in a name or password is written %XX: @ %40, " +
-				"/ %2F, ? %3F, # %23",
+			"the URL has a misplaced @ or #; percent-encode special characters in the user name and password as %XX: @ " +
+				"%40, / %2F, ? %3F, # %23",
 		)
 	case strings.HasPrefix(text, "postgres"):
 		return parsePostgres(text)
@@ -94,8 +94,8 @@ func parsePostgres(text string) (*Source, error) {
 	}
 	if err != nil {
 		return nil, errors.New(
-			"this is no URL of PostgreSQL, or it names a file that cannot be read; " +
-				"what is special in a password is written %XX",
+			"the PostgreSQL URL is invalid, or names a file that cannot be read; percent-encode special characters in " +
+				"the password as %XX",
 		)
 	}
 	if !strings.Contains(text, "default_query_exec_mode=") {
@@ -145,7 +145,7 @@ func setEncoding(params map[string]string) error {
 		return nil
 	}
 	return errors.New(
-		"parameters of the URL: client_encoding can be UTF8 alone; the encoding of the database may be any",
+		"URL parameters: client_encoding must be UTF8; the database itself may use any encoding",
 	)
 }
 
@@ -155,7 +155,7 @@ const applicationName = "meridian migrate"
 func parseMySQL(text string) (*Source, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return nil, errors.New("this is no URL of MySQL; what is special in a password is written %XX")
+		return nil, errors.New("the MySQL URL is invalid; percent-encode special characters in the password as %XX")
 	}
 	query := u.Query()
 	socket := query.Get("socket")
@@ -171,11 +171,11 @@ func parseMySQL(text string) (*Source, error) {
 	}
 	cfg, err := mysql.ParseDSN("tcp(" + address + ")/?" + query.Encode())
 	if err != nil {
-		return nil, fmt.Errorf("parameters of the URL: %w", err)
+		return nil, fmt.Errorf("URL parameters: %w", err)
 	}
 	cfg.DBName = strings.TrimPrefix(u.Path, "/")
 	if cfg.DBName == "" {
-		return nil, errors.New("the URL names no database: mysql://USER@HOST/DATABASE")
+		return nil, errors.New("the URL names no database; use mysql://USER@HOST/DATABASE")
 	}
 	cfg.User = u.User.Username()
 	cfg.Passwd, _ = u.User.Password()
@@ -203,7 +203,7 @@ func tlsConfigWithCA(file, host string) (*tls.Config, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("ssl-ca: %s holds no certificate in PEM", file)
+		return nil, fmt.Errorf("ssl-ca: %s contains no PEM certificate", file)
 	}
 	return &tls.Config{RootCAs: pool, ServerName: host, MinVersion: tls.VersionTLS12}, nil
 }

@@ -25,7 +25,7 @@ const defaultPage = 1000
 func (s Spec) Check() error {
 	var errs []error
 	required := []struct{ what, name string }{
-		{"table", s.Table}, {"key column", s.Key}, {"column of the ciphertext", s.Blob},
+		{"table", s.Table}, {"key column", s.Key}, {"ciphertext column", s.Blob},
 	}
 	for _, n := range required {
 		if err := checkName(n.name); err != nil {
@@ -35,7 +35,7 @@ func (s Spec) Check() error {
 	seen := map[string]bool{}
 	for _, name := range []string{s.Key, s.Blob, s.Context, s.To} {
 		if name != "" && seen[name] {
-			errs = append(errs, fmt.Errorf("column %q stands for two things", name))
+			errs = append(errs, fmt.Errorf("column %q is given for two purposes", name))
 		}
 		seen[name] = true
 	}

@@ -32,7 +32,7 @@ func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undo
 func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 	if len(s.rules.Contexts) > 0 {
 		return fmt.Errorf(
-			"%w: encryption contexts would change, and the column that the application reads them from would not",
+			"%w: the encryption contexts would change, but the column that the application reads them from would not",
 			ErrUnsupported,
 		)
 	}

@@ -10,7 +10,7 @@ import (
 
 // errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger may
 // have changed it to a value that a rollback would not recognize.
-var errAltered = errors.New("a trigger or rule of the table changes what is written, or the key; it was undone")
+var errAltered = errors.New("a trigger or rule on the table changes the written value or the key; the write was rolled back")
 
 // swapResult is the result of one change.
 type swapResult struct {
@@ -47,11 +47,11 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	switch {
 	case len(changes) == 1 && class == classConflict:
 		return []swapResult{{
-			rowErr: rowfile.RowErrorf(CodeLocked, "another transaction held the row all the time"),
+			rowErr: rowfile.RowErrorf(CodeLocked, "another transaction kept the row locked"),
 		}}, nil
 	case len(changes) == 1 && class == classCanceled:
 		return []swapResult{{rowErr: rowfile.RowErrorf(
-			CodeDatabase, "the server ended the statement each time: %v", err,
+			CodeDatabase, "the database server canceled the statement on every attempt: %v", err,
 		)}}, nil
 	case len(changes) == 1:
 		return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "%v", err)}}, nil

@@ -76,7 +76,7 @@ func (t *Table) Rows() int64 { return t.layout.rows }
 // CheckWritable checks that the server and the user's privileges allow updates, without writing anything.
 func (t *Table) CheckWritable(ctx context.Context) error {
 	_, err := t.waitWritable(ctx, retryPolicy{timeout: openTimeout})
-	return wrapError(t.db, "trying to write the table", err)
+	return wrapError(t.db, "checking write access to the table", err)
 }
 
 // waitWritable waits until the table can be written, and reports whether it had to wait.
@@ -128,7 +128,7 @@ func (t *Table) readPage(ctx context.Context) error {
 		return wrapError(t.db, "reading the table", err)
 	}
 	if len(page) > 0 && t.after != nil && page[0].key == *t.after {
-		return errors.New("the database returned a row again: is the condition one that AND can follow?")
+		return errors.New("the database returned the same row twice; check that the condition can be combined with AND")
 	}
 	t.page = page
 	t.ended = !cut && len(page) < t.pageRows
@@ -160,9 +160,9 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key}
 	switch {
 	case r.size < 0:
-		row.Reject(rowfile.CodeNoBlob, "the column is NULL; a condition leaves such rows out")
+		row.Reject(rowfile.CodeNoBlob, "the column is NULL; exclude such rows with --where")
 	case r.size > maxColumnBytes:
-		row.Reject(rowfile.CodeNoBlob, "the column has %d bytes; no blob has more than %d", r.size, maxColumnBytes)
+		row.Reject(rowfile.CodeNoBlob, "the column has %d bytes, but a ciphertext has at most %d", r.size, maxColumnBytes)
 	case t.layout.blobKind == kindText:
 		row.ReadBlob(&t.blobs, r.blob)
 	default:
@@ -170,13 +170,13 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	}
 	switch {
 	case r.context.size > maxColumnBytes:
-		row.Reject(rowfile.CodeContext, "it has more than %d bytes", maxColumnBytes)
+		row.Reject(rowfile.CodeContext, "the encryption context has more than %d bytes", maxColumnBytes)
 	case r.context.size > 0:
 		row.ReadContext([]byte(*r.context.value))
 	}
 	switch {
 	case r.to.size > maxColumnBytes:
-		row.Reject(rowfile.CodeNoTarget, "the name of the key to seal it under has more than %d bytes", maxColumnBytes)
+		row.Reject(rowfile.CodeNoTarget, "the destination key name has more than %d bytes", maxColumnBytes)
 	case r.to.size > 0:
 		row.To = *r.to.value
 	}
@@ -190,7 +190,7 @@ func (t *Table) checkFits(c undo.Change) *rowfile.RowError {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		CodeTooLong, "the new blob takes %d, and column %q holds %d", size, t.spec.Blob, t.layout.maxBlobLen,
+		CodeTooLong, "the new ciphertext has length %d, but column %q holds at most %d", size, t.spec.Blob, t.layout.maxBlobLen,
 	)
 }
 

@@ -33,13 +33,13 @@ func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfi
 	}
 	for _, l := range unwritten {
 		rowErr := rowfile.RowErrorf(
-			rowfile.CodeChanged, "another writer changed the row twice meanwhile; what it wrote stays",
+			rowfile.CodeChanged, "another writer changed the row twice during the run; that writer's value is kept",
 		)
 		if l.found == undo.StateBefore {
 			rowErr = rowfile.RowErrorf(
 				CodeDatabase,
-				"the database did not take the write and gave no error, as where a trigger or rule passes over it; "+
-					"the old ciphertext is still there",
+				"the database ignored the write without an error, possibly because of a trigger or rule; the row still "+
+					"has the old ciphertext",
 			)
 		}
 		moved[l.index] = failed(moved[l.index], rowErr)
@@ -109,7 +109,7 @@ func (s *Store) replace(
 			outcomes[indexes[i]] = failed(outcomes[indexes[i]], r.rowErr)
 		case r.found == undo.StateMissing:
 			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(
-				rowfile.CodeChanged, "another writer deleted the row meanwhile",
+				rowfile.CodeChanged, "another writer deleted the row during the run",
 			))
 		case r.found == undo.StateAfter:
 		case r.outside:
@@ -139,7 +139,7 @@ func (s *Store) reread(
 		index := l.index
 		if r == nil {
 			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(
-				rowfile.CodeChanged, "another writer deleted the row meanwhile",
+				rowfile.CodeChanged, "another writer deleted the row during the run",
 			))
 			continue
 		}

@@ -72,10 +72,10 @@ const (
 
 var (
 	// ErrCorrupt means that an undo log has content that no run wrote.
-	ErrCorrupt = errors.New("the undo file is damaged")
+	ErrCorrupt = errors.New("the undo file is corrupt")
 	// ErrRolledBack means that a run cannot be resumed because a rollback has started.
 	ErrRolledBack = errors.New(
-		"this run was rolled back; a new one, with another journal or --restart, moves the rows again",
+		"this run was rolled back; to move the rows again, start a new run with another journal or with --restart",
 	)
 )
 
@@ -96,7 +96,7 @@ func (f File) check(h Header) error {
 	if h.Input == f.Input {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is of a run over %q, not %q", journal.ErrOtherRun, f.Path, h.Input, f.Input)
+	return fmt.Errorf("%w: %s belongs to a run over %q, not %q", journal.ErrOtherRun, f.Path, h.Input, f.Input)
 }
 
 // Path returns the path of the undo log for a journal.
@@ -127,8 +127,8 @@ func (u *Log) writeHeader(path, input string) error {
 	}
 	if !bytes.HasPrefix(u.pending, found) {
 		return fmt.Errorf(
-			"%s: %w, and there is no journal of a run that wrote it; it may have the only old ciphertexts: "+
-				"give another --journal, or move it away",
+			"%s: %w, and no journal shows that a run wrote it; it may hold the only copy of the old ciphertexts, so "+
+				"choose another --journal or move the file elsewhere",
 			path, os.ErrExist,
 		)
 	}
@@ -140,7 +140,7 @@ func (u *Log) writeHeader(path, input string) error {
 func Open(path, input string, covered int64) (*Log, error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR)
 	if err != nil {
-		return nil, fmt.Errorf("the changes of the run so far: %w", err)
+		return nil, fmt.Errorf("opening the run's undo file: %w", err)
 	}
 	u := &Log{file: file}
 	if err := u.resume(path, input, covered); err != nil {
@@ -262,7 +262,7 @@ func (u *Log) append(l logLine) error {
 	u.pending = runfile.AppendLine(u.pending, text)
 	if n := len(u.pending) - from; n > maxLineBytes {
 		u.pending = u.pending[:from]
-		return fmt.Errorf("a change of %d bytes, more than %d", n, maxLineBytes)
+		return fmt.Errorf("a change of %d bytes exceeds the limit of %d", n, maxLineBytes)
 	}
 	return nil
 }
@@ -363,7 +363,7 @@ func newReader(file *os.File) *Reader {
 func (r *Reader) seek(at int64) error {
 	info, err := r.file.Stat()
 	if err == nil && info.Size() < at {
-		err = fmt.Errorf("it has %d bytes, and the journal knows of %d: it was changed", info.Size(), at)
+		err = fmt.Errorf("the file was modified: it has %d bytes, but the journal records %d", info.Size(), at)
 	}
 	if err == nil {
 		_, err = r.file.Seek(at, io.SeekStart)
@@ -383,7 +383,7 @@ func (r *Reader) readHeader() (Header, error) {
 		return Header{}, err
 	case l.Undo.Version != formatVersion:
 		return *l.Undo, fmt.Errorf(
-			"it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion,
+			"the file has format %d, but this version of Meridian reads only format %d", l.Undo.Version, formatVersion,
 		)
 	}
 	return *l.Undo, nil
@@ -405,7 +405,7 @@ func (r *Reader) Next() (Change, error) {
 		case l.Change == nil && l.Undo == nil && l.RolledBack:
 			r.status = Status{Begun: true, Ended: true, Left: *l.Left}
 		default:
-			return Change{}, fmt.Errorf("%w: the line at byte %d does not belong there", ErrCorrupt, at)
+			return Change{}, fmt.Errorf("%w: unexpected line at byte %d", ErrCorrupt, at)
 		}
 	}
 }
@@ -417,7 +417,7 @@ func (r *Reader) readLine() (logLine, error) {
 	l, n, err := parseLine(r.lines)
 	switch {
 	case err == io.EOF && at-r.markerBytes < r.covered:
-		err = fmt.Errorf("%w: it ends at byte %d, and the journal knows of %d bytes", ErrCorrupt, at, r.covered)
+		err = fmt.Errorf("%w: it ends at byte %d, but the journal records %d bytes", ErrCorrupt, at, r.covered)
 		r.covered = 0
 		return l, err
 	case !errors.Is(err, ErrCorrupt):
@@ -441,7 +441,7 @@ func (r *Reader) readLine() (logLine, error) {
 	if _, err := r.lines.Peek(1); err == io.EOF { // do not report the missing tail separately
 		r.covered = 0
 	}
-	return l, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrCorrupt, at)
+	return l, fmt.Errorf("%w: the line at byte %d fails its checksum", ErrCorrupt, at)
 }
 
 // parseLine reads and decodes a line, and returns its length in bytes.
@@ -470,7 +470,7 @@ func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
 }
 
 // errHole is [ErrCorrupt] for a line that contains zero bytes.
-var errHole = fmt.Errorf("%w: a hole", ErrCorrupt)
+var errHole = fmt.Errorf("%w: it contains a hole", ErrCorrupt)
 
 // isProvenCorrupt reports whether the lines from offset from on show that the bad line at offset at is not a torn
 // write. Any valid line shows that, unless the bad line has a hole: then a later line must state that the bad line had

@@ -125,14 +125,14 @@ type leftRow struct {
 func (l leftRow) failure(key string) journal.Failure {
 	f := journal.Failure{
 		Row: l.number, ID: key, Code: rowfile.CodeChanged,
-		Reason: "another writer has changed it since; it stays as it is",
+		Reason: "another writer changed the row after the run; that change is kept",
 	}
 	switch l.found {
 	case StateMissing:
-		f.Reason = "another writer has deleted it since"
+		f.Reason = "another writer deleted the row after the run"
 	case StateRejected:
 		f.Code = CodeRejected
-		f.Reason = "it is locked, may not be read or written, or what was there before is refused; it can be tried again"
+		f.Reason = "the row is locked, access was denied, or the old value was rejected; you can retry the rollback"
 	}
 	return f
 }

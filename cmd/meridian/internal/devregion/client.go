@@ -44,7 +44,7 @@ func (r *Region) Leader(ctx context.Context) (*Node, error) {
 			return n, nil
 		}
 	}
-	return nil, errors.Join(append(failures, fmt.Errorf("no node of %s leads it", r.ID))...)
+	return nil, errors.Join(append(failures, fmt.Errorf("region %s has no leader", r.ID))...)
 }
 
 // fetchRole returns the role in the node's /status.

@@ -96,7 +96,7 @@ func (l *Layout) Close() {
 }
 
 // ErrInUse means that another process has locked the directory.
-var ErrInUse = errors.New("in use by another meridian dev: stop that one, or take another folder")
+var ErrInUse = errors.New("in use by another meridian dev; stop that instance, or choose another directory")
 
 // lockDir locks dir until the returned file is closed.
 func lockDir(dir string) (*os.File, error) {
@@ -199,12 +199,11 @@ func (l *Layout) checkMatches(o Options) error {
 		nodes = len(l.Regions[0].Nodes)
 	}
 	if len(l.Regions) != o.Regions || nodes != o.Nodes {
-		return fmt.Errorf("%s holds %d regions of %d nodes, not %d of %d; ask for the same or take another folder",
+		return fmt.Errorf("%s holds %d regions of %d nodes, not %d of %d; use the same numbers or choose another directory",
 			o.Dir, len(l.Regions), nodes, o.Regions, o.Nodes)
 	}
 	if o.Port != 0 && o.Port != l.Port {
-		return fmt.Errorf("%s holds nodes with ports of their own, which they know each other by; "+
-			"leave the port out or take another folder", o.Dir)
+		return fmt.Errorf("%s holds nodes that already know each other by other ports; omit --port or choose another directory", o.Dir)
 	}
 	return nil
 }

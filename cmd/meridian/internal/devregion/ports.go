@@ -58,13 +58,13 @@ func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.It
 
 func consecutivePorts(first, n int) ([]int, error) {
 	if first < 1 || first+n-1 > 65535 {
-		return nil, fmt.Errorf("ports %d to %d: not all of them exist", first, first+n-1)
+		return nil, fmt.Errorf("ports %d to %d are not all valid port numbers", first, first+n-1)
 	}
 	ports := make([]int, n)
 	for i := range ports {
 		ports[i] = first + i
 		if err := checkPortFree(ports[i]); err != nil {
-			return nil, fmt.Errorf("port %d is taken (ports %d to %d are needed); choose others with --port",
+			return nil, fmt.Errorf("port %d is in use (ports %d to %d are needed); choose others with --port",
 				ports[i], first, first+n-1)
 		}
 	}

@@ -187,7 +187,7 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 		var reasons []string
 		for _, p := range waiting {
 			if !p.Running() {
-				return fmt.Errorf("node %s ended before it was ready (%s)%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail())
+				return fmt.Errorf("node %s exited before it was ready (%s)%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail())
 			}
 			if reason := p.Node.notReadyReason(ctx, client); reason != "" {
 				pending = append(pending, p)
@@ -214,7 +214,7 @@ func (n *Node) notReadyReason(ctx context.Context, client *http.Client) string {
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return "no answer yet"
+		return "no response yet"
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 1024))
@@ -235,7 +235,7 @@ func (n *Node) LogTail() string {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return "; the end of " + n.LogFile + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
+	return "; last lines of " + n.LogFile + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
 }
 
 // readTail reads up to maxBytes from the end of a file.

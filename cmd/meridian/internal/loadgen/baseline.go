@@ -60,7 +60,7 @@ func StartBaseline(program string) (b *Baseline, err error) {
 		b.Host = strings.TrimSpace(address)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the ceiling server does not start: %w", err), b.Close())
+		return nil, errors.Join(fmt.Errorf("the baseline server failed to start: %w", err), b.Close())
 	}
 	return b, nil
 }

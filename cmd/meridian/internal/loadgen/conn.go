@@ -60,7 +60,7 @@ func (c *Conn) Close() error {
 }
 
 // errClosing means that the response was complete and had "Connection: close".
-var errClosing = errors.New("the server closes the connection")
+var errClosing = errors.New("the server is closing the connection")
 
 // Do sends the raw bytes of a request and returns the response's status and body. The body is valid until the next
 // call. After any error the connection must not be reused; with errClosing the response is still valid.
@@ -80,11 +80,11 @@ func (c *Conn) readResponse() (status int, body []byte, err error) {
 		return 0, nil, err
 	}
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.1 ")) {
-		return 0, nil, errors.New("the answer is no HTTP/1.1")
+		return 0, nil, errors.New("the response is not HTTP/1.1")
 	}
 	status, err = strconv.Atoi(string(line[9:12]))
 	if err != nil {
-		return 0, nil, errors.New("the answer has no status")
+		return 0, nil, errors.New("the response has no status")
 	}
 	length := int64(-1)
 	chunked := false
@@ -101,11 +101,11 @@ func (c *Conn) readResponse() (status int, body []byte, err error) {
 		value = bytes.TrimSpace(value)
 		switch {
 		case !ok:
-			return 0, nil, errors.New("the answer has a bad header")
+			return 0, nil, errors.New("the response has an invalid header")
 		case bytes.EqualFold(name, []byte("Content-Length")):
 			length, err = strconv.ParseInt(string(value), 10, 64)
 			if err != nil || length < 0 {
-				return 0, nil, errors.New("the answer has a bad Content-Length")
+				return 0, nil, errors.New("the response has an invalid Content-Length")
 			}
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
 			chunked = bytes.EqualFold(value, []byte("chunked"))
@@ -121,7 +121,7 @@ func (c *Conn) readResponse() (status int, body []byte, err error) {
 	case length >= 0:
 		err = c.readBody(int(length))
 	default:
-		err = errors.New("the answer has no length")
+		err = errors.New("the response has no length")
 	}
 	if err == nil && closing {
 		err = errClosing
@@ -129,7 +129,7 @@ func (c *Conn) readResponse() (status int, body []byte, err error) {
 	return status, c.body, err
 }
 
-var errTooLong = fmt.Errorf("the answer is longer than %d bytes", maxBody)
+var errTooLong = fmt.Errorf("the response is longer than %d bytes", maxBody)
 
 // readLine returns the next line without its line break. The result is valid until the next read.
 func (c *Conn) readLine() ([]byte, error) {
@@ -163,7 +163,7 @@ func (c *Conn) readChunks() error {
 		size, _, _ := bytes.Cut(line, []byte(";"))
 		n, err := strconv.ParseUint(string(bytes.TrimSpace(size)), 16, 32)
 		if err != nil {
-			return errors.New("the answer has a bad chunk")
+			return errors.New("the response has an invalid chunk")
 		}
 		if n == 0 {
 			for { // trailers
@@ -186,7 +186,7 @@ func (c *Conn) readChunks() error {
 			return err
 		}
 		if len(line) != 0 {
-			return errors.New("the answer has a bad chunk")
+			return errors.New("the response has an invalid chunk")
 		}
 	}
 }

@@ -9,5 +9,5 @@ import (
 
 // ProcessCPUTime always fails: the ProcessCPUTime time of another process is measured only on Linux.
 func ProcessCPUTime(int) (time.Duration, error) {
-	return 0, errors.New("the ProcessCPUTime time of other processes is measured on Linux only")
+	return 0, errors.New("the CPU time of other processes can be measured only on Linux")
 }

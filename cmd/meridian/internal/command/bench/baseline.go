@@ -43,16 +43,16 @@ func newBaselineServerCommand() *cobra.Command {
 // and returns when in reaches EOF.
 func serveBaseline(in io.Reader, out io.Writer) error {
 	if fips140.Enforced() {
-		return clierr.UsageError("the ceiling server checks one HMAC-SHA1, which GODEBUG=fips140=only forbids")
+		return clierr.UsageError("the baseline server verifies an HMAC-SHA1, which GODEBUG=fips140=only forbids")
 	}
 	lines := bufio.NewReader(in)
 	line, err := lines.ReadSlice('\n')
 	if err != nil {
-		return clierr.UsageError("this verb is for meridian bench --ceiling alone")
+		return clierr.UsageError("this subcommand is only for internal use by meridian bench --ceiling")
 	}
 	var key loadgen.BaselineKey
 	if err := json.Unmarshal(line, &key); err != nil {
-		return clierr.UsageError("this verb is for meridian bench --ceiling alone")
+		return clierr.UsageError("this subcommand is only for internal use by meridian bench --ceiling")
 	}
 	signal.Ignore(os.Interrupt)                  // the parent handles Ctrl-C and then closes stdin
 	process.TuneMemory(config.Defaults().Memory) // like the real server, so that only the work differs
@@ -87,7 +87,7 @@ func sumCPU(pids []int) (total time.Duration, err error) {
 		d, err := loadgen.ProcessCPUTime(pid)
 		if errors.Is(err, fs.ErrNotExist) {
 			return 0, clierr.Fail(clierr.ExitUnavailable,
-				fmt.Errorf("process %d, whose CPU time is to be measured, is gone", pid))
+				fmt.Errorf("cannot measure the CPU time of process %d: it is not running", pid))
 		}
 		if err != nil {
 			return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
@@ -160,7 +160,7 @@ func (b *benchRun) runRoundPair(
 			}
 			result, used, err := b.runRound(ctx, cfg, []int{base.PID()})
 			if err == nil && result.Cases[0].Failed() > 0 {
-				err = fmt.Errorf("the ceiling server refused %d calls: %v",
+				err = fmt.Errorf("the baseline server rejected %d calls: %v",
 					result.Cases[0].Failed(), result.Cases[0].Errors)
 			}
 			if err != nil {

@@ -30,7 +30,7 @@ func newBaselineRSACommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			number, err := strconv.Atoi(args[0])
 			if err != nil || number < 1 {
-				return clierr.UsageError("%q is no number of decryptions", args[0])
+				return clierr.UsageError("%q is not a valid number of decryptions", args[0])
 			}
 			return measureRSA(number, c.OutOrStdout())
 		},

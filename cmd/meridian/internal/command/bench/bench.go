@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -41,22 +42,24 @@ func NewCommand() *cobra.Command {
 	var f benchFlags
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "Load an endpoint and measure it",
-		Long: `Sends signed requests on kept-alive connections and prints rate and latency.
+		Short: "Measure the throughput and latency of an endpoint",
+		Long: `Sends signed requests over keep-alive connections and prints rate and latency.
 
-Without --rate it is a closed loop: each connection sends when its last call was
-answered. With --rate calls start at that rate whether or not earlier ones were
-answered, and latency counts from when a call was to start, so a stall shows in
-every call that it delays.
+Without --rate, the load is a closed loop: each connection sends its next call
+when it gets a response. With --rate, calls start at that rate whether or not
+earlier calls have finished. Latency is then measured from each call's scheduled
+start, so a stall shows in every call that it delays.
 
---ceiling finds what a call costs the server: rounds against it alternate with
-rounds against a server that only parses, checks one HMAC-SHA1, seals and
-answers, in a process of its own. CPU time of the server for each call, as a
-ratio to that, hardly depends on the machine; the median of all rounds counts.
+--ceiling measures the server's CPU cost per call. Rounds against the server
+alternate with rounds against a baseline server, a separate process that only
+parses the request, verifies one HMAC-SHA1, encrypts and responds. The result is
+the ratio of their CPU times per call, as the median of all rounds. This ratio
+hardly depends on the machine.
 
-The dev instance is loaded over plain HTTP, unless --tls is given, and signature
-v1 is the default here (v3 where FIPS 140 mode allows no SHA-1). Without --key a key is made, and its deletion scheduled
-at the end; on the dev instance it is alias/demo.`,
+The dev instance is called over plain HTTP unless you pass --tls. The default
+signature for this command is v1, or v3 if FIPS 140 mode forbids SHA-1. Without
+--key, the command creates a key and schedules its deletion at the end; on the
+dev instance it uses alias/demo.`,
 		Example: `  meridian bench --actions Encrypt=3,Decrypt --connections 64 --duration 30s
   meridian bench --rate 2000 --size 4096
   meridian dev -- meridian bench --ceiling --size 32 --size 4096 --output json`,
@@ -68,20 +71,21 @@ at the end; on the dev instance it is alias/demo.`,
 		c.PersistentFlags().Lookup("signature").DefValue = "v1"
 	}
 	fl := c.Flags()
-	fl.StringSliceVar(&f.actions, "actions", []string{"Encrypt", "Decrypt", "GenerateDataKey"},
-		"what to call, each as `ACTION` or ACTION=WEIGHT")
-	fl.IntSliceVar(&f.sizes, "size", []int{32}, "`BYTES` of plaintext; several make several cases of each action")
-	fl.IntVarP(&f.connections, "connections", "c", 16, "connections, each with one call at a time")
-	fl.DurationVarP(&f.duration, "duration", "d", 0, "how long to load; of each round with --ceiling (default 10s, 2s)")
-	fl.Int64VarP(&f.count, "count", "n", 0, "how many calls to make, instead of a duration")
-	fl.Float64Var(&f.rate, "rate", 0, "calls a second to start, all connections together (default: closed loop)")
+	fl.StringSliceVar(&f.actions, "actions", []string{protocol.ActionEncrypt, protocol.ActionDecrypt, protocol.ActionGenerateDataKey},
+		"actions to call, each as `ACTION` or ACTION=WEIGHT")
+	fl.IntSliceVar(&f.sizes, "size", []int{32}, "`BYTES` of plaintext; with several sizes, each action is measured at each size")
+	fl.IntVarP(&f.connections, "connections", "c", 16, "number of connections, each with one call in flight")
+	fl.DurationVarP(&f.duration, "duration", "d", 0, "duration of the load, or of each round with --ceiling (default "+
+		"10s, or 2s per round)")
+	fl.Int64VarP(&f.count, "count", "n", 0, "number of calls to make, instead of a duration")
+	fl.Float64Var(&f.rate, "rate", 0, "calls to start per second, across all connections (default: closed loop)")
 	fl.StringVar(&f.key, "key", "", "`KEY` to use: alias, id or ARN")
 	fl.BoolVar(&f.baseline, "ceiling", false,
-		"alternate with a server that does the least possible, and compare CPU time")
-	fl.IntVar(&f.rounds, "rounds", defaultBenchRounds, "rounds of each with --ceiling")
+		"alternate with a minimal baseline server and compare CPU time")
+	fl.IntVar(&f.rounds, "rounds", defaultBenchRounds, "number of rounds against each server with --ceiling")
 	fl.IntSliceVar(&f.pids, "pid", nil,
-		"process of the server, all of them where there are several (default: the dev instance's)")
-	fl.BoolVar(&f.tls, "tls", false, "load the dev instance over TLS")
+		"process id of the server; pass all of them if there are several (default: the dev instance's)")
+	fl.BoolVar(&f.tls, "tls", false, "call the dev instance over TLS")
 	cli.CompleteFlag(c, "actions", benchActionNames())
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // it fails only for an unknown flag
 	c.AddCommand(newBaselineServerCommand(), newBaselineRSACommand())
@@ -93,18 +97,18 @@ at the end; on the dev instance it is alias/demo.`,
 func (f *benchFlags) check() error {
 	switch {
 	case f.connections < 1 || f.connections > maxConnections:
-		return clierr.UsageError("--connections is %d; take 1 to %d", f.connections, maxConnections)
+		return clierr.UsageError("--connections is %d; it must be 1 to %d", f.connections, maxConnections)
 	case f.count < 0 || f.duration < 0 || f.rate < 0:
 		return clierr.UsageError("--count, --duration and --rate cannot be negative")
 	case f.count > 0 && f.duration > 0:
-		return clierr.UsageError("--count and --duration exclude each other")
+		return clierr.UsageError("--count and --duration cannot be combined")
 	case f.baseline && fips140.Enforced():
-		return clierr.UsageError("--ceiling compares with a server that checks one HMAC-SHA1, " +
-			"which GODEBUG=fips140=only forbids; run meridian bench without it, the server may keep it")
+		return clierr.UsageError("--ceiling uses a baseline server that verifies an HMAC-SHA1, which " +
+			"GODEBUG=fips140=only forbids; run meridian bench without that setting (the server under test can keep it)")
 	case f.baseline && f.rate > 0:
-		return clierr.UsageError("--ceiling loads as hard as it can; leave --rate out")
+		return clierr.UsageError("--ceiling cannot be combined with --rate: it always sends as fast as possible")
 	case f.baseline && f.rounds < 1:
-		return clierr.UsageError("--rounds must be 1 at least")
+		return clierr.UsageError("--rounds must be at least 1")
 	case len(f.sizes) == 0:
 		return clierr.UsageError("--size is empty")
 	}
@@ -159,12 +163,12 @@ func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the figures are of what was done until then"))
+		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the results cover only the calls made so far"))
 	case report.Failed > 0:
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
 	case report.Unsent > 0:
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
-			"%d calls were due and could not be started: the rate is more than the connections carry", report.Unsent))
+			"%d scheduled calls could not be started: the rate is too high for the number of connections", report.Unsent))
 	}
 	return nil
 }

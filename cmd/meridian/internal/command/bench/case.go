@@ -82,7 +82,7 @@ func benchActionNames() []string {
 func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
 		if size < 1 || size > protocol.MaxPlaintextBytes {
-			return nil, clierr.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintextBytes)
+			return nil, clierr.UsageError("--size %d: must be 1 to %d", size, protocol.MaxPlaintextBytes)
 		}
 	}
 	var cases []benchCase
@@ -92,7 +92,7 @@ func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, 
 		if weighted {
 			n, err := strconv.Atoi(weightText)
 			if err != nil || n < 1 || n > 1000 {
-				return nil, clierr.UsageError("--actions %q: a weight is a number from 1 to 1000", text)
+				return nil, clierr.UsageError("--actions %q: a weight must be a number from 1 to 1000", text)
 			}
 			weight = n
 		}
@@ -110,14 +110,14 @@ func parseCases(actions []string, sizes []int, note func(string)) ([]benchCase, 
 		}
 		for _, size := range slices.Compact(slices.Sorted(slices.Values(sizes))) {
 			if a.maxSize > 0 && size > a.maxSize {
-				note(fmt.Sprintf("%s makes %d bytes at most: not called for %d", name, a.maxSize, size))
+				note(fmt.Sprintf("%s generates at most %d bytes; skipping size %d", name, a.maxSize, size))
 				continue
 			}
 			cases = append(cases, benchCase{action: a, size: size, weight: weight})
 		}
 	}
 	if len(cases) == 0 {
-		return nil, clierr.UsageError("no action of %s can have the size %v", strings.Join(actions, ", "), sizes)
+		return nil, clierr.UsageError("none of the actions %s supports size %v", strings.Join(actions, ", "), sizes)
 	}
 	return cases, nil
 }

@@ -214,7 +214,7 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 		fmt.Fprintf(w, "\n%s, %d connections, signature %s, %.1f s measured",
 			strings.Join(r.Endpoints, ", "), r.Connections, r.Signature, r.Seconds)
 		if r.RateWanted > 0 {
-			fmt.Fprintf(w, ", %g/s wanted, latency from the intended start", r.RateWanted)
+			fmt.Fprintf(w, ", target rate %g/s, latency from the scheduled start", r.RateWanted)
 		}
 		fmt.Fprintln(w)
 		for _, text := range failures {

@@ -74,7 +74,8 @@ func (b *benchRun) findProcesses() error {
 		}
 	}
 	if len(b.serverPIDs) == 0 {
-		return clierr.UsageError("--ceiling measures the server's processes, on this machine: name them with --pid")
+		return clierr.UsageError("--ceiling measures the server's processes, which must run on this machine; pass " +
+			"their ids with --pid")
 	}
 	_, err := sumCPU(b.serverPIDs)
 	return err
@@ -112,7 +113,8 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 			return cleanUp, clierr.Wrap(err, "%s: ", c.action.name)
 		}
 		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
-			return cleanUp, clierr.Fail(clierr.ExitVerification, errors.New("another plaintext came back than was encrypted"))
+			return cleanUp, clierr.Fail(clierr.ExitVerification, errors.New("Decrypt returned a different plaintext "+
+				"than was encrypted"))
 		}
 	}
 	return cleanUp, nil
@@ -131,7 +133,8 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 	case !needsKey:
 		return "", nil, nil
 	case b.key != "" && writes:
-		return "", nil, clierr.UsageError("--actions with a write are done to a key made for them; leave --key out")
+		return "", nil, clierr.UsageError("--key cannot be combined with write actions in --actions: they use a key " +
+			"created for the benchmark")
 	case b.key != "":
 		key, err := b.KeyRef(ctx, b.key)
 		return key, nil, err
@@ -153,7 +156,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 		params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
 		_, err := b.Send(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
 		if err != nil {
-			return fmt.Errorf("key %s was made for the load and stays: %w", id, err)
+			return fmt.Errorf("key %s was created for the benchmark and could not be deleted: %w", id, err)
 		}
 		return nil
 	}, nil

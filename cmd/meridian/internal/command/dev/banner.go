@@ -12,11 +12,11 @@ import (
 
 // writeBanner prints the running regions and the commands to try next.
 func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, took time.Duration) {
-	data := "is in a temporary folder and gone at exit"
+	data := "is in a temporary directory and is deleted on exit"
 	if kept {
 		data = "is kept in " + l.Dir
 	}
-	fmt.Fprintf(w, "meridian %s dev mode: data %s. Never for production.\n\n", process.Version(), data)
+	fmt.Fprintf(w, "meridian %s dev mode: data %s. Do not use in production.\n\n", process.Version(), data)
 	width := 0
 	for _, r := range l.Regions {
 		width = max(width, len(r.ID))
@@ -36,10 +36,10 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, to
 	first := l.Regions[0].Nodes[0]
 	fmt.Fprintf(w, `
   In another terminal:
-    eval "$(meridian dev env)"    # again after each start
+    eval "$(meridian dev env)"    # repeat after each start
     meridian encrypt alias/demo hello
 
-  Official tools work as they are, for example
+  Official Alibaba Cloud tools work unmodified, for example:
     aliyun kms Encrypt --KeyId alias/demo --Plaintext aGVsbG8= --endpoint %s --insecure
     (Go, Java, Python, Node, Terraform snippets: meridian dev snippets)
 

@@ -20,18 +20,20 @@ import (
 func NewDemoCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "demo",
-		Short: "Show the main job: a data key moves between two regions, and a leader is killed",
-		Long: `Runs two regions of three servers each on this machine and does with them what
-the service is for: a data key is made in the first region, data is encrypted
-with it, the data key is encrypted again in the second region, that region's
-leader is killed with kill -9, the data key is decrypted on another of its
-nodes, and the data is read back. At last a thousand data keys move there in
-bulk, as meridian migrate moves them: it never sees one in clear, and both
-regions prove that they are the same.
+		Short: "Run a demo that moves data keys between two regions and kills a leader",
+		Long: `Starts two regions of three nodes each on this machine, and then:
 
-Every step is checked and printed with region, node, request id and time. The
-exit code is 0 only if all are right. Nothing is left behind.`,
-		Args: cli.NoArgs,
+  - generates a data key in the first region and encrypts data with it
+  - re-encrypts the data key in the second region
+  - kills the second region's leader with kill -9
+  - decrypts the data key on a surviving node and reads the data back
+  - moves 1000 data keys in bulk, as "meridian migrate" does, without seeing any
+    in plaintext, and has both regions verify that they are unchanged
+
+Each step is checked and printed with its region, node, request id and duration.
+The exit code is 0 only if every step passes. The demo leaves nothing behind.`,
+		Example: `  meridian demo`,
+		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, stop := process.Interruptible(c.Context())
 			defer stop()
@@ -58,7 +60,7 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	defer cluster.stop(os.Stderr)
 	d := &demo{servers: cluster, out: out}
 	fmt.Fprintf(
-		out, "meridian %s demo: two regions of three servers each, every server a process of its own on 127.0.0.1.\n\n",
+		out, "meridian %s demo: two regions of three nodes each. Every node is a separate process on 127.0.0.1.\n\n",
 		process.Version(),
 	)
 	stepStart := time.Now()
@@ -67,12 +69,11 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	if err := d.start(startCtx); err != nil {
 		return err
 	}
-	fmt.Fprintf(
-		out, "     %-58s %35.1f s\n", "six servers are started, each can decrypt", time.Since(stepStart).Seconds(),
-	)
+	fmt.Fprintf(out, "Started all six nodes in %.1f s.\n\n", time.Since(stepStart).Seconds())
+	d.printHeader()
 	if err := d.runSteps(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nAll %d steps are right, in %.1f s.\n", d.steps, time.Since(stepStart).Seconds())
+	fmt.Fprintf(out, "\nAll %d steps passed in %.1f s.\n", d.steps, time.Since(stepStart).Seconds())
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/remote"
@@ -34,7 +35,7 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		fmt.Sprintf("%d data keys are made, and kept in a file", demoRows), first.ID, "", "", time.Since(stepStart),
+		fmt.Sprintf("Generate %d data keys and save their ciphertexts", demoRows), first.ID, "", "", time.Since(stepStart),
 	)
 	from, err := newRemoteRegion(first)
 	if err != nil {
@@ -59,14 +60,14 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		fmt.Sprintf("all %d move, unseen by who moves them", demoRows), second.ID, "", to.Traffic().Last,
+		fmt.Sprintf("Migrate all %d without exposing their plaintext", demoRows), second.ID, "", to.Traffic().Last,
 		time.Since(stepStart),
 	)
 	stepStart = time.Now()
 	if err := verifyDemoRows(ctx, method, input, output); err != nil {
 		return err
 	}
-	d.printStep("both regions' tags say that each is the same", second.ID, "", to.Traffic().Last, time.Since(stepStart))
+	d.printStep("Verify that every migrated data key is unchanged", second.ID, "", to.Traffic().Last, time.Since(stepStart))
 	return nil
 }
 
@@ -86,7 +87,7 @@ func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path strin
 	for i := range demoRows {
 		var generated struct{ CiphertextBlob string }
 		_, err := c.Call(
-			ctx, "GenerateDataKeyWithoutPlaintext",
+			ctx, protocol.ActionGenerateDataKeyWithoutPlaintext,
 			map[string]string{"KeyId": demoAlias, "EncryptionContext": demoContext}, &generated,
 		)
 		if err != nil {
@@ -127,7 +128,7 @@ func runDemoRows(ctx context.Context, method *remote.Native, input, output strin
 		Tool: process.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
-		err = fmt.Errorf("of %d data keys %d were moved", last.Rows, last.Counts.Moved)
+		err = fmt.Errorf("processed %d data keys, but moved %d", last.Rows, last.Counts.Moved)
 	}
 	return err
 }
@@ -147,7 +148,7 @@ func verifyDemoRows(ctx context.Context, method *remote.Native, input, output st
 	}
 	v, err := method.Verify(ctx, migrate.PairFormats(rows[0], rows[1]), func() bool { return true }, 2)
 	if err == nil && v.Equal != demoRows {
-		err = fmt.Errorf("of %d data keys %d are known to be the same", v.Rows, v.Equal)
+		err = fmt.Errorf("compared %d data keys, but verified %d as unchanged", v.Rows, v.Equal)
 	}
 	return err
 }

@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/crypto"
 )
@@ -41,7 +41,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 
 	// Generate a data key in the first region and encrypt data with it.
 	var generated struct{ Plaintext, CiphertextBlob string }
-	err := d.call(ctx, first, first.Nodes[1], "a data key is made under "+demoAlias, "GenerateDataKey",
+	err := d.call(ctx, first, first.Nodes[1], "Generate a data key under "+demoAlias, protocol.ActionGenerateDataKey,
 		map[string]string{"KeyId": demoAlias, "KeySpec": "AES_256", "EncryptionContext": demoContext}, &generated)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 	}
 	defer crypto.Secret(dataKey).Wipe()
 	var ciphertext []byte
-	err = d.local(fmt.Sprintf("%d bytes are encrypted with it, here", len(demoData)), func() error {
+	err = d.local(fmt.Sprintf("Encrypt %d bytes locally with the data key", len(demoData)), func() error {
 		aead, err := applicationAEAD(dataKey)
 		if err == nil {
 			ciphertext = aead.Seal(nil, nil, []byte(demoData), nil)
@@ -65,16 +65,16 @@ func (d *demo) runSteps(ctx context.Context) error {
 
 	// Move the data key to the second region by decrypting and encrypting it.
 	var decrypted struct{ Plaintext string }
-	err = d.call(ctx, first, first.Nodes[2], "the data key is decrypted on another node", "Decrypt",
+	err = d.call(ctx, first, first.Nodes[2], "Decrypt the data key on another node", protocol.ActionDecrypt,
 		map[string]string{"CiphertextBlob": generated.CiphertextBlob, "EncryptionContext": demoContext}, &decrypted)
 	if err != nil {
 		return err
 	}
 	if decrypted.Plaintext != generated.Plaintext {
-		return errors.New("decrypting gave another data key")
+		return errors.New("Decrypt returned a different data key")
 	}
 	var moved struct{ CiphertextBlob string }
-	err = d.call(ctx, second, second.Nodes[0], "it is encrypted again under "+demoAlias+" there", "Encrypt",
+	err = d.call(ctx, second, second.Nodes[0], "Re-encrypt the data key in "+second.ID, protocol.ActionEncrypt,
 		map[string]string{
 			"KeyId": demoAlias, "Plaintext": decrypted.Plaintext, "EncryptionContext": demoContext,
 		}, &moved)
@@ -98,12 +98,12 @@ func (d *demo) runSteps(ctx context.Context) error {
 		other = second.Nodes[1]
 	}
 	var recovered struct{ Plaintext string }
-	err = d.call(ctx, second, other, "the data key is decrypted on a node that is left", "Decrypt",
+	err = d.call(ctx, second, other, "Decrypt the data key on a surviving node", protocol.ActionDecrypt,
 		map[string]string{"CiphertextBlob": moved.CiphertextBlob, "EncryptionContext": demoContext}, &recovered)
 	if err != nil {
 		return err
 	}
-	err = d.local("the data is decrypted with it, here, and is the same", func() error {
+	err = d.local("Decrypt the data locally: it matches the original", func() error {
 		key, err := base64.StdEncoding.DecodeString(recovered.Plaintext)
 		if err != nil {
 			return err
@@ -118,7 +118,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 			return err
 		}
 		if string(data) != demoData {
-			return errors.New("the data that came back is not what was encrypted")
+			return errors.New("the decrypted data differs from the original")
 		}
 		return nil
 	})
@@ -131,10 +131,10 @@ func (d *demo) runSteps(ctx context.Context) error {
 // createKey creates a key on one node of a region, and its alias on another.
 func (d *demo) createKey(ctx context.Context, r *devregion.Region) error {
 	var key struct{ KeyMetadata struct{ KeyId string } }
-	if err := d.call(ctx, r, r.Nodes[0], "a key is made", "CreateKey", nil, &key); err != nil {
+	if err := d.call(ctx, r, r.Nodes[0], "Create a key", protocol.ActionCreateKey, nil, &key); err != nil {
 		return err
 	}
-	return d.call(ctx, r, r.Nodes[1], "it is called "+demoAlias, "CreateAlias",
+	return d.call(ctx, r, r.Nodes[1], "Give the key the alias "+demoAlias, protocol.ActionCreateAlias,
 		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": demoAlias}, nil)
 }
 
@@ -147,17 +147,17 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 	defer c.Close()
 	stepStart := time.Now()
 	resp, err := c.Call(
-		ctx, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil,
+		ctx, protocol.ActionDecrypt, map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil,
 	)
 	took := time.Since(stepStart)
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {
-		return fmt.Errorf("%s was to refuse a blob of %s, and answered: %w", r.ID, owner, err)
+		return fmt.Errorf("%s should have rejected a ciphertext from %s, but the call returned: %w", r.ID, owner, err)
 	}
-	if apiErr.Code != "InvalidParameter.WrongRegion" || !strings.Contains(apiErr.Message, owner) {
-		return fmt.Errorf("%s refuses a blob of %s without naming it: %w", r.ID, owner, apiErr)
+	if apiErr.Code != protocol.CodeInvalidParameterWrongRegion || apiErr.Details.OwnerRegion != owner {
+		return fmt.Errorf("%s rejected a ciphertext from %s without naming that region as its owner: %w", r.ID, owner, apiErr)
 	}
-	d.printStep("the first blob is refused there: it is of "+owner, r.ID, resp.Node, resp.RequestID, took)
+	d.printStep("Check that the "+owner+" ciphertext is rejected", r.ID, resp.Node, resp.RequestID, took)
 	return nil
 }
 
@@ -165,11 +165,11 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 	p := d.running[n]
 	if !p.Running() {
-		return fmt.Errorf("node %s had ended by itself (%s)%s", n.ID, p.ExitStatus(), n.LogTail())
+		return fmt.Errorf("node %s had already exited (%s)%s", n.ID, p.ExitStatus(), n.LogTail())
 	}
 	stepStart := time.Now()
 	p.Kill()
-	d.printStep(fmt.Sprintf("its leader is killed: kill -9 %d", p.PID()), r.ID, n.ID, "", time.Since(stepStart))
+	d.printStep(fmt.Sprintf("Kill the leader: kill -9 %d", p.PID()), r.ID, n.ID, "", time.Since(stepStart))
 	return nil
 }
 
@@ -190,7 +190,7 @@ func (d *demo) call(
 	}
 	if resp.Region != r.ID || resp.Node != n.ID || resp.RequestID == "" {
 		return fmt.Errorf(
-			"%s on %s was answered by node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region,
+			"%s was sent to %s, but the response came from node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region,
 			resp.RequestID,
 		)
 	}
@@ -206,6 +206,11 @@ func (d *demo) local(step string, do func() error) error {
 	}
 	d.printStep(step, "", "", "", time.Since(stepStart))
 	return nil
+}
+
+// printHeader prints the column names for the lines of printStep.
+func (d *demo) printHeader() {
+	fmt.Fprintf(d.out, " %2s  %-52s %-10s  %-13s %-36s %12s\n", "#", "STEP", "REGION", "NODE", "REQUEST ID", "TIME")
 }
 
 // printStep prints one step. An empty region, node or request id is shown as a dash.

@@ -27,13 +27,13 @@ func NewCommand() *cobra.Command {
 	var o devOptions
 	c := &cobra.Command{
 		Use:   "dev [flags] [-- COMMAND [ARGUMENT...]]",
-		Short: "Run whole regions on this machine, for development",
-		Long: `Runs real servers as processes of their own on 127.0.0.1, with a fixed access key
-and a key called alias/demo. Ctrl-C stops them all. With -- COMMAND it runs that
-with endpoint and access key in its environment, and ends with its exit code.
+		Short: "Run complete regions on this machine for development",
+		Long: `Runs real servers as separate processes on 127.0.0.1, with a fixed access key and
+a key named alias/demo. Ctrl-C stops them all. With -- COMMAND, it runs COMMAND
+with the endpoint and access key in its environment, and exits with its exit code.
 
-Data is in a temporary folder and gone at exit, unless --persist names a folder.
-Never for production: the access key is public.`,
+Data is stored in a temporary directory and deleted on exit, unless you pass
+--persist. Do not use this in production: the access key is public.`,
 		Example: `  meridian dev
   meridian dev -- aliyun kms Encrypt --KeyId alias/demo --Plaintext aGVsbG8=
   meridian dev --nodes 3 --regions 2 --persist ./state`,
@@ -47,7 +47,7 @@ Never for production: the access key is public.`,
 					return cli.UnknownCommand(c, args[0])
 				}
 				return fmt.Errorf(
-					"unknown command %q for %q; a program to run stands behind --", args[0], c.CommandPath(),
+					"unknown command %q for %q; to run a program, put it after --", args[0], c.CommandPath(),
 				)
 			}
 			return nil
@@ -55,7 +55,7 @@ Never for production: the access key is public.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			o.command = args
 			if c.ArgsLenAtDash() == 0 && len(args) == 0 {
-				return clierr.UsageError("no command behind --")
+				return clierr.UsageError("no command after --")
 			}
 			if err := o.check(); err != nil {
 				return err
@@ -66,19 +66,19 @@ Never for production: the access key is public.`,
 		},
 	}
 	f := c.Flags()
-	f.IntVar(&o.nodes, "nodes", 1, "servers in each region")
+	f.IntVar(&o.nodes, "nodes", 1, "number of servers in each region")
 	f.IntVar(&o.regions, "regions", 1, "regions")
 	f.IntVar(
 		&o.port, "port", 0,
-		"first of a row of ports, four for each server (default 9410; free ones with --ready-file or a command)",
+		"first port of a consecutive range, four per server (default 9410, or free ports with --ready-file or a command)",
 	)
-	f.StringVar(&o.persist, "persist", "", "keep the data in this `DIR`, and go on with what is there")
+	f.StringVar(&o.persist, "persist", "", "keep the data in this `DIR`, and reuse any data that is already there")
 	f.StringVar(
 		&o.readyFile, "ready-file", "",
 		"write `FILE` (JSON: endpoints, CA, access key, processes) once every server can decrypt",
 	)
-	f.StringArrayVar(&o.set, "set", nil, "one configuration value of every server, as `PATH=VALUE`; may be repeated")
-	f.DurationVar(&o.restart, "restart", 0, "start a server that died again after this time (default: it stays dead)")
+	f.StringArrayVar(&o.set, "set", nil, "set a configuration value on every server, as `PATH=VALUE`; may be repeated")
+	f.DurationVar(&o.restart, "restart", 0, "restart a server this long after it dies (default: do not restart)")
 	c.AddCommand(newDevEnvCommand(), newDevSnippetsCommand())
 	return c
 }
@@ -86,10 +86,10 @@ Never for production: the access key is public.`,
 // check validates the flags before anything is started.
 func (o *devOptions) check() error {
 	if o.nodes < 1 || o.nodes > 9 {
-		return clierr.UsageError("--nodes is %d; take 1 to 9", o.nodes)
+		return clierr.UsageError("--nodes is %d; it must be 1 to 9", o.nodes)
 	}
 	if o.regions < 1 || o.regions > 9 {
-		return clierr.UsageError("--regions is %d; take 1 to 9", o.regions)
+		return clierr.UsageError("--regions is %d; it must be 1 to 9", o.regions)
 	}
 	if o.port < 0 || o.port > 65535 {
 		return clierr.UsageError("--port is %d; a port is a number up to 65535", o.port)

@@ -25,7 +25,7 @@ func newDevEnvCommand() *cobra.Command {
 	var region string
 	c := &cobra.Command{
 		Use:     "env",
-		Short:   "Print the running dev instance's environment for a shell",
+		Short:   "Print shell variables for the running dev instance",
 		Example: `  eval "$(meridian dev env)"`,
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -40,7 +40,7 @@ func newDevEnvCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&region, "region", "", "which region (default: the first)")
+	c.Flags().StringVar(&region, "region", "", "region to use (default: the first)")
 	return c
 }
 

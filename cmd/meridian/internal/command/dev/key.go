@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -21,15 +22,15 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 	var key struct {
 		KeyMetadata struct{ KeyId, KeySpec string }
 	}
-	_, err = c.Call(ctx, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "Forbidden.AliasNotFound" {
+	_, err = c.Call(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": devregion.DemoAlias}, &key)
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeForbiddenAliasNotFound {
 		if _, err := c.Call(
-			ctx, "CreateKey", map[string]string{"Description": "made by meridian dev"}, &key,
+			ctx, protocol.ActionCreateKey, map[string]string{"Description": "made by meridian dev"}, &key,
 		); err != nil {
 			return demoKey{}, err
 		}
 		_, err = c.Call(
-			ctx, "CreateAlias", map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
+			ctx, protocol.ActionCreateAlias, map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
 			nil,
 		)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/crypto"
 )
@@ -51,7 +52,7 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 	for _, r := range d.layout.Regions {
 		for _, n := range r.Nodes {
 			if err := awaitPins(ctx, r, n, keys); err != nil {
-				return fmt.Errorf("node %s: it does not pin the transport keys of the other regions: %w", n.ID, err)
+				return fmt.Errorf("node %s has not pinned the transport keys of the other regions: %w", n.ID, err)
 			}
 		}
 	}
@@ -66,7 +67,7 @@ func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey,
 	}
 	defer c.Close()
 	err = retryUntilOK(ctx, func() error {
-		_, err := c.CallMeridian(ctx, "GetTransportKey", nil, &k)
+		_, err := c.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &k)
 		return err
 	})
 	return k, err
@@ -83,7 +84,7 @@ func awaitPins(
 	defer c.Close()
 	var encrypted struct{ CiphertextBlob string }
 	if _, err := c.Call(
-		ctx, "Encrypt", map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted,
+		ctx, protocol.ActionEncrypt, map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted,
 	); err != nil {
 		return err
 	}
@@ -102,8 +103,8 @@ func awaitPins(
 			"To": other.ID, "TransportKeyVersion": fmt.Sprint(key.TransportKeyVersion), "DryRun": "true",
 		}
 		if err := retryUntilOK(ctx, func() error {
-			_, err := c.CallRows(ctx, "ExportDataKeys", params, body)
-			if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "DryRunOperationError" {
+			_, err := c.CallRows(ctx, protocol.ActionExportDataKeys, params, body)
+			if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 				return nil
 			}
 			return err

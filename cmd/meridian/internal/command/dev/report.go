@@ -37,21 +37,21 @@ func (d *devRun) describeRemaining(region string, runs func(*devregion.Node) boo
 			}
 		}
 	}
-	restartHint := "meridian dev --restart 2s brings servers back by itself"
+	restartHint := "use meridian dev --restart 2s to restart servers automatically"
 	if d.o.restart > 0 {
-		restartHint = fmt.Sprintf("it is started again in %s", d.o.restart)
+		restartHint = fmt.Sprintf("the node restarts in %s", d.o.restart)
 	}
 	quorum := voters/2 + 1
 	switch {
 	case left == 0:
-		return "no server is left; the data stays until Ctrl-C; " + restartHint
+		return "no server is running; the data is kept until Ctrl-C; " + restartHint
 	case leftHere == 0:
-		return fmt.Sprintf("region %s has no server left; the other regions go on; %s", region, restartHint)
+		return fmt.Sprintf("region %s has no running server; the other regions keep serving; %s", region, restartHint)
 	case leftHere < quorum:
-		return fmt.Sprintf("region %s has lost its quorum (%d of %d servers run, %d are needed): %s; %s",
+		return fmt.Sprintf("region %s has lost its quorum (%d of %d servers running, %d needed): %s; %s",
 			region, leftHere, voters, quorum, cli.NoQuorumText(0, 0), restartHint)
 	case left == 1:
-		return "the other one goes on"
+		return "the other server is still running"
 	}
-	return fmt.Sprintf("the other %d go on", left)
+	return fmt.Sprintf("the other %d servers are still running", left)
 }

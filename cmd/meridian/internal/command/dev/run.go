@@ -158,7 +158,7 @@ func (d *devRun) chooseDevFile() string {
 	}
 	fmt.Fprintf(
 		d.err,
-		"Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n",
+		"Another dev instance is running, and meridian commands still use it by default. To use this one:\n  export %s=%s\n",
 		cli.DevFileVariable, cliout.ShellQuote(private),
 	)
 	return private
@@ -228,7 +228,7 @@ func (d *devRun) loop(ctx context.Context) error {
 			}
 			d.running[n] = p
 			watch(p)
-			fmt.Fprintf(d.err, "meridian: node %s is started again (pid %d)\n", n.ID, p.PID())
+			fmt.Fprintf(d.err, "meridian: node %s restarted (pid %d)\n", n.ID, p.PID())
 			if err := d.announce(); err != nil {
 				fmt.Fprintln(d.err, "meridian: "+err.Error())
 			}
@@ -269,7 +269,7 @@ func runCommand(ctx context.Context, command, environ []string) error {
 	case errors.As(err, &exit):
 		return clierr.Fail(exitCode(exit), nil)
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
-		return clierr.Fail(127, fmt.Errorf("%s: there is no such program", command[0]))
+		return clierr.Fail(127, fmt.Errorf("%s: program not found", command[0]))
 	}
 	return err
 }

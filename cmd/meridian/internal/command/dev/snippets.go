@@ -16,8 +16,10 @@ func newDevSnippetsCommand() *cobra.Command {
 	var region string
 	c := &cobra.Command{
 		Use:   "snippets",
-		Short: "Print how official clients reach the running dev instance",
-		Args:  cli.NoArgs,
+		Short: "Print examples that connect official clients to the running dev instance",
+		Example: `  meridian dev snippets
+  meridian dev snippets --region cn-local-2`,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := runningDevRegion(region)
 			if err != nil {
@@ -26,7 +28,7 @@ func newDevSnippetsCommand() *cobra.Command {
 			return writeSnippets(c.OutOrStdout(), r)
 		},
 	}
-	c.Flags().StringVar(&region, "region", "", "which region (default: the first)")
+	c.Flags().StringVar(&region, "region", "", "region to use (default: the first)")
 	return c
 }
 
@@ -66,24 +68,24 @@ func snippetProgram(name string) (string, error) {
 	return b.String(), nil
 }
 
-const snippets = `Over TLS, as in production: in the shell first, and again after each start of dev
+const snippets = `With TLS, as in production. Run this in your shell first, and again after each start of meridian dev:
 
     eval "$(meridian dev env --region {{.Region}})"
 
 Go (github.com/alibabacloud-go/kms-20160120/v3): go mod init example.com/kms && go mod tidy && go run .
 
 {{program "go-v3.go"}}
-Go, the classic SDK (github.com/aliyun/alibaba-cloud-sdk-go), run alike
+Go, the classic SDK (github.com/aliyun/alibaba-cloud-sdk-go): run it the same way
 
 {{program "go-classic.go"}}
 Node.js (@alicloud/pop-core): npm init -y && npm install @alicloud/pop-core@1.8.0 && node main.js
 
 {{program "node.js"}}
-OpenBao and Vault: the environment has the rest of the seal
+OpenBao and Vault: the other seal settings come from the environment
 
     seal "alicloudkms" { kms_key_id = "{{.Alias}}" }
 
-Without TLS, which dev alone listens for by itself: nothing needs to trust its CA
+Without TLS, so that clients need not trust the CA. Only meridian dev serves plain HTTP by default.
 
 aliyun CLI
 
@@ -119,5 +121,5 @@ Terraform (aliyun/alicloud)
       }
     }
 
-With TLS instead: endpoint {{.HTTPS}}, protocol HTTPS, and {{.CA}} among the trusted CAs.
+To use TLS instead, set the endpoint to {{.HTTPS}} and the protocol to HTTPS, and trust the CA in {{.CA}}.
 `

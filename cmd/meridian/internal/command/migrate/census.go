@@ -21,11 +21,16 @@ func NewCensusCommand(v *cli.APICommand) *cobra.Command {
 	dir := &dirFlags{}
 	c := &cobra.Command{
 		Use:   "census FILE...",
-		Short: "Count the ciphertexts of files, a folder or a table by key and version",
-		Long: `Reads the headers of the ciphertexts in files of rows (JSON lines, CSV or TSV, packed with
-gzip or zstd or not; - is standard input), in a folder of files that hold one ciphertext
-each, or in a table and counts them by region, key and version. It asks no region and opens
-nothing: how many data keys still hang on a version shows before it is given up.`,
+		Short: "Count the ciphertexts in files, a directory or a table by key and version",
+		Long: `Reads ciphertext headers and counts the ciphertexts by region, key and version.
+Use it to see how many data keys still depend on a key version before you retire
+that version. It calls no region and decrypts nothing.
+
+The ciphertexts can be in:
+  - files of rows: JSON lines, CSV or TSV, optionally compressed with gzip or
+    zstd (- is standard input)
+  - a directory of files that hold one ciphertext each (--dir)
+  - a database table (--db)`,
 		Example: `  meridian key census keys.jsonl archive.csv --output json
   meridian key census --dir keys --glob '*.dek'
   meridian key census --db env://DB --table data_keys --key id --column wrapped_key`,
@@ -50,14 +55,14 @@ nothing: how many data keys still hang on a version shows before it is given up.
 			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
 			if census.NotBlobs > 0 {
 				fmt.Fprintf(
-					w, "%s of %s rows hold no ciphertext of Meridian\n", cliout.FormatNumber(uint64(census.NotBlobs)),
+					w, "%s of %s rows contain no Meridian ciphertext\n", cliout.FormatNumber(uint64(census.NotBlobs)),
 					cliout.FormatNumber(uint64(census.Rows)),
 				)
 			}
 		})
 		if err == nil && census.Unreadable > 0 {
 			err = clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
-				"%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable,
+				"%d of %d rows cannot be read, so their keys are unknown; %s", census.Unreadable,
 				census.Rows, census.FirstError,
 			))
 		}
@@ -76,14 +81,14 @@ func countAll(
 ) error {
 	switch {
 	case table.given() && len(args) > 0:
-		return clierr.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
+		return clierr.UsageError("%s: pass either files or --db, not both", args[0])
 	case table.given() && dir.given():
-		return clierr.UsageError("the ciphertexts are in the folder of --dir or in the table of --db, not in both")
+		return clierr.UsageError("pass either --dir or --db, not both")
 	case table.given():
 		return table.count(c, census)
 	case dir.given() && len(args) > 0:
 		return clierr.UsageError(
-			"%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0],
+			"%s: pass either files or --dir, not both", args[0],
 		)
 	case dir.given():
 		if err := dir.check(c); err != nil {
@@ -95,7 +100,7 @@ func countAll(
 		return err
 	}
 	if len(args) == 0 {
-		return clierr.UsageError("name files, a folder with --dir, or a table with --db")
+		return clierr.UsageError("pass files, a directory with --dir, or a table with --db")
 	}
 	for _, path := range args {
 		switch err := files.count(c, census, path); {

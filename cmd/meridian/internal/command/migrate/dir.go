@@ -27,7 +27,7 @@ type dirFlags struct {
 func (f *dirFlags) addTo(c *cobra.Command) {
 	f.addContextTo(c)
 	c.Flags().StringVar(
-		&f.key, "to-key", "", "`KEY` of the destination for all files of --dir (default: as --map says)",
+		&f.key, "to-key", "", "destination `KEY` for all files in --dir (default: chosen by --map)",
 	)
 }
 
@@ -36,15 +36,15 @@ func (f *dirFlags) addContextTo(c *cobra.Command) {
 	f.addDirTo(c)
 	c.Flags().StringArrayVar(
 		&f.context, "context", nil,
-		"`NAME=VALUE` of the encryption context of files of --dir that have no FILE.context beside them",
+		"`NAME=VALUE` of the encryption context for files in --dir that have no FILE.context",
 	)
 }
 
 // addDirTo declares the flags that select the files.
 func (f *dirFlags) addDirTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.dir, "dir", "", "`DIR` of files that hold one ciphertext each, in it and below it")
-	fl.StringVar(&f.glob, "glob", "", "`PATTERN` of their names, or with a slash of their paths below DIR")
+	fl.StringVar(&f.dir, "dir", "", "`DIR` to search recursively for files that hold one ciphertext each")
+	fl.StringVar(&f.glob, "glob", "", "`PATTERN` that file names must match; with a slash, it matches paths relative to DIR")
 }
 
 // given reports whether --dir is set.
@@ -54,7 +54,7 @@ func (f *dirFlags) given() bool { return f.dir != "" }
 func checkNoDirFlags(c *cobra.Command) error {
 	for _, name := range []string{"glob", "context", "to-key"} {
 		if c.Flags().Changed(name) {
-			return clierr.UsageError("--%s: say which folder with --dir", name)
+			return clierr.UsageError("--%s requires --dir", name)
 		}
 	}
 	return nil
@@ -69,7 +69,7 @@ func (f *dirFlags) check(c *cobra.Command) error {
 	for _, name := range fileFlags {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {
 			return clierr.UsageError(
-				"--%s is for files of rows; those of --dir hold one ciphertext each, and keep their contexts", name,
+				"--%s applies only to files of rows; the files in --dir hold one ciphertext each and keep their encryption contexts", name,
 			)
 		}
 	}
@@ -81,10 +81,10 @@ func (f *dirFlags) checkDir() error {
 	if info, err := os.Stat(f.dir); err != nil {
 		return clierr.UsageError("--dir: %w", err)
 	} else if !info.IsDir() {
-		return clierr.UsageError("--dir: %s is no folder", f.dir)
+		return clierr.UsageError("--dir: %s is not a directory", f.dir)
 	}
 	if f.glob == "" {
-		return clierr.UsageError("--glob PATTERN says which files of --dir, such as '*.dek'")
+		return clierr.UsageError("--dir requires --glob PATTERN to select the files, such as '*.dek'")
 	}
 	if _, err := path.Match(f.glob, ""); err != nil {
 		return clierr.UsageError("--glob %q: %w", f.glob, err)

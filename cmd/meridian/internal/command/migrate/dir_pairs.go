@@ -22,7 +22,7 @@ func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Dir, error) {
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"%w: the journal names the folder as it was given to the run, so start this where that was started", err,
+			"%w: the journal records the directory as it was passed to the run, so run this command from the same working directory", err,
 		))
 	}
 	return files, err
@@ -76,15 +76,15 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	options := f.dir.options()
 	switch {
 	case !journal.IsDirRun(h):
-		return undoFile, clierr.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
+		return undoFile, clierr.UsageError("%s is the journal of a run over %q, not over a directory", f.journal, h.Input)
 	case h.Output != "":
-		return undoFile, clierr.UsageError("the run wrote another folder: say --out %s", h.Output)
+		return undoFile, clierr.UsageError("the run wrote to another directory; pass --out %s", h.Output)
 	case filepath.Clean(h.Input) != filepath.Clean(f.dir.dir):
-		return undoFile, clierr.UsageError("the journal is of %q, and --dir is %q", h.Input, f.dir.dir)
+		return undoFile, clierr.UsageError("the journal belongs to a run over %q, but --dir is %q", h.Input, f.dir.dir)
 	case h.Options[journal.OptionGlob] != options[journal.OptionGlob]:
-		return undoFile, clierr.UsageError("the run had --glob %q", h.Options[journal.OptionGlob])
+		return undoFile, clierr.UsageError("the run used --glob %q", h.Options[journal.OptionGlob])
 	case h.Options[journal.OptionContext] != options[journal.OptionContext]:
-		return undoFile, clierr.UsageError("the run had another --context")
+		return undoFile, clierr.UsageError("the run used a different --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved
 	return undo.FileOf(f.journal, h, history), nil

@@ -30,7 +30,7 @@ func (f *regionFlags) callError(err error) error {
 			hint = cli.PortHint(noResponse.Last)
 		}
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s",
+			"%w. Check the addresses (meridian region list, or the regions file) and that the servers are running%s",
 			noResponse, hint,
 		))
 	case errors.As(err, &regionErr):
@@ -50,7 +50,7 @@ func warnUnresponsive(p *cliout.Printer) func(*remote.NoResponseError) {
 			reason = ": " + noResponse.Last.Error()
 		}
 		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
-			"region %s does not answer, and is asked on%s", noResponse.Region, reason,
+			"region %s is not responding, retrying%s", noResponse.Region, reason,
 		)))
 	}
 }

@@ -26,13 +26,13 @@ type execFlags struct {
 func (f *execFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(
 		&f.command, "exec", "",
-		"`PROGRAM` that reads and writes the rows, in the place of INPUT and --out: a command line of the shell, "+
-			"started with read and with write",
+		"`PROGRAM` that reads and writes the rows, instead of INPUT and --out: a shell command, started once with the "+
+			"argument read and once with write",
 	)
 	c.Flags().StringSliceVar(
 		&f.pass, "exec-env", nil,
-		"`NAMES` of variables that the program gets besides PATH, HOME and LANG (default: "+
-			"all but those that hold the secret of an access key, or the URL of a database with its password)",
+		"`NAMES` of environment variables to pass to the program besides PATH, HOME and LANG (default: all except "+
+			"those that hold an access key secret or a database URL with a password)",
 	)
 }
 
@@ -47,8 +47,8 @@ func (f *execFlags) newStore(
 	if len(withheld) > 0 && !p.Quiet {
 		names := strings.Join(withheld, ",")
 		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
-			"the program does not get %s, which holds a secret; --exec-env NAME,... "+
-				"names the variables that it gets instead",
+			"not passing %s to the program because the value contains a secret; choose the variables to pass with "+
+				"--exec-env NAME,...",
 			names,
 		)))
 	}
@@ -64,7 +64,7 @@ func warnStalled(p *cliout.Printer) func(program.Stall) {
 	}
 	return func(s program.Stall) {
 		fmt.Fprintln(p.Err, cliout.Printable(fmt.Sprintf(
-			"%s has not answered for row %d for %s, and is waited for", s.Program, s.Row, s.Waited.Round(time.Second),
+			"%s has not acknowledged row %d for %s; still waiting", s.Program, s.Row, s.Waited.Round(time.Second),
 		)))
 	}
 }
@@ -83,11 +83,11 @@ func (f *execFlags) given() bool { return f.command != "" }
 // flags.
 func (f *execFlags) check(fileFlags ...string) error {
 	if !f.given() && f.pass != nil {
-		return clierr.UsageError("--exec-env: say which program with --exec")
+		return clierr.UsageError("--exec-env requires --exec")
 	}
 	if f.given() && strings.Join(fileFlags, "") != "" {
 		return clierr.UsageError(
-			"--exec: the program gets the rows, as JSON lines; leave out --out, --compression and --format",
+			"--exec cannot be combined with --out, --compression or --format: the program receives the rows as JSON lines",
 		)
 	}
 	return nil

@@ -19,7 +19,7 @@ var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {
-			return nil, nil, clierr.UsageError("--exec-env: the environment has no %s", name)
+			return nil, nil, clierr.UsageError("--exec-env: environment variable %s is not set", name)
 		}
 	}
 	env = []string{} // not nil, which would inherit the whole environment

@@ -32,9 +32,9 @@ func writeFailures(w io.Writer, list []journal.Failure, omitted int64, hint stri
 // jsonHint returns the hint that JSON output lists more failures.
 func jsonHint(list []journal.Failure, omitted int64) string {
 	if omitted > 0 {
-		return fmt.Sprintf("--output json names the first %s", cliout.FormatNumber(uint64(len(list))))
+		return fmt.Sprintf("--output json lists the first %s", cliout.FormatNumber(uint64(len(list))))
 	}
-	return "--output json names them"
+	return "--output json lists them"
 }
 
 // failureLine describes a failed row in one line.
@@ -62,8 +62,8 @@ func streamFailures(p *cliout.Printer, flag string, wanted bool) (*failureStream
 		return nil, nil
 	case p.Format == "json", p.Format == "yaml":
 		return nil, clierr.UsageError(
-			"--%s names rows one by one, and --output %s is one object: want table, or jsonl, "+
-				"which has a line for each of them before that of the result",
+			"--%s streams rows, but --output %s prints a single object; use table, or jsonl, which prints one line per "+
+				"row and then the result",
 			flag, p.Format,
 		)
 	}

@@ -74,7 +74,7 @@ func openRowFile(ctx context.Context, path string) (*rowInput, error) {
 	switch {
 	case err == nil && info.IsDir():
 		_ = file.Close() // nothing was read
-		return nil, fmt.Errorf("%s is a folder; --dir is for files that hold one ciphertext each", path)
+		return nil, fmt.Errorf("%s is a directory; use --dir for files that hold one ciphertext each", path)
 	case err == nil && info.Mode().IsRegular():
 		in.size = info.Size() // for the bar
 	default:

@@ -55,27 +55,27 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	f.regions.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(
-		&f.transport, "transport-key", "", "`KEY` of the destination under which data keys travel in the standard way",
+		&f.transport, "transport-key", "", "destination `KEY` that encrypts data keys in transit with the standard method",
 	)
 	fl.StringArrayVar(
 		&f.mapping, "map", nil,
-		"`RULE` FROM => TO, which key takes the place of which, by alias, id or ARN; "+
-			"a star matches any text (default: alias/* => alias/*)",
+		"`RULE` FROM => TO that maps a source key to a destination key, by alias, id or ARN; * matches any text "+
+			"(default: alias/* => alias/*)",
 	)
 	fl.StringVar(
 		&f.name, "way", "",
-		"`WAY` that data keys travel: native, standard or plaintext (default: "+
-			"native where both regions are Meridian and no --transport-key is given, else standard)",
+		"migration method; `WAY` is native, standard or plaintext (default: native if both regions are Meridian and "+
+			"--transport-key is not set, otherwise standard)",
 	)
 	fl.BoolVar(
 		&f.allowPlaintext, "allow-plaintext", false,
-		"let data keys be in clear in the memory of this process, one at a time",
+		"allow data keys to be in plaintext in this process's memory, one at a time",
 	)
 	fl.StringArrayVar(
 		&f.contexts, "map-context", nil,
-		"`RULE` NAME=VALUE that sets a name in the encryption context of every new ciphertext, or NAME that removes it",
+		"`RULE` for the encryption context of every new ciphertext: NAME=VALUE sets an entry, NAME removes it",
 	)
-	fl.StringArrayVar(&f.skip, "skip-key", nil, "`KEY` of the source whose rows stay as they are")
+	fl.StringArrayVar(&f.skip, "skip-key", nil, "source `KEY` whose rows are left unchanged")
 	cli.CompleteFlag(c, "way", methodNames)
 }
 
@@ -102,18 +102,18 @@ func (f *methodFlags) check(moves bool) error {
 		return clierr.UsageError("--way %q: want native, standard or plaintext", method)
 	case method == journal.MethodPlaintext && !f.allowPlaintext && moves:
 		return clierr.UsageError(
-			"--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may",
+			"--way plaintext exposes data keys in plaintext in this process's memory; pass --allow-plaintext to allow that",
 		)
 	case method != journal.MethodPlaintext && f.allowPlaintext:
 		return clierr.UsageError(
-			"--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", method,
+			"--allow-plaintext applies only to --way plaintext; the %s method never exposes a data key in plaintext", method,
 		)
 	case method != journal.MethodStandard && f.transport != "":
-		return clierr.UsageError("--transport-key is for the standard way, not for --way %s", method)
+		return clierr.UsageError("--transport-key applies only to the standard method, not to --way %s", method)
 	case method == journal.MethodStandard && f.transport == "":
 		return clierr.UsageError(
-			"--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; " +
-				"meridian key create --spec RSA_2048 --usage encrypt makes one",
+			"--transport-key KEY is required: an RSA_2048 key in the destination region that encrypts data keys in " +
+				"transit; create one with meridian key create --spec RSA_2048 --usage encrypt",
 		)
 	}
 	return nil
@@ -207,7 +207,7 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
 	switch {
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
-		return clierr.UsageError("%w; the standard way needs --transport-key KEY, an RSA_2048 key of %s", err, w.to.ID)
+		return clierr.UsageError("%w; to use the standard method, pass --transport-key KEY with an RSA_2048 key of %s", err, w.to.ID)
 	case err != nil:
 		return clierr.Wrap(f.regions.callError(err), "transport key: ")
 	}
@@ -221,8 +221,8 @@ func (f *methodFlags) warnOfPlaintext(p *cliout.Printer) {
 	if f.chosen() == journal.MethodPlaintext {
 		fmt.Fprintln(
 			p.Err,
-			"warning: data keys are in clear in the memory of this process while they are moved; "+
-				"the journal and the report say so",
+			"warning: data keys are in plaintext in this process's memory while they are moved; the journal and the "+
+				"report record this",
 		)
 	}
 }

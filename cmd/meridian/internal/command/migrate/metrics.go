@@ -20,8 +20,8 @@ type metricsFlag struct{ path string }
 func (f *metricsFlag) addTo(c *cobra.Command) {
 	c.Flags().StringVar(
 		&f.path, "metrics-textfile", "",
-		"`FILE` that metrics of the run are written to with each checkpoint, "+
-			"for the textfile collector of Prometheus' node exporter (NAME.prom)",
+		"`FILE` (NAME.prom) to write the run's metrics to at each checkpoint, for the textfile collector of the "+
+			"Prometheus node exporter",
 	)
 }
 
@@ -54,18 +54,18 @@ func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFil
 	vector := func(name, help string, labels ...string) *prometheus.GaugeVec {
 		return registered.NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_migrate_" + name, Help: help}, labels)
 	}
-	m.rows = vector("rows", "Rows of the run that a checkpoint covers, over all starts, by outcome.", "outcome")
+	m.rows = vector("rows", "Rows processed up to the last checkpoint, across all starts of the run, by outcome.", "outcome")
 	m.waits = vector(
 		"waits",
-		"Times since this start that a region said to come later or could not answer (throttled), "+
-			"or that a node gave no answer (unreached).",
+		"Calls since this start that a region throttled or could not serve (throttled), or that got no response from a "+
+			"node (unreached).",
 		"region", "reason",
 	)
-	m.input = gauge("input_bytes", "Bytes of the input that these rows took.")
-	m.output = gauge("output_bytes", "Bytes of the output that are on disk.")
-	m.done = gauge("done", "1 when the whole input was moved.")
+	m.input = gauge("input_bytes", "Bytes of input processed up to the last checkpoint.")
+	m.output = gauge("output_bytes", "Bytes of output on disk.")
+	m.done = gauge("done", "1 once the whole input has been processed.")
 	m.lastCheckpoint = gauge(
-		"last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.",
+		"last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 until the first checkpoint since this start.",
 	)
 	if err := m.write(); err != nil {
 		return nil, clierr.UsageError("--metrics-textfile: %w", err)

@@ -19,13 +19,16 @@ func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
 		Short: "Move wrapped data keys from one region to another, in bulk",
-		Long: `Moves data keys in bulk: each ciphertext of a file is opened in the region that it
-is from and sealed again in the other one. Whoever moves them never sees a data key,
-unless --allow-plaintext or verify --open let them: the source encrypts it under a
-transport key of the destination.
+		Long: `Moves data keys in bulk. The source region decrypts each ciphertext, and the
+destination region encrypts it again. In transit, data keys are encrypted under
+a transport key of the destination, so the migration client never sees one in
+plaintext unless you pass --allow-plaintext or verify --open.
 
-A run keeps a journal beside its output. One that was killed, at any moment, goes on
-when the same command is started again: no row is lost, and none is there twice.`,
+A run keeps a journal next to its output. If a run is killed at any point, run
+the same command again to resume it. No row is lost or duplicated.`,
+		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
+  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
+  meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2`,
 	}
 	c.AddCommand(
 		newPlanCommand(), newRunCommand(), newStatusCommand(), newVerifyCommand(), newRollbackCommand(),
@@ -50,29 +53,29 @@ func (f *regionFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(
 		&f.regionsFile, "regions", "",
-		"`FILE` that describes both regions (YAML or JSON), such as a ready file (default: "+
-			"this host's region and those that it trusts, or the dev instance)",
+		"YAML or JSON `FILE` that describes both regions, such as a ready file (default: this host's region and the "+
+			"regions it trusts, or the dev instance)",
 	)
-	fl.StringVar(&f.from, "from", "", "`ID` of the region that the ciphertexts are from")
-	fl.StringVar(&f.to, "to", "", "`ID` of the region that they go to")
-	fl.StringVar(&f.signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
-	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
+	fl.StringVar(&f.from, "from", "", "`ID` of the source region")
+	fl.StringVar(&f.to, "to", "", "`ID` of the destination region")
+	fl.StringVar(&f.signature, "signature", "v3", "request signature `SCHEME`: v3, v1 or v1-sha256")
+	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "timeout for each attempt on a node")
 }
 
 // open returns the clients for both regions.
 func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
 	switch {
 	case f.from == "" || f.to == "":
-		return nil, nil, clierr.UsageError("name both regions: --from ID --to ID")
+		return nil, nil, clierr.UsageError("both regions are required: --from ID --to ID")
 	case f.from == f.to:
-		return nil, nil, clierr.UsageError("--from and --to are one region")
+		return nil, nil, clierr.UsageError("--from and --to must be different regions")
 	}
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return nil, nil, clierr.UsageError(
-			"run this on a host of a region that trusts the other (meridian region trust), " +
-				"or give --regions FILE that describes both, or start a dev instance that runs them",
+			"run this command on a host of a region that trusts the other one (meridian region trust), pass --regions " +
+				"FILE that describes both, or start a dev instance that runs them",
 		)
 	}
 	if err != nil {

@@ -61,7 +61,7 @@ func (f *resultFlags) setDefaultDirJournal(dir *dirFlags) error {
 		return err
 	}
 	if filepath.Dir(abs) == abs {
-		return clierr.UsageError("--journal FILE keeps how far the run is; beside %s there is no place for it", abs)
+		return clierr.UsageError("--journal FILE is required: the journal cannot be stored next to %s", abs)
 	}
 	f.journal = abs + ".journal"
 	return nil
@@ -74,7 +74,7 @@ func (f *resultFlags) checkDir(dir *dirFlags) error {
 	}
 	if f.toStdout() {
 		return clierr.UsageError(
-			"--out -: the files of --dir go to a folder, or without --out they are replaced where they are",
+			"--out - cannot be combined with --dir; pass a directory, or omit --out to replace the files in place",
 		)
 	}
 	if f.out != "" {
@@ -92,10 +92,10 @@ func (f *resultFlags) checkOrder(rows *sourceFlags) error {
 	case !f.unordered:
 		return nil
 	case !rows.inFile():
-		return clierr.UsageError("--unordered is for files of rows: those of --dir, --db and --exec stay where they are")
+		return clierr.UsageError("--unordered applies only to files of rows; rows from --dir, --db and --exec keep their positions")
 	case slices.Contains(columns, rowfile.ColumnInputRow):
 		return clierr.UsageError(
-			"--unordered writes the number of a row as %s: no --col-* can have that name", rowfile.ColumnInputRow,
+			"--unordered writes each row's number as %s, so no --col-* flag can use that name", rowfile.ColumnInputRow,
 		)
 	}
 	rows.columns.Numbered = true

@@ -27,7 +27,7 @@ func checkDistinct(files []namedFile) error {
 	for i, a := range files {
 		for _, b := range files[:i] {
 			if sameFile(a.path, b.path) {
-				return clierr.UsageError("%s and %s are one file, %s: give them different names", b.use, a.use, a.path)
+				return clierr.UsageError("%s and %s are the same file, %s; give them different names", b.use, a.use, a.path)
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (f *runFlags) checkDirs(written []namedFile) error {
 	for _, dir := range []string{f.dir.dir, f.out} {
 		for _, file := range written {
 			if file.path != "" && dir != "" && isInside(file.path, dir) {
-				return clierr.UsageError("%s: %s is in %s, whose files are data keys", file.use, file.path, dir)
+				return clierr.UsageError("%s: %s is inside %s, which holds the data key files", file.use, file.path, dir)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func checkWritable(files []namedFile) error {
 			continue
 		}
 		if info, err := os.Stat(f.path); err == nil && info.IsDir() {
-			return clierr.UsageError("%s: %s is a folder; give the name of a file", f.use, f.path)
+			return clierr.UsageError("%s: %s is a directory; pass a file name", f.use, f.path)
 		}
 		if err := checkWriteAccess(filepath.Clean(f.path)); err != nil {
 			return clierr.UsageError("%s: %w", f.use, err)
@@ -126,7 +126,7 @@ func checkWriteAccess(path string) error {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is no folder", dir)
+		return fmt.Errorf("%s is not a directory", dir)
 	}
 	return accessError(dir, unix.Access(dir, unix.W_OK|unix.X_OK))
 }
@@ -149,16 +149,16 @@ func (f *runFlags) checkOut(input string) error {
 	case err != nil:
 		return clierr.UsageError("--out: %w", err)
 	case info.IsDir():
-		return clierr.UsageError("--out: %s is a folder; give the name of a file", f.out)
+		return clierr.UsageError("--out: %s is a directory; pass a file name", f.out)
 	case !info.Mode().IsRegular():
-		return clierr.UsageError("--out: %s is no regular file; --out - writes to standard output", f.out)
+		return clierr.UsageError("--out: %s is not a regular file; use --out - to write to standard output", f.out)
 	}
 	_, inner := rowfile.CompressionOf(f.out)
 	format := f.formatOf(input)
 	ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), "."))
 	if format != "" && ext != format && slices.Contains([]string{"jsonl", "csv", "tsv"}, ext) {
 		return clierr.UsageError(
-			"--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, format,
+			"--out: %s would contain %s, because the output has the same format as the input; choose another name", f.out, format,
 		)
 	}
 	return nil
@@ -182,7 +182,7 @@ func checkMetricsFile(path string) error {
 	}
 	if err == nil {
 		err = fmt.Errorf(
-			"%s holds something else than metrics of a run, and would be replaced: give another name", path,
+			"%s does not contain migration metrics and would be overwritten; choose another name", path,
 		)
 	}
 	return clierr.UsageError("--metrics-textfile: %w", err)
@@ -195,7 +195,7 @@ func readStart(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is no regular file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	file, err := os.Open(path)
 	if err != nil {

@@ -38,14 +38,16 @@ func newPlanCommand() *cobra.Command {
 	f := &planFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "plan INPUT --from ID --to ID [--transport-key KEY]",
-		Short: "Tell what a run would do, and try the rights that it needs",
-		Long: `Reads every row of INPUT and says from which keys and versions the data keys are and
-under which keys they would go, which rows would fail, and whether both regions would
-do their part, by dry runs. Nothing is opened and nothing is written.
+		Short: "Preview a run and check the permissions that it needs",
+		Long: `Reads every row of INPUT and shows the source key and version of the data keys,
+their destination keys, and the rows that would fail. Dry runs check that both
+regions would accept the calls. Nothing is decrypted and nothing is written.
 
-Of a table (--db) it also tries whether it may be written, and changes nothing in it.
+With --db it also checks that the table is writable, without changing it.
 
-It ends with exit code 7 when rows would fail.`,
+Exits with code 7 if any row would fail.`,
+		Example: `  meridian migrate plan keys.jsonl --from cn-local-1 --to cn-local-2
+  meridian migrate plan --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2 --list-bad`,
 		Args: f.args,
 		RunE: f.run,
 	}
@@ -57,8 +59,8 @@ It ends with exit code 7 when rows would fail.`,
 	f.addIDsTo(c)
 	c.Flags().BoolVar(
 		&f.listBad, "list-bad", false,
-		"name every bad row as it is found, not the first ones only; with --output jsonl one object a line, "+
-			"and the plan as the last; rows of a key that cannot be used are counted with the key",
+		"list every bad row as it is found, not just the first few; with --output jsonl, print one object per line and "+
+			"the plan last; rows under an unusable key are counted with that key",
 	)
 	return c
 }
@@ -159,9 +161,9 @@ func (v planView) table(w io.Writer) {
 	}
 	notTried := ""
 	if v.Others > 0 {
-		notTried = fmt.Sprintf(", not tried %s", cliout.FormatNumber(uint64(v.Others)))
+		notTried = fmt.Sprintf(", not checked %s", cliout.FormatNumber(uint64(v.Others)))
 	}
-	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cliout.FormatNumber(uint64(v.Rows)),
+	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; %s method\n", cliout.FormatNumber(uint64(v.Rows)),
 		cliout.FormatNumber(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cliout.FormatNumber(uint64(v.Kept)), skipped, cliout.FormatNumber(uint64(v.Failing)), notTried, v.Method)
 	p := &cliout.Printer{Out: w}
 	var cells [][]string
@@ -173,14 +175,14 @@ func (v planView) table(w io.Writer) {
 	}
 	if v.Others > 0 {
 		reason := fmt.Sprintf(
-			"not tried: %s groups are told apart, and these rows are of others", cliout.FormatNumber(uint64(len(v.Groups))),
+			"not checked: only the first %s groups are checked, and these rows belong to others", cliout.FormatNumber(uint64(len(v.Groups))),
 		)
 		cells = append(cells, []string{"others", "", cliout.FormatNumber(uint64(v.Others)), "", "", reason})
 	}
 	if len(cells) > 0 {
 		p.Table(w, []string{"SOURCE KEY", "VERSION", "ROWS", "STATE", "DESTINATION", "CHECK"}, cells)
 	}
-	writeFailures(w, v.Failures, v.Omitted, "--list-bad names them")
+	writeFailures(w, v.Failures, v.Omitted, "--list-bad lists them")
 	if v.Estimate.Calls > 0 {
 		fmt.Fprintf(
 			w, "about %s calls and %s\n", cliout.FormatNumber(uint64(v.Estimate.Calls)),

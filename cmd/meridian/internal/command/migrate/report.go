@@ -24,16 +24,19 @@ func newReportCommand() *cobra.Command {
 	failures := 100
 	c := &cobra.Command{
 		Use:   "report JOURNAL",
-		Short: "Tell what a run did, for the record",
-		Long: `Writes a page (Markdown), or JSON and YAML by --output, of what the journal of a run tells:
-counts by the key and version that data keys were sealed under and by the one that they
-are under now, failures with their reasons, each start of the run, the first and the last
-request id of each region, whether data keys were ever in clear outside of the regions,
-and the digests of input and output. It is not signed.
+		Short: "Write a report of a run",
+		Long: `Writes a report from a run's journal, in Markdown, or in JSON or YAML with
+--output. The report is not signed. It contains:
 
---record puts the SHA-256 of the report, byte for byte as it is written, into the audit trail of
-the region that the data keys went to; "meridian audit verify REPORT" finds it there. That needs
-kms:RecordReport. Without it no region is asked.`,
+  - row counts by source key and version, and by destination key and version
+  - failed rows with their reasons
+  - each start of the run, with the first and last request id of each region
+  - whether data keys were ever in plaintext outside the regions
+  - the digests of the input and the output
+
+--record stores the SHA-256 of the report's exact bytes in the audit log of the
+destination region, where "meridian audit verify REPORT" finds it. This requires
+the kms:RecordReport permission. Without --record, no region is called.`,
 		Example: `  meridian migrate report keys2.jsonl.journal --out report.md --record
   meridian migrate report keys2.jsonl.journal --output json`,
 		Args: cobra.ExactArgs(1),
@@ -44,7 +47,7 @@ kms:RecordReport. Without it no region is asked.`,
 		}
 		if failures < 0 || failures > journal.MaxListed {
 			return clierr.UsageError(
-				"--failures is 0 to %d; meridian migrate status %s --list-failed names all", journal.MaxListed,
+				"--failures must be 0 to %d; to list all failed rows, use meridian migrate status %s --list-failed", journal.MaxListed,
 				cliout.ShellQuote(args[0]),
 			)
 		}
@@ -91,7 +94,7 @@ kms:RecordReport. Without it no region is asked.`,
 	c.Flags().StringVar(&out, "out", "", "`FILE` to write the report to (default: standard output)")
 	c.Flags().IntVar(
 		&failures, "failures", failures,
-		"`NUMBER` of failed rows that are named; all are counted, and meridian migrate status --list-failed names all",
+		"`NUMBER` of failed rows to list; all are counted, and meridian migrate status --list-failed lists all",
 	)
 	return c
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -26,17 +27,17 @@ type recordFlags struct {
 
 func (f *recordFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.BoolVar(&f.wanted, "record", false, "put the report's SHA-256 into the audit trail of a region")
-	fl.StringVar(&f.region, "region", "", "`ID` of that region (default: the destination of the run)")
+	fl.BoolVar(&f.wanted, "record", false, "store the report's SHA-256 in a region's audit log")
+	fl.StringVar(&f.region, "region", "", "`ID` of the region for --record (default: the run's destination)")
 	fl.StringVar(
 		&f.regionsFile, "regions", "",
-		"`FILE` that describes it (default: this host's region and those that it trusts, or the dev instance)",
+		"`FILE` that describes the region for --record (default: this host's region and the regions it trusts, or the dev instance)",
 	)
 }
 
 func (f *recordFlags) check() error {
 	if !f.wanted && cmp.Or(f.region, f.regionsFile) != "" {
-		return clierr.UsageError("--region and --regions say where --record goes: give that too")
+		return clierr.UsageError("--region and --regions require --record")
 	}
 	return nil
 }
@@ -51,16 +52,16 @@ func (f *recordFlags) record(
 	digest := hex.EncodeToString(sum[:])
 	resp, err := f.send(ctx, c, region, digest)
 	apiErr, ok := errors.AsType[*client.Error](err)
-	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == "InvalidVersion") {
+	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == protocol.CodeInvalidVersion) {
 		err = fmt.Errorf(
-			"it is another service, or an older build, without an audit trail; --region %s names another",
+			"the region is another service or an older build, and has no audit log; choose another region with --region %s",
 			cliout.ShellQuote(header.From),
 		)
 	}
 	if err != nil {
-		return clierr.Wrap(err, "the report is written, but not recorded in %s: ", region)
+		return clierr.Wrap(err, "the report was written, but not recorded in %s: ", region)
 	}
-	p.Warn("Recorded in the audit trail of %s: SHA-256 %s, request %s.", region, digest, resp.RequestID)
+	p.Warn("Recorded in the audit log of %s: SHA-256 %s, request %s.", region, digest, resp.RequestID)
 	return nil
 }
 
@@ -72,7 +73,7 @@ func (f *recordFlags) send(
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return resp, clierr.UsageError(
-			"run this on a host of that region or of one that trusts it, or give --regions FILE that describes it",
+			"run this command on a host of that region or of a region that trusts it, or pass --regions FILE that describes it",
 		)
 	} else if err != nil {
 		return resp, err
@@ -82,5 +83,5 @@ func (f *recordFlags) send(
 		return resp, err
 	}
 	defer s.Client.Close()
-	return s.CallMeridian(ctx, "RecordReport", map[string]string{"Digest": digest}, nil)
+	return s.CallMeridian(ctx, protocol.ActionRecordReport, map[string]string{"Digest": digest}, nil)
 }

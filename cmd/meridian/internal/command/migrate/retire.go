@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
@@ -58,18 +59,21 @@ func NewRetireCommand(v *cli.APICommand) *cobra.Command {
 	f := &retireFlags{rows: rowFlags{columns: rowfile.DefaultColumns}, days: cli.DefaultDeletionDays}
 	c := &cobra.Command{
 		Use:   "retire KEY --version VERSION --census FILE...",
-		Short: "Check that nothing needs a version of a key any more",
-		Long: `Counts, offline, the ciphertexts of the files that VERSION of KEY seals, and refuses (exit
-code 6) while there is any. VERSION is an id, or a number: 1 is the oldest. The version
-that seals new data keys cannot be retired: rotate the key first.
+		Short: "Check that a key version is no longer needed",
+		Long: `Counts, offline, the ciphertexts in the given files that are encrypted under
+VERSION of KEY, and exits with code 6 if there are any. VERSION is an id or a
+number, where 1 is the oldest. The version that encrypts new data keys cannot be
+retired: rotate the key first.
 
-A region cannot destroy one version of a key and keep the others. So where the key has
-others, this prints the retirement statement and changes nothing: the region could still
-open what the files did not show. Where it is the only one, the key itself is deleted
-after some days, once you confirm it; "meridian key undelete" takes that back until then.
+A region cannot destroy one version of a key and keep the others. If the key has
+other versions, the command prints a retirement statement and changes nothing,
+so the region can still decrypt ciphertexts that were not in the files. If this
+is the only version, the command asks for confirmation and schedules the key for
+deletion. "meridian key undelete" cancels that during the waiting period.
 
-It knows no more than that: give it every place in which ciphertexts are kept. --dir and
---glob name a folder of files that hold one ciphertext each, and --db a table.`,
+The check covers only the places that you pass, so include every place that
+stores ciphertexts. Use --dir and --glob for a directory of files that hold one
+ciphertext each, and --db for a table.`,
 		Example: `  meridian key retire alias/payments --version 2 --census keys.jsonl archive.csv.gz
   meridian key retire alias/old --version 1 --census keys.jsonl --pending-days 30`,
 		Args:              cobra.MinimumNArgs(1),
@@ -84,12 +88,12 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 	f.dir.addDirTo(c)
 	f.table.addTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number from the oldest, 1")
-	fl.StringArrayVar(&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more may follow")
-	fl.BoolVar(&f.unreadable, "allow-unreadable", false, "do not refuse for rows that hold no ciphertext of Meridian")
+	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest)")
+	fl.StringArrayVar(&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow")
+	fl.BoolVar(&f.unreadable, "allow-unreadable", false, "continue even if some rows contain no Meridian ciphertext")
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
-		"days after which the key is destroyed, where this is its only version; 7 to 366",
+		"days until the key is destroyed, if this is its only version; 7 to 366",
 	)
 	return c
 }
@@ -99,13 +103,13 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
 	case f.version == "":
-		return clierr.UsageError("--version says which version to retire: its id, or its number from the oldest, 1")
+		return clierr.UsageError("--version is required: the id of the version to retire, or its number (1 is the oldest)")
 	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
 		return clierr.UsageError(
-			"--census FILE names the files in which ciphertexts are kept, --dir a folder of them, and --db a table",
+			"specify where the ciphertexts are stored: files with --census FILE, a directory with --dir, or a table with --db",
 		)
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
-		return clierr.UsageError("--pending-days is %d; take %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
+		return clierr.UsageError("--pending-days is %d; it must be %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
 	case f.Yes && f.Reason == "":
 		return clierr.UsageError("--yes needs --reason TEXT")
 	}
@@ -146,7 +150,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
 	if a := cli.SpecAlgorithm(k.Spec); a == 0 || !a.Symmetric() {
 		return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-			"key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it",
+			"key %s has spec %s: its ciphertexts do not identify the key pair, so a census cannot count them",
 			k.ID, k.Spec,
 		))
 	}
@@ -157,7 +161,7 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 		}
 		if len(versions) > 1 && v.ID == k.PrimaryVersion {
 			return nil, clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-				"version %d of key %s seals what is encrypted now; rotate the key first: meridian key rotate %s",
+				"version %d of key %s is still used to encrypt new data; rotate the key first: meridian key rotate %s",
 				number, k.ID, k.ID,
 			))
 		}
@@ -167,7 +171,7 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 		}, nil
 	}
 	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-		"key %s has no version %s; it has %d: meridian key versions %s", k.ID, f.version, len(versions), k.ID,
+		"key %s has no version %s; list its %d version(s) with: meridian key versions %s", k.ID, f.version, len(versions), k.ID,
 	))
 }
 
@@ -216,22 +220,22 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	switch {
 	case r.Ciphertexts > 0:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian "+
-				"migrate, meridian reencrypt)",
+			"version %d of key %s is still needed by %s of %s rows (%s); re-encrypt them under another version first "+
+				"(meridian migrate, meridian reencrypt)",
 			r.Number, r.Key, cliout.FormatNumber(uint64(r.Ciphertexts)), cliout.FormatNumber(uint64(r.Rows)), strings.Join(found, ", "),
 		))
 
 	case len(r.empty) > 0: // for example, a pattern that matches no file
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s: no rows are in it, so it does not tell whether version %d of key %s is needed; "+
-				"leave it out if that is right, and name a place that has ciphertexts",
+			"%s: no rows found, so there is no evidence whether version %d of key %s is needed; if that source should "+
+				"be empty, omit it and pass one that has ciphertexts",
 			strings.Join(r.empty, ", "), r.Number, r.Key,
 		))
 
 	case r.Unreadable > 0 && !f.unreadable:
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%s of %s rows hold no ciphertext that can be read, so nobody knows whether they need version %d of key "+
-				"%s; --allow-unreadable if they are no ciphertexts",
+			"%s of %s rows contain no readable ciphertext, so they might still need version %d of key %s; pass "+
+				"--allow-unreadable if they are not ciphertexts",
 			cliout.FormatNumber(uint64(r.Unreadable)), cliout.FormatNumber(uint64(r.Rows)), r.Number, r.Key,
 		))
 
@@ -265,8 +269,9 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
-		"  census", r.censusSummary(), "  destroyed", cliout.FormatDate(at)+"; until then: meridian key undelete"); err != nil {
+	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is the only version, so retiring it "+
+		"deletes the key", r.Number),
+		"  census", r.censusSummary(), "  destroyed", cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
@@ -276,7 +281,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		return err
 	}
 	resp, err := s.Call(
-		ctx, "ScheduleKeyDeletion",
+		ctx, protocol.ActionScheduleKeyDeletion,
 		f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)}), nil,
 	)
 	if err != nil {
@@ -297,7 +302,7 @@ func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *r
 	versions, err := s.Versions(ctx, key)
 	if err == nil && (len(versions) != 1 || versions[0].ID != r.Version) {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"key %s has another version since the census began, which it did not look for: start again", key,
+			"key %s got a new version during the census, and the census did not cover it; run the command again", key,
 		))
 	}
 	return err
@@ -309,9 +314,9 @@ func (r *retirement) censusSummary() string {
 	if r.hasNonFiles {
 		noun = "places"
 	}
-	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cliout.FormatNumber(uint64(r.Rows)))
+	text := fmt.Sprintf("%d %s, %s rows: none is encrypted under this version", len(r.Census), noun, cliout.FormatNumber(uint64(r.Rows)))
 	if r.Unreadable > 0 {
-		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cliout.FormatNumber(uint64(r.Unreadable)))
+		text += fmt.Sprintf("; %s rows contain no Meridian ciphertext", cliout.FormatNumber(uint64(r.Unreadable)))
 	}
 	return text
 }
@@ -331,7 +336,7 @@ func (r *retirement) statement(w io.Writer) {
 	case r.Destroyed:
 		fmt.Fprintf(
 			w,
-			"\nIt was the only version: the key is unusable now and destroyed on %s. Until then: "+
+			"\nThis was the only version: the key is now unusable and will be destroyed on %s. To cancel before then: "+
 				"meridian key undelete %s\n",
 			cliout.FormatDate(r.DeleteAt), r.Key,
 		)
@@ -340,8 +345,8 @@ func (r *retirement) statement(w io.Writer) {
 	default:
 		fmt.Fprintf(
 			w,
-			"\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nIt can still "+
-				"open what these files did not show, until the key is deleted: meridian key delete %s\n",
+			"\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nThe region can "+
+				"still decrypt ciphertexts that were not in these files, until you delete the key: meridian key delete %s\n",
 			r.Key,
 		)
 	}

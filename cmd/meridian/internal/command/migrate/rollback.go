@@ -28,18 +28,19 @@ func newRollbackCommand() *cobra.Command {
 	f := &rollbackFlags{}
 	c := &cobra.Command{
 		Use:   "rollback --journal FILE [--db URL]",
-		Short: "Put the old ciphertexts of a table or a folder back",
-		Long: `Puts back what a run over a table, or over a folder in place, has replaced, from the file
-that the run keeps beside its journal (FILE.undo). A row is put back only where the run's
-new ciphertext still is: where another writer has changed it since, what that wrote stays,
-and the row is counted. Old ciphertexts open as long as their key and its version are
-there.
+		Short: "Restore the old ciphertexts of a table or a directory",
+		Long: `Restores the ciphertexts that a run replaced in a table, or in a directory in
+place, from the undo file next to the run's journal (FILE.undo). A row is
+restored only if it still holds the run's new ciphertext. Rows that another
+writer has changed since are left unchanged and counted. The old ciphertexts can
+be decrypted as long as their key and key version exist.
 
-The run may be done or not; it cannot go on afterwards. A rollback that was ended goes
-on when it is started again. --dry-run only looks. The table or the folder is that of the
-journal; a table's database is named by --db, and a folder as it was given to the run.
+You can roll back a finished or an unfinished run, but you cannot resume the run
+afterwards. To resume an interrupted rollback, run it again. --dry-run changes
+nothing. The journal identifies the table or directory. For a table, pass its
+database with --db. A directory's path is used as it was passed to the run.
 
-It ends with exit code 7 when rows could not be put back.`,
+Exits with code 7 if any row could not be restored.`,
 		Example: `  meridian migrate rollback --journal keys.journal --dry-run
   meridian migrate rollback --journal keys.journal
   meridian migrate rollback --journal keys.journal --db env://DB`,
@@ -50,7 +51,7 @@ It ends with exit code 7 when rows could not be put back.`,
 	fl := c.Flags()
 	fl.StringVar(&f.journal, "journal", "", "`FILE` of the run's journal")
 	fl.StringVar(&f.table.db, "db", "", dbUsage)
-	fl.BoolVar(&f.dryRun, "dry-run", false, "count, and change nothing")
+	fl.BoolVar(&f.dryRun, "dry-run", false, "count the rows without changing anything")
 	return c
 }
 
@@ -91,7 +92,7 @@ func (f *rollbackFlags) openRestorer(
 ) (to undo.Restorer, end func() error, err error) {
 	switch {
 	case journal.IsTableRun(h) && !f.table.given():
-		return nil, nil, clierr.UsageError("--db URL says where the table is")
+		return nil, nil, clierr.UsageError("--db URL is required to roll back a table")
 	case journal.IsTableRun(h) || f.table.given():
 		t, err := f.table.openFromHeader(ctx, h)
 		if err != nil {
@@ -100,11 +101,11 @@ func (f *rollbackFlags) openRestorer(
 		return t, t.Close, nil
 	case h.Output != "":
 		return nil, nil, clierr.UsageError(
-			"this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input,
+			"there is nothing to roll back: this run wrote %s and did not change its input %s", h.Output, h.Input,
 		)
 	case !journal.IsDirRun(h):
 		return nil, nil, clierr.UsageError(
-			"this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input,
+			"this run passed its rows to a program (%s); only that program can restore the ciphertexts that it replaced", h.Input,
 		)
 	}
 	dir, err := openDirOfRun(h, f.journal)
@@ -123,7 +124,7 @@ func rollbackProgress(p *cliout.Printer) func(undo.Result) {
 	return func(r undo.Result) {
 		if time.Now().After(next) {
 			next = time.Now().Add(progressInterval)
-			fmt.Fprintf(p.Err, "changes %d, put back %d\n", r.Changes, r.Restored)
+			fmt.Fprintf(p.Err, "changes %d, restored %d\n", r.Changes, r.Restored)
 		}
 	}
 }
@@ -136,9 +137,9 @@ func rollbackError(r *undo.Result, err error) error {
 	case r == nil, errors.Is(err, journal.ErrOtherRun):
 		return err
 	case errors.Is(err, context.Canceled):
-		err = clierr.Fail(clierr.ExitInterrupted, errors.New("stopped; the same command goes on"))
+		err = clierr.Fail(clierr.ExitInterrupted, errors.New("stopped; run the same command to resume"))
 	}
-	return clierr.Wrap(err, "after %s rows were put back: ", cliout.FormatNumber(uint64(r.Restored)))
+	return clierr.Wrap(err, "after %s rows were restored: ", cliout.FormatNumber(uint64(r.Restored)))
 }
 
 func (f *rollbackFlags) report(p *cliout.Printer, r *undo.Result) error {
@@ -147,24 +148,24 @@ func (f *rollbackFlags) report(p *cliout.Printer, r *undo.Result) error {
 		return err
 	}
 	if r.Left > 0 {
-		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d rows are not as before the run", r.Left))
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d rows were not restored", r.Left))
 	}
 	return nil
 }
 
 func (v rollbackView) table(w io.Writer) {
-	done := "put back"
+	done := "restored"
 	if v.DryRun {
-		done = "would be put back"
+		done = "would be restored"
 	}
 	fmt.Fprintf(
-		w, "changes %s: %s %s, as before already %s, ", cliout.FormatNumber(uint64(v.Changes)), done,
+		w, "changes %s: %s %s, already original %s, ", cliout.FormatNumber(uint64(v.Changes)), done,
 		cliout.FormatNumber(uint64(v.Restored)), cliout.FormatNumber(uint64(v.AsBefore)),
 	)
 	if v.Repeated > 0 {
-		fmt.Fprintf(w, "noted twice %s, ", cliout.FormatNumber(uint64(v.Repeated)))
+		fmt.Fprintf(w, "recorded twice %s, ", cliout.FormatNumber(uint64(v.Repeated)))
 	}
-	fmt.Fprintf(w, "left as they are %s\n", cliout.FormatNumber(uint64(v.Left)))
+	fmt.Fprintf(w, "not restored %s\n", cliout.FormatNumber(uint64(v.Left)))
 	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	if v.DryRun {
 		fmt.Fprintln(w, "Nothing was written.")

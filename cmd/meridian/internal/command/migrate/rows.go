@@ -31,18 +31,18 @@ func (f *rowFlags) addTo(c *cobra.Command) {
 	f.command = c
 	fl.StringVar(
 		&f.format, "format", "",
-		"`FORMAT` of the rows: jsonl, csv or tsv (default: by the end of the file's name, else by what it holds)",
+		"`FORMAT` of the rows: jsonl, csv or tsv (default: detected from the file extension, or else from the content)",
 	)
 	fl.StringVar(
-		&f.columns.Blob, "col-ciphertext", f.columns.Blob, "`NAME` of the member or column with the ciphertext",
+		&f.columns.Blob, "col-ciphertext", f.columns.Blob, "`NAME` of the field or column with the ciphertext",
 	)
-	fl.StringVar(&f.columns.ID, "col-id", f.columns.ID, "`NAME` of the one that names the row")
-	fl.StringVar(&f.columns.Context, "col-context", f.columns.Context, "`NAME` of the one with the encryption context")
+	fl.StringVar(&f.columns.ID, "col-id", f.columns.ID, "`NAME` of the field or column with the row's id")
+	fl.StringVar(&f.columns.Context, "col-context", f.columns.Context, "`NAME` of the field or column with the encryption context")
 	fl.StringVar(
 		&f.columns.ContextTo, "col-context-to", f.columns.ContextTo,
-		"`NAME` of the one with the encryption context that the new ciphertext is to have",
+		"`NAME` of the field or column with the encryption context for the new ciphertext",
 	)
-	fl.StringVar(&f.columns.To, "col-to", f.columns.To, "`NAME` of the one that names the key of the destination")
+	fl.StringVar(&f.columns.To, "col-to", f.columns.To, "`NAME` of the field or column with the destination key")
 }
 
 // columnFlags maps the name of each --col flag to its value.
@@ -58,14 +58,14 @@ func (f *rowFlags) columnFlags() map[string]*string {
 // overwritten as the other.
 func (f *rowFlags) check() error {
 	if f.ids < 0 {
-		return clierr.UsageError("--compare-ids is 0 or more")
+		return clierr.UsageError("--compare-ids must be 0 or more")
 	}
 	flagOf := map[string]string{}
 	flags := f.columnFlags()
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		column := *flags[name]
 		if other := flagOf[column]; other != "" && column != "" {
-			return clierr.UsageError("--%s and --%s are one column, %q: give them different names", other, name, column)
+			return clierr.UsageError("--%s and --%s name the same column, %q; give them different names", other, name, column)
 		}
 		flagOf[column] = name
 	}
@@ -101,8 +101,7 @@ func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header)
 func (f *rowFlags) addIDsTo(c *cobra.Command) {
 	c.Flags().Int64Var(
 		&f.ids, "compare-ids", migrate.DefaultMaxIDs,
-		"`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: "+
-			"duplicates are not looked for",
+		"`NUMBER` of row ids to remember for duplicate detection, at 12 bytes of memory each; 0 turns the check off",
 	)
 }
 
@@ -118,7 +117,7 @@ func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Form
 func warnUntrackedIDs(p *cliout.Printer, rows rowfile.Format) {
 	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
 		fmt.Fprintf(
-			p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n",
+			p.Err, "%s ids were not checked against each other for duplicates; --compare-ids sets the limit\n",
 			cliout.FormatNumber(uint64(u.Untracked)),
 		)
 	}

@@ -43,47 +43,56 @@ func newRunCommand() *cobra.Command {
 	f := &runFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "run INPUT --out FILE --from ID --to ID",
-		Short: "Move the data keys of a file",
-		Long: `Moves the data keys of INPUT, one JSON object a line with the ciphertext in Base64:
+		Short: "Move the data keys in a file, a directory or a table",
+		Long: `Moves the data keys in INPUT to the destination region. INPUT has one JSON object
+per line, with the ciphertext in Base64:
 
   {"id":"42","ciphertext":"...","context":{"app":"pay"},"to":"alias/pay"}
 
-or CSV or TSV below a header with these names. context and to may be missing, and
-everything else is carried through. The output has
-the same rows in the same order with the new ciphertext, and from and status; a row
-that was not moved is there as it was. to names the key of the destination; without
-it --map says which, as a rule the one with the same alias.
+It can also be CSV or TSV with these names in the header. "context" and "to" are
+optional, and all other fields are copied. "to" names the destination key.
+Without it, --map chooses the key, by default the one with the same alias.
 
-A file that ends in .gz or .zst is packed with gzip or zstd, and the ending before that
-tells the format (keys.csv.zst). INPUT - is standard input, packed or not; a run that was
-ended goes on when it is given the same bytes again. --out - is standard output: such a
-run has no journal and begins anew; rows that fail are named on standard error.
+The output has the same rows with the new ciphertext, plus the fields "from" and
+"status". A row that was not moved keeps its original data. Rows stay in input
+order unless you pass --unordered.
 
-Between two regions of Meridian data keys travel in batches, sealed to the transport key
-of the destination (meridian region transport-key), and every new ciphertext is opened
-and compared before it counts. Where one side is another service, --transport-key names
-an RSA_2048 key of the destination for ENCRYPT/DECRYPT; a data key has 190 bytes at most
-then. The source has to allow exports: to a region by "meridian region trust", to an RSA
-key by its configuration (export.allow, peers).
+Files and pipes: A file that ends in .gz or .zst is compressed with gzip or
+zstd, and the extension before that gives the format (keys.csv.zst). INPUT - is
+standard input, compressed or not; to resume such a run, feed it the same bytes
+again. --out - is standard output. Such a run has no journal, always starts from
+the beginning, and lists failed rows on standard error.
 
-With --dir DIR --glob PATTERN the rows are files that hold one ciphertext each, in Base64
-or as it is. They are replaced where they are, each at once and with its mode, owner and
-time, and the old ones are kept beside the journal; or they go to the folder of --out. The
-encryption context of FILE is in FILE.context, a JSON object, or as --context says.
+Migration methods: Between two Meridian regions, data keys move in batches,
+encrypted under the destination's transport key (meridian region transport-key).
+Every new ciphertext is decrypted and compared before it counts as moved. If one
+side is another service, pass --transport-key with an RSA_2048 ENCRYPT/DECRYPT
+key of the destination; data keys are then limited to 190 bytes. The source must
+allow exports: to a region with "meridian region trust", and to an RSA key in
+its configuration (export.allow, peers).
 
---db names a table of PostgreSQL, MySQL or MariaDB in the place of INPUT and --out: its
-rows get their new ciphertexts where they are, and only where the old one still is, so
-that another writer wins. The old ciphertexts go to JOURNAL.undo first; meridian migrate
-rollback puts them back. Rows that are added behind the place that the run has reached
-are found by a second run, with another --journal, which keeps what is moved already.
+Directories: With --dir DIR --glob PATTERN, each row is a file that holds one
+ciphertext, in Base64 or binary. Each file is replaced atomically and keeps its
+mode, owner and time, and the old ciphertexts are saved next to the journal.
+With --out, the new files go to that directory instead. The encryption context
+of FILE comes from FILE.context, a JSON object, or from --context.
 
-Rows of any other place come from a program of yours (--exec, docs/guides/migrate-tables.md).
+Tables: --db selects a PostgreSQL, MySQL or MariaDB table instead of INPUT and
+--out. A row is updated in place, and only if it still holds the old ciphertext,
+so a concurrent writer wins. The old ciphertexts are first saved in
+JOURNAL.undo, and "meridian migrate rollback" restores them. To pick up rows
+that were inserted behind the run's position, start a second run with another
+--journal. It leaves rows that were already moved unchanged.
 
-The same command, started again, goes on with a run that was ended; one that is done
-does nothing more, and --restart begins again. With --shard I/N several machines move
-one input: each reads all of it and writes its own part, by the hash of the ids. Rows of
-the output are in the order of the input unless --unordered says that they need not be. It
-ends with exit code 7 when rows have failed.`,
+Other storage: --exec runs your own program to read and write the rows. See
+docs/guides/migrate-tables.md.
+
+To resume an interrupted run, run the same command again. A finished run does
+nothing more, unless you pass --restart to start over. With --shard I/N, several
+machines share one input: each reads all of it and writes its own part, chosen
+by a hash of the row ids.
+
+Exits with code 7 if any row failed.`,
 		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   zcat keys.csv.gz | meridian migrate run - --format csv --out keys2.csv.zst --from cn-local-1 --to cn-local-2
   meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --journal keys.journal --from cn-local-1 --to cn-local-2
@@ -97,31 +106,30 @@ ends with exit code 7 when rows have failed.`,
 	fl := c.Flags()
 	fl.StringVar(
 		&f.out, "out", "",
-		"`FILE` to write, or the folder for the files of --dir; it must not be there at the first start; "+
-			"- is standard output",
+		"output `FILE`, or output directory with --dir; must not exist when the run first starts; - is standard output",
 	)
 	fl.StringVar(
 		&f.compression, "compression", "",
-		"`KIND` of the output: gzip, zstd or none (default: by the end of its name, .gz or .zst)",
+		"`KIND` of output compression: gzip, zstd or none (default: from the file extension, .gz or .zst)",
 	)
 	fl.StringVar(
 		&f.journal, "journal", "",
-		"`FILE` that the run keeps its journal in (default: that of --out, or of --dir, with .journal)",
+		"`FILE` for the run's journal (default: the --out or --dir path plus .journal)",
 	)
-	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
+	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of concurrent calls")
 	fl.StringVar(
 		&f.maxFailures, "max-failures", "0",
-		"`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on",
+		"stop after this `NUMBER` of failed rows, or this percentage of the rows so far (0.1%); 0 means no limit",
 	)
 	fl.StringVar(
 		&f.shard, "shard", "", "`I/N`: move only the I-th of N parts of the rows, and leave the others to other runs",
 	)
 	fl.BoolVar(
-		&f.restart, "restart", false, "begin again: the journal and the output so far get other names (.1, .2 ...)",
+		&f.restart, "restart", false, "start over; the existing journal and output are renamed (.1, .2 ...)",
 	)
 	fl.BoolVar(
 		&f.unordered, "unordered", false,
-		"write rows as they are moved, with their number in INPUT as input_row; no row waits for an earlier one",
+		"write rows as soon as they are moved, with their row number in INPUT as input_row",
 	)
 	f.addIDsTo(c)
 	f.program.addTo(c)
@@ -213,7 +221,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 			started := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
 			fmt.Fprintf(
 				p.Err,
-				"there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n",
+				"nothing to do: the run that started at %s is complete; use --restart to start over\n",
 				started,
 			)
 		}
@@ -236,20 +244,21 @@ func (f *runFlags) check(c *cobra.Command) error {
 	compressions := []rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}
 	switch {
 	case f.out == "" && f.inFile():
-		return clierr.UsageError("--out FILE says where the rows go")
+		return clierr.UsageError("--out FILE is required")
 	case f.parallel < 1 || f.parallel > 1024:
-		return clierr.UsageError("--parallel is 1 to 1024")
+		return clierr.UsageError("--parallel must be 1 to 1024")
 	case f.restart && f.toStdout():
-		return clierr.UsageError("--restart: a run to standard output begins anew in any case")
+		return clierr.UsageError("--restart cannot be combined with --out -: a run to standard output always starts " +
+			"from the beginning")
 	case !slices.Contains(compressions, rowfile.Compression(f.compression)):
 		return clierr.UsageError("--compression %q: want gzip, zstd or none", f.compression)
 	case f.toStdout() && f.journal != "":
 		return clierr.UsageError(
-			"--journal: rows that went to standard output cannot be taken back, so such a run has no journal; " +
-				"it begins anew",
+			"--journal cannot be combined with --out -: a run to standard output has no journal and always starts from " +
+				"the beginning, because written rows cannot be taken back",
 		)
 	case f.toStdout() && f.output.Format != "table":
-		return clierr.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
+		return clierr.UsageError("--output %s cannot be combined with --out -, which writes the rows to standard output", f.output.Format)
 	}
 	return errors.Join(
 		f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(),
@@ -305,7 +314,7 @@ func parseMaxFailures(text string) (rows int64, rate float64, err error) {
 		}
 	}
 	return 0, 0, clierr.UsageError(
-		"--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text,
+		"--max-failures %q: want a number of rows such as 100, or a percentage such as 0.1%%; 0 means no limit", text,
 	)
 }
 
@@ -322,7 +331,7 @@ func (f *runFlags) archiveIfRestart(p *cliout.Printer) error {
 		return clierr.Wrap(err, "--restart: ")
 	}
 	if len(names) > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "set aside: %s\n", strings.Join(names, ", "))
+		fmt.Fprintf(p.Err, "previous files renamed to: %s\n", strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -360,9 +369,9 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
 		err := f.method.regions.callError(runErr)
-		advice := "the same command goes on"
+		advice := "run the same command to resume"
 		if f.toStdout() {
-			advice = "the output is not whole"
+			advice = "the output is incomplete"
 		}
 		switch {
 		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
@@ -374,10 +383,10 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
 			err = clierr.Fail(clierr.ExitFailedRows, runErr)
 		case errors.Is(runErr, journal.ErrCorrupt):
-			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
+			err = fmt.Errorf("%s: %w; use --restart to start over, which deletes nothing", f.journalPath(), runErr)
 		case errors.Is(runErr, undo.ErrCorrupt):
 			err = fmt.Errorf(
-				"%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr,
+				"%w; meridian migrate rollback restores the rows that the file still has, and --restart starts over", runErr,
 			)
 		}
 		switch {
@@ -389,11 +398,11 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 			return err
 		case f.out == "":
 			return clierr.Wrap(
-				err, "after %s rows%s; the same command goes on: ", cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
+				err, "failed after %s rows%s (run the same command to resume): ", cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
 			)
 		}
 		return clierr.Wrap(
-			err, "after %s rows, which are safe; the same command goes on: ", cliout.FormatNumber(uint64(last.Rows)),
+			err, "failed after %s rows, which are saved (run the same command to resume): ", cliout.FormatNumber(uint64(last.Rows)),
 		)
 	}
 	header := journal.Header{Output: f.out, Method: method}
@@ -410,7 +419,7 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 		return err
 	}
 	if v.Rows == 0 && !p.Quiet {
-		fmt.Fprintln(p.Err, "there were no rows to move: look whether the input is the one that was meant")
+		fmt.Fprintln(p.Err, "there were no rows to move; check that the input is correct")
 	}
 	if v.Failed > 0 {
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
@@ -434,7 +443,7 @@ func (f *runFlags) isResumable(last journal.Checkpoint, runErr error) bool {
 // orMore returns a caveat for in-place runs, which may have written rows beyond the last checkpoint.
 func (f *runFlags) orMore() string {
 	if f.out == "" {
-		return " that the journal has, and maybe more"
+		return " recorded in the journal, and possibly more"
 	}
 	return ""
 }

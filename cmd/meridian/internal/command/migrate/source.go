@@ -44,9 +44,9 @@ func (f *sourceFlags) args(c *cobra.Command, args []string) error {
 	case f.table.given():
 		return f.table.args(c, args)
 	case f.dir.given() && f.program.given():
-		return clierr.UsageError("rows come from --dir or from --exec, not from both")
+		return clierr.UsageError("pass either --dir or --exec, not both")
 	case f.dir.given() && len(args) > 0:
-		return clierr.UsageError("%q: the rows are the files of --dir, so there is no INPUT", args[0])
+		return clierr.UsageError("%q: pass either INPUT or --dir, not both", args[0])
 	case f.dir.given():
 		return f.dir.check(c)
 	}
@@ -55,9 +55,9 @@ func (f *sourceFlags) args(c *cobra.Command, args []string) error {
 	}
 	switch {
 	case f.program.given() && len(args) > 0:
-		return clierr.UsageError("%s: rows come from INPUT or from --exec, not from both", args[0])
+		return clierr.UsageError("%s: pass either INPUT or --exec, not both", args[0])
 	case !f.program.given() && len(args) != 1:
-		return clierr.UsageError("give one INPUT (- is standard input), or --exec PROGRAM")
+		return clierr.UsageError("pass one INPUT (- is standard input), or --exec PROGRAM")
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func newStatusCommand() *cobra.Command {
 	listFailed := false
 	c := &cobra.Command{
 		Use:   "status JOURNAL",
-		Short: "Tell how far a run is, while it goes on or after it",
+		Short: "Show the progress of a running or finished run",
 		Example: `  meridian migrate status keys2.jsonl.journal
   meridian migrate status keys2.jsonl.journal --list-failed --output jsonl`,
 		Args: cobra.ExactArgs(1),
@@ -33,8 +33,8 @@ func newStatusCommand() *cobra.Command {
 	output.AddTo(c)
 	c.Flags().BoolVar(
 		&listFailed, "list-failed", false,
-		"name every failed row with its reason, not the first ones only; with --output jsonl one object a line, "+
-			"and the status as the last",
+		"list every failed row with its reason, not just the first few; with --output jsonl, print one object per line "+
+			"and the status last",
 	)
 	return c
 }

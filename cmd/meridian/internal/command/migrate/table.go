@@ -28,19 +28,19 @@ type tableFlags struct {
 	spec table.Spec
 }
 
-const dbUsage = "`URL` of a database: env://NAME or file://PATH that hold it, or the URL itself if it has no password"
+const dbUsage = "database `URL`: env://NAME or file://PATH to read it from, or the URL itself if it has no password"
 
 func (f *tableFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.db, "db", "", dbUsage)
-	fl.StringVar(&f.spec.Table, "table", "", "`NAME` of the table, with its schema if need be")
-	fl.StringVar(&f.spec.Key, "key", "", "`COLUMN` that names a row: unique and never NULL")
-	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext: text in Base64, or binary")
+	fl.StringVar(&f.spec.Table, "table", "", "`NAME` of the table, optionally with its schema")
+	fl.StringVar(&f.spec.Key, "key", "", "`COLUMN` that identifies a row; must be unique and NOT NULL")
+	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext, as Base64 text or binary")
 	fl.StringVar(&f.spec.Context, "context-column", "", "`COLUMN` with the encryption context as a JSON object")
-	fl.StringVar(&f.spec.To, "to-column", "", "`COLUMN` that names the key of the destination")
+	fl.StringVar(&f.spec.To, "to-column", "", "`COLUMN` with the destination key")
 	fl.StringVar(
 		&f.spec.Where, "where", "",
-		"`SQL` condition that rows have to meet; it is yours, and goes to the database as it is",
+		"`SQL` condition that selects the rows; sent to the database verbatim",
 	)
 }
 
@@ -53,8 +53,8 @@ func (f *tableFlags) check(c *cobra.Command) error {
 		return err
 	}
 	for _, n := range []struct{ name, value, is string }{
-		{"table", f.spec.Table, "names the table"}, {"key", f.spec.Key, "names the column that names a row"},
-		{"column", f.spec.Blob, "names the column with the ciphertext"},
+		{"table", f.spec.Table, "is required: it names the table"}, {"key", f.spec.Key, "is required: it names the column that identifies a row"},
+		{"column", f.spec.Blob, "is required: it names the column with the ciphertext"},
 	} {
 		if n.value == "" {
 			return clierr.UsageError("--%s %s", n.name, n.is)
@@ -71,7 +71,7 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
 		for _, n := range f.named() {
 			if c.Flags().Changed(n.flag) {
-				return clierr.UsageError("--%s: say which database with --db", n.flag)
+				return clierr.UsageError("--%s requires --db", n.flag)
 			}
 		}
 		return nil
@@ -82,13 +82,13 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	}
 	for _, name := range otherFlags {
 		if c.Flags().Changed(name) {
-			return clierr.UsageError("--%s does not go with --db: the rows are in its table", name)
+			return clierr.UsageError("--%s cannot be combined with --db: the rows are in the table", name)
 		}
 	}
 	if c.Flags().Changed("map-context") {
 		return clierr.UsageError(
-			"--map-context does not go with --db: the application reads contexts from the table, " +
-				"where they stay as they are",
+			"--map-context cannot be combined with --db: the application reads the encryption contexts from the table, " +
+				"and the migration does not update them",
 		)
 	}
 	return nil
@@ -97,10 +97,10 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 // args rejects a second source of rows besides the table.
 func (f *tableFlags) args(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return clierr.UsageError("%s: rows come from INPUT or from the table of --db, not from both", args[0])
+		return clierr.UsageError("%s: pass either INPUT or --db, not both", args[0])
 	}
 	if c.Flags().Changed("dir") {
-		return clierr.UsageError("rows come from --dir or from the table of --db, not from both")
+		return clierr.UsageError("pass either --dir or --db, not both")
 	}
 	return checkNoDirFlags(c)
 }
@@ -133,7 +133,7 @@ func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := strings.TrimRight(os.Getenv(name), "\r\n")
 		if value == "" {
-			return "", clierr.UsageError("--db: the environment has no %s", name)
+			return "", clierr.UsageError("--db: environment variable %s is not set", name)
 		}
 		return value, nil
 	}
@@ -148,8 +148,8 @@ func databaseURL(text string) (string, error) {
 	}
 	if table.HasPassword(text) {
 		return "", clierr.UsageError(
-			"--db: a command line is no place for a password, everybody on this machine can read it. " +
-				"Put the URL into a file or a variable: --db file://PATH or --db env://NAME",
+			"--db: do not put a password on the command line, where every user of this machine can read it. Put the " +
+				"URL in a file or an environment variable: --db file://PATH or --db env://NAME",
 		)
 	}
 	return text, nil
@@ -214,16 +214,16 @@ func (f *tableFlags) named() []tableFlag {
 // the condition, because the undo log already says which rows the run changed.
 func (f *tableFlags) applyHeader(h journal.Header) error {
 	if !journal.IsTableRun(h) {
-		return clierr.UsageError("--db: the run was over %q, and not over a table", h.Input)
+		return clierr.UsageError("--db: the run was over %q, not over a table", h.Input)
 	}
 	for _, n := range f.named() {
 		switch recorded := h.Options[n.option]; {
 		case *n.value == "" || *n.value == recorded:
 		case recorded == "":
-			return clierr.UsageError("--%s: the run had none; leave it out, the journal says all of the table", n.flag)
+			return clierr.UsageError("--%s: the run did not use this flag; omit it, because the journal describes the table", n.flag)
 		default:
 			return clierr.UsageError(
-				"--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, recorded,
+				"--%s: the run used --%s %q; omit the flag, because the journal describes the table", n.flag, n.flag, recorded,
 			)
 		}
 		*n.value = h.Options[n.option]
@@ -302,7 +302,7 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 	}
 	if t.Name() != header.Input {
 		return nil, errors.Join(
-			clierr.UsageError("the journal is of %q, and --db has %q", header.Input, t.Name()), t.Close(),
+			clierr.UsageError("the journal belongs to a run over %q, but --db refers to %q", header.Input, t.Name()), t.Close(),
 		)
 	}
 	return t, nil
@@ -322,11 +322,11 @@ func (f *verifyFlags) reportUncompared(p *cliout.Printer, pairs migrate.Pairs) i
 	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(
-			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cliout.FormatNumber(uint64(changed)),
+			p.Err, "%s rows were not compared because other writers changed or deleted them after the run\n", cliout.FormatNumber(uint64(changed)),
 		)
 	}
 	if notApplied > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cliout.FormatNumber(uint64(notApplied)))
+		fmt.Fprintf(p.Err, "%s changes were never applied, or were rolled back\n", cliout.FormatNumber(uint64(notApplied)))
 	}
 	return changed + notApplied
 }

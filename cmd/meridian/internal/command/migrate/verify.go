@@ -38,25 +38,30 @@ func newVerifyCommand() *cobra.Command {
 	f := &verifyFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "verify INPUT --out FILE --from ID --to ID",
-		Short: "Compare data keys before and after a move",
-		Long: `Between two regions of Meridian both tag the data keys of INPUT and FILE, under a key
-that only they have, and the tags of all rows are compared: no data key leaves a region.
+		Short: "Check that the data keys are unchanged after a run",
+		Long: `Compares the data keys before and after a run.
 
-Where one side is another service (--transport-key KEY) both regions export data keys of
-a sample of the rows to a key pair that lives as long as this command. So they are in
-clear in the memory of this process for a moment, which --open allows, and both regions
-have to allow exports to any key (export.allow: any).
+Between two Meridian regions, both regions compute tags of the data keys in
+INPUT and FILE, under a key that only they have. The tags of all rows are
+compared, and no data key leaves a region.
 
-Of a table, --db and --journal of the run are enough: what the run has replaced, from
-JOURNAL.undo, is compared with what the rows hold now. Rows that other writers have
-changed since are counted on standard error. The journal says what table and columns
-the run had; flags that say otherwise are refused.
+If one side is another service (--transport-key KEY), both regions export the
+data keys of a sample of the rows to a temporary key pair held by this command.
+The data keys are then briefly in plaintext in this process's memory, so you
+must pass --open, and both regions must allow exports to any key
+(export.allow: any).
 
-Of a folder, give --dir, --glob, --context and --out as the run had them. Files of a run
-with --out are compared with those of the other folder. Where it replaced them, --journal
-says which run (default: DIR.journal), and they are compared with its undo file.
+For a table, pass --db and the run's --journal. The old ciphertexts in
+JOURNAL.undo are compared with the current rows. Rows that other writers have
+changed since are counted on standard error. The table and columns come from the
+journal, and flags that contradict it are rejected.
 
-It ends with exit code 6 when a data key is another one than before.`,
+For a directory, pass the same --dir, --glob, --context and --out as for the
+run. With --out, the files of the two directories are compared. If the run
+replaced the files in place, they are compared with the undo file of --journal
+(default: DIR.journal).
+
+Exits with code 6 if any data key differs.`,
 		Example: `  meridian migrate verify keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
   meridian migrate verify --dir keys --glob '*.dek' --from cn-local-1 --to cn-local-2
   meridian migrate verify --db env://DB --journal keys.journal --from cn-local-1 --to cn-local-2`,
@@ -68,25 +73,25 @@ It ends with exit code 6 when a data key is another one than before.`,
 	f.sourceFlags.addTo(c)
 	f.dir.addContextTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.out, "out", "", "`FILE` that the run has written, or the folder")
+	fl.StringVar(&f.out, "out", "", "output `FILE` or directory of the run")
 	fl.StringVar(
-		&f.journal, "journal", "", "`FILE` of the run's journal (default: that of --out, or of --dir, with .journal)",
+		&f.journal, "journal", "", "`FILE` of the run's journal (default: the --out or --dir path plus .journal)",
 	)
 	fl.StringVar(
 		&f.shard, "shard", "",
-		"`I/N`: the run had it, and FILE has the rows of one part of INPUT (default: as the run's journal says)",
+		"shard `I/N` that the run used, so FILE has only that part of INPUT (default: from the run's journal)",
 	)
 	fl.BoolVar(
 		&f.unordered, "unordered", false,
-		"the run had it: find the rows by their input_row (default: as the run's journal says)",
+		"the run used --unordered, so match rows by input_row (default: from the run's journal)",
 	)
-	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
+	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of concurrent calls")
 	fl.Int64Var(
 		&f.sample, "sample", 0,
-		"about how many rows are compared, chosen by chance; `NUMBER` (default: all, 1000 in the standard way)",
+		"approximate `NUMBER` of randomly chosen rows to compare (default: all, or 1000 with the standard method)",
 	)
 	fl.BoolVar(&f.all, "all", false, "compare every row that was moved")
-	fl.BoolVar(&f.open, "open", false, "let data keys be in clear in the memory of this process")
+	fl.BoolVar(&f.open, "open", false, "allow data keys to be in plaintext in this process's memory")
 	return c
 }
 
@@ -107,7 +112,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return clierr.UsageError("--way %s: want native or standard", transfer.name)
 	case transfer.name == journal.MethodStandard && !f.open:
 		return clierr.UsageError(
-			"the standard way brings data keys in clear into the memory of this process: say --open if they may",
+			"verifying with the standard method exposes data keys in plaintext in this process's memory; pass --open to allow that",
 		)
 	}
 	rate, err := f.sampleRate(sampleSize(transfer.name, f.sample), f.all)
@@ -145,17 +150,17 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 func (f *verifyFlags) check(c *cobra.Command) error {
 	switch {
 	case f.out == "" && !f.table.given() && !f.dir.given():
-		return clierr.UsageError("--out FILE is what the run has written")
+		return clierr.UsageError("--out FILE is required: it names the run's output")
 	case f.toStdout():
 		return clierr.UsageError(
-			"--out: give the file in which the output of the run was kept; standard input is INPUT - alone",
+			"--out: pass the file in which the run's output was saved; only INPUT can be - (standard input)",
 		)
 	case f.shard != "" && (f.table.given() || f.dir.given() && f.out == ""):
 		return clierr.UsageError(
-			"--shard: what a run has replaced, in one shard or in all, is in the undo file of its journal; leave it out",
+			"--shard is not needed here: the journal's undo file lists exactly the rows that the run replaced; omit the flag",
 		)
 	case f.sample < 0:
-		return clierr.UsageError("--sample is 0 or more")
+		return clierr.UsageError("--sample must be 0 or more")
 	}
 	return errors.Join(
 		f.rowFlags.check(), f.table.checkConflicts(c), f.method.check(false), f.resultFlags.check(&f.sourceFlags),
@@ -187,7 +192,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 		f.columns.Numbered = true
 	}
 	if last := history.Last(); !last.Done && !p.Quiet {
-		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cliout.FormatNumber(uint64(last.Rows)))
+		fmt.Fprintf(p.Err, "the run is not done: it has processed %s rows so far\n", cliout.FormatNumber(uint64(last.Rows)))
 	}
 	return nil
 }
@@ -201,16 +206,16 @@ func (f *verifyFlags) recordExposure(p *cliout.Printer) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist) && f.journal == "":
-		reason = "there is no journal beside the output"
+		reason = "there is no journal next to the output"
 	case errors.Is(err, runfile.ErrInUse):
-		reason = "the run is at work on its journal"
+		reason = "the run is still using its journal"
 	case errors.Is(err, fs.ErrPermission):
-		reason = "the journal may not be written"
+		reason = "the journal is not writable"
 	default:
 		return journalError(f.journalPath(), err)
 	}
 	if !p.Quiet {
-		fmt.Fprintf(p.Err, "%s: the report will not say that data keys were in clear here\n", reason)
+		fmt.Fprintf(p.Err, "%s, so the report will not record that this command had data keys in plaintext\n", reason)
 	}
 	return nil
 }
@@ -277,7 +282,7 @@ func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 	}
 	_, history, err := journal.Read(f.journalPath())
 	if err != nil {
-		return 0, fmt.Errorf("the journal says how many rows there are to choose from: %w; --all needs none", err)
+		return 0, fmt.Errorf("sampling needs the row count from the journal: %w; --all works without a journal", err)
 	}
 	return min(float64(sample)/float64(max(history.Last().Counts.Moved, 1)), 1), nil
 }
@@ -294,12 +299,12 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, uncompar
 	})
 	if err == nil && v.Equal != v.Checked {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked,
+			"%d of %d data keys could not be verified as unchanged", v.Checked-v.Equal, v.Checked,
 		))
 	}
 	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
-			"the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
+			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
 			cliout.FormatNumber(uint64(f.movedBefore)), cliout.FormatNumber(uint64(found)),
 		))
 

@@ -71,10 +71,10 @@ func (v runView) table(w io.Writer) {
 		fmt.Fprintf(w, ", throttled %s", cliout.FormatNumber(uint64(v.Throttled)))
 	}
 	if v.Others > 0 {
-		fmt.Fprintf(w, ", of other shards %s", cliout.FormatNumber(uint64(v.Others)))
+		fmt.Fprintf(w, ", in other shards %s", cliout.FormatNumber(uint64(v.Others)))
 	}
 	if v.Method == journal.MethodPlaintext {
-		fmt.Fprint(w, ", in the plaintext way")
+		fmt.Fprint(w, ", with the plaintext method")
 	}
 	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))
 	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf(

@@ -21,7 +21,7 @@ type windowFlag struct {
 func (w *windowFlag) addTo(c *cobra.Command) {
 	c.Flags().StringVar(
 		&w.text, "window", "",
-		"`HOURS` of each day in which the run works, local time, such as 22:00-06:00; outside it waits",
+		"daily `HOURS` in local time during which the run works, such as 22:00-06:00; it waits outside them",
 	)
 }
 
@@ -47,7 +47,7 @@ func (w *windowFlag) waitFunc(p *cliout.Printer) func(context.Context) error {
 		return w.window.Wait(ctx, func(until time.Time) {
 			if !p.Quiet {
 				fmt.Fprintf(
-					p.Err, "outside of --window %s: waiting until %s; Ctrl-C ends the run, which can go on later\n",
+					p.Err, "outside --window %s: waiting until %s; press Ctrl-C to stop, and resume the run later\n",
 					w.text, until.Format("2006-01-02 15:04"),
 				)
 			}
