@@ -94,7 +94,7 @@ func TestUnpackRefusesDamage(t *testing.T) {
 	for c, end := range map[rowfile.Compression]string{rowfile.Gzip: ".gz", rowfile.Zstd: ".zst"} {
 		data := packed(t, c, text)
 		for n := range len(data) {
-			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(data[:n]), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", n)) {
+			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(data[:n]), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), fmt.Sprint("truncated at byte ", n)) {
 				t.Fatalf("%s cut at byte %d: %v", c, n, err)
 			}
 		}
@@ -207,7 +207,7 @@ func TestRunOfDamagedInput(t *testing.T) {
 		cut := len(packed(t, c, input[:half])) + 5
 		dir := t.TempDir()
 		last, err := Run(t.Context(), packedConfig(t, dir, data[:cut], c, &migratetest.Mirror{Size: 7}))
-		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", cut)) || last.Rows != 200 {
+		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("truncated at byte ", cut)) || last.Rows != 200 {
 			t.Errorf("%s: %+v, %v", c, last, err)
 		}
 		if last, err := Run(t.Context(), packedConfig(t, dir, data, c, &migratetest.Mirror{Size: 7})); err != nil || last.Rows != 300 {

@@ -71,7 +71,7 @@ func TestNoteOpened(t *testing.T) {
 		t.Errorf("%+v, %v", rep, err)
 	}
 	var page strings.Builder
-	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | no: in this run data keys left a region only encrypted for the other one; yes in verify --open, which had them in clear in its memory: begun 2 times, last at 20") {
+	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | no: in this run, data keys left the source region only encrypted for the destination; yes during verify --open, which held them in plaintext in its memory: started 2 times, most recently at 20") {
 		t.Errorf("%v\n%s", err, page.String())
 	}
 	if last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {

@@ -88,7 +88,8 @@ func (f *Files) matchOutputHeader(head rowfile.HeaderFormat) error {
 		}
 	}
 	return fmt.Errorf(
-		"%w: %s does not begin with the header that the run wrote; use --restart to start over", ErrOutputChanged, f.path,
+		"%w: %s does not begin with the header that the run wrote; use --restart to start over", ErrOutputChanged,
+		f.path,
 	)
 }
 

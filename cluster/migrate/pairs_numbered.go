@@ -113,7 +113,8 @@ func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	h.rows[number] = row.Detach() // drop the parts that pairing does not need
 	if len(h.rows) > maxUnpaired {
 		return fmt.Errorf(
-			"%w: from row %d on, the rows are further out of order than a run allows", ErrRowMismatch, h.firstUnpaired(),
+			"%w: from row %d on, the rows are further out of order than a run allows", ErrRowMismatch,
+			h.firstUnpaired(),
 		)
 	}
 	return nil

@@ -23,13 +23,13 @@ func TestPairNumbered(t *testing.T) {
 		"another order": {four + one + "broken\n" + three, ""},
 		"one less":      {four + one + "broken\n", "row 3 is not in the output"},
 		"one twice":     {four + one + four + "broken\n" + three, "row 4 is in the output twice"},
-		"twice, late":   {one + "broken\n" + three + four + one, "the output has a row 1 that the input has not, or has it twice"},
-		"one more":      {one + "broken\n" + three + four + row(5, `,"input_row":5`), "the output has a row 5"},
-		"another id":    {one + "broken\n" + row(4, `,"input_row":3`) + four, "row 3 is another one in the output"},
+		"twice, late":   {one + "broken\n" + three + four + one, "row 1 of the output is not in the input, or is a duplicate"},
+		"one more":      {one + "broken\n" + three + four + row(5, `,"input_row":5`), "row 5 of the output is not in the input"},
+		"another id":    {one + "broken\n" + row(4, `,"input_row":3`) + four, "row 3 has a different id in the output"},
 		"no number":     {row(1, "") + "broken\n" + three + four, "row 1 is not in the output"},
-		"broken less":   {one + three + four, "1 rows that cannot be read are in one of them only"},
-		"broken other":  {one + "braken\n" + three + four, "2 rows that cannot be read are in one of them only"},
-		"broken more":   {"broken\n" + one + "broken\n" + three + four, "1 rows that cannot be read are in one of them only"},
+		"broken less":   {one + three + four, "1 unreadable rows are in only one of them"},
+		"broken other":  {one + "braken\n" + three + four, "2 unreadable rows are in only one of them"},
+		"broken more":   {"broken\n" + one + "broken\n" + three + four, "1 unreadable rows are in only one of them"},
 	} {
 		pairs := PairNumbered(rowfile.NewJSONLines(strings.NewReader(input), numbered), rowfile.NewJSONLines(strings.NewReader(c.output), numbered))
 		rows := 0

@@ -234,9 +234,9 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 	}{
 		"a changed row":   {reads(changed), journal.ErrInputChanged, "rows 51 to 60"},
 		"a row less":      {reads(slices.Delete(slices.Clone(lines), 20, 21)), journal.ErrInputChanged, "rows 21 to 30"},
-		"a short input":   {reads(lines[:100]), journal.ErrInputChanged, "it has 100 rows, and 140 were moved"},
+		"a short input":   {reads(lines[:100]), journal.ErrInputChanged, "it has 100 rows, but 140 were already moved"},
 		"another run":     {func(c *Config, _ string) { c.Header.To = "c" }, journal.ErrOtherRun, "destination region"},
-		"a short output":  {func(_ *Config, dir string) { _ = os.Truncate(filepath.Join(dir, "out"), 10) }, ErrOutputChanged, "the journal knows of"},
+		"a short output":  {func(_ *Config, dir string) { _ = os.Truncate(filepath.Join(dir, "out"), 10) }, ErrOutputChanged, "the journal records"},
 		"without journal": {func(c *Config, _ string) { _ = os.Remove(c.Journal) }, os.ErrExist, ""},
 	} {
 		dir := t.TempDir()

@@ -61,7 +61,9 @@ func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 	for _, c := range h.Checkpoints {
 		for rows < c.Rows {
 			if _, err := m.Next(ctx); err == io.EOF {
-				return fmt.Errorf("%w: it has %d rows, but %d were already moved", journal.ErrInputChanged, rows, h.Last().Rows)
+				return fmt.Errorf(
+					"%w: it has %d rows, but %d were already moved", journal.ErrInputChanged, rows, h.Last().Rows,
+				)
 			} else if err != nil {
 				return fmt.Errorf("reading the input after row %d: %w", rows, err)
 			}
@@ -69,7 +71,8 @@ func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 		}
 		if m.Position() != c.Position {
 			return fmt.Errorf(
-				"%w: rows %d to %d differ from the rows that were moved; use --restart to start over", journal.ErrInputChanged,
+				"%w: rows %d to %d differ from the rows that were moved; use --restart to start over",
+				journal.ErrInputChanged,
 				begin.Rows+1, c.Rows,
 			)
 		}

@@ -274,7 +274,8 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 			header = *e.Header
 			if header.Version < 1 || header.Version > formatVersion {
 				return header, history, validBytes, fmt.Errorf(
-					"the journal has format %d, but this version of Meridian reads only formats 1 to %d", header.Version,
+					"the journal has format %d, but this version of Meridian reads only formats 1 to %d",
+					header.Version,
 					formatVersion,
 				)
 			}
@@ -284,7 +285,9 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 			history.Starts = append(history.Starts, *e.Start)
 		case e.Start != nil || last.Done ||
 			e.Checkpoint.Rows < last.Rows || e.Checkpoint.Input < last.Input || e.Checkpoint.Output < last.Output:
-			return header, history, validBytes, fmt.Errorf("%w: the checkpoint at byte %d is behind the previous one", ErrCorrupt, validBytes)
+			return header, history, validBytes, fmt.Errorf(
+				"%w: the line at byte %d is out of order", ErrCorrupt, validBytes,
+			)
 		case header.Version > 1 && !history.names.expand(&e):
 			return header, history, validBytes, fmt.Errorf(
 				"%w: the line at byte %d refers to an undefined group", ErrCorrupt, validBytes,

@@ -119,7 +119,7 @@ func TestDamagedJournal(t *testing.T) {
 func TestJournalOfAnotherRun(t *testing.T) {
 	path, _, _ := writeJournal(t)
 	for change, edit := range map[string]func(*Header){
-		"way": func(h *Header) { h.Method = "standard" }, "source region": func(h *Header) { h.From = "c" }, "destination region": func(h *Header) { h.To = "c" },
+		"migration method": func(h *Header) { h.Method = "standard" }, "source region": func(h *Header) { h.From = "c" }, "destination region": func(h *Header) { h.To = "c" },
 		"input": func(h *Header) { h.Input = "c" }, "output": func(h *Header) { h.Output = "c" },
 		"map":   func(h *Header) { h.Options = map[string]string{"map": "a => b"} },
 		"shard": func(h *Header) { h.Options = map[string]string{"map": "* => *", "shard": "1/2"} },

@@ -117,7 +117,9 @@ func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	}
 	switch {
 	case row.ID == "" || strings.ContainsFunc(row.ID, unicode.IsControl):
-		row.Reject(CodeNoID, "the id is missing or contains a control character, so the program cannot acknowledge the row")
+		row.Reject(
+			CodeNoID, "the id is missing or contains a control character, so the program cannot acknowledge the row",
+		)
 	case len(row.ID) > maxIDBytes:
 		row.Reject(
 			CodeNoID, "the id has %d bytes, but the program can acknowledge ids of at most %d", len(row.ID), maxIDBytes,
@@ -223,7 +225,8 @@ func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 		id, reason, rejected := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
 		if id != row.ID {
 			return fmt.Errorf(
-				"%s acknowledged id %q, but row %d has id %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number,
+				"%s acknowledged id %q, but row %d has id %q", e.writer.name, id[:min(len(id), maxReasonBytes)],
+				row.Number,
 				row.ID,
 			)
 		}

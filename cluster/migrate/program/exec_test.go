@@ -169,10 +169,10 @@ func TestExecFailures(t *testing.T) {
 		{"a row is not written", `[ "$id" != 005 ] || { printf '005\tsomebody changed it\n'; continue; }`, "", "", "", 11},
 		{"it ends", `[ "$id" != 005 ] || { echo oh no >&2; exit 4; }`, "", "", "exit status 4", 3},
 		{"it fails at its end", "", "exit 5", "", "exit status 5", 12},
-		{"another row is answered for", `[ "$id" != 005 ] || { echo 777; continue; }`, "", "", `answered for "777" where row 6 is "005"`, 3},
+		{"another row is answered for", `[ "$id" != 005 ] || { echo 777; continue; }`, "", "", `acknowledged id "777", but row 6 has id "005"`, 3},
 		{"a long answer", `[ "$id" != 005 ] || head -c 70000 /dev/zero`, "", "", "too long", 3},
 		{"reading fails", "", "", "yes", "exit status 3", 0},
-		{"it does not end", "", "exec sleep 100", "", "did not end after its input had", 12},
+		{"it does not end", "", "exec sleep 100", "", "did not exit after its input was closed", 12},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

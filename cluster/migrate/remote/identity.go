@@ -38,7 +38,8 @@ const maxNewBlobBytes = 16 << 10
 func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
 	if len(blob) > maxNewBlobBytes {
 		return rowfile.RowErrorf(
-			CodeDiffers, "%s returned %d bytes that are not a ciphertext; the result was not written", r.to.ID, len(blob),
+			CodeDiffers, "%s returned %d bytes that are not a ciphertext; the result was not written", r.to.ID,
+			len(blob),
 		)
 	}
 	if !r.to.isMeridian {

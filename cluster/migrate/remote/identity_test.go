@@ -114,7 +114,7 @@ func TestAliasesWithoutEnd(t *testing.T) {
 	t.Parallel()
 	c := newFakeRegion(t, "cn-a", 1)
 	c.endless = true
-	if _, err := c.region(t).Key(t.Context(), "alias/pay"); err == nil || !strings.Contains(err.Error(), "does not end") || c.calls["ListAliasesByKeyId"] != maxAliasPages {
+	if _, err := c.region(t).Key(t.Context(), "alias/pay"); err == nil || !strings.Contains(err.Error(), "too many pages") || c.calls["ListAliasesByKeyId"] != maxAliasPages {
 		t.Errorf("%v after %d pages", err, c.calls["ListAliasesByKeyId"])
 	}
 }

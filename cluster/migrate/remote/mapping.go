@@ -71,7 +71,9 @@ func parseARN(arn string) (region, name string, ok bool) {
 func (m Mapping) CheckSource(region string) error {
 	for _, r := range m.rules {
 		if r.region != "" && r.region != region {
-			return fmt.Errorf("%s is given as a key of region %s, but the source region is %s", r.from, r.region, region)
+			return fmt.Errorf(
+				"%s is given as a key of region %s, but the source region is %s", r.from, r.region, region,
+			)
 		}
 	}
 	return nil

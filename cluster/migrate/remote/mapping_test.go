@@ -50,7 +50,7 @@ func TestMappingOfAnotherRegion(t *testing.T) {
 	if err := m.CheckSource("cn-a"); err != nil {
 		t.Error(err)
 	}
-	if err := m.CheckSource("cn-b"); err == nil || err.Error() != "id is named as a key of region cn-a, and the rows are from cn-b" {
+	if err := m.CheckSource("cn-b"); err == nil || err.Error() != "id is given as a key of region cn-a, but the source region is cn-b" {
 		t.Error(err)
 	}
 }

@@ -214,7 +214,9 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 	if len(sent) == 0 {
 		return nil
 	}
-	resp, err := c.method.to.CallRows(ctx, protocol.ActionImportDataKeys, transport.params("From", c.method.from.ID), body)
+	resp, err := c.method.to.CallRows(
+		ctx, protocol.ActionImportDataKeys, transport.params("From", c.method.from.ID), body,
+	)
 	if err != nil {
 		return err
 	}
@@ -230,7 +232,9 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 		case string(tag) != string(tags[i]):
 			r.Bytes() // skip the blob
 			o.Status = rowfile.Failed
-			o.Err = rowfile.RowErrorf(CodeDiffers, "the new ciphertext contains a different data key and was not written")
+			o.Err = rowfile.RowErrorf(
+				CodeDiffers, "the new ciphertext contains a different data key and was not written",
+			)
 		default:
 			o.Status = rowfile.Moved
 			o.Blob = r.Bytes()

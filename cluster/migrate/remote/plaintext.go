@@ -73,7 +73,9 @@ func (p *Plaintext) wrapKey(
 		CiphertextBlob      []byte
 		KeyId, KeyVersionId string
 	}
-	err := p.to.callSecret(ctx, protocol.ActionEncrypt, encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp)
+	err := p.to.callSecret(
+		ctx, protocol.ActionEncrypt, encryptParams(row, target, client.Plaintext(o.plaintext).Param()), &resp,
+	)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return wrappedKey{}, rowErr, err
 	}

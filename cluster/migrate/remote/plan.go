@@ -283,7 +283,9 @@ func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt r
 	if err != nil {
 		return err
 	}
-	return s.to.dryRun(ctx, protocol.ActionReEncrypt, s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target))
+	return s.to.dryRun(
+		ctx, protocol.ActionReEncrypt, s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target),
+	)
 }
 
 // dryRun calls an action with DryRun set, and returns nil if the real call would succeed.
@@ -310,7 +312,8 @@ func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		rowfile.CodeTooLarge, "the plaintext has %d bytes, but the standard method transfers at most %d", blob.PlaintextBytes(),
+		rowfile.CodeTooLarge, "the plaintext has %d bytes, but the standard method transfers at most %d",
+		blob.PlaintextBytes(),
 		maxExportedBytes,
 	)
 }

@@ -123,7 +123,8 @@ func (r *router) resolve(ctx context.Context, row *rowfile.Row) (a lookupResult[
 	}
 	if a.rowErr == nil && blob.Text && !r.allowsText && !a.value.kept {
 		a.rowErr = rowfile.RowErrorf(
-			rowfile.CodeText, "the ciphertext contains text, not a data key; move it in a separate run with --allow-plaintext",
+			rowfile.CodeText,
+			"the ciphertext contains text, not a data key; move it in a separate run with --allow-plaintext",
 		)
 	}
 	if header, err := crypto.BlobHeader(row.Blob); err == nil && len(row.To) <= maxCachedNameBytes {
@@ -191,7 +192,8 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	found.kept = ref.region == r.to.ID && ref.key == target
 	if ref.region == r.to.ID && !found.kept {
 		return found, rowfile.RowErrorf(
-			rowfile.CodeRegion, "the ciphertext already belongs to the destination region %s, but under a different key", ref.region,
+			rowfile.CodeRegion,
+			"the ciphertext already belongs to the destination region %s, but under a different key", ref.region,
 		), nil
 	}
 	return found, nil, nil
@@ -256,8 +258,10 @@ func splitRowError(err error) (*rowfile.RowError, error) {
 		return nil, err
 	}
 	switch apiErr.Code {
-	case protocol.CodeForbiddenExportNotAllowed, protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeForbiddenAccessKey,
-		protocol.CodeSignatureDoesNotMatch, protocol.CodeInvalidTimeStampExpired, protocol.CodeInvalidActionNotFound, protocol.CodeInvalidVersion:
+	case protocol.CodeForbiddenExportNotAllowed, protocol.CodeInvalidAccessKeyIdNotFound,
+		protocol.CodeForbiddenAccessKey,
+		protocol.CodeSignatureDoesNotMatch, protocol.CodeInvalidTimeStampExpired, protocol.CodeInvalidActionNotFound,
+		protocol.CodeInvalidVersion:
 		return nil, err
 	}
 	return &rowfile.RowError{Code: apiErr.Code, Reason: apiErr.Message}, nil

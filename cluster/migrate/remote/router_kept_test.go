@@ -53,7 +53,7 @@ func TestBlobsOfTheDestination(t *testing.T) {
 				t.Fatalf("%+v, %v", history.Failures, err)
 			}
 			for i, f := range history.Failures {
-				if f.Row != int64(i+5) || f.Code != rowfile.CodeRegion || !strings.Contains(f.Reason, "cn-b") || !strings.Contains(f.Reason, "under another key") {
+				if f.Row != int64(i+5) || f.Code != rowfile.CodeRegion || !strings.Contains(f.Reason, "cn-b") || !strings.Contains(f.Reason, "under a different key") {
 					t.Errorf("failure %d: %+v", i, f)
 				}
 			}

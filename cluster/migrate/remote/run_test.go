@@ -71,7 +71,7 @@ func TestRowsGetNewContexts(t *testing.T) {
 	}
 }
 
-// A row that is sealed under the destination's key already, but in another context than it is to have, is not kept as if it
+// A row that is already encrypted under the destination key, but in another context than it is to have, is not kept as if it
 // were done, whichever way it would go.
 func TestKeptRowsInOtherContexts(t *testing.T) {
 	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
@@ -105,7 +105,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, plan, err)
 		}
 		for _, failures := range [][]journal.Failure{history.Failures, plan.Failures} {
-			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.CodeContext || !strings.Contains(failures[1].Reason, "sealed under the destination's key already") {
+			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.CodeContext || !strings.Contains(failures[1].Reason, "already encrypted under the destination key") {
 				t.Errorf("%s: %+v", name, failures)
 			}
 		}
@@ -289,9 +289,9 @@ func TestReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"# Data keys moved from cn-a to cn-b\n", "| plaintext outside | no: ", "| moved | 3 |", "| cn-a | " + from.key.String() + " | " + from.version.String() + " | 3 | 0 | 0 | 0 |\n",
-		"| cn-b | " + to.key.String() + " | " + to.version.String() + " | 3 |\n", "| Syntax | 2 |\n", `| 4 | 4 | a\|b \* | InvalidParameter | `, "\nAnd 1 more, which `meridian migrate status --list-failed` names.\n", "| output | " + output + ", ",
-		"| 1.2.3 | 4 | cn-a r to r, cn-b r to r |\n", "It is not signed",
+		"# Data keys moved from cn-a to cn-b\n", "| plaintext outside the regions | no: ", "| moved | 3 |", "| cn-a | " + from.key.String() + " | " + from.version.String() + " | 3 | 0 | 0 | 0 |\n",
+		"| cn-b | " + to.key.String() + " | " + to.version.String() + " | 3 |\n", "| Syntax | 2 |\n", `| 4 | 4 | a\|b \* | InvalidParameter | `, "\nAnd 1 more. List them with `meridian migrate status --list-failed`.\n", "| output | " + output + ", ",
+		"| 1.2.3 | 4 | cn-a r to r, cn-b r to r |\n", "This report is not signed",
 	} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q:\n%s", want, page.String())
@@ -303,13 +303,13 @@ func TestReport(t *testing.T) {
 	if err := os.Truncate(output, r.Output.Bytes-1); err != nil {
 		t.Fatal(err)
 	}
-	if again := build(); !strings.Contains(again.Output.Problem, "it was changed") || again.Output.Digest == r.Output.Digest {
+	if again := build(); !strings.Contains(again.Output.Problem, "modified: ") || again.Output.Digest == r.Output.Digest {
 		t.Errorf("a cut output: %+v", again.Output)
 	}
 	if err := os.Remove(output); err != nil {
 		t.Fatal(err)
 	}
-	if again := build(); again.Output.Problem != "it is not there" {
+	if again := build(); again.Output.Problem != "the file is missing" {
 		t.Errorf("no output: %+v", again.Output)
 	}
 }

@@ -41,7 +41,9 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 			KeyVersion []struct{ KeyVersionId string }
 		}
 	}
-	if err := to.Call(ctx, protocol.ActionListKeyVersions, map[string]string{"KeyId": k.ID, "PageSize": "1"}, &listed); err != nil {
+	if err := to.Call(
+		ctx, protocol.ActionListKeyVersions, map[string]string{"KeyId": k.ID, "PageSize": "1"}, &listed,
+	); err != nil {
 		return Transport{}, err
 	}
 	if len(listed.KeyVersions.KeyVersion) == 0 {

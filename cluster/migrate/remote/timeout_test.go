@@ -35,7 +35,7 @@ func TestRegionThatNeverAnswers(t *testing.T) {
 		calls.Go(func() {
 			err := r.Call(t.Context(), "DescribeKey", nil, nil)
 			var silent *NoResponseError
-			if !errors.As(err, &silent) || silent.Waited < r.StartTimeout || !strings.Contains(err.Error(), "region cn-a did not answer") ||
+			if !errors.As(err, &silent) || silent.Waited < r.StartTimeout || !strings.Contains(err.Error(), "region cn-a did not respond") ||
 				!strings.Contains(err.Error(), strings.Join(addresses, ", ")) || silent.Last != nil && !strings.Contains(err.Error(), "connection refused") {
 				t.Errorf("%v", err)
 			}

@@ -174,7 +174,7 @@ func TestSignedTextIsLeftOut(t *testing.T) {
 	}
 	_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "data key", "")+"\n"), newTestPlaintext(t, from, to)))
 	var answer *client.Error
-	if !errors.As(err, &answer) || answer.Code != "SignatureDoesNotMatch" || answer.Status != http.StatusForbidden || !strings.Contains(answer.Message, "not shown") {
+	if !errors.As(err, &answer) || answer.Code != "SignatureDoesNotMatch" || answer.Status != http.StatusForbidden || !strings.Contains(answer.Message, "message is hidden") {
 		t.Fatalf("%v", err)
 	}
 	if answer.Signed != "" {

@@ -16,7 +16,7 @@ func TestReportOfPlaintext(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	var page strings.Builder
-	if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | yes: ") {
+	if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | yes: ") {
 		t.Errorf("%s, %v", page.String(), err)
 	}
 }
@@ -39,9 +39,9 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 func TestStateOfARollback(t *testing.T) {
 	for want, rollback := range map[string]undo.Status{
 		"done": {},
-		"done, and being taken back by a rollback that has not ended: start it again": {Begun: true},
-		"done, and taken back by a rollback, but for 1 rows":                          {Begun: true, Ended: true, Left: 1},
-		"done, and taken back by a rollback":                                          {Begun: true, Ended: true},
+		"done, and partly rolled back: run the rollback again to finish it": {Begun: true},
+		"done, and rolled back except for 1 rows":                           {Begun: true, Ended: true, Left: 1},
+		"done, and rolled back":                                             {Begun: true, Ended: true},
 	} {
 		if got := State(true, journal.RunStatus{}, rollback); got != want {
 			t.Errorf("%+v: %q, want %q", rollback, got, want)

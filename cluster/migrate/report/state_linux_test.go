@@ -47,30 +47,30 @@ func TestPulse(t *testing.T) {
 		}
 	}
 	start()
-	check("before a checkpoint", true, "a run is at work on it now, and has no checkpoint yet")
+	check("before a checkpoint", true, "in progress, no checkpoint yet")
 	checkpoint(false, -time.Hour) // by a clock that is ahead
-	check("at a checkpoint", true, "a run is at work on it now, and its last checkpoint was 0s ago")
+	check("at a checkpoint", true, "in progress, last checkpoint 0s ago")
 	checkpoint(false, 24*time.Hour+time.Second/2)
-	if age := check("a day later", true, "a run is at work on it now, and its last checkpoint was 24h0m0s ago").CheckpointAge; age == nil || *age != 24*60*60 {
+	if age := check("a day later", true, "in progress, last checkpoint 24h0m0s ago").CheckpointAge; age == nil || *age != 24*60*60 {
 		t.Errorf("%v seconds", age)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if age := check("ended", false, "ended before it was done: the same command goes on").CheckpointAge; age != nil {
+	if age := check("ended", false, "stopped before it was done: run the same command to resume").CheckpointAge; age != nil {
 		t.Errorf("an age of %d seconds", *age)
 	}
 	if j, _, err = journal.Open(path, testHeader); err != nil {
 		t.Fatal(err)
 	}
 	start()
-	check("gone on", true, "a run is at work on it now, and its last checkpoint was 24h0m0s ago")
+	check("gone on", true, "in progress, last checkpoint 24h0m0s ago")
 	checkpoint(true, 0)
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
 	check("done", false, "done")
-	if state := State(false, journal.RunStatus{}, undo.Status{}); state != "not done: the same command goes on" {
+	if state := State(false, journal.RunStatus{}, undo.Status{}); state != "not done: run the same command to resume" {
 		t.Errorf("where nobody knows: %q", state)
 	}
 }

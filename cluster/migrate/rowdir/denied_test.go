@@ -140,7 +140,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	for _, f := range r.Failures {
-		if f.Code != undo.CodeRejected || !strings.Contains(f.Reason, "may not be read or written") {
+		if f.Code != undo.CodeRejected || !strings.Contains(f.Reason, "access was denied") {
 			t.Errorf("%+v", f)
 		}
 	}

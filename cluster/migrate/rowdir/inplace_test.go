@@ -167,7 +167,7 @@ func TestReportOfARollback(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	check(true, "done, and taken back by a rollback")
+	check(true, "done, and rolled back")
 }
 
 // A file whose old content cannot be kept is not replaced.

@@ -52,7 +52,8 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 		)
 	case before.Err == nil && after.Err != nil: // the reverse is possible, as when a context file is a link
 		return nil, nil, fmt.Errorf(
-			"%w: %q is readable in the input but not in the output: %s", migrate.ErrRowMismatch, before.ID, after.Err.Reason,
+			"%w: %q is readable in the input but not in the output: %s", migrate.ErrRowMismatch, before.ID,
+			after.Err.Reason,
 		)
 	}
 	return before, after, nil

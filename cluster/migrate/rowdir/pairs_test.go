@@ -184,10 +184,10 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		t.Errorf("%d pairs, %v", len(found), err)
 	}
 	for _, bad := range []struct{ what, name, content, says string }{
-		{"a new one before others", "moved/0.dek", encoded("0"), `where the input has "a.dek" the output has "0.dek"`},
+		{"a new one before others", "moved/0.dek", encoded("0"), `the input has "a.dek" where the output has "0.dek"`},
 		{"a new one behind them", "moved/z.dek", encoded("0"), `only the output has "z.dek"`},
 		{"a new one of the input", "keys/z.dek", encoded("0"), `only the input has "z.dek"`},
-		{"one that holds no blob", "moved/a.dek", "AAA=AAA", `of "a.dek" only the input can be read: it is neither`},
+		{"one that holds no blob", "moved/a.dek", "AAA=AAA", `"a.dek" is readable in the input but not in the output: it is neither`},
 	} {
 		was, readErr := os.ReadFile(filepath.Join(base, bad.name))
 		migratetest.WriteFiles(t, base, map[string]string{bad.name: bad.content})

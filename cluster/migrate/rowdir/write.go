@@ -37,7 +37,8 @@ func (f *Dir) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.O
 				*o = rowfile.Outcome{
 					Status: rowfile.Failed, From: o.From,
 					Err: rowfile.RowErrorf(
-						CodeFile, "the new file would have %d bytes, more than the limit of %d", len(after), maxReplacedBytes,
+						CodeFile, "the new file would have %d bytes, more than the limit of %d", len(after),
+						maxReplacedBytes,
 					),
 				}
 				continue
@@ -100,7 +101,9 @@ func (f *Dir) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, er
 	}
 	current, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
-		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the file during the run"), f.root.Remove(temp)
+		return rowfile.RowErrorf(
+			rowfile.CodeChanged, "another writer deleted the file during the run",
+		), f.root.Remove(temp)
 	}
 	if err != nil {
 		return nil, err

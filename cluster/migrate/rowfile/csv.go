@@ -96,7 +96,9 @@ func (c *CSV) Next() (*Row, error) {
 			return row, nil
 		}
 		if row.Err == nil && !rec.complete {
-			row.Err = RowErrorf(CodeSyntax, "the row has %d values, but the header has %d", len(rec.fields), len(c.header))
+			row.Err = RowErrorf(
+				CodeSyntax, "the row has %d values, but the header has %d", len(rec.fields), len(c.header),
+			)
 		}
 		if c.guessed && row.Err == nil {
 			if err := c.checkGuess(rec); err != nil {

@@ -61,9 +61,9 @@ func TestHeadersAsPeopleWriteThem(t *testing.T) {
 	for input, want := range map[string]string{
 		"id,ciphertext,target_key\n":  "targetkey",
 		"id,ciphertext,CIPHERTEXT2\n": "id, ciphertext, CIPHERTEXT2",
-		"a,b\n1,2\n":                  `no "ciphertext"`,
-		"Ciphertext,CIPHERTEXT\n":     "there twice",
-		"ciphertext,ciphertext\n":     "there twice",
+		"a,b\n1,2\n":                  `"ciphertext" is missing`,
+		"Ciphertext,CIPHERTEXT\n":     "appears twice",
+		"ciphertext,ciphertext\n":     "appears twice",
 	} {
 		if _, err := NewCSV(strings.NewReader(input), 0, said); !errors.Is(err, ErrHeader) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", input, err, want)

@@ -37,9 +37,9 @@ func FuzzSplitObject(f *testing.F) {
 func TestSplitObjectRefuses(t *testing.T) {
 	deep := func(n int) string { return `{"a":` + strings.Repeat("[", n) + strings.Repeat("]", n) + "}" }
 	for text, reason := range map[string]string{
-		deep(maxDepth - 1): "", deep(maxDepth): "it is not valid JSON",
-		``: "it is not valid JSON", `[1]`: "it is not a JSON object", `"x"`: "it is not a JSON object", `{"a":1,"a":2}`: "it has a member twice",
-		`{"a":1} {}`: "it is not valid JSON", `{'a':1}`: "it is not valid JSON", `null`: "it is not a JSON object",
+		deep(maxDepth - 1): "", deep(maxDepth): "the row is not valid JSON",
+		``: "the row is not valid JSON", `[1]`: "the row is not a JSON object", `"x"`: "the row is not a JSON object", `{"a":1,"a":2}`: "the row has a duplicate JSON field",
+		`{"a":1} {}`: "the row is not valid JSON", `{'a':1}`: "the row is not valid JSON", `null`: "the row is not a JSON object",
 	} {
 		if got := new(object).split([]byte(text)); got != reason {
 			t.Errorf("%.100s: %q, want %q", text, got, reason)

@@ -24,24 +24,24 @@ func TestUnfitTables(t *testing.T) {
 		return s
 	}
 	common := []fitCase{
-		{"id int, b text", plain, "no unique index over column"},
+		{"id int, b text", plain, "no unique index of its own"},
 		{"id int, b text, PRIMARY KEY (b(20))", plain, "primary key is b"},
-		{"id int, k int, b text, PRIMARY KEY (id, k)", plain, "The primary key has several columns (id, k)"},
-		{"id int UNIQUE, b text", plain, "may be NULL"},
+		{"id int, k int, b text, PRIMARY KEY (id, k)", plain, "composite primary key (id, k)"},
+		{"id int UNIQUE, b text", plain, "is nullable"},
 		{"id int PRIMARY KEY, b int", plain, "want"},
 		{"id date PRIMARY KEY, b text", plain, `key column "id" is of type date`},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Key = "nr" }), `there is no column "nr"; there are b, id`},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Key = "nr" }), `there is no column "nr"; the columns are b, id`},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Blob = "blob" }), `there is no column "blob"`},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Context = "c" }), `there is no column "c"`},
 		{"id int PRIMARY KEY, b text, c int", with(func(s *Spec) { s.Context = "c" }), `column "c" is of type int`},
 		{"id int PRIMARY KEY, b text, c int", with(func(s *Spec) { s.To = "c" }), `column "c" is of type int`},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id >" }), "the condition: "},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1) OR (id < 5" }), "the condition: "},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1 ORDER BY id" }), "the condition: "},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1; DROP TABLE fit" }), "the condition: "},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id >" }), "invalid condition: "},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1) OR (id < 5" }), "invalid condition: "},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1 ORDER BY id" }), "invalid condition: "},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Where = "id > 1; DROP TABLE fit" }), "invalid condition: "},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Table = "nowhere.fit" }), "there is no table"},
 		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Table = "fit; DROP TABLE fit" }), "there is no table"},
-		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Table = "a.b.c" }), "at the most"},
+		{"id int PRIMARY KEY, b text", with(func(s *Spec) { s.Table = "a.b.c" }), "at most two parts"},
 		{"id int PRIMARY KEY, b text, g text GENERATED ALWAYS AS ('x') STORED", with(func(s *Spec) { s.Blob = "g" }), "is generated"},
 	}
 	for name, s := range servers(t) {
@@ -98,7 +98,7 @@ func TestUnfitInPostgres(t *testing.T) {
 	s.create(t, "fit", "id int PRIMARY KEY, b text")
 	s.exec(t, "CREATE VIEW fit_view AS SELECT * FROM fit")
 	t.Cleanup(func() { s.exec(t, "DROP VIEW IF EXISTS fit_view") })
-	s.isUnfit(t, Spec{Table: "fit_view", Key: "id", Blob: "b"}, "is no table")
+	s.isUnfit(t, Spec{Table: "fit_view", Key: "id", Blob: "b"}, "is not a table")
 	s.isUnfit(t, Spec{Table: "Fit", Key: "id", Blob: "b"}, "lower case")
 	s.exec(t, "DROP VIEW fit_view")
 	s.exec(t, "ALTER TABLE fit ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY")
@@ -133,7 +133,7 @@ func TestUnfitInMySQL(t *testing.T) {
 	s.create(t, "fit", "id int PRIMARY KEY, b text")
 	s.exec(t, "CREATE VIEW fit_view AS SELECT * FROM fit")
 	t.Cleanup(func() { s.exec(t, "DROP VIEW fit_view") })
-	s.isUnfit(t, Spec{Table: "fit_view", Key: "id", Blob: "b"}, "is no table")
+	s.isUnfit(t, Spec{Table: "fit_view", Key: "id", Blob: "b"}, "is not a table")
 }
 
 // asUser returns the same server for a new user with a single grant.

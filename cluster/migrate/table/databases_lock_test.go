@@ -56,7 +56,7 @@ func TestLockedTable(t *testing.T) {
 			table := s.open(t, spec)
 			unlock := s.lock(t, spec.Table)
 			var answer *Error
-			if _, err := Open(t.Context(), source, spec); !errors.As(err, &answer) || !answer.Transient || !strings.Contains(err.Error(), "opening table "+spec.Table+": another transaction holds it") {
+			if _, err := Open(t.Context(), source, spec); !errors.As(err, &answer) || !answer.Transient || !strings.Contains(err.Error(), "opening table "+spec.Table+": another transaction kept the table locked") {
 				t.Errorf("opened: %v", err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())

@@ -44,12 +44,14 @@ func wrapError(db database, op string, err error) error {
 	switch class {
 	case classCanceled:
 		err = fmt.Errorf(
-			"the database server canceled the statement on every attempt, because of a server timeout or a cancel request: %w",
+			"the database server canceled the statement on every attempt, because of a server timeout "+
+				"or a cancel request: %w",
 			err,
 		)
 	case classConflict:
 		err = fmt.Errorf(
-			"another transaction kept the table locked, as LOCK TABLE and ALTER TABLE do; try again when it has finished: %w",
+			"another transaction kept the table locked, as LOCK TABLE and ALTER TABLE do; try again "+
+				"when it has finished: %w",
 			err,
 		)
 	case classFatal:
@@ -82,7 +84,8 @@ func withURLHint(err error) error {
 		)
 	case errors.As(err, &pgErr) && isPreparedElsewhere(pgErr):
 		return fmt.Errorf(
-			"%w. Prepared statements do not persist behind a connection pooler; remove default_query_exec_mode from the URL", err,
+			"%w. Prepared statements do not persist behind a connection pooler; remove "+
+				"default_query_exec_mode from the URL", err,
 		)
 	}
 	return err
@@ -108,7 +111,7 @@ func keyNotUniqueError(key, primary string) error {
 		)
 	}
 	return fmt.Errorf(
-		"%w: column %q needs its own unique index that covers whole values and is always valid", ErrUnsupported,
+		"%w: column %q has no unique index of its own that covers whole values and is always valid", ErrUnsupported,
 		key,
 	)
 }
@@ -116,7 +119,8 @@ func keyNotUniqueError(key, primary string) error {
 // keyGeneratedError returns the error for a generated key column.
 func keyGeneratedError(key string) error {
 	return fmt.Errorf(
-		"%w: the key column %q is generated from other columns and may change when a row is written; choose another unique column",
+		"%w: the key column %q is generated from other columns and may change when a row is written; "+
+			"choose another unique column",
 		ErrUnsupported, key,
 	)
 }

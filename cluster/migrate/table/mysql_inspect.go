@@ -61,7 +61,8 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return fmt.Errorf(
-			"%w: table %s.%s does not exist, or this user has no permission to access it", ErrNoTable, quoteName(schema, mySQLQuote),
+			"%w: there is no table %s.%s, or this user has no permission to access it", ErrNoTable,
+			quoteName(schema, mySQLQuote),
 			quoteName(name, mySQLQuote),
 		)
 	case err != nil:

@@ -17,9 +17,9 @@ func TestParseTable(t *testing.T) {
 		{".keys", "", "", "empty"},
 		{"app.", "", "", "empty"},
 		{`""`, "", "", "empty"},
-		{"a.b.c", "", "", "at the most"},
+		{"a.b.c", "", "", "at most two parts"},
 		{`"app`, "", "", "closing quote is missing"},
-		{`"app"keys`, "", "", "follows the closing quote"},
+		{`"app"keys`, "", "", "only a dot may follow the closing quote"},
 		{"a\x00b", "", "", "zero byte"},
 	} {
 		schema, name, err := parseTable(test.text, postgresQuote)
@@ -57,12 +57,12 @@ func TestSpecCheck(t *testing.T) {
 		t.Error(err)
 	}
 	for want, spec := range map[string]Spec{
-		"table: a name is empty":                    {Key: "id", Blob: "b"},
-		"key column: a name is empty":               {Table: "t", Blob: "b"},
-		"column of the ciphertext: a name is empty": {Table: "t", Key: "id"},
-		`"id" stands for two things`:                {Table: "t", Key: "id", Blob: "id"},
-		`"b" stands for two things`:                 {Table: "t", Key: "id", Blob: "b", Context: "b"},
-		"the condition is empty":                    {Table: "t", Key: "id", Blob: "b", Where: "  "},
+		"table: a name is empty":             {Key: "id", Blob: "b"},
+		"key column: a name is empty":        {Table: "t", Blob: "b"},
+		"ciphertext column: a name is empty": {Table: "t", Key: "id"},
+		`"id" is given for two purposes`:     {Table: "t", Key: "id", Blob: "id"},
+		`"b" is given for two purposes`:      {Table: "t", Key: "id", Blob: "b", Context: "b"},
+		"the condition is empty":             {Table: "t", Key: "id", Blob: "b", Where: "  "},
 	} {
 		if err := spec.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", spec, err, want)

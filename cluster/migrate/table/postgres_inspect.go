@@ -66,16 +66,18 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 		return err
 	case kind != "r" && kind != "p":
 		return fmt.Errorf(
-			"%w: %s is not an ordinary table; views, foreign tables and the like have no unique key", ErrUnsupported, found,
+			"%w: %s is not a table; views, foreign tables and the like have no unique key", ErrUnsupported, found,
 		)
 	case children:
 		return fmt.Errorf(
-			"%w: other tables inherit from %s, and no key is unique across them; migrate each table separately", ErrUnsupported,
+			"%w: other tables inherit from %s, and no key is unique across them; migrate each table separately",
+			ErrUnsupported,
 			found,
 		)
 	case hidden:
 		return fmt.Errorf(
-			"%w: row-level security hides rows of %s from this user; connect as a user that can see all rows (BYPASSRLS)",
+			"%w: row-level security hides rows of %s from this user; connect as a user that can "+
+				"see all rows (BYPASSRLS)",
 			ErrUnsupported, found,
 		)
 	}

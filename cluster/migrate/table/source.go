@@ -42,7 +42,8 @@ func ParseSource(text string) (*Source, error) {
 		return nil, errors.New("want a URL that begins with postgres://, mysql:// or mariadb://")
 	case hasUnescapedPassword(text[strings.Index(text, "://")+len("://"):]):
 		return nil, errors.New(
-			"the URL has a misplaced @ or #; percent-encode special characters in the user name and password as %XX: @ " +
+			"the URL has a misplaced @ or #; percent-encode special characters in the user name " +
+				"and password as %XX: @ " +
 				"%40, / %2F, ? %3F, # %23",
 		)
 	case strings.HasPrefix(text, "postgres"):
@@ -94,7 +95,8 @@ func parsePostgres(text string) (*Source, error) {
 	}
 	if err != nil {
 		return nil, errors.New(
-			"the PostgreSQL URL is invalid, or names a file that cannot be read; percent-encode special characters in " +
+			"the PostgreSQL URL is invalid, or names a file that cannot be read; percent-encode " +
+				"special characters in " +
 				"the password as %XX",
 		)
 	}

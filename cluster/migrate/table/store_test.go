@@ -310,7 +310,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	_, history, err := journal.Read(journalFile)
-	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDatabase || !strings.Contains(history.Failures[0].Reason, "the old ciphertext is still there") {
+	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDatabase || !strings.Contains(history.Failures[0].Reason, "the row still has the old ciphertext") {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}
 	f.ignored = map[string]bool{"01": true}

@@ -10,7 +10,9 @@ import (
 
 // errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger may
 // have changed it to a value that a rollback would not recognize.
-var errAltered = errors.New("a trigger or rule on the table changes the written value or the key; the write was rolled back")
+var errAltered = errors.New(
+	"a trigger or rule on the table changes the written value or the key; the write was rolled back",
+)
 
 // swapResult is the result of one change.
 type swapResult struct {

@@ -162,7 +162,9 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 	case r.size < 0:
 		row.Reject(rowfile.CodeNoBlob, "the column is NULL; exclude such rows with --where")
 	case r.size > maxColumnBytes:
-		row.Reject(rowfile.CodeNoBlob, "the column has %d bytes, but a ciphertext has at most %d", r.size, maxColumnBytes)
+		row.Reject(
+			rowfile.CodeNoBlob, "the column has %d bytes, but a ciphertext has at most %d", r.size, maxColumnBytes,
+		)
 	case t.layout.blobKind == kindText:
 		row.ReadBlob(&t.blobs, r.blob)
 	default:
@@ -190,7 +192,8 @@ func (t *Table) checkFits(c undo.Change) *rowfile.RowError {
 		return nil
 	}
 	return rowfile.RowErrorf(
-		CodeTooLong, "the new ciphertext has length %d, but column %q holds at most %d", size, t.spec.Blob, t.layout.maxBlobLen,
+		CodeTooLong, "the new ciphertext has length %d, but column %q holds at most %d", size, t.spec.Blob,
+		t.layout.maxBlobLen,
 	)
 }
 

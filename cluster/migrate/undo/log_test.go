@@ -104,7 +104,7 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 	if err := os.WriteFile(path, whole[:ends[1]-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path, "table", ends[1]); err == nil || !strings.Contains(err.Error(), "it was changed") {
+	if _, err := Open(path, "table", ends[1]); err == nil || !strings.Contains(err.Error(), "the file was modified") {
 		t.Errorf("shorter than the journal knows: %v", err)
 	}
 }

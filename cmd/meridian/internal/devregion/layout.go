@@ -199,11 +199,15 @@ func (l *Layout) checkMatches(o Options) error {
 		nodes = len(l.Regions[0].Nodes)
 	}
 	if len(l.Regions) != o.Regions || nodes != o.Nodes {
-		return fmt.Errorf("%s holds %d regions of %d nodes, not %d of %d; use the same numbers or choose another directory",
+		return fmt.Errorf("%s holds %d regions of %d nodes, not %d of %d; "+
+			"use the same numbers or choose another directory",
 			o.Dir, len(l.Regions), nodes, o.Regions, o.Nodes)
 	}
 	if o.Port != 0 && o.Port != l.Port {
-		return fmt.Errorf("%s holds nodes that already know each other by other ports; omit --port or choose another directory", o.Dir)
+		return fmt.Errorf(
+			"%s holds nodes that already know each other by other ports; omit --port or choose another directory",
+			o.Dir,
+		)
 	}
 	return nil
 }

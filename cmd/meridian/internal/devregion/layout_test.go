@@ -120,7 +120,7 @@ func readFile(t *testing.T, path string) string {
 
 func TestPortRowNamesTheTakenPort(t *testing.T) {
 	named := func(err error, port int) bool {
-		return err != nil && strings.Contains(err.Error(), fmt.Sprintf("port %d is taken", port))
+		return err != nil && strings.Contains(err.Error(), fmt.Sprintf("port %d is in use", port))
 	}
 	for tries := 1; ; tries++ {
 		taken, err := net.Listen("tcp", "127.0.0.1:0")

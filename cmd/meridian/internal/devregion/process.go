@@ -187,7 +187,9 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 		var reasons []string
 		for _, p := range waiting {
 			if !p.Running() {
-				return fmt.Errorf("node %s exited before it was ready (%s)%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail())
+				return fmt.Errorf(
+					"node %s exited before it was ready (%s)%s", p.Node.ID, p.ExitStatus(), p.Node.LogTail(),
+				)
 			}
 			if reason := p.Node.notReadyReason(ctx, client); reason != "" {
 				pending = append(pending, p)

@@ -147,7 +147,7 @@ func TestWaitReadyNamesWhoIsLate(t *testing.T) {
 	n.Ops = "127.0.0.1:1" // nobody is there
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	if err := WaitReady(ctx, all); err == nil || !strings.Contains(err.Error(), "late: no answer yet") {
+	if err := WaitReady(ctx, all); err == nil || !strings.Contains(err.Error(), "late: no response yet") {
 		t.Errorf("error is %v", err)
 	}
 }

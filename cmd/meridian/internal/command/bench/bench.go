@@ -71,9 +71,12 @@ dev instance it uses alias/demo.`,
 		c.PersistentFlags().Lookup("signature").DefValue = "v1"
 	}
 	fl := c.Flags()
-	fl.StringSliceVar(&f.actions, "actions", []string{protocol.ActionEncrypt, protocol.ActionDecrypt, protocol.ActionGenerateDataKey},
+	fl.StringSliceVar(&f.actions, "actions",
+		[]string{protocol.ActionEncrypt, protocol.ActionDecrypt, protocol.ActionGenerateDataKey},
 		"actions to call, each as `ACTION` or ACTION=WEIGHT")
-	fl.IntSliceVar(&f.sizes, "size", []int{32}, "`BYTES` of plaintext; with several sizes, each action is measured at each size")
+	fl.IntSliceVar(
+		&f.sizes, "size", []int{32}, "`BYTES` of plaintext; with several sizes, each action is measured at each size",
+	)
 	fl.IntVarP(&f.connections, "connections", "c", 16, "number of connections, each with one call in flight")
 	fl.DurationVarP(&f.duration, "duration", "d", 0, "duration of the load, or of each round with --ceiling (default "+
 		"10s, or 2s per round)")
@@ -163,12 +166,15 @@ func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; the results cover only the calls made so far"))
+		return clierr.Fail(
+			clierr.ExitInterrupted, errors.New("interrupted; the results cover only the calls made so far"),
+		)
 	case report.Failed > 0:
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
 	case report.Unsent > 0:
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf(
-			"%d scheduled calls could not be started: the rate is too high for the number of connections", report.Unsent))
+			"%d scheduled calls could not be started: the rate is too high for the number of connections",
+			report.Unsent))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestBenchCases(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if len(notes) != 1 || !strings.Contains(notes[0], "1024 bytes at most") {
+	if len(notes) != 1 || !strings.Contains(notes[0], "at most 1024 bytes") {
 		t.Errorf("notes %q", notes)
 	}
 	for _, actions := range [][]string{{"encrypt"}, {"Encrypt=x"}, {"Encrypt", "Encrypt=2"}, {""}} {

@@ -35,7 +35,8 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 		return err
 	}
 	d.printStep(
-		fmt.Sprintf("Generate %d data keys and save their ciphertexts", demoRows), first.ID, "", "", time.Since(stepStart),
+		fmt.Sprintf("Generate %d data keys and save their ciphertexts", demoRows), first.ID, "", "",
+		time.Since(stepStart),
 	)
 	from, err := newRemoteRegion(first)
 	if err != nil {
@@ -67,7 +68,9 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 	if err := verifyDemoRows(ctx, method, input, output); err != nil {
 		return err
 	}
-	d.printStep("Verify that every migrated data key is unchanged", second.ID, "", to.Traffic().Last, time.Since(stepStart))
+	d.printStep(
+		"Verify that every migrated data key is unchanged", second.ID, "", to.Traffic().Last, time.Since(stepStart),
+	)
 	return nil
 }
 

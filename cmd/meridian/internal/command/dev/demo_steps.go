@@ -155,7 +155,9 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 		return fmt.Errorf("%s should have rejected a ciphertext from %s, but the call returned: %w", r.ID, owner, err)
 	}
 	if apiErr.Code != protocol.CodeInvalidParameterWrongRegion || apiErr.Details.OwnerRegion != owner {
-		return fmt.Errorf("%s rejected a ciphertext from %s without naming that region as its owner: %w", r.ID, owner, apiErr)
+		return fmt.Errorf(
+			"%s rejected a ciphertext from %s without naming that region as its owner: %w", r.ID, owner, apiErr,
+		)
 	}
 	d.printStep("Check that the "+owner+" ciphertext is rejected", r.ID, resp.Node, resp.RequestID, took)
 	return nil
@@ -190,7 +192,8 @@ func (d *demo) call(
 	}
 	if resp.Region != r.ID || resp.Node != n.ID || resp.RequestID == "" {
 		return fmt.Errorf(
-			"%s was sent to %s, but the response came from node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region,
+			"%s was sent to %s, but the response came from node %q of region %q, request %q", action, n.ID, resp.Node,
+			resp.Region,
 			resp.RequestID,
 		)
 	}

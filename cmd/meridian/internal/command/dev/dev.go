@@ -70,7 +70,8 @@ Data is stored in a temporary directory and deleted on exit, unless you pass
 	f.IntVar(&o.regions, "regions", 1, "regions")
 	f.IntVar(
 		&o.port, "port", 0,
-		"first port of a consecutive range, four per server (default 9410, or free ports with --ready-file or a command)",
+		"first port of a consecutive range, four per server (default 9410, or free ports with "+
+			"--ready-file or a command)",
 	)
 	f.StringVar(&o.persist, "persist", "", "keep the data in this `DIR`, and reuse any data that is already there")
 	f.StringVar(

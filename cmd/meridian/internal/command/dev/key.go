@@ -30,7 +30,8 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 			return demoKey{}, err
 		}
 		_, err = c.Call(
-			ctx, protocol.ActionCreateAlias, map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
+			ctx, protocol.ActionCreateAlias,
+			map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
 			nil,
 		)
 	}

@@ -19,12 +19,12 @@ func TestDevSaysWhatADeathMeans(t *testing.T) {
 		restart time.Duration
 		want    []string
 	}{
-		{"a1", 0, []string{"the other 5 go on"}},
-		{"a1 b1", 0, []string{"the other 4 go on"}},
-		{"a1 a2", 0, []string{"region a has lost its quorum (1 of 3 servers run, 2 are needed)", "writes are held", "meridian dev --restart 2s"}},
-		{"a1 a2", time.Second, []string{"lost its quorum", "it is started again in 1s"}},
-		{"a1 a2 a3", 0, []string{"region a has no server left; the other regions go on"}},
-		{"a1 a2 a3 b1 b2 b3", 0, []string{"no server is left; the data stays until Ctrl-C"}},
+		{"a1", 0, []string{"the other 5 servers are still running"}},
+		{"a1 b1", 0, []string{"the other 4 servers are still running"}},
+		{"a1 a2", 0, []string{"region a has lost its quorum (1 of 3 servers running, 2 needed)", "writes are held", "meridian dev --restart 2s"}},
+		{"a1 a2", time.Second, []string{"lost its quorum", "the node restarts in 1s"}},
+		{"a1 a2 a3", 0, []string{"region a has no running server; the other regions keep serving"}},
+		{"a1 a2 a3 b1 b2 b3", 0, []string{"no server is running; the data is kept until Ctrl-C"}},
 	} {
 		d := &devRun{servers: &servers{layout: two}, o: devOptions{restart: tt.restart}}
 		got := d.describeRemaining("a", func(n *devregion.Node) bool { return !strings.Contains(tt.dead, n.ID) })

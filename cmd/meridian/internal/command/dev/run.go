@@ -158,7 +158,8 @@ func (d *devRun) chooseDevFile() string {
 	}
 	fmt.Fprintf(
 		d.err,
-		"Another dev instance is running, and meridian commands still use it by default. To use this one:\n  export %s=%s\n",
+		"Another dev instance is running, and meridian commands still use it by default. To use "+
+			"this one:\n  export %s=%s\n",
 		cli.DevFileVariable, cliout.ShellQuote(private),
 	)
 	return private

@@ -96,14 +96,14 @@ Java (com.aliyun:kms20160120)
 
     Config config = new Config().setAccessKeyId("{{.ID}}").setAccessKeySecret("{{.Secret}}")
         .setEndpoint("{{.HTTP}}").setProtocol("http").setRegionId("{{.Region}}");
-    EncryptResponse answer = new Client(config).encrypt(
+    EncryptResponse response = new Client(config).encrypt(
         new EncryptRequest().setKeyId("{{.Alias}}").setPlaintext("aGVsbG8="));
 
 Python (alibabacloud_kms20160120)
 
     client = Client(Config(access_key_id="{{.ID}}", access_key_secret="{{.Secret}}",
                            endpoint="{{.HTTP}}", protocol="http", region_id="{{.Region}}"))
-    answer = client.encrypt(EncryptRequest(key_id="{{.Alias}}", plaintext="aGVsbG8="))
+    response = client.encrypt(EncryptRequest(key_id="{{.Alias}}", plaintext="aGVsbG8="))
 
 Terraform (aliyun/alicloud)
 

@@ -44,7 +44,9 @@ func (f *dirFlags) addContextTo(c *cobra.Command) {
 func (f *dirFlags) addDirTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.dir, "dir", "", "`DIR` to search recursively for files that hold one ciphertext each")
-	fl.StringVar(&f.glob, "glob", "", "`PATTERN` that file names must match; with a slash, it matches paths relative to DIR")
+	fl.StringVar(
+		&f.glob, "glob", "", "`PATTERN` that file names must match; with a slash, it matches paths relative to DIR",
+	)
 }
 
 // given reports whether --dir is set.
@@ -69,7 +71,8 @@ func (f *dirFlags) check(c *cobra.Command) error {
 	for _, name := range fileFlags {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {
 			return clierr.UsageError(
-				"--%s applies only to files of rows; the files in --dir hold one ciphertext each and keep their encryption contexts", name,
+				"--%s applies only to files of rows; the files in --dir hold one ciphertext each and keep "+
+					"their encryption contexts", name,
 			)
 		}
 	}

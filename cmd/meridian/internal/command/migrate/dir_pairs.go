@@ -22,7 +22,8 @@ func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Dir, error) {
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"%w: the journal records the directory as it was passed to the run, so run this command from the same working directory", err,
+			"%w: the journal records the directory as it was passed to the run, so run this command from "+
+				"the same working directory", err,
 		))
 	}
 	return files, err
@@ -76,7 +77,9 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	options := f.dir.options()
 	switch {
 	case !journal.IsDirRun(h):
-		return undoFile, clierr.UsageError("%s is the journal of a run over %q, not over a directory", f.journal, h.Input)
+		return undoFile, clierr.UsageError(
+			"%s is the journal of a run over %q, not over a directory", f.journal, h.Input,
+		)
 	case h.Output != "":
 		return undoFile, clierr.UsageError("the run wrote to another directory; pass --out %s", h.Output)
 	case filepath.Clean(h.Input) != filepath.Clean(f.dir.dir):

@@ -46,7 +46,7 @@ func TestMigrateWithoutARegion(t *testing.T) {
 			f.allowPlaintext, f.skip = true, []string{"alias/old"}
 		}
 		_, err := f.open(t.Context(), &cobra.Command{}, &cliout.Printer{Err: io.Discard})
-		if err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable || !strings.Contains(err.Error(), "region cn-a did not answer") || !strings.Contains(err.Error(), "asked were "+address) {
+		if err == nil || clierr.ExitCode(err) != clierr.ExitUnavailable || !strings.Contains(err.Error(), "region cn-a did not respond") || !strings.Contains(err.Error(), "tried "+address) {
 			t.Errorf("%s: %v", way, err)
 		}
 	}
@@ -67,8 +67,8 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	if err := f.callError(noResponse); clierr.ExitCode(err) != clierr.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
-	noResponse.Last = &client.TransportError{Endpoint: "https://h", Err: errors.New("connection refused")}
-	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; the last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
+	noResponse.Last = errors.New("https://h: connection refused")
+	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
 		t.Errorf("%v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestTellOfSilence(t *testing.T) {
 	tell := warnUnresponsive(&cliout.Printer{Err: &said})
 	tell(&remote.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
 	tell(&remote.NoResponseError{Region: "cn-b"})
-	if want := "region cn-a does not answer, and is asked on: https://h:1: refused\\u001b\nregion cn-b does not answer, and is asked on\n"; said.String() != want {
+	if want := "region cn-a is not responding, retrying: https://h:1: refused\\u001b\nregion cn-b is not responding, retrying\n"; said.String() != want {
 		t.Errorf("%q", said.String())
 	}
 	if warnUnresponsive(&cliout.Printer{Err: &said, PrinterFlags: cliout.PrinterFlags{Quiet: true}}) != nil {

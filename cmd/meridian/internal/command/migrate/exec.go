@@ -87,7 +87,8 @@ func (f *execFlags) check(fileFlags ...string) error {
 	}
 	if f.given() && strings.Join(fileFlags, "") != "" {
 		return clierr.UsageError(
-			"--exec cannot be combined with --out, --compression or --format: the program receives the rows as JSON lines",
+			"--exec cannot be combined with --out, --compression or --format: the program " +
+				"receives the rows as JSON lines",
 		)
 	}
 	return nil

@@ -16,10 +16,13 @@ func (f *runFlags) checkJournal() error {
 		return nil
 	case f.table.given():
 		return clierr.UsageError(
-			"--journal FILE is required: FILE records the run's progress, and %s the old ciphertexts", undo.Path("FILE"),
+			"--journal FILE is required: FILE records the run's progress, and %s the old ciphertexts",
+			undo.Path("FILE"),
 		)
 	case f.program.given():
-		return clierr.UsageError("--exec requires --journal FILE, because there is no output file to name the journal after")
+		return clierr.UsageError(
+			"--exec requires --journal FILE, because there is no output file to name the journal after",
+		)
 	}
 	return nil
 }
@@ -36,8 +39,9 @@ func observeJournal(
 	path string, each func(journal.Failure) error,
 ) (journal.Header, journal.History, journal.RunStatus, error) {
 	if path == "" {
-		return journal.Header{}, journal.History{}, journal.RunStatus{}, clierr.UsageError("--journal FILE is required to " +
-			"identify the run")
+		return journal.Header{}, journal.History{}, journal.RunStatus{}, clierr.UsageError(
+			"--journal FILE is required to identify the run",
+		)
 	}
 	header, history, status, err := journal.Observe(path, each)
 	return header, history, status, journalError(path, err)

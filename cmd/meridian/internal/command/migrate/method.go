@@ -55,7 +55,8 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	f.regions.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(
-		&f.transport, "transport-key", "", "destination `KEY` that encrypts data keys in transit with the standard method",
+		&f.transport, "transport-key", "",
+		"destination `KEY` that encrypts data keys in transit with the standard method",
 	)
 	fl.StringArrayVar(
 		&f.mapping, "map", nil,
@@ -102,11 +103,13 @@ func (f *methodFlags) check(moves bool) error {
 		return clierr.UsageError("--way %q: want native, standard or plaintext", method)
 	case method == journal.MethodPlaintext && !f.allowPlaintext && moves:
 		return clierr.UsageError(
-			"--way plaintext exposes data keys in plaintext in this process's memory; pass --allow-plaintext to allow that",
+			"--way plaintext exposes data keys in plaintext in this process's memory; pass " +
+				"--allow-plaintext to allow that",
 		)
 	case method != journal.MethodPlaintext && f.allowPlaintext:
 		return clierr.UsageError(
-			"--allow-plaintext applies only to --way plaintext; the %s method never exposes a data key in plaintext", method,
+			"--allow-plaintext applies only to --way plaintext; the %s method never exposes a data key in plaintext",
+			method,
 		)
 	case method != journal.MethodStandard && f.transport != "":
 		return clierr.UsageError("--transport-key applies only to the standard method, not to --way %s", method)
@@ -207,7 +210,9 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
 	switch {
 	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
-		return clierr.UsageError("%w; to use the standard method, pass --transport-key KEY with an RSA_2048 key of %s", err, w.to.ID)
+		return clierr.UsageError(
+			"%w; to use the standard method, pass --transport-key KEY with an RSA_2048 key of %s", err, w.to.ID,
+		)
 	case err != nil:
 		return clierr.Wrap(f.regions.callError(err), "transport key: ")
 	}

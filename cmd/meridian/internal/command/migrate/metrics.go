@@ -54,7 +54,9 @@ func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFil
 	vector := func(name, help string, labels ...string) *prometheus.GaugeVec {
 		return registered.NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_migrate_" + name, Help: help}, labels)
 	}
-	m.rows = vector("rows", "Rows processed up to the last checkpoint, across all starts of the run, by outcome.", "outcome")
+	m.rows = vector(
+		"rows", "Rows processed up to the last checkpoint, across all starts of the run, by outcome.", "outcome",
+	)
 	m.waits = vector(
 		"waits",
 		"Calls since this start that a region throttled or could not serve (throttled), or that got no response from a "+
@@ -65,7 +67,8 @@ func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFil
 	m.output = gauge("output_bytes", "Bytes of output on disk.")
 	m.done = gauge("done", "1 once the whole input has been processed.")
 	m.lastCheckpoint = gauge(
-		"last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 until the first checkpoint since this start.",
+		"last_checkpoint_timestamp_seconds",
+		"Time of the last checkpoint; 0 until the first checkpoint since this start.",
 	)
 	if err := m.write(); err != nil {
 		return nil, clierr.UsageError("--metrics-textfile: %w", err)

@@ -74,7 +74,8 @@ func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *rem
 	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return nil, nil, clierr.UsageError(
-			"run this command on a host of a region that trusts the other one (meridian region trust), pass --regions " +
+			"run this command on a host of a region that trusts the other one (meridian region " +
+				"trust), pass --regions " +
 				"FILE that describes both, or start a dev instance that runs them",
 		)
 	}

@@ -92,7 +92,9 @@ func (f *resultFlags) checkOrder(rows *sourceFlags) error {
 	case !f.unordered:
 		return nil
 	case !rows.inFile():
-		return clierr.UsageError("--unordered applies only to files of rows; rows from --dir, --db and --exec keep their positions")
+		return clierr.UsageError(
+			"--unordered applies only to files of rows; rows from --dir, --db and --exec keep their positions",
+		)
 	case slices.Contains(columns, rowfile.ColumnInputRow):
 		return clierr.UsageError(
 			"--unordered writes each row's number as %s, so no --col-* flag can use that name", rowfile.ColumnInputRow,

@@ -27,7 +27,9 @@ func checkDistinct(files []namedFile) error {
 	for i, a := range files {
 		for _, b := range files[:i] {
 			if sameFile(a.path, b.path) {
-				return clierr.UsageError("%s and %s are the same file, %s; give them different names", b.use, a.use, a.path)
+				return clierr.UsageError(
+					"%s and %s are the same file, %s; give them different names", b.use, a.use, a.path,
+				)
 			}
 		}
 	}
@@ -87,7 +89,9 @@ func (f *runFlags) checkDirs(written []namedFile) error {
 	for _, dir := range []string{f.dir.dir, f.out} {
 		for _, file := range written {
 			if file.path != "" && dir != "" && isInside(file.path, dir) {
-				return clierr.UsageError("%s: %s is inside %s, which holds the data key files", file.use, file.path, dir)
+				return clierr.UsageError(
+					"%s: %s is inside %s, which holds the data key files", file.use, file.path, dir,
+				)
 			}
 		}
 	}
@@ -158,7 +162,8 @@ func (f *runFlags) checkOut(input string) error {
 	ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), "."))
 	if format != "" && ext != format && slices.Contains([]string{"jsonl", "csv", "tsv"}, ext) {
 		return clierr.UsageError(
-			"--out: %s would contain %s, because the output has the same format as the input; choose another name", f.out, format,
+			"--out: %s would contain %s, because the output has the same format as the input; choose another name",
+			f.out, format,
 		)
 	}
 	return nil

@@ -175,7 +175,8 @@ func (v planView) table(w io.Writer) {
 	}
 	if v.Others > 0 {
 		reason := fmt.Sprintf(
-			"not checked: only the first %s groups are checked, and these rows belong to others", cliout.FormatNumber(uint64(len(v.Groups))),
+			"not checked: only the first %s groups are checked, and these rows belong to others",
+			cliout.FormatNumber(uint64(len(v.Groups))),
 		)
 		cells = append(cells, []string{"others", "", cliout.FormatNumber(uint64(v.Others)), "", "", reason})
 	}

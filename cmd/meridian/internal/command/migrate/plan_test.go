@@ -16,8 +16,8 @@ func TestPlanTableTellsOthers(t *testing.T) {
 	var text strings.Builder
 	v.table(&text)
 	for _, want := range []string{
-		"rows 60 000: to move 0, kept 1, would fail 9 999, not tried 50 000; the native way\n",
-		"\nothers               50 000                      not tried: 1 groups are told apart, and these rows are of others\n",
+		"rows 60 000: to move 0, kept 1, would fail 9 999, not checked 50 000; native method\n",
+		"\nothers               50 000                      not checked: only the first 1 groups are checked, and these rows belong to others\n",
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%s\nlacks %q", text.String(), want)
@@ -25,7 +25,7 @@ func TestPlanTableTellsOthers(t *testing.T) {
 	}
 	v.Others, v.Kept = 0, 50_001
 	text.Reset()
-	if v.table(&text); strings.Contains(text.String(), "others") || strings.Contains(text.String(), "not tried") {
+	if v.table(&text); strings.Contains(text.String(), "others") || strings.Contains(text.String(), "not checked") {
 		t.Errorf("without others:\n%s", text.String())
 	}
 }

@@ -47,7 +47,8 @@ the kms:RecordReport permission. Without --record, no region is called.`,
 		}
 		if failures < 0 || failures > journal.MaxListed {
 			return clierr.UsageError(
-				"--failures must be 0 to %d; to list all failed rows, use meridian migrate status %s --list-failed", journal.MaxListed,
+				"--failures must be 0 to %d; to list all failed rows, use meridian migrate status %s --list-failed",
+				journal.MaxListed,
 				cliout.ShellQuote(args[0]),
 			)
 		}

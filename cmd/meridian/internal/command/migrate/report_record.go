@@ -31,7 +31,8 @@ func (f *recordFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.region, "region", "", "`ID` of the region for --record (default: the run's destination)")
 	fl.StringVar(
 		&f.regionsFile, "regions", "",
-		"`FILE` that describes the region for --record (default: this host's region and the regions it trusts, or the dev instance)",
+		"`FILE` that describes the region for --record (default: this host's region and the regions it "+
+			"trusts, or the dev instance)",
 	)
 }
 
@@ -54,7 +55,8 @@ func (f *recordFlags) record(
 	apiErr, ok := errors.AsType[*client.Error](err)
 	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == protocol.CodeInvalidVersion) {
 		err = fmt.Errorf(
-			"the region is another service or an older build, and has no audit log; choose another region with --region %s",
+			"the region is another service or an older build, and has no audit log; choose another "+
+				"region with --region %s",
 			cliout.ShellQuote(header.From),
 		)
 	}
@@ -73,7 +75,8 @@ func (f *recordFlags) send(
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
 		return resp, clierr.UsageError(
-			"run this command on a host of that region or of a region that trusts it, or pass --regions FILE that describes it",
+			"run this command on a host of that region or of a region that trusts it, or pass " +
+				"--regions FILE that describes it",
 		)
 	} else if err != nil {
 		return resp, err

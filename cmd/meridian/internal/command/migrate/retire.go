@@ -89,7 +89,9 @@ ciphertext each, and --db for a table.`,
 	f.table.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number (1 is the oldest)")
-	fl.StringArrayVar(&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow")
+	fl.StringArrayVar(
+		&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more files may follow",
+	)
 	fl.BoolVar(&f.unreadable, "allow-unreadable", false, "continue even if some rows contain no Meridian ciphertext")
 	fl.IntVar(
 		&f.days, "pending-days", f.days,
@@ -103,13 +105,18 @@ ciphertext each, and --db for a table.`,
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
 	case f.version == "":
-		return clierr.UsageError("--version is required: the id of the version to retire, or its number (1 is the oldest)")
+		return clierr.UsageError(
+			"--version is required: the id of the version to retire, or its number (1 is the oldest)",
+		)
 	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
 		return clierr.UsageError(
-			"specify where the ciphertexts are stored: files with --census FILE, a directory with --dir, or a table with --db",
+			"specify where the ciphertexts are stored: files with --census FILE, a directory with " +
+				"--dir, or a table with --db",
 		)
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
-		return clierr.UsageError("--pending-days is %d; it must be %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
+		return clierr.UsageError(
+			"--pending-days is %d; it must be %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays,
+		)
 	case f.Yes && f.Reason == "":
 		return clierr.UsageError("--yes needs --reason TEXT")
 	}
@@ -171,7 +178,8 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 		}, nil
 	}
 	return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-		"key %s has no version %s; list its %d version(s) with: meridian key versions %s", k.ID, f.version, len(versions), k.ID,
+		"key %s has no version %s; list its %d version(s) with: meridian key versions %s", k.ID, f.version,
+		len(versions), k.ID,
 	))
 }
 
@@ -269,9 +277,11 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is the only version, so retiring it "+
-		"deletes the key", r.Number),
-		"  census", r.censusSummary(), "  destroyed", cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
+	if err := f.Confirm(ctx, s, &k, ref, "delete it",
+		"  version", fmt.Sprintf("%d is the only version, so retiring it "+
+			"deletes the key", r.Number),
+		"  census", r.censusSummary(), "  destroyed",
+		cliout.FormatDate(at)+"; to cancel before then: meridian key undelete"); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
@@ -314,7 +324,10 @@ func (r *retirement) censusSummary() string {
 	if r.hasNonFiles {
 		noun = "places"
 	}
-	text := fmt.Sprintf("%d %s, %s rows: none is encrypted under this version", len(r.Census), noun, cliout.FormatNumber(uint64(r.Rows)))
+	text := fmt.Sprintf(
+		"%d %s, %s rows: none is encrypted under this version", len(r.Census), noun,
+		cliout.FormatNumber(uint64(r.Rows)),
+	)
 	if r.Unreadable > 0 {
 		text += fmt.Sprintf("; %s rows contain no Meridian ciphertext", cliout.FormatNumber(uint64(r.Unreadable)))
 	}
@@ -346,7 +359,8 @@ func (r *retirement) statement(w io.Writer) {
 		fmt.Fprintf(
 			w,
 			"\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nThe region can "+
-				"still decrypt ciphertexts that were not in these files, until you delete the key: meridian key delete %s\n",
+				"still decrypt ciphertexts that were not in these files, until you delete the key: "+
+				"meridian key delete %s\n",
 			r.Key,
 		)
 	}

@@ -105,7 +105,8 @@ func (f *rollbackFlags) openRestorer(
 		)
 	case !journal.IsDirRun(h):
 		return nil, nil, clierr.UsageError(
-			"this run passed its rows to a program (%s); only that program can restore the ciphertexts that it replaced", h.Input,
+			"this run passed its rows to a program (%s); only that program can restore the "+
+				"ciphertexts that it replaced", h.Input,
 		)
 	}
 	dir, err := openDirOfRun(h, f.journal)

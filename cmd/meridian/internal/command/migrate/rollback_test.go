@@ -16,7 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// The journal says where a run has changed something, and a run that changed nothing in its input is named as that.
+// The journal says where a run has changed something, and a run that did not change its input is named as that.
 func TestWhatARollbackPutsBack(t *testing.T) {
 	inFolder := (&dirFlags{glob: "*.dek"}).options()
 	table := (&tableFlags{}).options()
@@ -26,10 +26,10 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 		header journal.Header
 		says   string
 	}{
-		{"a file", journal.Header{Input: "keys.jsonl", Output: "moved.jsonl"}, "this run wrote moved.jsonl and changed nothing in its input keys.jsonl"},
-		{"a folder to another", journal.Header{Input: "keys", Output: "moved", Options: inFolder}, "this run wrote moved and changed nothing in its input keys"},
-		{"a program", journal.Header{Input: "exec ./keys"}, "this run gave its rows to a program (exec ./keys)"},
-		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL says where the table is"},
+		{"a file", journal.Header{Input: "keys.jsonl", Output: "moved.jsonl"}, "this run wrote moved.jsonl and did not change its input keys.jsonl"},
+		{"a folder to another", journal.Header{Input: "keys", Output: "moved", Options: inFolder}, "this run wrote moved and did not change its input keys"},
+		{"a program", journal.Header{Input: "exec ./keys"}, "this run passed its rows to a program (exec ./keys)"},
+		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL is required to roll back a table"},
 	} {
 		f := &rollbackFlags{}
 		_, _, err := f.openRestorer(t.Context(), c.header)
@@ -59,7 +59,7 @@ func TestFolderInUse(t *testing.T) {
 		"a rollback":              rollbackError(nil, inUse),
 		"a run that begins again": restartInUse(t, p),
 	} {
-		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "start again when it has ended") {
+		if clierr.ExitCode(err) != clierr.ExitUsage || !strings.Contains(err.Error(), "try again when it has finished") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -37,7 +37,10 @@ func (f *rowFlags) addTo(c *cobra.Command) {
 		&f.columns.Blob, "col-ciphertext", f.columns.Blob, "`NAME` of the field or column with the ciphertext",
 	)
 	fl.StringVar(&f.columns.ID, "col-id", f.columns.ID, "`NAME` of the field or column with the row's id")
-	fl.StringVar(&f.columns.Context, "col-context", f.columns.Context, "`NAME` of the field or column with the encryption context")
+	fl.StringVar(
+		&f.columns.Context, "col-context", f.columns.Context,
+		"`NAME` of the field or column with the encryption context",
+	)
 	fl.StringVar(
 		&f.columns.ContextTo, "col-context-to", f.columns.ContextTo,
 		"`NAME` of the field or column with the encryption context for the new ciphertext",
@@ -65,7 +68,9 @@ func (f *rowFlags) check() error {
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		column := *flags[name]
 		if other := flagOf[column]; other != "" && column != "" {
-			return clierr.UsageError("--%s and --%s name the same column, %q; give them different names", other, name, column)
+			return clierr.UsageError(
+				"--%s and --%s name the same column, %q; give them different names", other, name, column,
+			)
 		}
 		flagOf[column] = name
 	}

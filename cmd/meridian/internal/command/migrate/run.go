@@ -254,11 +254,14 @@ func (f *runFlags) check(c *cobra.Command) error {
 		return clierr.UsageError("--compression %q: want gzip, zstd or none", f.compression)
 	case f.toStdout() && f.journal != "":
 		return clierr.UsageError(
-			"--journal cannot be combined with --out -: a run to standard output has no journal and always starts from " +
+			"--journal cannot be combined with --out -: a run to standard output has no journal " +
+				"and always starts from " +
 				"the beginning, because written rows cannot be taken back",
 		)
 	case f.toStdout() && f.output.Format != "table":
-		return clierr.UsageError("--output %s cannot be combined with --out -, which writes the rows to standard output", f.output.Format)
+		return clierr.UsageError(
+			"--output %s cannot be combined with --out -, which writes the rows to standard output", f.output.Format,
+		)
 	}
 	return errors.Join(
 		f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(),
@@ -386,7 +389,8 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 			err = fmt.Errorf("%s: %w; use --restart to start over, which deletes nothing", f.journalPath(), runErr)
 		case errors.Is(runErr, undo.ErrCorrupt):
 			err = fmt.Errorf(
-				"%w; meridian migrate rollback restores the rows that the file still has, and --restart starts over", runErr,
+				"%w; meridian migrate rollback restores the rows that the file still has, and --restart starts over",
+				runErr,
 			)
 		}
 		switch {
@@ -398,11 +402,13 @@ func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpo
 			return err
 		case f.out == "":
 			return clierr.Wrap(
-				err, "failed after %s rows%s (run the same command to resume): ", cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
+				err, "failed after %s rows%s (run the same command to resume): ",
+				cliout.FormatNumber(uint64(last.Rows)), f.orMore(),
 			)
 		}
 		return clierr.Wrap(
-			err, "failed after %s rows, which are saved (run the same command to resume): ", cliout.FormatNumber(uint64(last.Rows)),
+			err, "failed after %s rows, which are saved (run the same command to resume): ",
+			cliout.FormatNumber(uint64(last.Rows)),
 		)
 	}
 	header := journal.Header{Output: f.out, Method: method}

@@ -53,7 +53,8 @@ func (f *tableFlags) check(c *cobra.Command) error {
 		return err
 	}
 	for _, n := range []struct{ name, value, is string }{
-		{"table", f.spec.Table, "is required: it names the table"}, {"key", f.spec.Key, "is required: it names the column that identifies a row"},
+		{"table", f.spec.Table, "is required: it names the table"},
+		{"key", f.spec.Key, "is required: it names the column that identifies a row"},
 		{"column", f.spec.Blob, "is required: it names the column with the ciphertext"},
 	} {
 		if n.value == "" {
@@ -87,7 +88,8 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	}
 	if c.Flags().Changed("map-context") {
 		return clierr.UsageError(
-			"--map-context cannot be combined with --db: the application reads the encryption contexts from the table, " +
+			"--map-context cannot be combined with --db: the application reads the encryption " +
+				"contexts from the table, " +
 				"and the migration does not update them",
 		)
 	}
@@ -220,10 +222,13 @@ func (f *tableFlags) applyHeader(h journal.Header) error {
 		switch recorded := h.Options[n.option]; {
 		case *n.value == "" || *n.value == recorded:
 		case recorded == "":
-			return clierr.UsageError("--%s: the run did not use this flag; omit it, because the journal describes the table", n.flag)
+			return clierr.UsageError(
+				"--%s: the run did not use this flag; omit it, because the journal describes the table", n.flag,
+			)
 		default:
 			return clierr.UsageError(
-				"--%s: the run used --%s %q; omit the flag, because the journal describes the table", n.flag, n.flag, recorded,
+				"--%s: the run used --%s %q; omit the flag, because the journal describes the table", n.flag, n.flag,
+				recorded,
 			)
 		}
 		*n.value = h.Options[n.option]
@@ -302,7 +307,8 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 	}
 	if t.Name() != header.Input {
 		return nil, errors.Join(
-			clierr.UsageError("the journal belongs to a run over %q, but --db refers to %q", header.Input, t.Name()), t.Close(),
+			clierr.UsageError("the journal belongs to a run over %q, but --db refers to %q", header.Input, t.Name()),
+			t.Close(),
 		)
 	}
 	return t, nil
@@ -322,11 +328,14 @@ func (f *verifyFlags) reportUncompared(p *cliout.Printer, pairs migrate.Pairs) i
 	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(
-			p.Err, "%s rows were not compared because other writers changed or deleted them after the run\n", cliout.FormatNumber(uint64(changed)),
+			p.Err, "%s rows were not compared because other writers changed or deleted them after the run\n",
+			cliout.FormatNumber(uint64(changed)),
 		)
 	}
 	if notApplied > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s changes were never applied, or were rolled back\n", cliout.FormatNumber(uint64(notApplied)))
+		fmt.Fprintf(
+			p.Err, "%s changes were never applied, or were rolled back\n", cliout.FormatNumber(uint64(notApplied)),
+		)
 	}
 	return changed + notApplied
 }

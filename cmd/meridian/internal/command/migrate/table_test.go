@@ -40,12 +40,12 @@ func TestTableOfAJournal(t *testing.T) {
 		}
 	}
 	for says, given := range map[string]table.Spec{
-		`--table: the run had --table "keys"`:      {Table: "other"},
-		`--key: the run had --key "id"`:            {Key: "name"},
-		`--column: the run had --column "wrapped"`: {Table: "keys", Blob: "name"},
-		"--context-column: the run had none":       {Context: "sealed_in"},
-		"--to-column: the run had none":            {To: "target"},
-		`--where: the run had --where "id > 1"`:    {Where: "id > 2"},
+		`--table: the run used --table "keys"`:            {Table: "other"},
+		`--key: the run used --key "id"`:                  {Key: "name"},
+		`--column: the run used --column "wrapped"`:       {Table: "keys", Blob: "name"},
+		"--context-column: the run did not use this flag": {Context: "sealed_in"},
+		"--to-column: the run did not use this flag":      {To: "target"},
+		`--where: the run used --where "id > 1"`:          {Where: "id > 2"},
 	} {
 		f := tableFlags{db: "env://DB", spec: given}
 		_, err := f.openFromHeader(t.Context(), h)

@@ -112,7 +112,8 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return clierr.UsageError("--way %s: want native or standard", transfer.name)
 	case transfer.name == journal.MethodStandard && !f.open:
 		return clierr.UsageError(
-			"verifying with the standard method exposes data keys in plaintext in this process's memory; pass --open to allow that",
+			"verifying with the standard method exposes data keys in plaintext in this process's memory; " +
+				"pass --open to allow that",
 		)
 	}
 	rate, err := f.sampleRate(sampleSize(transfer.name, f.sample), f.all)
@@ -157,7 +158,8 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 		)
 	case f.shard != "" && (f.table.given() || f.dir.given() && f.out == ""):
 		return clierr.UsageError(
-			"--shard is not needed here: the journal's undo file lists exactly the rows that the run replaced; omit the flag",
+			"--shard is not needed here: the journal's undo file lists exactly the rows that the run " +
+				"replaced; omit the flag",
 		)
 	case f.sample < 0:
 		return clierr.UsageError("--sample must be 0 or more")
@@ -192,7 +194,9 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 		f.columns.Numbered = true
 	}
 	if last := history.Last(); !last.Done && !p.Quiet {
-		fmt.Fprintf(p.Err, "the run is not done: it has processed %s rows so far\n", cliout.FormatNumber(uint64(last.Rows)))
+		fmt.Fprintf(
+			p.Err, "the run is not done: it has processed %s rows so far\n", cliout.FormatNumber(uint64(last.Rows)),
+		)
 	}
 	return nil
 }
