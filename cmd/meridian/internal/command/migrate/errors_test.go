@@ -67,7 +67,7 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	if err := f.callError(noResponse); clierr.ExitCode(err) != clierr.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
-	noResponse.Last = errors.New("https://h: connection refused")
+	noResponse.Last = &client.TransportError{Endpoint: "https://h", Err: errors.New("connection refused")}
 	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
 		t.Errorf("%v", err)
 	}
