@@ -52,9 +52,9 @@ const DigestBytes = 32
 
 var (
 	// ErrAlgorithm means that the algorithm is unknown or does not support the requested operation.
-	ErrAlgorithm = errors.New("crypto: no such algorithm here")
+	ErrAlgorithm = errors.New("crypto: unsupported algorithm")
 	// ErrScheme means that the key does not support the scheme.
-	ErrScheme = errors.New("crypto: the key has no such scheme")
+	ErrScheme = errors.New("crypto: the key does not support this scheme")
 	// ErrNotApproved means that the process runs in FIPS 140-only mode (GODEBUG=fips140=only), which forbids the
 	// algorithm or scheme.
 	ErrNotApproved = errors.New("crypto: not approved in FIPS 140-only mode")

@@ -7,7 +7,7 @@ import (
 )
 
 // errArenaFull means that an arena has too little space left for a secret.
-var errArenaFull = errors.New("crypto: no room left in the arena")
+var errArenaFull = errors.New("crypto: the arena is full")
 
 // Arena is a small memory area for raw keys, which Close wipes. On Linux it is allocated outside the Go heap and, as
 // far as the kernel and resource limits allow, locked against swapping, excluded from core dumps and wiped in forked
@@ -22,7 +22,7 @@ type Arena struct {
 // NewArena returns an arena that holds at least size bytes. size must be positive.
 func NewArena(size int) (*Arena, error) {
 	if size < 1 {
-		return nil, fmt.Errorf("crypto: an arena of %d bytes", size)
+		return nil, fmt.Errorf("crypto: invalid arena size of %d bytes", size)
 	}
 	memory, locked, err := mapMemory(size)
 	if err != nil {

@@ -128,7 +128,7 @@ func BlobHeader(b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: format 0x%02x is unknown, this version reads format 0x%02x",
 			ErrNotBlob, b[0], blobFormat)
 	case len(b) < minBlobBytes:
-		return nil, fmt.Errorf("%w: shorter than the shortest, %d bytes", ErrNotBlob, minBlobBytes)
+		return nil, fmt.Errorf("%w: shorter than the minimum of %d bytes", ErrNotBlob, minBlobBytes)
 	case !Algorithm(b[1]).Symmetric():
 		return nil, fmt.Errorf("%w: algorithm 0x%02x is unknown", ErrNotBlob, b[1])
 	case b[2]&^flagText != 0:
@@ -138,9 +138,9 @@ func BlobHeader(b []byte) ([]byte, error) {
 	end := ids + blobIDsBytes
 	switch {
 	case len(b) < end+Overhead:
-		return nil, fmt.Errorf("%w: cut short", ErrNotBlob)
+		return nil, fmt.Errorf("%w: truncated", ErrNotBlob)
 	case !ValidRegion(b[blobFixedBytes:ids]):
-		return nil, fmt.Errorf("%w: no region's name in its header", ErrNotBlob)
+		return nil, fmt.Errorf("%w: invalid region name in its header", ErrNotBlob)
 	}
 	return b[:end:end], nil
 }
@@ -160,10 +160,10 @@ func BlobBytes(region string, plaintext int) int {
 // an algorithm other than the cipher's.
 func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]byte, error) {
 	if h.Algorithm != x.Algorithm() {
-		return nil, fmt.Errorf("crypto: a header of %v for a blob that %v seals", h.Algorithm, x.Algorithm())
+		return nil, fmt.Errorf("crypto: the header names %v, but the cipher is %v", h.Algorithm, x.Algorithm())
 	}
 	if !ValidRegion(h.Region) {
-		return nil, fmt.Errorf("crypto: %q is no name of a region", h.Region)
+		return nil, fmt.Errorf("crypto: %q is not a valid region name", h.Region)
 	}
 	size := BlobBytes(h.Region, len(plaintext))
 	if size > MaxBlobBytes {

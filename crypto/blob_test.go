@@ -192,7 +192,7 @@ func TestParseBlobRefusesForeignBytes(t *testing.T) {
 		{"no algorithm", "algorithm 0x00 is unknown", with(1, 0)},
 		{"a reserved flag", "flags 0x80", with(2, 0x80)},
 		{"no region", "no region", with(3, 0)},
-		{"a region longer than all", "cut short", with(3, 200)},
+		{"a region longer than all", "truncated", with(3, 200)},
 		{"a region in upper case", "no region", with(4, 'E')},
 		{"a region with a NUL", "no region", with(5, 0)},
 		{"a hyphen first", "no region", with(4, '-')},

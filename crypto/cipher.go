@@ -26,7 +26,7 @@ type Cipher interface {
 // [ErrAlgorithm] or [ErrNotApproved], or if material has the wrong length.
 func NewCipher(a Algorithm, material []byte) (Cipher, error) {
 	if !a.Symmetric() {
-		return nil, fmt.Errorf("%w: %v seals nothing", ErrAlgorithm, a)
+		return nil, fmt.Errorf("%w: %v is not a symmetric cipher", ErrAlgorithm, a)
 	}
 	x, err := newXGCM(a, material)
 	if err != nil {

@@ -32,7 +32,7 @@ type Pair struct {
 // The reasons for which an encryption context is rejected.
 const (
 	ReasonTooLong       = "longer than 8192 bytes"
-	ReasonNotUTF8       = "holds bytes that are not UTF-8"
+	ReasonNotUTF8       = "contains bytes that are not UTF-8"
 	ReasonNotObject     = contextjson.ReasonNotObject
 	ReasonSyntax        = contextjson.ReasonSyntax
 	ReasonNotString     = contextjson.ReasonNotString
@@ -51,9 +51,9 @@ type ContextError struct {
 // Error implements error.
 func (e *ContextError) Error() string {
 	if e.Offset < 0 {
-		return "crypto: encryption context refused: " + e.Reason
+		return "crypto: invalid encryption context: " + e.Reason
 	}
-	return fmt.Sprintf("crypto: encryption context refused: %s, at byte %d", e.Reason, e.Offset)
+	return fmt.Sprintf("crypto: invalid encryption context: %s, at byte %d", e.Reason, e.Offset)
 }
 
 // ParseContext parses an encryption context from a JSON object whose values are all strings. Field order, whitespace

@@ -44,7 +44,7 @@ func (k *Keyring) Epoch() uint32 {
 // Deprecated: Callers do not need the epoch, because [Keyring.Unwrap] selects the KEK.
 func WrappedEpoch(wrapped []byte) (uint32, error) {
 	if len(wrapped) < WrapOverhead {
-		return 0, fmt.Errorf("%w: cut short", ErrUnwrap)
+		return 0, fmt.Errorf("%w: truncated", ErrUnwrap)
 	}
 	if wrapped[0] != wrappedFormat {
 		return 0, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])

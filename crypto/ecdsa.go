@@ -16,7 +16,7 @@ type (
 func generateP256() (*PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate a key pair of %v: %w", AlgorithmECP256, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmECP256, err)
 	}
 	return newP256(key)
 }
@@ -25,11 +25,11 @@ func generateP256() (*PrivateKey, error) {
 func parseP256(material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
-		return nil, fmt.Errorf("%w: no PKCS#8", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not PKCS#8", ErrPrivateKey)
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok || key.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("%w: no key of NIST P-256", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not a NIST P-256 key", ErrPrivateKey)
 	}
 	return newP256(key)
 }
@@ -37,7 +37,7 @@ func parseP256(material []byte) (*PrivateKey, error) {
 func newP256(key *ecdsa.PrivateKey) (*PrivateKey, error) {
 	point, err := key.PublicKey.Bytes()
 	if err != nil {
-		return nil, fmt.Errorf("%w: no point of NIST P-256", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not a point on NIST P-256", ErrPrivateKey)
 	}
 	public, err := newPointKey(AlgorithmECP256, &p256Public{&key.PublicKey}, point)
 	if err != nil {

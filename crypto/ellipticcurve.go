@@ -26,16 +26,16 @@ func (a Algorithm) curve() (oid asn1.ObjectIdentifier, name string) {
 func parsePoint(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 	want, name := a.curve()
 	if !info.Algorithm.Algorithm.Equal(oidEC) {
-		return nil, badPublicKey("no key of an elliptic curve")
+		return nil, badPublicKey("not an elliptic curve key")
 	}
 	var oid asn1.ObjectIdentifier
 	rest, err := asn1.Unmarshal(info.Algorithm.Parameters.FullBytes, &oid)
 	if err != nil || len(rest) != 0 || !oid.Equal(want) {
-		return nil, badPublicKey("not on the curve %s, given by its name", name)
+		return nil, badPublicKey("not on the named curve %s", name)
 	}
 	point := info.PublicKey.Bytes
 	if len(point) != pointBytes || point[0] != uncompressed {
-		return nil, badPublicKey("no uncompressed point")
+		return nil, badPublicKey("not an uncompressed point")
 	}
 	var impl publicKeyImpl
 	switch a {
@@ -47,7 +47,7 @@ func parsePoint(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 		impl, err = parseSM2Public(point)
 	}
 	if err != nil {
-		return nil, badPublicKey("no point of the curve %s", name)
+		return nil, badPublicKey("not a point on the curve %s", name)
 	}
 	return newPointKey(a, impl, point)
 }

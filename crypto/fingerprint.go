@@ -52,7 +52,7 @@ func (k *Keyring) SameMaterial(b Binding, fingerprint, material []byte) (bool, e
 	epoch := binary.BigEndian.Uint32(fingerprint[1:])
 	e, found := k.findKEK(epoch)
 	if !found {
-		return false, fmt.Errorf("%w: there is no KEK of epoch %d", ErrFingerprint, epoch)
+		return false, fmt.Errorf("%w: there is no KEK for epoch %d", ErrFingerprint, epoch)
 	}
 	computed, err := e.fingerprint(b, material)
 	if err != nil {

@@ -47,7 +47,7 @@ func (id *KeyID) UnmarshalText(text []byte) error {
 	var ok bool
 	*id, ok = ParseKeyID(string(text))
 	if !ok {
-		return fmt.Errorf("crypto: %.40q is no key id", text)
+		return fmt.Errorf("crypto: %.40q is not a key id", text)
 	}
 	return nil
 }

@@ -254,14 +254,14 @@ func TestParsePublicKeyIsStrict(t *testing.T) {
 				name, reason string
 				der          []byte
 			}{
-				{"nothing", "no SubjectPublicKeyInfo in DER", nil},
-				{"garbage", "no SubjectPublicKeyInfo in DER", []byte("not a key at all")},
-				{"PEM", "no SubjectPublicKeyInfo in DER", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})},
-				{"a long length", "no SubjectPublicKeyInfo in DER", longLength(t, der)},
-				{"a byte behind", "1 bytes behind", append(bytes.Clone(der), 0)},
-				{"itself twice", "bytes behind", append(bytes.Clone(der), der...)},
-				{"unused bits", "no SubjectPublicKeyInfo in DER", withUnusedBits(t, der, 1)},
-				{"unused bits, 8", "no SubjectPublicKeyInfo in DER", withUnusedBits(t, der, 8)},
+				{"nothing", "not a DER-encoded SubjectPublicKeyInfo", nil},
+				{"garbage", "not a DER-encoded SubjectPublicKeyInfo", []byte("not a key at all")},
+				{"PEM", "not a DER-encoded SubjectPublicKeyInfo", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})},
+				{"a long length", "not a DER-encoded SubjectPublicKeyInfo", longLength(t, der)},
+				{"a byte behind", "1 trailing bytes", append(bytes.Clone(der), 0)},
+				{"itself twice", "trailing bytes", append(bytes.Clone(der), der...)},
+				{"unused bits", "not a DER-encoded SubjectPublicKeyInfo", withUnusedBits(t, der, 1)},
+				{"unused bits, 8", "not a DER-encoded SubjectPublicKeyInfo", withUnusedBits(t, der, 8)},
 			} {
 				p, err := ParsePublicKey(a, test.der)
 				if p != nil || !errors.Is(err, ErrPublicKey) || !strings.Contains(err.Error(), test.reason) {
@@ -331,19 +331,19 @@ func TestParsePublicKeyTakesPointsOfTheCurve(t *testing.T) {
 				what, reason string
 				der          []byte
 			}{
-				{"a compressed point", "no uncompressed point", spki(t, oidEC, parameters, append([]byte{2 | point[64]&1}, point[1:33]...))},
-				{"a hybrid point", "no uncompressed point", spki(t, oidEC, parameters, with(0, 6|point[64]&1))},
-				{"infinity", "no uncompressed point", spki(t, oidEC, parameters, []byte{0})},
-				{"zeros", "no point of the curve " + name, spki(t, oidEC, parameters, append([]byte{4}, make([]byte, 64)...))},
-				{"ones", "no point of the curve " + name, spki(t, oidEC, parameters, append([]byte{4}, bytes.Repeat([]byte{0xff}, 64)...))},
-				{"another y", "no point of the curve " + name, spki(t, oidEC, parameters, otherY)},
-				{"another x", "no point of the curve " + name, spki(t, oidEC, parameters, with(1, point[1]^0x80))},
-				{"a byte less", "no uncompressed point", spki(t, oidEC, parameters, point[:64])},
-				{"a byte more", "no uncompressed point", spki(t, oidEC, parameters, append(bytes.Clone(point), 0))},
-				{"another curve", "not on the curve " + name, spki(t, oidEC, onP384, point)},
-				{"no parameters", "not on the curve " + name, spki(t, oidEC, nil, point)},
-				{"NULL for parameters", "not on the curve " + name, spki(t, oidEC, asn1.NullBytes, point)},
-				{"another kind of key", "no key of an elliptic curve", spki(t, asn1.ObjectIdentifier{1, 2, 3}, parameters, point)},
+				{"a compressed point", "not an uncompressed point", spki(t, oidEC, parameters, append([]byte{2 | point[64]&1}, point[1:33]...))},
+				{"a hybrid point", "not an uncompressed point", spki(t, oidEC, parameters, with(0, 6|point[64]&1))},
+				{"infinity", "not an uncompressed point", spki(t, oidEC, parameters, []byte{0})},
+				{"zeros", "not a point on the curve " + name, spki(t, oidEC, parameters, append([]byte{4}, make([]byte, 64)...))},
+				{"ones", "not a point on the curve " + name, spki(t, oidEC, parameters, append([]byte{4}, bytes.Repeat([]byte{0xff}, 64)...))},
+				{"another y", "not a point on the curve " + name, spki(t, oidEC, parameters, otherY)},
+				{"another x", "not a point on the curve " + name, spki(t, oidEC, parameters, with(1, point[1]^0x80))},
+				{"a byte less", "not an uncompressed point", spki(t, oidEC, parameters, point[:64])},
+				{"a byte more", "not an uncompressed point", spki(t, oidEC, parameters, append(bytes.Clone(point), 0))},
+				{"another curve", "not on the named curve " + name, spki(t, oidEC, onP384, point)},
+				{"no parameters", "not on the named curve " + name, spki(t, oidEC, nil, point)},
+				{"NULL for parameters", "not on the named curve " + name, spki(t, oidEC, asn1.NullBytes, point)},
+				{"another kind of key", "not an elliptic curve key", spki(t, asn1.ObjectIdentifier{1, 2, 3}, parameters, point)},
 			} {
 				p, err := ParsePublicKey(a, test.der)
 				if p != nil || !errors.Is(err, ErrPublicKey) || !strings.Contains(err.Error(), test.reason) {

@@ -16,7 +16,7 @@ var (
 	// ErrKeyringClosed means that the keyring was closed and its keys were wiped.
 	ErrKeyringClosed = errors.New("crypto: the keyring is closed")
 	// ErrUnwrap means that a wrapped secret was modified, or was wrapped for another binding or by another keyring.
-	ErrUnwrap = errors.New("crypto: wrapped bytes do not open under this keyring and binding")
+	ErrUnwrap = errors.New("crypto: cannot unwrap with this keyring and binding")
 	// ErrKeyring means that the bytes are not a valid encoded keyring.
 	ErrKeyring = errors.New("crypto: not a keyring")
 )
@@ -108,7 +108,7 @@ func ParseKeyring(s []byte) (*Keyring, error) {
 	n := int(binary.BigEndian.Uint16(rest))
 	rest = rest[2:]
 	if n < 1 || n > maxKeyringEntries || len(rest) != n*keyringEntryBytes {
-		return nil, fmt.Errorf("%w: its length does not fit its number of epochs", ErrKeyring)
+		return nil, fmt.Errorf("%w: its length does not match its number of epochs", ErrKeyring)
 	}
 	k, err := newKeyring(n)
 	if err != nil {
@@ -169,7 +169,7 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 		return nil, ErrKeyringClosed
 	}
 	if len(wrapped) < WrapOverhead {
-		return nil, fmt.Errorf("%w: cut short", ErrUnwrap)
+		return nil, fmt.Errorf("%w: truncated", ErrUnwrap)
 	}
 	if wrapped[0] != wrappedFormat {
 		return nil, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
@@ -177,7 +177,7 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 	epoch := binary.BigEndian.Uint32(wrapped[1:])
 	e, found := k.findKEK(epoch)
 	if !found {
-		return nil, fmt.Errorf("%w: there is no KEK of epoch %d", ErrUnwrap, epoch)
+		return nil, fmt.Errorf("%w: there is no KEK for epoch %d", ErrUnwrap, epoch)
 	}
 	w := getWorkspace()
 	defer w.release()

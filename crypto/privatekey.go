@@ -7,7 +7,7 @@ import (
 
 var (
 	// ErrPrivateKey means that the bytes are not a valid private key for the algorithm.
-	ErrPrivateKey = errors.New("crypto: not the material of such a key pair")
+	ErrPrivateKey = errors.New("crypto: invalid private key material for this algorithm")
 	// ErrDecrypt means that a ciphertext cannot be decrypted. The error does not distinguish the causes.
 	ErrDecrypt = errors.New("crypto: the ciphertext does not decrypt under this key and scheme")
 	// ErrDigestLength means that a digest is not DigestBytes long.
@@ -80,7 +80,7 @@ func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 	}
 	defer canonical.Wipe()
 	if !canonical.Equal(material) {
-		return nil, fmt.Errorf("%w: %v, in another encoding", ErrPrivateKey, a)
+		return nil, fmt.Errorf("%w: %v key in a non-canonical encoding", ErrPrivateKey, a)
 	}
 	return k, nil
 }

@@ -14,7 +14,7 @@ var (
 	ErrPublicKey = errors.New("crypto: not a public key of this kind")
 	// ErrPlaintextLength means that a plaintext is too long for the key and scheme, or is empty although the scheme
 	// does not allow that.
-	ErrPlaintextLength = errors.New("crypto: the plaintext has a length that the key and scheme do not take")
+	ErrPlaintextLength = errors.New("crypto: invalid plaintext length for this key and scheme")
 )
 
 // PublicKey is the public half of a key pair. It is safe for concurrent use.
@@ -56,9 +56,9 @@ func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	rest, err := asn1.Unmarshal(der, &info)
 	switch {
 	case err != nil:
-		return nil, badPublicKey("no SubjectPublicKeyInfo in DER")
+		return nil, badPublicKey("not a DER-encoded SubjectPublicKeyInfo")
 	case len(rest) != 0:
-		return nil, badPublicKey("%d bytes behind the SubjectPublicKeyInfo", len(rest))
+		return nil, badPublicKey("%d trailing bytes after the SubjectPublicKeyInfo", len(rest))
 	}
 	var p *PublicKey
 	switch a {
@@ -75,7 +75,7 @@ func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	// Accept only the canonical encoding. This rejects unused bits, unexpected parameters, and anything else that
 	// encoding/asn1 tolerates.
 	if !bytes.Equal(p.der, der) {
-		return nil, badPublicKey("no SubjectPublicKeyInfo in DER")
+		return nil, badPublicKey("not a DER-encoded SubjectPublicKeyInfo")
 	}
 	return p, nil
 }
@@ -95,7 +95,7 @@ func newPublicKey(
 		PublicKey: asn1.BitString{Bytes: key, BitLength: 8 * len(key)},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("crypto: encode a public key of %v: %w", a, err)
+		return nil, fmt.Errorf("crypto: encode %v public key: %w", a, err)
 	}
 	return &PublicKey{algorithm: a, impl: impl, der: der}, nil
 }

@@ -34,7 +34,7 @@ type (
 func generateRSA(a Algorithm) (*PrivateKey, error) {
 	key, err := rsa.GenerateKey(rand.Reader, a.info().rsaBits)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate a key pair of %v: %w", a, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", a, err)
 	}
 	return newRSA(a, key)
 }
@@ -44,11 +44,11 @@ func generateRSA(a Algorithm) (*PrivateKey, error) {
 func parseRSA(a Algorithm, material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
-		return nil, fmt.Errorf("%w: no PKCS#8", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not PKCS#8", ErrPrivateKey)
 	}
 	key, ok := parsed.(*rsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("%w: no RSA key", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not an RSA key", ErrPrivateKey)
 	}
 	bits := a.info().rsaBits
 	switch {
@@ -57,9 +57,9 @@ func parseRSA(a Algorithm, material []byte) (*PrivateKey, error) {
 	case key.E != rsaExponent:
 		return nil, fmt.Errorf("%w: an RSA key with the exponent %d, not %d", ErrPrivateKey, key.E, rsaExponent)
 	case len(key.Primes) != 2 || key.Primes[0].BitLen() != bits/2 || key.Primes[1].BitLen() != bits/2:
-		return nil, fmt.Errorf("%w: an RSA key that is not of two primes of %d bits", ErrPrivateKey, bits/2)
+		return nil, fmt.Errorf("%w: an RSA key that does not have two primes of %d bits", ErrPrivateKey, bits/2)
 	case key.Validate() != nil:
-		return nil, fmt.Errorf("%w: an RSA key whose parts do not fit together", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: an RSA key with inconsistent parameters", ErrPrivateKey)
 	}
 	return newRSA(a, key)
 }
@@ -78,7 +78,7 @@ func newRSAPublic(a Algorithm, key *rsa.PublicKey) (*PublicKey, error) {
 
 func parseRSAPublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 	if !info.Algorithm.Algorithm.Equal(oidRSA) {
-		return nil, badPublicKey("no RSA key")
+		return nil, badPublicKey("not an RSA key")
 	}
 	key, err := x509.ParsePKCS1PublicKey(info.PublicKey.Bytes)
 	if err != nil {

@@ -20,7 +20,7 @@ type (
 func generateSecp256k1() (*PrivateKey, error) {
 	key, err := secp256k1.GeneratePrivateKey()
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate a key pair of %v: %w", AlgorithmECP256K, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmECP256K, err)
 	}
 	return newSecp256k1(key)
 }
@@ -30,7 +30,7 @@ func parseSecp256k1(material []byte) (*PrivateKey, error) {
 	// SetByteSlice truncates longer input and reduces values that are too large, so check the length and its overflow
 	// result.
 	if len(material) != scalarBytes || scalar.SetByteSlice(material) || scalar.IsZero() {
-		return nil, fmt.Errorf("%w: no scalar of secp256k1", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not a secp256k1 scalar", ErrPrivateKey)
 	}
 	return newSecp256k1(secp256k1.NewPrivateKey(&scalar))
 }

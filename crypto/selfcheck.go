@@ -55,11 +55,11 @@ func checkCipher(a Algorithm, material []byte) error {
 		return err
 	}
 	if !bytes.Equal(opened, text) {
-		return errors.New("a text opens to another")
+		return errors.New("decryption returns a different plaintext")
 	}
 	aad[0] ^= 1
 	if _, err := x.Open(nil, sealed, aad); err == nil {
-		return errors.New("a text opens under other AAD")
+		return errors.New("decryption succeeds with the wrong AAD")
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func checkEncryption(private *PrivateKey, public *PublicKey, s EncryptionScheme)
 		return err
 	}
 	if !decrypted.Equal(text) {
-		return errors.New("a text decrypts to another")
+		return errors.New("decryption returns a different plaintext")
 	}
 	return nil
 }

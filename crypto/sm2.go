@@ -29,7 +29,7 @@ type (
 func generateSM2() (*PrivateKey, error) {
 	key, err := sm2.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate a key pair of %v: %w", AlgorithmSM2, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmSM2, err)
 	}
 	return newSM2(key)
 }
@@ -38,7 +38,7 @@ func generateSM2() (*PrivateKey, error) {
 func parseSM2(material []byte) (*PrivateKey, error) {
 	key, err := sm2.NewPrivateKey(material)
 	if err != nil {
-		return nil, fmt.Errorf("%w: no scalar of SM2", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not an SM2 scalar", ErrPrivateKey)
 	}
 	return newSM2(key)
 }
@@ -46,7 +46,7 @@ func parseSM2(material []byte) (*PrivateKey, error) {
 func newSM2(key *sm2.PrivateKey) (*PrivateKey, error) {
 	pair, err := key.ECDH() // the library's only key type that exposes its bytes
 	if err != nil {
-		return nil, fmt.Errorf("%w: no key of SM2", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not an SM2 key", ErrPrivateKey)
 	}
 	public, err := newPointKey(AlgorithmSM2, &sm2Public{&key.PublicKey}, pair.PublicKey().Bytes())
 	if err != nil {

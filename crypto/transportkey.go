@@ -31,7 +31,7 @@ var (
 	// ErrTransportKey means that the bytes are not a valid transport key.
 	ErrTransportKey = errors.New("crypto: not a transport key")
 	// ErrTransport means that a message was modified, or was encrypted to another key or for another TransferContext.
-	ErrTransport = errors.New("crypto: the message does not open under this transport key")
+	ErrTransport = errors.New("crypto: cannot decrypt the message with this transport key")
 )
 
 // TransferContext describes a transfer between two regions. A message is bound to it, and decrypts only with the same
@@ -132,12 +132,12 @@ type TransportPublic struct {
 // ParseTransportPublic parses a public key of TransportPublicBytes, or returns [ErrTransportKey].
 func ParseTransportPublic(b []byte) (*TransportPublic, error) {
 	if len(b) != TransportPublicBytes {
-		return nil, fmt.Errorf("%w: its public half has %d bytes, not %d",
+		return nil, fmt.Errorf("%w: the public key has %d bytes, not %d",
 			ErrTransportKey, len(b), TransportPublicBytes)
 	}
 	key, err := hpke.MLKEM768P256().NewPublicKey(b)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the public half is no pair of points", ErrTransportKey)
+		return nil, fmt.Errorf("%w: the public key is not a valid MLKEM768-P256 key", ErrTransportKey)
 	}
 	return &TransportPublic{key: key, bytes: key.Bytes()}, nil
 }
@@ -152,7 +152,7 @@ func (p *TransportPublic) Fingerprint() [sha256.Size]byte { return sha256.Sum256
 func (p *TransportPublic) Seal(j TransferContext, plaintext []byte) ([]byte, error) {
 	message, err := hpke.Seal(p.key, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), plaintext)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: seal under a transport key: %w", err)
+		return nil, fmt.Errorf("crypto: encrypt to a transport key: %w", err)
 	}
 	return message, nil
 }

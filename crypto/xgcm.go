@@ -32,7 +32,7 @@ const halfNonce = NonceBytes / 2
 
 // ErrOpen means that a ciphertext was modified, or was encrypted with another key, header or context. The causes are
 // indistinguishable.
-var ErrOpen = errors.New("crypto: the message does not open under this key and context")
+var ErrOpen = errors.New("crypto: cannot decrypt the message with this key and context")
 
 // XGCM is a cipher for XAES-256-GCM (C2SP XAES-256-GCM) or XSM4-GCM. Each message is encrypted with its own subkey,
 // derived from half of a random 192-bit nonce, so there is no practical limit on the number of messages per key. The

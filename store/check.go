@@ -108,7 +108,7 @@ func checkPages(tx *bbolt.Tx) error {
 			return nil
 		case page.Type == "free": // the header of a free page is stale
 		case tx.Size()/int64(tx.DB().Info().PageSize) <= int64(id+page.OverflowCount):
-			return corruptf("page %d: %d pages follow it, beyond the end", id, page.OverflowCount)
+			return corruptf("page %d: its %d overflow pages extend past the end of the file", id, page.OverflowCount)
 		default:
 			id += page.OverflowCount
 		}
@@ -172,7 +172,7 @@ func (t *recordVerifier) add(r Record) error {
 // check compares the hash and the counters in the state record with those of the records that were added.
 func (t *recordVerifier) check(state *storepb.StateRecord) error {
 	if !bytes.Equal(t.hash[:], state.StateHash) {
-		return corruptf("state hash differs")
+		return corruptf("state hash mismatch")
 	}
 	counts := t.counts
 	var records uint64

@@ -21,7 +21,7 @@ const (
 // stops the node once it is committed, so callers must not propose it.
 func CheckCommand(c *storepb.Command) error {
 	if c.Version != CommandVersion {
-		return fmt.Errorf("%w: command version %d, this node knows %d", ErrUnknownCommand, c.Version, CommandVersion)
+		return fmt.Errorf("%w: command version %d, but this node supports %d", ErrUnknownCommand, c.Version, CommandVersion)
 	}
 	var unknown protoreflect.FullName
 	forEachMessage(c.ProtoReflect(), func(m protoreflect.Message) {
@@ -76,7 +76,7 @@ type Entry struct {
 // not a storage error.
 type rejectedCommandError struct{ result *storepb.Result }
 
-func (r rejectedCommandError) Error() string { return "store: refused: " + r.result.Code.String() }
+func (r rejectedCommandError) Error() string { return "store: rejected: " + r.result.Code.String() }
 
 // resultAt returns the rejection's result with its log index set.
 func (r rejectedCommandError) resultAt(index uint64) *storepb.Result {

@@ -17,7 +17,7 @@ var (
 
 	// ErrCorrupt means that the state file fails a checksum or consistency check. The file must be moved away and the
 	// state rebuilt from a snapshot or from the other nodes.
-	ErrCorrupt = errors.New("store: state file is damaged")
+	ErrCorrupt = errors.New("store: state file is corrupt")
 	// ErrFeatureLevel means that the state has a higher feature level or a newer file format than this build supports.
 	ErrFeatureLevel = errors.New("store: state needs a newer version of Meridian")
 	// ErrUnknownCommand means that a command has a newer version or fields that this build does not know. Skipping a
@@ -30,7 +30,7 @@ var (
 	// ErrSnapshot means that a snapshot stream is truncated, modified, or not a snapshot at all.
 	ErrSnapshot = errors.New("store: not a complete snapshot")
 	// ErrForeignSnapshot means that a snapshot belongs to another cluster or another data epoch.
-	ErrForeignSnapshot = errors.New("store: snapshot of another cluster")
+	ErrForeignSnapshot = errors.New("store: snapshot belongs to another cluster")
 )
 
 // EntryError reports a log entry that could not be applied. The entry's whole batch was rolled back.

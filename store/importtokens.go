@@ -99,7 +99,7 @@ func (a *applier) removeToken(_ int64, hash [record.IDBytes]byte) {
 	id := crypto.KeyID(token.KeyId)
 	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, id[:], old) {
-		a.fail(corruptf("import token %x is of no key", hash))
+		a.fail(corruptf("import token %x belongs to no key", hash))
 	}
 	k := proto.CloneOf(old)
 	k.ImportTokens = withoutToken(k.ImportTokens, hash[:])

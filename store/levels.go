@@ -200,7 +200,7 @@ func highestFieldLevel(m protoreflect.Message, levels map[protoreflect.FullName]
 // not understand the following commands either.
 func checkLevelSupported(level uint32) error {
 	if level > FeatureLevel {
-		return fmt.Errorf("%w: feature level %d, this build knows %d; run a newer one on this node",
+		return fmt.Errorf("%w: feature level %d, but this build supports up to %d; run a newer build on this node",
 			ErrUnknownCommand, level, FeatureLevel)
 	}
 	return nil

@@ -72,7 +72,7 @@ func (v *View) AttachedPolicy(name string) (*policy.Policy, error) {
 		if err != nil {
 			return nil, err
 		} else if r == nil {
-			return nil, corruptf("policy %s is attached and missing", name)
+			return nil, corruptf("policy %s is attached but missing", name)
 		}
 		p, err := policy.Parse(name, r.Default().GetDocument())
 		if err != nil {

@@ -51,7 +51,7 @@ type Config struct {
 // ErrLocked or an operating system error.
 func Open(cfg Config) (*Store, error) {
 	if cfg.Path == "" {
-		return nil, errors.New("store: no path of the state file")
+		return nil, errors.New("store: no state file path")
 	}
 	if cfg.InitialMmapSize == 0 {
 		cfg.InitialMmapSize = DefaultInitialMmapSize
@@ -125,7 +125,7 @@ func (s *Store) moveIntoPlace() error {
 		return fmt.Errorf("store: %w", err)
 	}
 	if err := durable.SyncDir(filepath.Dir(s.cfg.Path)); err != nil {
-		return fmt.Errorf("store: sync folder: %w", err)
+		return fmt.Errorf("store: sync directory: %w", err)
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func addMissingBuckets(db *bbolt.DB) error {
 			return err
 		}
 		if state.ImportTokens != 0 {
-			return corruptf("no bucket %s, %d records in it", record.ImportTokens.Name(), state.ImportTokens)
+			return corruptf("bucket %s is missing but should have %d records", record.ImportTokens.Name(), state.ImportTokens)
 		}
 		_, err = tx.CreateBucket([]byte(record.ImportTokens.Name()))
 		return err

@@ -110,7 +110,7 @@ func checkDatabase(db *bbolt.DB, t *storepb.SnapshotTrailer) error {
 	sameRegion := bytes.Equal(r.ClusterID, t.ClusterId) && bytes.Equal(r.DataEpoch, t.DataEpoch) &&
 		r.FeatureLevel == t.FeatureLevel
 	if !sameState || !sameRegion {
-		return fmt.Errorf("%w: trailer of another state", ErrSnapshot)
+		return fmt.Errorf("%w: the trailer does not match the state", ErrSnapshot)
 	}
 	return v.check(context.Background())
 }

@@ -59,7 +59,7 @@ func (v *View) Result(commandID []byte) (*storepb.Result, error) {
 func decodeResult(r *storepb.ResultRecord) (*storepb.Result, error) {
 	result := new(storepb.Result)
 	if err := proto.Unmarshal(r.Result, result); err != nil {
-		return nil, corruptf("remembered result: %v", err)
+		return nil, corruptf("stored result: %v", err)
 	}
 	return result, nil
 }

@@ -90,15 +90,15 @@ func readSnapshot(r io.Reader, w io.Writer) (*storepb.SnapshotTrailer, error) {
 		return nil, err
 	}
 	if [sha256.Size]byte(sum.Sum(nil)) != want {
-		return nil, fmt.Errorf("%w: checksum differs", ErrSnapshot)
+		return nil, fmt.Errorf("%w: checksum mismatch", ErrSnapshot)
 	}
 	if n, err := io.ReadFull(r, make([]byte, 1)); n > 0 {
-		return nil, fmt.Errorf("%w: goes on after its end", ErrSnapshot)
+		return nil, fmt.Errorf("%w: unexpected data after the end", ErrSnapshot)
 	} else if !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("store: snapshot: %w", err)
 	}
 	if trailer.DatabaseBytes != size {
-		return nil, fmt.Errorf("%w: trailer of another database", ErrSnapshot)
+		return nil, fmt.Errorf("%w: the trailer does not match the database", ErrSnapshot)
 	}
 	return trailer, nil
 }
@@ -146,7 +146,7 @@ func readTrailer(r io.Reader) (*storepb.SnapshotTrailer, error) {
 func readFull(r io.Reader, b []byte, what string) error {
 	switch _, err := io.ReadFull(r, b); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%w: ends in its %s", ErrSnapshot, what)
+		return fmt.Errorf("%w: truncated in its %s", ErrSnapshot, what)
 	case err != nil:
 		return fmt.Errorf("store: snapshot: %w", err)
 	}

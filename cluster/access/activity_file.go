@@ -32,7 +32,7 @@ type lastUsedFile struct {
 // saves them once more and waits for the goroutine. Call Persist before any other method.
 func (m *Activity) Persist(path string, state State, log *slog.Logger) (stop func()) {
 	logError := func(err error) {
-		log.Warn("when access keys were last used may be forgotten",
+		log.Warn("the last-used times of access keys may be lost",
 			"event", "access.last_used", "error", err.Error())
 	}
 	if err := m.load(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -73,7 +73,7 @@ func (m *Activity) load(path string) error {
 		err = json.Unmarshal(text, &u)
 	}
 	if err == nil && !u.hasValidTimes() {
-		err = errors.New(path + " holds a time that is none")
+		err = errors.New(path + " contains an invalid timestamp")
 	}
 	if err != nil {
 		return err

@@ -78,10 +78,10 @@ func (ids *RootIdentities) SetRoot(account string, keys ...RootKey) error {
 		switch {
 		case !protocol.ValidAccessKeyID(k.ID):
 			problems = append(problems,
-				fmt.Errorf("access: access key id %q: want 1 to 128 of A-Z a-z 0-9 . _ -", k.ID))
+				fmt.Errorf("access: access key id %q: must be 1 to 128 characters from A-Z a-z 0-9 . _ -", k.ID))
 		case IsUserKeyID(k.ID):
 			problems = append(problems,
-				fmt.Errorf("access: access key id %s has the form of a user's: give the root another", k.ID))
+				fmt.Errorf("access: access key id %s has the format reserved for users: choose a different id for root", k.ID))
 		case CheckSecret(k.Secret) != nil:
 			problems = append(problems, fmt.Errorf("access: secret of %s: %w", k.ID, CheckSecret(k.Secret)))
 		case byKey[k.ID] != nil && byKey[k.ID].Previous != nil:

@@ -60,7 +60,7 @@ func compareRAMParams(t *testing.T, a *actions.Action, doc documentedAction) {
 	for _, spec := range a.Params {
 		i := slices.IndexFunc(doc.Params, func(p documentedParam) bool { return p.Name == spec.Name })
 		if i < 0 {
-			if spec.Required || !strings.HasPrefix(spec.Note, "Meridian's own") {
+			if spec.Required || !strings.HasPrefix(spec.Note, "Meridian extension") {
 				t.Errorf("%s is not documented", spec.Name)
 			}
 			continue

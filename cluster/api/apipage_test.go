@@ -21,7 +21,7 @@ import (
 	"meridian/store/typo"
 )
 
-var writePage = flag.Bool("api.page", false, "write docs/api.md anew from the action table")
+var writePage = flag.Bool("api.page", false, "regenerate docs/api.md from the action table")
 
 // TestAPIPage checks that docs/api.md matches the action table. To regenerate the page, run
 //
@@ -39,23 +39,25 @@ func TestAPIPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := diff.Diff(want, string(page)); d != "" {
-		t.Errorf("docs/api.md is not what the table says (-table +page); go test ./cluster/api -run TestAPIPage -api.page writes it:\n%s", d)
+		t.Errorf("docs/api.md differs from the action table (-table +page); regenerate it with go test ./cluster/api -run TestAPIPage -api.page:\n%s", d)
 	}
 }
 
 // apiPage writes the whole page.
 func apiPage() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, `# The API, action by action
+	fmt.Fprintf(&b, `# API reference
 
-Written from the action table, which drives the service: what stands here is what it checks. The protocol is the Alibaba Cloud KMS RPC API, version %s: signed `+
-		"`GET` or `POST` requests on path `/`"+`, answered in JSON or, with `+"`Format=XML`"+`, in XML. Every answer has a `+"`RequestId`"+` besides what is listed.
+This page is generated from the action table that the server uses to validate requests. For quotas, see [Limits](reference/limits.md). For compatibility with Alibaba Cloud KMS, see [Differences](reference/differences.md).
 
-- **read** actions answer from the node's own state, **write** actions go through the log of the region, **crypto** actions use key material on the node that is asked.
-- A parameter that is needed and absent or empty gives `+"`MissingParameter`"+`, a value outside its limits `+"`InvalidParameter`"+`, and the message names the parameter. Parameters that are not listed are ignored. Binary values are standard Base64 with padding.
-- A key id is a UUID; its ARN is `+"`acs:kms:REGION:ACCOUNT:key/KEYID`"+`. Where an alias is taken it is `+"`alias/NAME`"+` or its ARN.
-- `+"`DryRun=true`"+` does everything but the work and always fails: with `+"`DryRunOperationError`"+` where the call would have succeeded.
-- Errors that every action may answer with: %s, and those of the signature.
+The protocol is the Alibaba Cloud KMS RPC API, version %s: signed `+
+		"`GET` or `POST` requests on path `/`"+`. Responses are JSON, or XML with `+"`Format=XML`"+`. Every response has a `+"`RequestId`"+` in addition to the fields listed here.
+
+- **read** actions are served from the node's local state. **write** actions go through the region's Raft log. **crypto** actions use key material on the node that receives the request. See [Consistency](design/consistency.md).
+- A required parameter that is absent or empty returns `+"`MissingParameter`"+`. A value outside its limits returns `+"`InvalidParameter`"+`. The message names the parameter. Unlisted parameters are ignored. Binary values are standard Base64 with padding.
+- A key id is a UUID; its ARN is `+"`acs:kms:REGION:ACCOUNT:key/KEYID`"+`. Where an alias is accepted, use `+"`alias/NAME`"+` or its ARN.
+- `+"`DryRun=true`"+` runs all checks without performing the action. It always returns an error, which is `+"`DryRunOperationError`"+` if the call would have succeeded.
+- Every action can return signature errors and these errors: %s.
 
 | action | kind | permission |
 | --- | --- | --- |
@@ -77,7 +79,7 @@ func documentRAM(b *strings.Builder) {
 	fmt.Fprintf(b, `
 ## Users and policies
 
-These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, on the same endpoint. A missing permission is %s. [access.md](guides/access.md) says how they are judged.
+The same endpoint serves the RAM actions, version %s, and the STS action GetCallerIdentity, version %s. A missing permission returns %s. The [access guide](guides/access.md) explains how requests are authorized.
 
 | action | kind | permission |
 | --- | --- | --- |
@@ -95,12 +97,12 @@ These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, o
 	}
 }
 
-// documentOwn writes what no other service has.
+// documentOwn documents the actions that only Meridian has.
 func documentOwn(b *strings.Builder) {
 	fmt.Fprintf(b, `
 ## Meridian's own actions
 
-They move data keys in batches from one region to another, and have an API version of their own: %s. They are signed and authorized like every other action.
+These actions administer a region, search its [audit log](guides/audit.md), and [migrate](guides/migrate.md) data keys between regions in batches. They have their own API version, %s. They are signed and authorized like every other action.
 
 | action | kind | permission |
 | --- | --- | --- |
@@ -109,9 +111,11 @@ They move data keys in batches from one region to another, and have an API versi
 		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.Permissions))
 	}
 	fmt.Fprintf(b, `
-A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and its parameters in the query; it answers rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` says what rows look like. What is wrong with one row is its outcome, with a code and a message, and stops no other; what is wrong with the whole call is an error as of every other action. Permission and state of the key are judged for each row.
+A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and takes its parameters in the query string. The response contains rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` defines the row format. An error in one row is returned as that row's outcome, with a code and a message, and does not affect other rows. An error in the call as a whole is returned like any other API error. Permissions and key state are checked for each row.
 
-Data keys are encrypted in the source under HPKE (RFC 9180, MLKEM768-P256, HKDF-SHA-256, AES-256-GCM) to the transport key of the destination, bound to both regions; who moves them has no key to it, but says under which key they are sealed, and so can read them if it may decrypt or export with any key of the destination. Both sides answer a tag of each data key, the first 16 bytes of an HMAC-SHA-256 under a key that the source draws for each call and that only the two regions have: the destination makes its tag of the blob that it sealed, after it opened it again. Equal tags are equal data keys.
+The source region encrypts data keys to the destination's transport key with HPKE (RFC 9180, MLKEM768-P256, HKDF-SHA-256, AES-256-GCM), and binds the message to both regions. The migration client cannot decrypt this message. However, it chooses the destination key, so it can read the data keys if it has permission to decrypt or export with any key in the destination.
+
+Both regions return a tag for each data key: the first 16 bytes of an HMAC-SHA-256. The source generates a random HMAC key for each call, and only the two regions know it. The destination decrypts the ciphertext that it has just created and computes its tag from the result. Equal tags therefore mean equal data keys.
 `, batch.ContentType, batch.MaxRows, batch.MaxBytes)
 	for i := range meridianActions {
 		documentAction(b, &meridianActions[i])
@@ -126,19 +130,19 @@ var everyAction = []string{
 func documentAction(b *strings.Builder, a *actions.Action) {
 	fmt.Fprintf(b, "\n## %s\n\n%s\n", a.Name, a.Summary)
 	if len(a.Params) > 0 {
-		b.WriteString("\n| parameter | type | needed | values | if absent |\n| --- | --- | --- | --- | --- |\n")
+		b.WriteString("\n| parameter | type | required | values | default |\n| --- | --- | --- | --- | --- |\n")
 		for _, p := range a.Params {
 			fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", p.Name, typeName(p.Type), needed(p), cell(values(p)), p.Default)
 		}
 	}
 	if len(a.ResponseFields) > 0 {
-		b.WriteString("\n| answer | type | |\n| --- | --- | --- |\n")
+		b.WriteString("\n| response field | type | notes |\n| --- | --- | --- |\n")
 		for _, m := range a.ResponseFields {
 			fmt.Fprintf(b, "| %s | %s | %s |\n", m.Path, m.Type, cell(m.Note))
 		}
 	}
 	if states := stateWords(a.States); states != "" {
-		fmt.Fprintf(b, "\nRefused by the state of the key: %s.\n", states)
+		fmt.Fprintf(b, "\nRejected in these key states: %s.\n", states)
 	}
 	if len(a.Errors) > 0 {
 		codes := slices.Compact(slices.Sorted(slices.Values(a.Errors)))
@@ -165,7 +169,7 @@ func values(p actions.ParamSpec) string {
 	case len(p.Enum) > 0:
 		parts = append(parts, typo.OrList(p.Enum))
 	case p.Type == actions.TypeDuration:
-		parts = append(parts, "a number and d, h, m or s, "+span(time.Duration(p.Min)*time.Second)+" to "+span(time.Duration(p.Max)*time.Second))
+		parts = append(parts, "a number followed by d, h, m or s, "+span(time.Duration(p.Min)*time.Second)+" to "+span(time.Duration(p.Max)*time.Second))
 	case p.Type == actions.TypeInteger || p.Type == actions.TypeLong:
 		if p.Max == 0 {
 			parts = append(parts, "from "+actions.Decimal(p.Min))
@@ -203,7 +207,7 @@ func permissions(permission []protocol.Permission) string {
 	var all []string
 	for _, p := range permission {
 		if p.Resource == protocol.ResourceRegion {
-			return "the root alone"
+			return "root only"
 		}
 		all = append(all, "`"+p.Action+"` on `"+string(p.Resource)+"`")
 	}
@@ -237,14 +241,14 @@ func documentSpecs(b *strings.Builder) {
 		for i, e := range s.Algorithm.EncryptionSchemes() {
 			algorithms[i] += " (at most " + actions.Decimal(int64(s.Algorithm.MaxPlaintext(e))) + " bytes)"
 		}
-		served := "served"
+		served := "supported"
 		if !approvedSpecs[s.Name] {
-			served = "refused"
+			served = "rejected"
 		}
 		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", s.Name, strings.Join(actions.KeyUsages(s.Algorithm), ", "), strings.Join(algorithms, ", "), served)
 	}
-	b.WriteString("\nAliyun_AES_256 seals with XAES-256-GCM, which C2SP describes. Aliyun_SM4 seals with XSM4-GCM, a construction of Meridian's own that no standard describes: XAES-256-GCM with the block cipher SM4 in place of AES-256. Each message is sealed with SM4-GCM (RFC 8998) under a key of its own, the CMAC by SM4 of four fixed bytes and the first half of a random nonce of 24 bytes; `crypto/xgcm.go` has it bit by bit.\n")
-	b.WriteString("\nFIPS-only mode is `GODEBUG=fips140=only`. There RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are refused as well, and requests are signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
+	b.WriteString("\nAliyun_AES_256 encrypts with XAES-256-GCM, as specified by C2SP. Aliyun_SM4 encrypts with XSM4-GCM, a non-standard construction specific to Meridian: XAES-256-GCM with the SM4 block cipher in place of AES-256. Each message is encrypted with SM4-GCM (RFC 8998) under its own derived key. That key is the SM4-CMAC of four fixed bytes and the first half of a random 24-byte nonce. `crypto/xgcm.go` has the exact definition.\n")
+	b.WriteString("\n`GODEBUG=fips140=only` enables FIPS-only mode. In this mode RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are also rejected, and requests must be signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")
 }
 
 // approvedSpecs are the specs that work in FIPS-only mode; TestInFIPSOnlyMode holds it against what the service does there.
@@ -252,7 +256,7 @@ var approvedSpecs = map[string]bool{actions.SpecAES256: true, actions.SpecRSA204
 
 // errorDetails documents protocol.ErrorDetails.
 const errorDetails = "Programs should use `Code` and the optional object `Details`, never the wording of `Message`. " +
-	"`Details` is an extension of Meridian's, and each of its fields is optional:" + `
+	"`Details` is a Meridian extension, and each of its fields is optional:" + `
 
 | field | value |
 | --- | --- |

@@ -182,7 +182,7 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 	}
 	if r.code == "" {
 		want.Outcome = auditsearch.OutcomeOK
-	} else if strings.Contains(r.raw, "Whether this write was done is unknown") {
+	} else if strings.Contains(r.raw, "The outcome of this write is unknown") {
 		want.Outcome = auditsearch.OutcomeUnknown
 	}
 	if last.Event != want.Event || last.Outcome != want.Outcome || last.File != want.File && r.code != "" {

@@ -94,24 +94,24 @@ func (cfg *Config) check() error {
 	need(cfg.Account != "", "no account")
 	need(cfg.NodeID != "", "no node id")
 	need(cfg.Identities != nil, "no identities")
-	need(cfg.Limits.Keys > 0, "limit of keys: %d is not above zero", cfg.Limits.Keys)
-	need(cfg.Limits.Aliases > 0, "limit of aliases: %d is not above zero", cfg.Limits.Aliases)
-	need(cfg.Limits.KeyVersions > 0, "limit of key versions: %d is not above zero", cfg.Limits.KeyVersions)
+	need(cfg.Limits.Keys > 0, "key limit must be positive, got %d", cfg.Limits.Keys)
+	need(cfg.Limits.Aliases > 0, "alias limit must be positive, got %d", cfg.Limits.Aliases)
+	need(cfg.Limits.KeyVersions > 0, "key version limit must be positive, got %d", cfg.Limits.KeyVersions)
 	need(
 		cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintextBytes,
-		"limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintextBytes,
+		"plaintext limit is %d, but must be 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintextBytes,
 	)
-	need(cfg.Limits.NoncesPerKey > 0, "limit of nonces a key: %d is not above zero", cfg.Limits.NoncesPerKey)
+	need(cfg.Limits.NoncesPerKey > 0, "limit of nonces per access key must be positive, got %d", cfg.Limits.NoncesPerKey)
 	need(
-		cfg.Limits.Nonces >= cfg.Limits.NoncesPerKey, "limit of nonces: %d is below that of one key, %d",
+		cfg.Limits.Nonces >= cfg.Limits.NoncesPerKey, "total nonce limit %d is below the limit per access key, %d",
 		cfg.Limits.Nonces, cfg.Limits.NoncesPerKey,
 	)
 	need(
-		cfg.Limits.ConnectionsPerAddress > 0, "limit of connections an address: %d is not above zero",
+		cfg.Limits.ConnectionsPerAddress > 0, "limit of connections per address must be positive, got %d",
 		cfg.Limits.ConnectionsPerAddress,
 	)
-	need(cfg.Limits.Connections > 0, "limit of connections: %d is not above zero", cfg.Limits.Connections)
-	need(cfg.Limits.RequestMemory > 0, "limit of memory for requests: %d is not above zero", cfg.Limits.RequestMemory)
+	need(cfg.Limits.Connections > 0, "connection limit must be positive, got %d", cfg.Limits.Connections)
+	need(cfg.Limits.RequestMemory > 0, "request memory limit must be positive, got %d", cfg.Limits.RequestMemory)
 	if cfg.generateKey == nil {
 		cfg.generateKey = crypto.GenerateKey
 	}

@@ -28,7 +28,7 @@ const (
 	maxTrustedEndpoints     = 4096
 	maxTrustedCA            = 16 << 10
 	errBase64               = "it must be standard Base64 with padding and without line breaks"
-	notDecrypted            = "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."
+	notDecrypted            = "CiphertextBlob does not decrypt: it is corrupt, or was encrypted with a different key, version or algorithm."
 )
 
 type keySpec struct {

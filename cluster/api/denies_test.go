@@ -108,7 +108,7 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 				j.there.ok(t, action, u.named())
 			}
 			says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", with(first, "Recreate", "true")), "newer export")
-			says(t, j.there.ok(t, "ImportUser", with(j.export(t, u), "Recreate", "true")), "the user is made")
+			says(t, j.there.ok(t, "ImportUser", with(j.export(t, u), "Recreate", "true")), "the user is created")
 		},
 		"a policy that was detached here": func(j *userTransfer, u *harness, _ params) {
 			j.there.ok(t, "DetachPolicyFromUser", u.named())
@@ -140,7 +140,7 @@ func TestImportKeepsADenyWhenAnAliasMoves(t *testing.T) {
 	u := j.here.newUser(t, allow("kms:Encrypt", "*"), deny("kms:Encrypt", kmsARN+"key/"+here))
 	j.carry(t, u)
 	j.there.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": j.there.newKey(t)})
-	j.carry(t, u, "would end its Deny")
+	j.carry(t, u, "would remove its Deny")
 	j.abroad(u).fails(t, forbidden, "Encrypt", sealing(there))
 
 	u.may(t, allow("kms:Encrypt", "*"))

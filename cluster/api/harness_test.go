@@ -191,7 +191,7 @@ func (h *harness) callWithStyle(tb testing.TB, w requestStyle, action string, p 
 	tb.Helper()
 	r := h.send(tb, h.server, w, h.request(w, action, p))
 	// On a busy machine a key pair may take longer than a caller waits.
-	for end := time.Now().Add(time.Minute); strings.Contains(r.raw, "come faster than this node does them") && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); strings.Contains(r.raw, "are arriving faster than this node can process them") && time.Now().Before(end); {
 		r = h.send(tb, h.server, w, h.request(w, action, p))
 	}
 	checkCode(tb, action, r.code)

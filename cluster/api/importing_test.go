@@ -42,7 +42,7 @@ func TestImport(t *testing.T) {
 		h.ok(t, "DeleteKeyMaterial", params{"KeyId": key}) // nothing there: nothing done
 
 		other := strings.Repeat("x", 32)
-		if r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other)); !strings.Contains(r.message(), "had before") {
+		if r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other)); !strings.Contains(r.message(), "previously imported") {
 			t.Error(r.message())
 		}
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial))

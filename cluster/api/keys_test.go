@@ -131,7 +131,7 @@ func TestLifeOfAKey(t *testing.T) {
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	r = h.fails(t, protocol.CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
-	if want := "Key " + key + " is waiting since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root to be deleted at 2026-12-01T10:00:00Z."; r.message() != want {
+	if want := "Key " + key + " has been pending deletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root and will be deleted at 2026-12-01T10:00:00Z."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
 	if got := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate"); got != "2026-12-01T10:00:00Z" {

@@ -89,11 +89,11 @@ func (a *memoryAccount) reserve(bytes int, evict func()) *wire.Error {
 	s := a.server
 	if a.rejection == nil && !s.memory.Acquire(&a.claim, a.owner, a.headerMemory+bytes, evict) {
 		a.rejection = wire.Throttled(
-			"those of "+string(a.owner)+" hold their share of this node's memory (limits.request_memory)", time.Second,
+			"requests from "+string(a.owner)+" have used their share of this node's memory (limits.request_memory)", time.Second,
 		)
 		s.memoryWarning.Do(func() {
 			s.cfg.Logger.Warn(
-				"requests are refused: their caller holds its share of limits.request_memory", "event",
+				"rejecting requests: the caller has used its share of limits.request_memory", "event",
 				"api.memory_refused", "caller", a.owner,
 			)
 		})

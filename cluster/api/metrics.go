@@ -41,17 +41,17 @@ type actionMetrics struct {
 func newMetrics(s *Server) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "meridian_api_requests_total", Help: "Requests answered, by action and error code (OK for none).",
+			Name: "meridian_api_requests_total", Help: "Completed requests, by action and error code (OK on success).",
 		}, []string{"action", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:                            "meridian_api_request_duration_seconds",
-			Help:                            "Time from the head of a request to its finished answer.",
+			Help:                            "Time from receiving a request's headers to completing its response.",
 			NativeHistogramBucketFactor:     1.2,
 			NativeHistogramMaxBucketNumber:  100,
 			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"action"}),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "meridian_api_requests_in_flight", Help: "Requests that are being answered.",
+			Name: "meridian_api_requests_in_flight", Help: "Requests currently being served.",
 		}),
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "meridian_api_panics_total", Help: "Requests whose handler panicked.",
@@ -72,17 +72,18 @@ func newMetrics(s *Server) (*metrics, error) {
 	var problems []error
 	for _, c := range []prometheus.Collector{
 		m.requests, m.duration, m.inFlight, m.panics,
-		gauge("meridian_api_nonces", "Nonces that this node remembers.", func() int {
+		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),
-		gauge("meridian_api_connections", "Open connections, of limits.connections.", s.guard.Open),
+		gauge("meridian_api_connections", "Open connections, counted against limits.connections.", s.guard.Open),
 		gauge(
 			"meridian_api_request_memory_bytes",
-			"What requests and answers under way are charged, of limits.request_memory.", s.memory.Used,
+			"Memory charged to in-flight requests and responses, counted against limits.request_memory.", s.memory.Used,
 		),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "meridian_api_connections_refused_total",
-			Help: "Connections refused: their address had too many or held too much, or a proxy did not name it.",
+			Help: "Connections rejected because their address exceeded its connection or memory limit, or a proxy did " +
+				"not send the address.",
 		}, func() float64 { return float64(s.guard.Rejected()) }),
 	} {
 		problems = append(problems, registry.Register(c))

@@ -77,7 +77,7 @@ func TestTooManyNonces(t *testing.T) {
 	for _, tt := range []struct {
 		perKey, total int
 		want          string
-	}{{2, 3, testAccessKey + " has too many live nonces"}, {3, 2, "this node has little room for nonces left"}} {
+	}{{2, 3, testAccessKey + " has too many unexpired nonces"}, {3, 2, "this node's nonce cache is nearly full"}} {
 		h := newHarness(t, Limits{})
 		h.server.nonces.PerKey, h.server.nonces.Total = tt.perKey, tt.total
 		for range 2 {

@@ -136,7 +136,7 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 	nobody, almost := h.newUser(t), h.newUser(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {
 		p := fixtureOf(t, h, a)
-		if r, _ := nobody.expectDenied(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" may not do ") {
+		if r, _ := nobody.expectDenied(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" is not authorized to perform ") {
 			t.Error(r.raw)
 		}
 		if forRootAlone(a) {
@@ -212,7 +212,7 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 		p := fixtureOf(t, h, a)
 		if forRootAlone(a) {
 			u.may(t, allow("* meridian:* "+a.Permissions[0].Action, "*"))
-			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), "for the root alone") {
+			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), "reserved for root") {
 				t.Error(r.raw)
 			}
 			return

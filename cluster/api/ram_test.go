@@ -235,7 +235,7 @@ func TestAccessKeysThatEnd(t *testing.T) {
 	h.clock.advance(61*time.Second - 1)
 	job.ok(t, "GetCallerIdentity", nil)
 	h.clock.advance(1)
-	if r := job.fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "ended at "+end.Format(wire.TimeLayout)) {
+	if r := job.fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "expired at "+end.Format(wire.TimeLayout)) {
 		t.Error(r.raw)
 	}
 	h.fails(t, protocol.CodeEntityNotExistUserAccessKey, "UpdateAccessKey", job.named("Status", "Active"))
@@ -299,7 +299,7 @@ func TestSecretIsShownOnce(t *testing.T) {
 		}
 	}
 	// Neither can hide the other.
-	if _, err := access.NewRoot(testAccount, access.RootKey{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "give the root another") {
+	if _, err := access.NewRoot(testAccount, access.RootKey{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "choose a different id for root") {
 		t.Errorf("the root with a user's access key id: %v", err)
 	}
 }

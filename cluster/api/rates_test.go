@@ -40,7 +40,7 @@ func TestRates(t *testing.T) {
 		h.ok(t, "RestrictUser", first.named(rate, "2"))
 		first.ok(t, action, p)
 		second.ok(t, action, p)
-		if r := first.fails(t, protocol.CodeRejectedThrottling, action, p); r.status != 429 || r.header.Get("Retry-After") != "1" || !strings.Contains(r.message(), "may make 2") {
+		if r := first.fails(t, protocol.CodeRejectedThrottling, action, p); r.status != 429 || r.header.Get("Retry-After") != "1" || !strings.Contains(r.message(), "is limited to 2") {
 			t.Errorf("%s, Retry-After %q", r.raw, r.header.Get("Retry-After"))
 		}
 		for unlimited, p := range requests {

@@ -116,7 +116,7 @@ func (s *Server) Ready() error {
 	now := s.cfg.Now()
 	if since := s.nonces.Since(now); now.Before(since) {
 		return fmt.Errorf(
-			"requests dated before %s are refused: they may have been answered already", since.Format(wire.TimeLayout),
+			"requests dated before %s are rejected because they may be replays", since.Format(wire.TimeLayout),
 		)
 	}
 	return s.cfg.Audit.Err()

@@ -26,13 +26,13 @@ func (s *Server) streamBackup(w http.ResponseWriter, requestID string, backup io
 	sent, err := io.Copy(deadlineWriter{w}, backup)
 	if err != nil {
 		s.cfg.Logger.Warn(
-			"a backup was broken off", slog.String("event", "api.backup_failed"), slog.String("request_id", requestID),
+			"backup download aborted", slog.String("event", "api.backup_failed"), slog.String("request_id", requestID),
 			slog.String("error", err.Error()),
 		)
 		panic(http.ErrAbortHandler)
 	}
 	s.cfg.Logger.Info(
-		"a backup was sent", slog.String("event", "api.backup_sent"), slog.String("request_id", requestID),
+		"backup sent", slog.String("event", "api.backup_sent"), slog.String("request_id", requestID),
 		slog.Int64("bytes", sent),
 	)
 }

@@ -102,7 +102,7 @@ func TestUserTravelsWithTheAliasesOfItsKeys(t *testing.T) {
 	says(t, j.here.ok(t, "UpdateAccessKey", u.named("Status", "Active")), `"ExportedTo":{"RegionId":["`+farRegion+`"]}`)
 
 	before := j.there.Applied()
-	says(t, j.there.ok(t, "ImportUser", with(parcel, "Apply", "-")), "the user is made", "names alias/pay: "+farARN+"key/"+farPay, u.accessKey+" is added")
+	says(t, j.there.ok(t, "ImportUser", with(parcel, "Apply", "-")), "the user is created", "names alias/pay: "+farARN+"key/"+farPay, u.accessKey+" is added")
 	if j.there.Applied() != before {
 		t.Error("something changed without Apply")
 	}
@@ -148,14 +148,14 @@ func TestWhatCannotBeMappedIsListed(t *testing.T) {
 		{resource: "acs:*:key/" + both, becomes: "acs:*:key/" + farBoth},
 		{resource: "acs:kms:*:*:*" + both + "*", becomes: "acs:kms:*:*:*" + farBoth + "*"},
 		{resource: "*:" + testRegionID + ":*", becomes: "*:" + farRegion + ":*"},
-		{resource: "*" + testRegionID + "*", why: "it fits " + testRegionID},
-		{resource: "*" + both[:8] + "*", why: "a part of their ids"},
-		{resource: kmsARN + "key/" + bare, why: "no alias names that key"},
-		{resource: kmsARN + "key/" + absentKey, why: "no alias names that key"},
+		{resource: "*" + testRegionID + "*", why: "it matches " + testRegionID},
+		{resource: "*" + both[:8] + "*", why: "a partial id"},
+		{resource: kmsARN + "key/" + bare, why: "that key has no alias"},
+		{resource: kmsARN + "key/" + absentKey, why: "that key has no alias"},
 		{resource: kmsARN + "key/" + lone, why: "this region has no alias/lone"},
 		{resource: kmsARN + "key/" + split, why: "alias/a and alias/b are different keys"},
-		{resource: kmsARN + "key/" + both[:8] + "*", why: "a part of their ids"},
-		{resource: "acs:kms:cn-h*:*:key/*", why: "it fits " + testRegionID},
+		{resource: kmsARN + "key/" + both[:8] + "*", why: "a partial id"},
+		{resource: "acs:kms:cn-h*:*:key/*", why: "it matches " + testRegionID},
 	} {
 		u := j.here.newUser(t, allow("kms:Encrypt", test.resource), deny("kms:Decrypt", test.resource))
 		if test.why != "" {
@@ -173,10 +173,10 @@ func TestWhatCannotBeMappedIsListed(t *testing.T) {
 	u := j.here.newUser(t, strings.Replace(allow("kms:*", kmsARN+"key/"+lone), "Resource", "NotResource", 1))
 	j.here.setKeyPolicy(t, both, allow("kms:Encrypt", "*", whom("user/"+u.user)))
 	j.here.setKeyPolicy(t, split, allow("kms:Encrypt", "*", whom("user/"+j.here.newUser(t).user)))
-	j.carry(t, u, "FORBID NOTHING here", "those of 1 allow or deny the user something: "+both)
+	j.carry(t, u, "FORBID NOTHING here", "where 1 of them allow or deny actions for the user: "+both)
 	j.here.setKeyPolicy(t, lone, deny("kms:Decrypt", "*", whom("*")))
 	u.may(t, deny("kms:*", "*", when("StringEquals", "kms:tag/env", "prod")))
-	j.carry(t, u, "those of 2 allow or deny", "depends on tags", " says {")
+	j.carry(t, u, "where 2 of them allow or deny", "depends on tags", " says {")
 }
 
 func TestImportRevivesNothing(t *testing.T) {
@@ -221,7 +221,7 @@ func TestWithdrawalsTravel(t *testing.T) {
 	j.abroad(brief).fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
 
 	third := u.newAccessKey(t)
-	j.carry(t, u, third.accessKey+": the user has as many as it may")
+	j.carry(t, u, third.accessKey+": the user already has the maximum number")
 	j.here.ok(t, "RestrictUser", u.named("Status", "Inactive"))
 	j.carry(t, u, "the user is disabled")
 
@@ -242,7 +242,7 @@ func TestAccessKeyOfAThirdRegionIsNamed(t *testing.T) {
 	onward.carry(t, u)
 	j.here.ok(t, "DeleteAccessKey", u.named())
 	direct := &userTransfer{here: j.here, there: third, key: j.here.pin(t, third)}
-	direct.carry(t, u, "came from "+farRegion+" and goes on working")
+	direct.carry(t, u, "does not have it, but it came from "+farRegion)
 }
 
 func TestUserTravelsWithoutAccessKeys(t *testing.T) {
@@ -268,11 +268,11 @@ func TestImportTakesOverNothing(t *testing.T) {
 	u.may(t, allow("kms:*", "*"))
 	j.carry(t, u)
 	j.there.ok(t, "SetDefaultPolicyVersion", u.named("VersionId", "v1"))
-	j.carry(t, u, noChanges, "stays as it was changed here")
+	j.carry(t, u, noChanges, "is unchanged: it was edited in this region")
 	j.abroad(u).may(t, allow("kms:ListAliases", "*"))
-	j.carry(t, u, noChanges, "stays as it was changed here")
+	j.carry(t, u, noChanges, "is unchanged: it was edited in this region")
 	j.here.ok(t, "UpdateUser", u.named("NewUserName", "renamed"))
-	says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u, "UserName", "renamed")), "one name in both")
+	says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u, "UserName", "renamed")), "the same name in both")
 }
 
 func TestUsersLeaveForTheRegionsOwnPinOnly(t *testing.T) {

@@ -88,8 +88,8 @@ func TestWriteOutcomes(t *testing.T) {
 		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, protocol.CodeServiceUnavailableTemporary, 503, "node n8 among them"},
 		{cluster.ErrSealed, protocol.CodeServiceUnavailableTemporary, 503, "sealed"},
 		{cluster.ErrStopped, protocol.CodeServiceUnavailableTemporary, 503, "shutting down"},
-		{cluster.ErrRejected, protocol.CodeInternalFailure, 500, "inside the service"},
-		{errors.New("secret detail"), protocol.CodeInternalFailure, 500, "inside the service"},
+		{cluster.ErrRejected, protocol.CodeInternalFailure, 500, "An internal error occurred"},
+		{errors.New("secret detail"), protocol.CodeInternalFailure, 500, "An internal error occurred"},
 	} {
 		h.proposeErr = tt.err
 		r := h.fails(t, tt.code, "DisableKey", params{"KeyId": key})
@@ -132,7 +132,7 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 		{"ListAliasesByKeyId", params{"KeyId": gone}, "key/" + gone},
 	} {
 		r := h.fails(t, protocol.CodeForbiddenNoPermission, tt.action, tt.p)
-		want := principal + "user/" + h.user + " may not do kms:" + tt.action + " on " + arn + tt.resource + "."
+		want := principal + "user/" + h.user + " is not authorized to perform kms:" + tt.action + " on " + arn + tt.resource + "."
 		if strings.HasPrefix(tt.p["KeyId"], "alias/") { // a policy for the alias's ARN would not help
 			want = strings.Replace(want, arn, "the key behind ", 1)
 		}

@@ -86,9 +86,9 @@ func (p *fileProvider) Unwrap(ctx context.Context, w Wrapped, aad []byte) (crypt
 	case p.xaes == nil:
 		return nil, ErrClosed
 	case w.Provider != fileProviderName:
-		return nil, fmt.Errorf("%w: %q, and this is %q", ErrOtherProvider, w.Provider, fileProviderName)
+		return nil, fmt.Errorf("%w: %q, but this provider is %q", ErrOtherProvider, w.Provider, fileProviderName)
 	case w.KeyID != p.keyID:
-		return nil, fmt.Errorf("%w: %s, and the file holds %s", ErrOtherKey, w.KeyID, p.keyID)
+		return nil, fmt.Errorf("%w: %s, but the file contains %s", ErrOtherKey, w.KeyID, p.keyID)
 	case len(w.Ciphertext) < 1+crypto.Overhead || w.Ciphertext[0] != fileWrapFormat:
 		return nil, ErrUnwrap
 	}

@@ -92,7 +92,7 @@ func formatKeyFile(key []byte) crypto.Secret {
 func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	const foreign = "not a root key file"
 	const useOther = "copy the region's root.key here"
-	const restore = "restore it from its copy; a new key does not open an existing region"
+	const restore = "restore it from a copy; a new key cannot unseal an existing region"
 
 	var fields [3][]byte
 	names := [3]string{"meridian-root-key: ", "id: ", "key: "}
@@ -103,7 +103,7 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 			continue
 		}
 		if n == len(fields) {
-			return nil, "text after the key", useOther
+			return nil, "unexpected text after the key", useOther
 		}
 		value, ok := bytes.CutPrefix(line, []byte(names[n]))
 		if !ok {
@@ -111,7 +111,7 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 				return nil, foreign, useOther
 			}
 			name := strings.TrimSpace(names[n])
-			return nil, fmt.Sprintf("damaged: the line %q is not where it belongs", name), restore
+			return nil, fmt.Sprintf("corrupt: the line %q is not in the expected position", name), restore
 		}
 		fields[n] = value
 		n++
@@ -120,21 +120,21 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	case n == 0:
 		return nil, foreign, useOther
 	case string(fields[0]) != keyFileVersion:
-		return nil, "of another version than " + keyFileVersion + ", which this program reads",
+		return nil, "its format version is not " + keyFileVersion + ", which this program reads",
 			"use the program that wrote it, or a newer one"
 	case n < len(fields):
-		return nil, fmt.Sprintf("cut short: the line %q is missing", strings.TrimSpace(names[n])), restore
+		return nil, fmt.Sprintf("truncated: the line %q is missing", strings.TrimSpace(names[n])), restore
 	}
 	key = make(crypto.Secret, base64.StdEncoding.DecodedLen(len(fields[2])))
 	size, err := base64.StdEncoding.Strict().Decode(key, fields[2])
 	if err != nil || size != crypto.KeyBytes {
 		key.Wipe()
-		return nil, "damaged or cut short: the key is not 32 bytes in Base64", restore
+		return nil, "corrupt or truncated: the key is not 32 bytes in Base64", restore
 	}
 	key = key[:size]
 	if fingerprint(key) != string(fields[1]) {
 		key.Wipe()
-		return nil, "damaged: the key does not fit its id", restore
+		return nil, "corrupt: the key does not match its id", restore
 	}
 	return key, "", ""
 }
@@ -156,7 +156,7 @@ func readFile(path string) (crypto.Secret, error) {
 		return nil, &FileError{
 			Path:    path,
 			Problem: "does not exist",
-			Fix: "copy the region's root.key here; make one (meridian seal keygen " + path +
+			Fix: "copy the region's root.key here; generate one (meridian seal keygen " + path +
 				") only on the first machine of a new region",
 			Err: fs.ErrNotExist,
 		}
@@ -164,7 +164,7 @@ func readFile(path string) (crypto.Secret, error) {
 		return nil, &FileError{
 			Path:    path,
 			Problem: "cannot be reached within its directory",
-			Fix:     "a symbolic link may not lead out of the directory",
+			Fix:     "a symbolic link must not point outside the directory",
 			Err:     err,
 		}
 	}
@@ -178,7 +178,7 @@ func readFile(path string) (crypto.Secret, error) {
 	defer f.Close()
 	info, err = f.Stat()
 	if err != nil {
-		return nil, &FileError{Path: path, Problem: "cannot be examined", Err: err}
+		return nil, &FileError{Path: path, Problem: "cannot read its metadata", Err: err}
 	}
 	if err := checkFile(path, info); err != nil {
 		return nil, err
@@ -213,16 +213,17 @@ func checkFile(path string, info fs.FileInfo) error {
 	if !crypto.IsPrivateFile(info) {
 		return &FileError{
 			Path:    path,
-			Problem: fmt.Sprintf("others than its owner may use it (mode %04o)", info.Mode().Perm()),
-			Fix:     "run `chmod 0600 " + path + "`, and make a new key if anyone may have read it",
+			Problem: fmt.Sprintf("accessible to users other than its owner (mode %04o)", info.Mode().Perm()),
+			Fix:     "run `chmod 0600 " + path + "`, and generate a new key if another user may have read it",
 		}
 	}
 	if uid, foreign := foreignOwner(info); foreign {
 		return &FileError{
 			Path:    path,
-			Problem: fmt.Sprintf("belongs to another user (uid %d), who may use it", uid),
+			Problem: fmt.Sprintf("owned by another user (uid %d), who can access it", uid),
 			Fix: fmt.Sprintf(
-				"it has to belong to the user of this process (uid %d) or to root; make a new key if that user may have read it",
+				"it must be owned by the user of this process (uid %d) or by root; generate a new key if the other "+
+					"user may have read it",
 				os.Geteuid()),
 		}
 	}
@@ -235,8 +236,8 @@ func writeNewFile(path string, text []byte) (err error) {
 		return &FileError{Path: path, Problem: problem, Fix: fix, Err: err}
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return fail("exists already",
-			"it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
+		return fail("already exists",
+			"it is never overwritten: choose another path, or move the file if no region needs it", fs.ErrExist)
 	}
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, ".root-key-*") // mode 0600
@@ -257,10 +258,10 @@ func writeNewFile(path string, text []byte) (err error) {
 	// Unlike a rename, a link fails if another process has created the file in the meantime.
 	if err := os.Link(f.Name(), path); err != nil {
 		if errors.Is(err, fs.ErrExist) {
-			return fail("exists already",
-				"it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
+			return fail("already exists",
+				"it is never overwritten: choose another path, or move the file if no region needs it", fs.ErrExist)
 		}
-		return fail("cannot be given its name", "the file system must know hard links", err)
+		return fail("cannot be linked into place", "the file system must support hard links", err)
 	}
 	return durable.SyncDir(dir)
 }

@@ -130,15 +130,15 @@ func TestOpenFileRefusesContent(t *testing.T) {
 		"another file":        {"-----BEGIN PRIVATE KEY-----\n", "not a root key file"},
 		"binary":              {"\x00\x01\x02", "not a root key file"},
 		"comments only":       {"# Root key\n", "not a root key file"},
-		"another version":     {strings.Replace(text, "root-key: 1", "root-key: 2", 1), "of another version"},
-		"id gone":             {text[:strings.Index(text, "id: ")], `cut short: the line "id:" is missing`},
-		"key gone":            {text[:strings.Index(text, "\nkey: ")], `cut short: the line "key:" is missing`},
+		"another version":     {strings.Replace(text, "root-key: 1", "root-key: 2", 1), "its format version is not 1"},
+		"id gone":             {text[:strings.Index(text, "id: ")], `truncated: the line "id:" is missing`},
+		"key gone":            {text[:strings.Index(text, "\nkey: ")], `truncated: the line "key:" is missing`},
 		"key cut":             {text[:len(text)-9], "not 32 bytes in Base64"},
 		"key cut at four":     {text[:len(text)-5], "not 32 bytes in Base64"},
 		"key too long":        {strings.TrimSuffix(text, "=\n") + "AAAA\n", "not 32 bytes in Base64"},
-		"key changed":         {strings.Replace(text, "AAEC", "AAED", 1), "does not fit its id"},
-		"id changed":          {strings.Replace(text, "id: ", "id: 0", 1), "does not fit its id"},
-		"lines exchanged":     {"meridian-root-key: 1\nkey: " + key, `the line "id:" is not where it belongs`},
+		"key changed":         {strings.Replace(text, "AAEC", "AAED", 1), "does not match its id"},
+		"id changed":          {strings.Replace(text, "id: ", "id: 0", 1), "does not match its id"},
+		"lines exchanged":     {"meridian-root-key: 1\nkey: " + key, `the line "id:" is not in the expected position`},
 		"key twice":           {text + "key: " + key, "text after the key"},
 		"loose bits":          {strings.Replace(text, "8=\n", "9=\n", 1), "not 32 bytes in Base64"},
 		"longer than allowed": {text + strings.Repeat("#\n", 4096), "longer than 4096 bytes"},
@@ -249,7 +249,7 @@ func TestOpenFileRefusesOtherThings(t *testing.T) {
 	}
 	mustOpen(t, filepath.Join(dir, "root.key"))
 	for name, want := range map[string]string{
-		"absolute.key": "may not lead out", "relative.key": "may not lead out", "dangling.key": "does not exist", "loop.key": "cannot be reached",
+		"absolute.key": "must not point outside", "relative.key": "must not point outside", "dangling.key": "does not exist", "loop.key": "cannot be reached",
 		"pipe.key": "not a regular file", "folder.key": "not a regular file", "none.key": "meridian seal keygen", "none/root.key": "cannot open its directory",
 	} {
 		_, err := OpenFile(filepath.Join(dir, name))

@@ -14,7 +14,7 @@ var (
 	// ErrOtherKey means that the data was wrapped by a different root key.
 	ErrOtherKey = errors.New("seal: wrapped under another root key")
 	// ErrUnwrap means that the wrapped data was modified or belongs to another region.
-	ErrUnwrap = errors.New("seal: does not unwrap under this root key: the bytes were changed or belong elsewhere")
+	ErrUnwrap = errors.New("seal: cannot unwrap with this root key: the data was modified or belongs to a different context")
 	// ErrClosed means that the provider was closed.
 	ErrClosed = errors.New("seal: the root key is closed")
 )

@@ -63,7 +63,7 @@ type conditionValue struct {
 type valueKind string
 
 const (
-	kindString  valueKind = "a text"
+	kindString  valueKind = "a string"
 	kindNumber  valueKind = "a number"
 	kindDate    valueKind = "a time such as 2027-01-31T12:00:00Z"
 	kindBool    valueKind = "true or false"
@@ -203,12 +203,12 @@ func (c *Condition) compileValues() error {
 	keyKind, fixed := keyKinds[c.Key]
 	switch {
 	case c.compile == nil:
-		return fmt.Errorf("there is no operator %.64q", c.Operator)
+		return fmt.Errorf("unknown operator %.64q", c.Operator)
 	case !fixed && c.name == "":
-		return fmt.Errorf("there is no condition key %.64q; there are %s, %sKEY and %sNAME",
+		return fmt.Errorf("unknown condition key %.64q; the supported keys are %s, %sKEY and %sNAME",
 			c.Key, strings.Join(slices.Sorted(maps.Keys(keyKinds)), ", "), KeyTag, KeyContext)
 	case fixed && keyKind != c.kind:
-		return fmt.Errorf("%s does not compare %s, which is %s", c.Operator, c.Key, keyKind)
+		return fmt.Errorf("%s cannot compare %s, which is %s", c.Operator, c.Key, keyKind)
 	}
 	for _, written := range c.Values {
 		matcher, ok := c.compile(c.kind, written)

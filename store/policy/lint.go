@@ -93,13 +93,13 @@ func (l *linter) checkPrincipals() {
 		switch {
 		case principal == "*" && l.statement.Deny:
 		case principal == "*":
-			l.report("Principal", principal, "allows no user anything", "name each user as "+user.text)
+			l.report("Principal", principal, "grants nothing to any user", "name each user as "+user.text)
 		case literal && root.intersects(arn):
 		case !literal || !user.intersects(arn):
 			l.report("Principal", principal, "cannot exist here", cmp.Or(textCorrection(principal), "write "+user.text))
 		case !l.statement.Deny && l.UserExists != nil && !l.UserExists(name):
-			l.report("Principal", principal, "is the name of no user",
-				"create the user, then put the policy again: a user who is created later gains nothing")
+			l.report("Principal", principal, "is not an existing user",
+				"create the user, then set the policy again: a user created later does not get these permissions")
 		}
 	}
 }
@@ -112,7 +112,7 @@ func (l *linter) checkActions() {
 		case slices.ContainsFunc(l.targets, func(t target) bool { return entry.match(t.Action) }):
 		case slices.ContainsFunc(l.Permissions, func(p Permission) bool { return entry.match(p.Action) }):
 			l.report(actions.element("Action"), entry.String(), neverMatches,
-				"it is not authorized on a key, so it belongs in a policy for users")
+				"it is not authorized on a key, so it belongs in a user policy")
 		default:
 			if correction := l.actionCorrection(entry); correction != "" {
 				l.report(actions.element("Action"), entry.String(), neverMatches, correction)
@@ -127,7 +127,7 @@ func (l *linter) checkResources() bool {
 	actionTargets := filterTargets(l.targets, func(t target) bool { return s.actions.match(t.Action) })
 	if len(actionTargets) == 0 {
 		if s.actions.not {
-			l.report("NotAction", s.actions.entries[0].String(), "and the other entries leave no action",
+			l.report("NotAction", s.actions.entries[0].String(), "and the other entries exclude every action",
 				"exclude fewer actions")
 		}
 		return false
@@ -201,21 +201,21 @@ func (l *linter) checkConditionKeys(entry pattern, reached []target) {
 // checkConditions reports the conditions whose result is the same for every request.
 func (l *linter) checkConditions() {
 	reasons := map[string]string{
-		KeyMFA: "no request here has a second factor",
-		KeyVPC: "no request here comes from a VPC",
+		KeyMFA: "Meridian requests never use MFA",
+		KeyVPC: "Meridian requests never come from a VPC",
 	}
 	for _, c := range l.statement.Conditions {
 		value := c.Operator + " " + c.Key
 		switch reason := reasons[c.Key]; {
 		case reason != "" && c.Holds(&Request{}):
-			l.report("Condition", value, "always holds, because "+reason, "remove it, or use "+KeySource)
+			l.report("Condition", value, "is always true, because "+reason, "remove it, or use "+KeySource)
 		case reason != "":
-			l.report("Condition", value, "never holds, because "+reason+", so the statement "+neverMatches,
+			l.report("Condition", value, "is never true, because "+reason+", so the statement "+neverMatches,
 				"remove it, or use "+KeySource)
 		case c.hasOnlyPlaceholders():
 			l.report("Condition", value, "compares a tag with a value that no tag can have", "replace the placeholder")
 		case c.hasExpired(l.Now):
-			l.report("Condition", value, "never holds again, because its time has passed",
+			l.report("Condition", value, "can no longer be true, because its time has passed",
 				"set a later time, or remove the statement")
 		}
 	}

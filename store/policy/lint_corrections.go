@@ -48,7 +48,7 @@ func textCorrection(text string) string {
 	invisible := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
 	switch {
 	case strings.ContainsFunc(text, invisible):
-		return "remove the blanks or invisible characters"
+		return "remove the spaces or invisible characters"
 	case placeholder.MatchString(text):
 		return "replace the placeholder"
 	}
@@ -64,12 +64,12 @@ func (l *linter) actionCorrection(entry pattern) string {
 		if s.Deny == s.actions.not {
 			return ""
 		}
-		return "every caller may use it, whatever a policy says"
+		return "every caller may use it, regardless of policies"
 	case slices.ContainsFunc(l.RootOnly, entry.match):
 		if s.Deny != s.actions.not {
 			return ""
 		}
-		return "only root may use it, whatever a policy says"
+		return "only root may use it, regardless of policies"
 	case l.Synonyms[strings.ToLower(action)] != nil:
 		return "write " + strings.Join(l.Synonyms[strings.ToLower(action)], " and ")
 	case textCorrection(action) != "":
@@ -109,7 +109,8 @@ func (l *linter) resourceCorrection(resource string, targets []target) string {
 	onKey := filterTargets(targets, target.isOnKey)
 	if at := strings.Index(resource, "alias/"); at >= 0 && len(onKey) > 0 {
 		return fmt.Sprintf(
-			"a request that names an alias is authorized on the key behind it; write %s, as meridian key describe %s shows it",
+			"a request that uses an alias is authorized on the key that the alias points to; write %s, as shown by "+
+				"meridian key describe %s",
 			onKey[0].template.text, resource[at:])
 	}
 	return "these actions are authorized on " + listForms(targets)

@@ -41,7 +41,7 @@ func parse(name, document string, isKeyPolicy bool) (*Policy, error) {
 		}
 	}
 	if p.wildcardSearchBytes() > MaxWildcardSearchBytes {
-		return nil, fmt.Errorf("more than %d bytes follow a * in its values of StringLike and StringNotLike",
+		return nil, fmt.Errorf("its StringLike and StringNotLike values have more than %d bytes after a *",
 			MaxWildcardSearchBytes)
 	}
 	return p, nil
@@ -54,17 +54,17 @@ func splitStatements(document string) (statements []json.RawMessage, _ error) {
 	err := json.Unmarshal([]byte(document), &top)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line := 1 + strings.Count(document[:syntax.Offset], "\n")
-		return nil, fmt.Errorf("it is not the JSON text of a policy, in line %d", line)
+		return nil, fmt.Errorf("it is not a valid JSON policy document (line %d)", line)
 	}
 	decoder := json.NewDecoder(strings.NewReader(document))
 	decoder.UseNumber() // a number that overflows float64 must not be reported as a duplicate field
 	switch {
 	case err != nil:
-		return nil, errors.New("it is not the JSON text of a policy")
+		return nil, errors.New("it is not a valid JSON policy document")
 	case !hasUniqueFields(decoder):
-		return nil, errors.New("a member is given twice")
+		return nil, errors.New("a JSON field is given twice")
 	case !top.hasOnly("Version", "Statement"):
-		return nil, errors.New("only Version and Statement belong in it")
+		return nil, errors.New("only the fields Version and Statement are allowed")
 	case json.Unmarshal(top["Version"], &version) != nil || version != "1":
 		return nil, errors.New(`its Version must be "1"`)
 	case top["Statement"] != nil && json.Unmarshal(top["Statement"], &statements) != nil:
@@ -121,11 +121,11 @@ func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
 		return errors.New("it must be an object")
 	case !o.hasOnly("Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition"):
 		return errors.New(
-			"only Sid, Effect, Principal, Action, NotAction, Resource, NotResource and Condition belong in it")
+			"only the fields Sid, Effect, Principal, Action, NotAction, Resource, NotResource and Condition are allowed")
 	case json.Unmarshal(o["Effect"], &effect) != nil || effect != "Allow" && effect != "Deny":
 		return errors.New("its Effect must be Allow or Deny")
 	case !isKeyPolicy && o["Principal"] != nil:
-		return errors.New("a Principal belongs in the policy of a key only")
+		return errors.New("Principal is allowed only in a key policy")
 	case isKeyPolicy &&
 		(json.Unmarshal(o["Principal"], &principal) != nil || len(principal) != 1 || parseStrings(principal["RAM"]) == nil):
 		return errors.New(`its Principal must be {"RAM":[...]}`)
@@ -160,7 +160,7 @@ func checkSid(raw json.RawMessage) error {
 	}
 	notString := raw != nil && json.Unmarshal(raw, &sid) != nil
 	if notString || strings.ContainsFunc(sid, control) || utf8.RuneCountInString(sid) > maxSidChars {
-		return fmt.Errorf("its Sid must be a text of at most %d characters, without control characters", maxSidChars)
+		return fmt.Errorf("its Sid must be a string of at most %d characters, without control characters", maxSidChars)
 	}
 	return nil
 }
@@ -183,9 +183,9 @@ func (o jsonObject) parsePatterns(field string, lenient bool) (ps patternList, _
 		switch {
 		case lenient || text[0] == '*':
 		case isAction && (!strings.ContainsAny(text, ":*") || strings.ContainsAny(text, " ,")):
-			return ps, fmt.Errorf("%s %.64q is none such as kms:Decrypt", field, text)
+			return ps, fmt.Errorf("%s %.64q is not an action such as kms:Decrypt", field, text)
 		case !isAction && !strings.HasPrefix(text, "acs:"):
-			return ps, fmt.Errorf("%s %.64q is no ARN such as acs:kms:*:*:key/KEYID", field, text)
+			return ps, fmt.Errorf("%s %.64q is not an ARN such as acs:kms:*:*:key/KEYID", field, text)
 		}
 		if rest, ok := strings.CutPrefix(text, "acs:ram::"); ok { // the spelling that principals use for a user
 			text = "acs:ram:*:" + rest
@@ -193,7 +193,7 @@ func (o jsonObject) parsePatterns(field string, lenient bool) (ps patternList, _
 		ps.entries = append(ps.entries, newPattern(text, isAction))
 	}
 	if ps.entries == nil {
-		return ps, fmt.Errorf("%s must be a text or a list of texts", field)
+		return ps, fmt.Errorf("%s must be a string or a list of strings", field)
 	}
 	return ps, nil
 }

@@ -11,7 +11,7 @@ func TestKeyPolicyOfAnotherMeaningIsRefused(t *testing.T) {
 	const testPolicy = `{"Version":"1","Statement":[` + statement + `]}`
 	with := func(old, new string) string { return strings.Replace(testPolicy, old, new, 1) }
 	sid := func(text string) string { return with(`{"Effect"`, `{"Sid":"`+text+`","Effect"`) }
-	const twice, unknown = "a member is given twice", "only Version and Statement belong in it"
+	const twice, unknown = "a JSON field is given twice", "only the fields Version and Statement are allowed"
 	for _, test := range []struct{ text, fault string }{
 		{testPolicy, ""},
 		{with(`}]}`, `},`+statement+`]}`), ""},
@@ -26,15 +26,15 @@ func TestKeyPolicyOfAnotherMeaningIsRefused(t *testing.T) {
 		{with(`"Statement"`, `"STATEMENT"`), unknown},
 		{with(`{"Version"`, `{"version":"2","Version"`), unknown},
 		{with(`{"Version"`, `{"Condition":{},"Version"`), unknown},
-		{with(`"Effect"`, `"effect"`), "statement 1: only Sid, Effect"},
+		{with(`"Effect"`, `"effect"`), "statement 1: only the fields Sid, Effect"},
 		{with(`"RAM"`, `"ram"`), "statement 1: its Principal must be"},
 		{with(`"1"`, `1`), "its Version must be"},
 		{with(`"1"`, `null`), "its Version must be"},
 		{`{"Version":"1","Statement":` + statement + `}`, "its Statement must be a list"},
 		{`{"Version":"1","Statement":null}`, "it has no Statement"},
 		{`null`, "its Version must be"},
-		{testPolicy + `{}`, "not the JSON text"},
-		{testPolicy + `x`, "not the JSON text"},
+		{testPolicy + `{}`, "not a valid JSON policy"},
+		{testPolicy + `x`, "not a valid JSON policy"},
 		{sid(`\u0000`), "statement 1: its Sid must be"},
 		{sid(`\u001b`), "statement 1: its Sid must be"},
 		{sid("\x7f"), "statement 1: its Sid must be"},
@@ -65,22 +65,22 @@ func refusals() map[string]string {
 	condition := func(operator, key, values string) string { return document(allowAll + when(operator, key, values)) }
 	const form = "its Condition must be"
 	return map[string]string{
-		"":                           "not the JSON text of a policy, in line 1",
+		"":                           "not a valid JSON policy document (line 1)",
 		"{\n\"Version\":\"1\",\n]\n": "in line 3",
-		"[]":                         "not the JSON text",
+		"[]":                         "not a valid JSON policy",
 
 		`{"Version":"1","Statement":[1]}`:    "statement 1: it must be an object",
 		`{"Version":"1","Statement":[null]}`: "its Effect must be",
 
 		document(allowAll, `'Effect':'allow','Action':'*','Resource':'*'`):            "statement 2: its Effect must be",
-		document(allowAll + to("*")):                                                  "a Principal belongs in the policy of a key only",
+		document(allowAll + to("*")):                                                  "Principal is allowed only in a key policy",
 		document(allowAll + `,'NotAction':'kms:Decrypt'`):                             "either Action or NotAction",
 		document(`'Effect':'Allow','Action':'*'`):                                     "either Resource or NotResource",
-		document(`'Effect':'Allow','NotAction':[],'Resource':'*'`):                    "NotAction must be a text or a list",
-		document(`'Effect':'Allow','Action':['*',''],'Resource':'*'`):                 "Action must be a text or a list",
-		document(`'Effect':'Deny','Action':'Decrypt','Resource':'*'`):                 "is none such as kms:Decrypt",
-		document(`'Effect':'Deny','Action':'kms:Encrypt,kms:Decrypt','Resource':'*'`): "is none such as kms:Decrypt",
-		document(`'Effect':'Allow','Action':'*','NotResource':'alias/a'`):             "is no ARN",
+		document(`'Effect':'Allow','NotAction':[],'Resource':'*'`):                    "NotAction must be a string or a list",
+		document(`'Effect':'Allow','Action':['*',''],'Resource':'*'`):                 "Action must be a string or a list",
+		document(`'Effect':'Deny','Action':'Decrypt','Resource':'*'`):                 "is not an action such as kms:Decrypt",
+		document(`'Effect':'Deny','Action':'kms:Encrypt,kms:Decrypt','Resource':'*'`): "is not an action such as kms:Decrypt",
+		document(`'Effect':'Allow','Action':'*','NotResource':'alias/a'`):             "is not an ARN",
 
 		document(allowAll + `,'Condition':[]`):          form,
 		document(allowAll + `,'Condition':{'Bool':{}}`): form,
@@ -88,15 +88,15 @@ func refusals() map[string]string {
 		condition("StringEquals", KeyTag+"a", `[]`):               form,
 		condition("StringEquals", KeyTag+"a", `null`):             form,
 		condition("StringEquals", KeyTag+"a", `['a',['b']]`):      form,
-		condition("stringequals", KeyTag+"a", `'a'`):              "there is no operator",
+		condition("stringequals", KeyTag+"a", `'a'`):              "unknown operator",
 		condition("ForAnyValue:StringEquals", KeyTag+"a", `'a'`):  "",
-		condition("ForAnyValue:Nothing", KeyTag+"a", `'a'`):       "there is no operator",
+		condition("ForAnyValue:Nothing", KeyTag+"a", `'a'`):       "unknown operator",
 		condition("Bool", "acs:MFAPresent", `true`):               "",
-		condition("StringEquals", "oss:Prefix", `'a'`):            "there is no condition key",
-		condition("IpAddress", "acs:sourceip", `'10.0.0.1'`):      "there is no condition key",
-		condition("StringEquals", KeyTag, `'a'`):                  "there is no condition key",
-		condition("StringEquals", KeyContext, `'a'`):              "there is no condition key",
-		condition("StringLike", KeySource, `'10.*'`):              "does not compare acs:SourceIp",
+		condition("StringEquals", "oss:Prefix", `'a'`):            "unknown condition key",
+		condition("IpAddress", "acs:sourceip", `'10.0.0.1'`):      "unknown condition key",
+		condition("StringEquals", KeyTag, `'a'`):                  "unknown condition key",
+		condition("StringEquals", KeyContext, `'a'`):              "unknown condition key",
+		condition("StringLike", KeySource, `'10.*'`):              "cannot compare acs:SourceIp",
 		condition("IpAddress", KeySource, `'10.0.0.0/32'`):        "",
 		condition("IpAddress", KeySource, `'10.0.0.0/33'`):        "is not an address",
 		condition("NotIpAddress", KeySource, `'::ffff:10.0.0.1'`): "is not an address",
@@ -106,7 +106,7 @@ func refusals() map[string]string {
 		condition("Bool", KeySecure, `'yes'`):                     "is not true or false",
 
 		like(MaxWildcardSearchBytes-1, 1): "",
-		like(MaxWildcardSearchBytes-1, 2): "more than 512 bytes follow a *",
+		like(MaxWildcardSearchBytes-1, 2): "more than 512 bytes after a *",
 	}
 }
 

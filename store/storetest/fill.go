@@ -169,7 +169,7 @@ func load(tx *bbolt.Tx, id record.Bucket, key []byte, m proto.Message) error {
 	}
 	value := b.Get(key)
 	if value == nil {
-		return fmt.Errorf("no %s record: the region was not made", id.Name())
+		return fmt.Errorf("no %s record: the region was not initialized", id.Name())
 	}
 	message, _, ok := record.VerifyChecksum(id, key, value)
 	if !ok {

@@ -119,7 +119,7 @@ func decode(data []byte) ([]byte, error) {
 	case order == nil:
 		text = bytes.Clone(data)
 	case len(data)%2 != 0:
-		return nil, errors.New("is UTF-16 that was cut or appended to: save it as UTF-8")
+		return nil, errors.New("is UTF-16 that was truncated or appended to: save it as UTF-8")
 	default:
 		text = fromUTF16(data, order)
 	}

@@ -38,7 +38,7 @@ func TestOtherEncodingsAreNamed(t *testing.T) {
 	for data, want := range map[string]string{
 		"\xff\xfe\x00\x00a\x00\x00\x00": "f is UTF-32",
 		"\x00\x00\xfe\xff\x00\x00\x00a": "f is UTF-32",
-		"\xff\xfea\x00\n":               "f is UTF-16 that was cut",
+		"\xff\xfea\x00\n":               "f is UTF-16 that was truncated",
 		"\"\xc3\xdc\xd4\xbf\"":          "f is not UTF-8 or UTF-16, but perhaps GBK",
 	} {
 		_, err := ReadIndented(strings.NewReader(data), "f", 100)

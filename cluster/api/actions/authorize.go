@@ -61,7 +61,7 @@ func (c *Call) authorizeNonKey(v *store.View) error {
 		case protocol.ResourceKey:
 		case protocol.ResourceRegion:
 			c.Denial = &access.Denial{Action: permission.Action, Resource: string(permission.Resource), RootOnly: true}
-			return c.errDenied(permission.Action, "the region: that is for the root alone")
+			return c.errDenied(permission.Action, "the region: this action is reserved for root")
 		default:
 			if err := c.Authorize(v, permission.Action, c.ResourceARN(permission.Resource)); err != nil {
 				return err
@@ -218,7 +218,7 @@ func (c *Call) errDenied(action, resource string) error {
 		code = protocol.CodeNoPermission
 	}
 	e := wire.NewError(code, c.Identity.Principal, action, resource)
-	e.Recommend = "Whoever may read policies sees why: meridian explain " + c.RequestID
+	e.Recommend = "A caller with permission to read policies can see why: meridian explain " + c.RequestID
 	return e
 }
 

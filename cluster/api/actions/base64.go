@@ -36,9 +36,9 @@ func base64Problem(value string, low, high int64) string {
 	case n < 0:
 		return ReasonNotBase64
 	case n < low:
-		return "it must hold " + Decimal(low) + " byte or more"
+		return "it must contain at least " + Decimal(low) + " byte"
 	case high > 0 && n > high:
-		return "it holds more than " + Decimal(high) + " bytes"
+		return "it is longer than " + Decimal(high) + " bytes"
 	}
 	return ""
 }

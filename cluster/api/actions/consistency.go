@@ -24,7 +24,7 @@ const (
 func parseReadOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
 	if values := h[HeaderConsistency]; len(values) > 0 {
 		if len(values) > 1 || values[0] != ConsistencyLinearizable {
-			return o, wire.Invalid(HeaderConsistency, "the only value is "+ConsistencyLinearizable)
+			return o, wire.Invalid(HeaderConsistency, "the only supported value is "+ConsistencyLinearizable)
 		}
 		o.Linearizable = true
 	}
@@ -32,7 +32,7 @@ func parseReadOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
 		index, err := strconv.ParseUint(values[0], 10, 64)
 		if len(values) > 1 || err != nil {
 			return o, wire.Invalid(
-				HeaderMinIndex, "one whole number is expected, from X-Meridian-Index of an earlier answer",
+				HeaderMinIndex, "it must be a single integer, taken from X-Meridian-Index of an earlier response",
 			)
 		}
 		o.MinIndex = index

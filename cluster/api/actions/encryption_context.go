@@ -57,7 +57,7 @@ func (c *Call) ParseEncryptionContext(prefix string) (parsed RequestContext, err
 	case len(flattened) == 0:
 		parsed.Context, err = crypto.ParseContext(wire.UnsafeBytes(text))
 	case text != "":
-		return parsed, wire.Invalid(name, "it is given as one text and as "+prefix+"KEY parameters; send one form")
+		return parsed, wire.Invalid(name, "it was sent both as a single string and as "+prefix+"KEY parameters; use only one form")
 	default:
 		parsed, err = flattenedContext(prefix, flattened)
 	}

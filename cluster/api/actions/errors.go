@@ -89,32 +89,32 @@ func ToAPIError(c *Call, err error) *wire.Error {
 		)
 		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	case errors.Is(err, cluster.ErrBehind):
-		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
+		return wire.Unavailable("it has not yet applied the log index in "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):
 		return wire.Unavailable("it is sealed", 5*time.Second).With(
 			protocol.ErrorDetails{Reason: protocol.ReasonSealed},
 		)
 	case errors.As(err, &full) && full.Leader == "":
 		return wire.Unavailable(
-			"the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second,
+			"the disk of node "+full.Node+" is nearly full, so this node rejects writes", 5*time.Second,
 		)
 	case errors.As(err, &full) && full.Node != "" && full.Node != full.Leader:
 		return wire.Unavailable(
-			"so many disks are nearly full, that of node "+full.Node+
-				" among them, that no majority of the region has room, so no writes are taken",
+			"the disks of several nodes, including node "+full.Node+
+				", are nearly full and no quorum has enough free space, so writes are rejected",
 			5*time.Second,
 		)
 	case errors.As(err, &full):
 		return wire.Unavailable(
-			"the disk of node "+full.Leader+", which leads the region, is nearly full, so no writes are taken",
+			"the disk of node "+full.Leader+", the region's leader, is nearly full, so writes are rejected",
 			5*time.Second,
 		)
 	case errors.Is(err, cluster.ErrDiskFull):
-		return wire.Unavailable("a disk of the region is nearly full, so no writes are taken", 5*time.Second)
+		return wire.Unavailable("a disk in the region is nearly full, so writes are rejected", 5*time.Second)
 	case errors.Is(err, cluster.ErrThrottled):
-		return wire.Throttled("too many writes wait", time.Second)
+		return wire.Throttled("too many writes are queued", time.Second)
 	case isContextError(err):
-		return wire.Unavailable("the request took too long", time.Second)
+		return wire.Unavailable("the request timed out", time.Second)
 	case errors.Is(err, cluster.ErrStopped), errors.Is(err, store.ErrClosed):
 		return wire.Unavailable("it is shutting down", time.Second)
 	}
@@ -123,15 +123,15 @@ func ToAPIError(c *Call, err error) *wire.Error {
 
 // ErrAuditUnavailable is the response while the audit log cannot be written.
 func ErrAuditUnavailable() *wire.Error {
-	return wire.Unavailable("its disk does not take the audit trail", time.Second)
+	return wire.Unavailable("it cannot write the audit log to disk", time.Second)
 }
 
 // ErrOutcomeUnknown is the response to a write that may or may not have been applied. Such a write is never reported as
 // failed.
 func ErrOutcomeUnknown(requestID string) *wire.Error {
 	e := wire.Internal(requestID)
-	e.Message = "Whether this write was done is unknown; look before you repeat it. Request " + requestID + "."
-	e.Recommend = "Ask for the state (DescribeKey, ListAliases) before you repeat the call."
+	e.Message = "The outcome of this write is unknown; check whether it was applied before you retry. Request " + requestID + "."
+	e.Recommend = "Check the current state (DescribeKey, ListAliases) before you retry the call."
 	return e
 }
 

@@ -44,7 +44,7 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 	})
 	unmatched := p.Bind(c.Config().Account, principals.IDs())
 	if err == nil && len(unmatched) > 0 {
-		err = reject("a Deny names " + Quoted(unmatched[0]) + ", which is neither the account nor one of its users")
+		err = reject("a Deny statement names " + Quoted(unmatched[0]) + ", which is neither the account nor one of its users")
 	}
 	return principals, err
 }

@@ -34,12 +34,12 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	switch code {
 	case protocol.CodeRejectedPendingDeletion:
 		if since != "" {
-			err.Message = "Key " + id + " is waiting" + since + " to be deleted at " +
+			err.Message = "Key " + id + " has been pending deletion" + since + " and will be deleted at " +
 				k.DeleteAt.UTC().Format(wire.TimeLayout) + "."
 		}
 	case protocol.CodeRejectedDisabled:
 		err.Message = "Key " + id + " is Disabled" + since + "."
-		err.Recommend = "EnableKey makes it usable again: meridian key enable " + id
+		err.Recommend = "Call EnableKey to use the key again: meridian key enable " + id
 	}
 	return err
 }

@@ -19,7 +19,7 @@ func parseDecimal(text string, limit int64) (int64, bool) {
 func IntegerProblem(value string, low, high, typeMax int64) string {
 	high = cmp.Or(high, typeMax)
 	if n, ok := parseDecimal(value, high); !ok || n < low {
-		return "it must be a whole number from " + Decimal(low) + " to " + Decimal(high)
+		return "it must be an integer from " + Decimal(low) + " to " + Decimal(high)
 	}
 	return ""
 }
@@ -49,7 +49,7 @@ func ParseDuration(value string) (time.Duration, bool) {
 func durationProblem(value string, low, high int64) string {
 	d, ok := ParseDuration(value)
 	if seconds := int64(d / time.Second); !ok || seconds < low || high > 0 && seconds > high {
-		return "it must be a number and d, h, m or s, from " + Decimal(low/SecondsPerDay) + "d to " +
+		return "it must be a number followed by d, h, m or s, from " + Decimal(low/SecondsPerDay) + "d to " +
 			Decimal(high/SecondsPerDay) + "d"
 	}
 	return ""

@@ -96,7 +96,7 @@ func ValueProblem(spec *ParamSpec, value string) string {
 		return aliasNameProblem(value)
 	case TypeVersionID:
 		if id, ok := crypto.ParseVersionID(value); !ok || id.String() != value {
-			return "it must be a UUID in lower case"
+			return "it must be a lower-case UUID"
 		}
 	case TypeList, TypeStructList:
 		return "it is a list: send " + spec.Name + ".1 and so on"
@@ -115,7 +115,7 @@ func TextProblem(value string, limit int64) string {
 	for _, r := range value {
 		chars++
 		if r < ' ' && r != '\t' && r != '\r' && r != '\n' || r == 0x7f || r == 0xfffe || r == 0xffff {
-			return "it holds a control character"
+			return "it contains a control character"
 		}
 	}
 	return lengthProblem(int(chars), limit, "characters")
@@ -132,7 +132,7 @@ func lengthProblem(n int, limit int64, unit string) string {
 // must not start with alias/acs.
 func aliasNameProblem(value string) string {
 	if !IsAliasName(value) {
-		return "it must be alias/ and 1 to 255 of A-Z a-z 0-9 _ / -"
+		return "it must be alias/ followed by 1 to 255 characters from A-Z a-z 0-9 _ / -"
 	}
 	if strings.HasPrefix(value, AliasPrefix+"acs") {
 		return "names that start with alias/acs are reserved"
@@ -147,7 +147,7 @@ func IsTrue(value string) bool { return strings.EqualFold(value, "true") }
 func charactersProblem(spec *ParamSpec, value string) string {
 	const lettersAndDigits = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	if spec.Punctuation != "" && strings.Trim(value, lettersAndDigits+spec.Punctuation) != "" {
-		return "it may hold letters, digits and " + spec.Punctuation
+		return "it may contain only letters, digits and " + spec.Punctuation
 	}
 	return ""
 }

@@ -47,7 +47,7 @@ func newWriteQueue() *workQueue {
 func newSearchQueue() *workQueue {
 	return &workQueue{
 		share.Queue{Slots: MaxConcurrentSearches, MaxWaiting: MaxQueuedSearches, MaxWait: MaxWait},
-		"searches of the audit trail",
+		"audit log searches",
 	}
 }
 
@@ -63,7 +63,7 @@ func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, w
 		failed = work()
 	})
 	if errors.Is(err, share.ErrBusy) {
-		return wire.Throttled(t.workName+" of "+string(c.Owner())+" come faster than this node does them", time.Second)
+		return wire.Throttled(t.workName+" from "+string(c.Owner())+" are arriving faster than this node can process them", time.Second)
 	}
 	return cmp.Or(err, failed)
 }

@@ -63,7 +63,7 @@ func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 		return nil
 	}
 	return wire.Throttled(
-		string(c.Owner())+" may make "+Decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second,
+		string(c.Owner())+" is limited to "+Decimal(int64(perSecond))+" "+kind+" calls per second on each node", time.Second,
 	)
 }
 

@@ -132,7 +132,7 @@ func (c *Call) handle(ctx context.Context) error {
 		}
 		c.Response.Reset()
 		if c.service.cfg.Now().Sub(c.Arrived) > MaxWait {
-			return wire.Throttled("what this write depends on keeps changing", time.Second)
+			return wire.Throttled("the state that this write depends on keeps changing", time.Second)
 		}
 	}
 }

@@ -12,7 +12,7 @@ var (
 		Name:    paramDryRun,
 		Default: "false",
 		Enum:    []string{"true", "false"},
-		Note:    "everything but the work; always answered with an error",
+		Note:    "run all checks without performing the action; always returns an error",
 	}
 	KeyVersionParam = ParamSpec{Name: "KeyVersionId", Type: TypeVersionID, Required: true, Note: "UUID"}
 	KeyPolicyParam  = ParamSpec{Name: ParamPolicy, Type: TypeJSON, Max: 32768, Note: "key policy"}
@@ -24,7 +24,7 @@ func ContextSpec(name string) ParamSpec {
 		Name: name,
 		Type: TypeContext,
 		Max:  8192,
-		Note: "JSON object of texts, or " + name + ".KEY=value parameters, or pairs as " + name + ".1.Key=KEY and " +
+		Note: "JSON object of strings, or " + name + ".KEY=value parameters, or pairs as " + name + ".1.Key=KEY and " +
 			name + ".1.Value=value",
 	}
 }

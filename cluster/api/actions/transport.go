@@ -15,11 +15,11 @@ var TransportVersionParam = ParamSpec{
 	Type:     TypeInteger,
 	Required: true,
 	Min:      1,
-	Note:     "of the transport key of the region that they go to",
+	Note:     "version of the destination region's transport key",
 }
 
 // ErrMalformedRows rejects a body that does not have the format that the action expects.
-func ErrMalformedRows() *wire.Error { return wire.Malformed("the body is cut short or malformed") }
+func ErrMalformedRows() *wire.Error { return wire.Malformed("the body is truncated or malformed") }
 
 // TransportVersion returns the value of the parameter TransportKeyVersion.
 func (c *Call) TransportVersion() uint32 { return uint32(c.IntParam(ParamTransportVersion)) }
@@ -34,7 +34,7 @@ func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.Tra
 	k, err := c.Config().Backend.TransportKey(v, c.TransportVersion())
 	if errors.Is(err, store.ErrNoTransportKey) {
 		return nil, wire.Invalid(
-			ParamTransportVersion, "this region has no such transport key any more, or never had: ask for the newest",
+			ParamTransportVersion, "this region does not have that transport key version; fetch the newest one",
 		)
 	}
 	if err != nil {
@@ -46,8 +46,8 @@ func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.Tra
 	plaintext, err := k.Open(transfer, message)
 	if err != nil {
 		return nil, wire.Malformed(
-			"the message does not open under the transport key: it is damaged, of another region, " +
-				"or for another one or another version",
+			"cannot decrypt the message with the transport key: it is corrupt, or its source region, destination " +
+				"region or key version does not match",
 		)
 	}
 	return plaintext, nil

@@ -30,13 +30,13 @@ type ResultErrors map[storepb.Code]error
 
 // ErrConflict means that the state from which a command was built, or under which it was authorized, has changed. If a
 // handler returns it, the call is authorized and handled again.
-var ErrConflict = errors.New("api: a write was overtaken")
+var ErrConflict = errors.New("api: a write conflicted with a concurrent change")
 
 // Propose replicates the request's command, and converts a rejection by the state machine into an error. The command
 // carries the request's nonce, so the region applies the write once even if the request is replayed.
 func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
 	if c.preconditions == nil && !c.Identity.Root {
-		return nil, errors.New("api: a write was not judged")
+		return nil, errors.New("api: a write was not authorized before it was proposed")
 	}
 	command.Nonce = &storepb.Nonce{
 		AccessKeyId:   c.Identity.AccessKeyID,
@@ -128,9 +128,9 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
 		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
 	case storepb.Code_REGION_MISSING:
-		return wire.Unavailable("the region is still being formed", time.Second)
+		return wire.Unavailable("the region is still being initialized", time.Second)
 	}
-	return fmt.Errorf("api: command of %s came to %s %s", c.Action.Name, result.Code, result.What)
+	return fmt.Errorf("api: command for %s returned %s %s", c.Action.Name, result.Code, result.What)
 }
 
 // keyStateResultError builds the error for a write that was rejected because of the key's state. It reads the key to
@@ -139,7 +139,7 @@ func (c *Call) keyStateResultError(ctx context.Context, result *storepb.Result, 
 	state := store.KeyState(result.State)
 	code := c.Action.States.errorCode(state)
 	if code == "" {
-		return fmt.Errorf("api: command of %s was refused for state %s, which the table allows", c.Action.Name, state)
+		return fmt.Errorf("api: command for %s was rejected in state %s, which the action table allows", c.Action.Name, state)
 	}
 	k := &store.Key{ID: subject.Key, State: state}
 	err := c.Read(ctx, func(v *store.View) error {
@@ -150,7 +150,7 @@ func (c *Call) keyStateResultError(ctx context.Context, result *storepb.Result, 
 		return err
 	})
 	if err != nil && !errors.Is(err, store.ErrKeyNotFound) {
-		c.Config().Logger.Warn("refused key not read", slog.String("event", "api.refused_key"),
+		c.Config().Logger.Warn("cannot read the key of a rejected write", slog.String("event", "api.refused_key"),
 			slog.String("request_id", c.RequestID), slog.String("error", err.Error()))
 	}
 	return c.errKeyState(code, k)

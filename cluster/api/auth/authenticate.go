@@ -56,7 +56,7 @@ func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) 
 		return c, err
 	case !v.hosts.matches(x.HTTP):
 		return c, wire.Invalid("Host",
-			"this node has no such name; call it by one of its own, or add the name to its configuration")
+			"this node does not serve that host name; use one of its configured names, or add the name to its configuration")
 	case timeErr != nil:
 		return c, timeErr
 	}
@@ -99,7 +99,7 @@ func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID)
 	case !id.Expires.IsZero() && !now.Before(id.Expires):
 		return wire.NewError(protocol.CodeForbiddenAccessKey,
-			id.AccessKeyID+", which ended at "+id.Expires.UTC().Format(wire.TimeLayout)+",")
+			id.AccessKeyID+", which expired at "+id.Expires.UTC().Format(wire.TimeLayout)+",")
 	}
 	return nil
 }
@@ -143,12 +143,12 @@ func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
 	case nonceBeforeFloor:
 		return errBeforeFloor(c.Time, g.Since(now))
 	case nonceOwnerFull:
-		return wire.Throttled(string(c.Identity.Owner)+" has too many live nonces on this node", nonceRetryAfter)
+		return wire.Throttled(string(c.Identity.Owner)+" has too many unexpired nonces on this node", nonceRetryAfter)
 	case nonceClosed:
 		return wire.Unavailable("it is shutting down", time.Second)
 	default:
 		return wire.Throttled(
-			"this node has little room for nonces left, and "+string(c.Identity.Owner)+" has its share",
+			"this node's nonce cache is nearly full, and "+string(c.Identity.Owner)+" has used its share",
 			nonceRetryAfter)
 	}
 }
@@ -157,10 +157,10 @@ func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
 // which is how long a client with a slow clock needs to reach the floor.
 func errBeforeFloor(timestamp, since time.Time) *wire.Error {
 	reason := "the request is dated " + timestamp.UTC().Format(wire.TimeLayout) +
-		", and the node no longer knows which requests it answered before " + since.Format(wire.TimeLayout)
+		", and the node cannot detect replays of requests from before " + since.Format(wire.TimeLayout)
 	e := wire.Unavailable(reason, max(since.Sub(timestamp), time.Second))
-	e.Recommend = "Sign the request again, with the present time and a fresh nonce, " +
-		"and send it to another node or after Retry-After. Check the client's clock."
+	e.Recommend = "Sign the request again with the current time and a new nonce, then send it to another node or wait " +
+		"for Retry-After. Check the client's clock."
 	return e
 }
 

@@ -19,7 +19,7 @@ func newHostSet(names []string) (hostSet, error) {
 		if addr, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
 			host = addr.Unmap().String()
 		} else if host != name || host == "" || strings.ContainsAny(host, "/:@ ") {
-			return nil, fmt.Errorf("api: host %q: want a name or an address, without a port", name)
+			return nil, fmt.Errorf("api: host %q: must be a name or an address, without a port", name)
 		}
 		set[canonicalHost(host)] = struct{}{}
 	}

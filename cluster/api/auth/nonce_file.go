@@ -32,7 +32,7 @@ const (
 )
 
 var errNonceFile = errors.New(
-	"the file of nonces is damaged, of another version, or not of the process before this one")
+	"the nonce file is corrupt, has a different version, or was not written by the previous process")
 
 // replaceDurably atomically replaces the file at path with the output of write, and syncs the file and its directory.
 func replaceDurably(path string, write func(*os.File) error) error {

@@ -86,12 +86,12 @@ func OpenNonces(cfg NonceConfig) (*Nonces, error) {
 		g.lost = !cfg.First
 		if g.lost {
 			cfg.Logger.Warn(
-				"the last process left no nonces: reads and crypto requests dated before this start are refused",
+				"the previous process saved no nonces: read and crypto requests dated before this start are rejected",
 				slog.String("event", "api.nonces_lost"), slog.String("error", err.Error()))
 		}
 	}
 	if err := removeDurably(cfg.Path, g.legacyPath()); err != nil {
-		return nil, fmt.Errorf("api: nonces of the last process: %w", err)
+		return nil, fmt.Errorf("api: nonces of the previous process: %w", err)
 	}
 	return g, nil
 }
@@ -173,8 +173,8 @@ func (g *Nonces) restoreFloor(now time.Time) int64 {
 func (g *Nonces) clampFloor(now int64) {
 	if limit := now + windowSeconds + 1; g.droppedBefore > limit {
 		g.droppedBefore = limit
-		g.Logger.Error("the clock went far back, and nonces may be lost: "+
-			"reads and crypto requests dated before the floor are refused",
+		g.Logger.Error("the clock jumped far back and nonces may be lost: read and crypto requests dated before the "+
+			"floor time are rejected",
 			slog.String("event", "api.nonces_clock"), slog.Time("floor", time.Unix(limit, 0).UTC()))
 	}
 }
@@ -235,7 +235,7 @@ func (g *Nonces) Close(now time.Time, writeLegacy bool) {
 		err = errors.Join(err, g.writeLegacyFile(now))
 	}
 	if err != nil {
-		g.Logger.Warn("nonces cannot be written: the next start will refuse reads and crypto requests dated before it",
+		g.Logger.Warn("cannot save nonces: after the next start, read and crypto requests dated before that start will be rejected",
 			slog.String("event", "api.nonces_unsaved"), slog.String("error", err.Error()))
 	}
 }

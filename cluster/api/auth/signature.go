@@ -39,7 +39,7 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 		return e.errBodyMismatch(x)
 	case id.Active && id.MinSignature == protocol.SignatureV3 && !x.V3:
 		return wire.NewError(protocol.CodeInvalidSignatureMethod,
-			"of V1 with access key "+id.AccessKeyID, "those of V3")
+			"V1 with access key "+id.AccessKeyID, "V3")
 	}
 	return CheckUsable(id, x.Claim.AccessKeyID, now)
 }
@@ -80,8 +80,8 @@ func (e *signer) writeStringToSign(x *wire.Request, h hash.Hash) {
 func (e *signer) errSignature(x *wire.Request) *wire.Error {
 	if e.written > MaxEchoedStringToSign {
 		return errWithoutStringToSign(
-			"The signature does not fit the request. The text to sign is over 32 KiB and is not shown.",
-			"Check the secret, then try a shorter request to compare the texts.")
+			"The signature does not match the request. The string to sign is over 32 KiB and is not shown.",
+			"Check the secret, then try a shorter request to compare the strings to sign.")
 	}
 	e.writeStringToSign(x, nil)
 	defer clear(e.text)
@@ -94,11 +94,11 @@ func (e *signer) errSignature(x *wire.Request) *wire.Error {
 func (e *signer) errBodyMismatch(x *wire.Request) *wire.Error {
 	if hash := x.Claim.BodyHash; len(hash) != len(emptyHash) || strings.EqualFold(hash, emptyHash) {
 		return errWithoutStringToSign(
-			"The body does not fit x-acs-content-sha256, which must be the hex SHA-256 of its bytes.",
-			"Hash the body as it is sent.")
+			"The body does not match x-acs-content-sha256, which must be the hex SHA-256 of its bytes.",
+			"Hash the body exactly as it is sent.")
 	}
 	err := e.errSignature(x)
-	err.Message = "The body does not fit x-acs-content-sha256: it was changed after it was hashed. " + err.Message
+	err.Message = "The body does not match x-acs-content-sha256: it was changed after it was hashed. " + err.Message
 	return err
 }
 

@@ -19,7 +19,7 @@ const (
 const ContentType = "application/vnd.meridian.rows"
 
 // ErrMalformed means that a body does not have the format described in the package documentation.
-var ErrMalformed = errors.New("batch: the body is cut short or malformed")
+var ErrMalformed = errors.New("batch: the body is truncated or malformed")
 
 // Values of the first byte of an outcome.
 const (

@@ -58,7 +58,7 @@ func TestLinterNamesTheCorrection(t *testing.T) {
 		return `'Effect':'Allow','Action':'kms:Decrypt','Resource':'*','Principal':{'RAM':'` + principal + `'}`
 	}
 	for statement, want := range map[string]string{
-		deny("kms:Decrypt", lintARN+"alias/pay"):                                             "authorized on the key behind it; write " + lintARN + "key/KEYID",
+		deny("kms:Decrypt", lintARN+"alias/pay"):                                             "authorized on the key that the alias points to; write " + lintARN + "key/KEYID",
 		deny("kms:ReEncrypt", "*"):                                                           "write kms:ReEncryptFrom and kms:ReEncryptTo",
 		deny("kms:DeleteKey", "*"):                                                           "write kms:ScheduleKeyDeletion",
 		deny("kms:Decrpyt", "*"):                                                             "write kms:Decrypt",
@@ -74,17 +74,17 @@ func TestLinterNamesTheCorrection(t *testing.T) {
 		deny("kms:Decrypt", "acs:kms:cn-b:123:key/*"):                                        "this region is cn-a",
 		deny("kms:Decrypt", "acs:kms:*:456:key/*"):                                           "this account is 123",
 		deny("kms:Decrypt", "acs:kms:${region}:*:key/*"):                                     "replace the placeholder",
-		deny("kms:Decrypt", lintARN+"key/"+lintKey+" "):                                      "remove the blanks",
+		deny("kms:Decrypt", lintARN+"key/"+lintKey+" "):                                      "remove the spaces",
 		deny("kms:Decrypt", lintARN+"key/"+lintOtherKey):                                     "this region has no such key",
 		deny("kms:ListKeys", lintARN+"key/"+lintKey):                                         "authorized on",
-		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':true}}`):                            "never holds",
-		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':false}}`):                           "always holds",
-		denyIf("kms:Decrypt", `{'StringNotEquals':{'acs:SourceVpc':'v'}}`):                   "always holds",
+		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':true}}`):                            "is never true",
+		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':false}}`):                           "is always true",
+		denyIf("kms:Decrypt", `{'StringNotEquals':{'acs:SourceVpc':'v'}}`):                   "is always true",
 		denyIf("kms:Decrypt", `{'DateLessThan':{'acs:CurrentTime':'2026-01-01T00:00:00Z'}}`): "its time has passed",
 		denyIf("kms:DisableKey", `{'StringEquals':{'kms:EncryptionContext:app':'pay'}}`):     "its requests have no kms:EncryptionContext:app",
 		allowTo("acs:ram::456:user/app"):                                                     "cannot exist here",
 		allowTo("acs:ram::123:role/app"):                                                     "cannot exist here",
-		allowTo("acs:ram::123:user/gone"):                                                    "is the name of no user",
+		allowTo("acs:ram::123:user/gone"):                                                    "is not an existing user",
 
 		deny("kms:Decrypt", lintARN+"key/"+lintKey):  "",
 		deny("KMS:decrypt", "acs:kms:*"):             "",

@@ -37,20 +37,20 @@ var (
 
 // SystemPolicies are the built-in policies, sorted by name. They must not be modified.
 var SystemPolicies = []*storepb.NamedPolicy{
-	newSystemPolicy("AdministratorAccess", "Everything that is not for the root alone.",
+	newSystemPolicy("AdministratorAccess", "All actions except those reserved for root.",
 		kmsReadActions, kmsCryptoActions, kmsManageActions, kmsAccountActions,
 		ramReadActions, ramManageActions, auditActions, clusterActions),
 	newSystemPolicy(cryptoAdminAccess,
-		"Manage and use every key and alias, without the actions on the region as a whole.",
+		"Manage and use every key and alias, excluding region-wide actions.",
 		kmsReadActions, kmsCryptoActions, kmsManageActions),
 	newSystemPolicy("AliyunKMSCryptoUserAccess", "Use every key.", kmsCryptoActions),
 	newSystemPolicy("AliyunKMSFullAccess", "Manage and use every key.",
 		kmsReadActions, kmsCryptoActions, kmsManageActions, kmsAccountActions),
-	newSystemPolicy("AliyunKMSReadOnlyAccess", "Look at every key.", kmsReadActions),
+	newSystemPolicy("AliyunKMSReadOnlyAccess", "View every key.", kmsReadActions),
 	newSystemPolicy(ramFullAccess, "Manage users, access keys and policies.", ramReadActions, ramManageActions),
-	newSystemPolicy("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.",
+	newSystemPolicy("AliyunRAMReadOnlyAccess", "View users and policies, and explain rejected requests.",
 		ramReadActions),
-	newSystemPolicy("MeridianAuditAccess", "Read the audit trail, and have it signed.", auditActions),
+	newSystemPolicy("MeridianAuditAccess", "Read the audit log and request signed checkpoints.", auditActions),
 }
 
 const (

@@ -118,7 +118,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		if err != nil || !isBaseURL(u) {
 			problems = append(problems,
-				fmt.Errorf("client: endpoint %q: want http://HOST:PORT or https://HOST:PORT", e))
+				fmt.Errorf("client: endpoint %q: must be http://HOST:PORT or https://HOST:PORT", e))
 		} else {
 			c.endpoints = append(c.endpoints, u)
 		}
@@ -130,15 +130,15 @@ func New(cfg Config) (*Client, error) {
 		problems = append(problems, errors.New("client: no access key secret"))
 	}
 	if cfg.Signature > V1SHA256 {
-		problems = append(problems, fmt.Errorf("client: there is no signature scheme %d", cfg.Signature))
+		problems = append(problems, fmt.Errorf("client: unknown signature scheme %d", cfg.Signature))
 	}
 	if cfg.Signature == V1 && fips140.Enforced() {
 		problems = append(problems, errors.New(
-			"client: signature scheme V1 needs HMAC-SHA1, which the FIPS-only mode of this process forbids: use V3"))
+			"client: signature scheme V1 needs HMAC-SHA1, which is not allowed in FIPS-only mode: use V3"))
 	}
 	if len(cfg.Secret) > 0 && len(cfg.Secret) < minFIPSSecretBytes && fips140.Enforced() {
 		problems = append(problems, fmt.Errorf(
-			"client: the secret is shorter than the %d bytes that the FIPS-only mode of this process takes for HMAC",
+			"client: the secret is shorter than the %d bytes that HMAC requires in FIPS-only mode",
 			minFIPSSecretBytes))
 	}
 	tlsConfig, err := cfg.TLS()
@@ -201,7 +201,7 @@ func (cfg *Config) TLS() (*tls.Config, error) {
 		}
 	}
 	if len(cfg.CA) > 0 && !tlsConfig.RootCAs.AppendCertsFromPEM(cfg.CA) {
-		return nil, errors.New("client: the CA holds no PEM certificate")
+		return nil, errors.New("client: the CA contains no PEM certificate")
 	}
 	return tlsConfig, nil
 }
@@ -212,7 +212,7 @@ func checkProxyResponse(_ context.Context, proxy *url.URL, _ *http.Request, resp
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	return fmt.Errorf("the proxy %s (HTTPS_PROXY) refuses: %s; NO_PROXY names hosts that are asked without it",
+	return fmt.Errorf("the proxy %s (HTTPS_PROXY) rejected the connection: %s; add the host to NO_PROXY to connect directly",
 		proxy.Redacted(), resp.Status)
 }
 
@@ -320,7 +320,7 @@ func IsTLSMismatch(err error) bool {
 func IsWrite(action string) bool { return protocol.IsWrite(action) }
 
 // errMalformedResponse is wrapped by the error for a response that arrived but cannot be decoded.
-var errMalformedResponse = errors.New("the answer cannot be read")
+var errMalformedResponse = errors.New("cannot read the response")
 
 // attempt sends one request to one endpoint, under the configured timeout.
 func (c *Client) attempt(ctx context.Context, endpoint *url.URL, call *apiCall, out any) (Response, error) {
@@ -372,7 +372,7 @@ func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall
 	}
 	if call.rows != nil && out == nil && httpResp.StatusCode == http.StatusOK {
 		if t := httpResp.Header.Get("Content-Type"); t != batch.ContentType {
-			return resp, fmt.Errorf("%s: %w: it is of type %q, not rows", endpoint, errMalformedResponse, t)
+			return resp, fmt.Errorf("%s: %w: its content type is %q, not batch rows", endpoint, errMalformedResponse, t)
 		}
 		return resp, nil
 	}
@@ -387,7 +387,7 @@ func readResponseBody(httpResp *http.Response) ([]byte, error) {
 		_, err := io.ReadFull(httpResp.Body, b)
 		return b, err
 	}
-	return bounded.Read(httpResp.Body, "the answer", maxResponseBytes)
+	return bounded.Read(httpResp.Body, "the response", maxResponseBytes)
 }
 
 // decodeResponse decodes a successful JSON response into out, or returns the *Error of an error response.

@@ -16,7 +16,7 @@ var (
 	// ErrReset matches the error of a request whose new connection was reset before any response arrived. A server that
 	// shuts down resets the connections that it has not accepted yet. However, the request may also have reached a
 	// server that was then killed.
-	ErrReset = errors.New("the new connection was cut off")
+	ErrReset = errors.New("the new connection was reset")
 )
 
 // connTracker records whether a request got a connection, and whether that connection had been used before.

@@ -30,7 +30,7 @@ func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, call *api
 }
 
 // ErrDownloadInterrupted matches the error of a download whose connection broke or stalled before the end.
-var ErrDownloadInterrupted = errors.New("has stopped sending")
+var ErrDownloadInterrupted = errors.New("stopped sending")
 
 // downloadStream is a response body that cancels its request if a single read takes longer than the timeout.
 type downloadStream struct {

@@ -16,7 +16,7 @@ import (
 
 // ErrOutcomeUnknown matches the error of a write that was sent but got no response. The write may or may not have been
 // applied, so check before repeating it.
-var ErrOutcomeUnknown = errors.New("no answer came; whether the write was done is unknown")
+var ErrOutcomeUnknown = errors.New("no response was received, so the outcome of the write is unknown")
 
 // Error is an error response from the API.
 type Error struct {
@@ -61,7 +61,7 @@ func parseErrorResponse(resp *Response, httpResp *http.Response, signed *signedR
 		Details                                     protocol.ErrorDetails
 	}
 	if err := json.Unmarshal(resp.Body, &body); err != nil || body.Code == "" {
-		message := fmt.Sprintf("%s answered with status %d and no error of the API", resp.Endpoint, status)
+		message := fmt.Sprintf("%s responded with status %d, but the body is not an API error", resp.Endpoint, status)
 		if line := firstLine(resp.Body); line != "" {
 			message += ": " + line
 		}

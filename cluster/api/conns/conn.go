@@ -87,7 +87,7 @@ func (c *Conn) acquireSlot() bool {
 }
 
 func (c *Conn) errTooMany() error {
-	return fmt.Errorf("%s has as many connections as it may (connections_per_address is %d, of %d for all)",
+	return fmt.Errorf("%s has reached its connection limit (connections_per_address is %d, and the total limit is %d)",
 		c.owner, c.guard.open.MaxPerOwner, c.guard.open.Size)
 }
 
@@ -119,7 +119,7 @@ func (c *Conn) setCharge(bytes int) {
 	if bytes == 0 || c.closed {
 		c.guard.memory.Release(&c.memory)
 	} else if !c.guard.memory.Acquire(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
-		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.payer))
+		c.drop(fmt.Errorf("unfinished requests from %s have used their share of limits.request_memory", c.payer))
 	}
 }
 

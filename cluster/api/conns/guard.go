@@ -67,7 +67,7 @@ func (g *Guard) Rejected() int64 { return g.rejected.Load() }
 func (g *Guard) reject(reason error) error {
 	g.rejected.Add(1)
 	g.logLimiter.Do(func() {
-		g.log.Warn("connections are refused", "event", "api.connections_refused", "error", reason.Error())
+		g.log.Warn("rejecting connections", "event", "api.connections_refused", "error", reason.Error())
 	})
 	return reason
 }
@@ -76,7 +76,7 @@ func (g *Guard) reject(reason error) error {
 // must start with a PROXY protocol header. Other connections are never checked for one.
 func (g *Guard) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
 	if err := limitUnsentBytes(l); err != nil {
-		g.log.Warn("the kernel keeps answers that nobody reads", "event", "api.socket_options", "error", err.Error())
+		g.log.Warn("cannot limit the kernel's buffering of unread responses", "event", "api.socket_options", "error", err.Error())
 	}
 	return &listener{l, g, proxies}
 }

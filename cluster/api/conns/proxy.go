@@ -55,7 +55,7 @@ func (c *Conn) initReader() {
 	}
 	header, err := proxyproto.Read(reader)
 	if err != nil {
-		c.drop(fmt.Errorf("%s is one of the proxies and sent no PROXY header: %w", c.owner, err))
+		c.drop(fmt.Errorf("%s is a configured proxy but sent no PROXY header: %w", c.owner, err))
 		return
 	}
 	// Without a client address in the header, the connection is the proxy's own.

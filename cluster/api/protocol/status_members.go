@@ -22,15 +22,15 @@ type DuplicateNode struct {
 // String describes the problem and its remedy for an operator.
 func (s DuplicateNode) String() string {
 	if s.Copy {
-		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. "+
-			"Keep one of the two stopped for good", s.ID, s.Address)
+		return fmt.Sprintf("%s was already running when a copy of it started as %s, and the copy was rejected. Stop "+
+			"one of the two permanently", s.ID, s.Address)
 	}
 	if s.Foreign {
-		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data, "+
-			"as after a restore or a recover. Stop the nodes of the one that is not to serve", s.ID, s.Address)
+		return fmt.Sprintf("%s at %s belongs to another region with the same name but different data, which can happen "+
+			"after a restore or recovery. Stop the nodes of the region that should not serve requests", s.ID, s.Address)
 	}
-	return fmt.Sprintf("%s announces %s, but is reached neither there nor at %s, where it was. "+
-		"Check its listen.cluster.advertise, and the firewall before that port", s.ID, s.Address, s.Known)
+	return fmt.Sprintf("%s advertises %s, but is unreachable both there and at its previous address %s. Check its "+
+		"listen.cluster.advertise and the firewall for that port", s.ID, s.Address, s.Known)
 }
 
 // LogPosition identifies an entry of the Raft log.

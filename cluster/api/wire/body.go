@@ -25,7 +25,7 @@ func (x *Request) readBody(reserve ReserveFunc) *Error {
 	r := x.HTTP
 	limit := MaxBodyBytes
 	if len(r.Header["Content-Encoding"]) > 0 {
-		return Malformed("Content-Encoding is not served")
+		return Malformed("Content-Encoding is not supported")
 	}
 	x.Rows = !x.BodyComplete && x.V3 && Header(r, "Content-Type") == batch.ContentType
 	if x.Rows {
@@ -44,7 +44,7 @@ func (x *Request) readBody(reserve ReserveFunc) *Error {
 		x.BodyComplete = errors.Is(err, io.EOF)
 		if err != nil && !x.BodyComplete {
 			// The read may have failed because the request was evicted to free memory. That error takes precedence.
-			return cmp.Or(reserve(x.Size()), Malformed("the body did not arrive whole"))
+			return cmp.Or(reserve(x.Size()), Malformed("the body is incomplete"))
 		}
 	}
 	switch types := r.Header["Content-Type"]; {

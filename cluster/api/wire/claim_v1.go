@@ -43,7 +43,7 @@ func (x *Request) readClaimV1() *Error {
 	case c.Timestamp == "":
 		return NewError(protocol.CodeIllegalTimestamp)
 	case c.Signature == "":
-		return NewError(protocol.CodeIncompleteSignature, "there is no Signature")
+		return NewError(protocol.CodeIncompleteSignature, "the Signature parameter is missing")
 	}
 	c.SHA1 = method == methodSHA1
 	switch {

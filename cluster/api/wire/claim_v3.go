@@ -37,7 +37,7 @@ func (x *Request) readClaimV3(r *http.Request) *Error {
 	for _, name := range []string{"Signature", "AccessKeyId"} {
 		if _, sent := x.Params.Get(name); sent {
 			return NewError(protocol.CodeIncompleteSignature,
-				"parameter "+name+" belongs to V1, the Authorization header to V3")
+				"parameter "+name+" is for V1 signatures, but the Authorization header is for V3")
 		}
 	}
 	algorithm, reason := c.parseAuthorization(r.Header["Authorization"][0])
@@ -125,10 +125,10 @@ func (x *Request) checkSignedHeaders(r *http.Request) string {
 		}
 		key, ok := HeaderKey(name)
 		if !ok {
-			return "SignedHeaders has a name that is not a header in lower case"
+			return "SignedHeaders has an entry that is not a lower-case header name"
 		}
 		if len(r.Header[key]) != 1 {
-			return "header " + Truncate(name) + " is signed and must be there exactly once"
+			return "header " + Truncate(name) + " is signed and must appear exactly once"
 		}
 		if strings.HasPrefix(key, "X-Acs-") {
 			acsHeaders++

@@ -18,19 +18,19 @@ type errorKind struct {
 var errorKinds = map[string]errorKind{
 	protocol.CodeUnsupportedHTTPMethod: {
 		status:  http.StatusForbidden,
-		message: "HTTP method {method} is not served; use GET or POST.",
+		message: "HTTP method {method} is not supported; use GET or POST.",
 	},
 	protocol.CodeParseRequestParameterException: {
 		status:  http.StatusBadRequest,
-		message: "The request cannot be read: {reason}.",
+		message: "The request cannot be parsed: {reason}.",
 	},
 	protocol.CodeMissingParameter: {
 		status:  http.StatusBadRequest,
-		message: "Parameter {name} is needed and was not given.",
+		message: "Required parameter {name} is missing.",
 	},
 	protocol.CodeIllegalTimestamp: {
 		status:  http.StatusBadRequest,
-		message: "Timestamp (or x-acs-date) is needed and was not given.",
+		message: "Required parameter Timestamp (or x-acs-date) is missing.",
 	},
 	protocol.CodeIncompleteSignature: {
 		status:  http.StatusBadRequest,
@@ -38,8 +38,8 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeInvalidSignatureMethod: {
 		status:    http.StatusBadRequest,
-		message:   "Signature method {value} is not served here; {served} are.",
-		recommend: "Sign with ACS3-HMAC-SHA256 (V3), or HMAC-SHA256 (V1) where the access key may.",
+		message:   "Signature method {value} is not supported; supported methods: {served}.",
+		recommend: "Sign with ACS3-HMAC-SHA256 (V3), or with HMAC-SHA256 (V1) if the access key allows it.",
 	},
 	protocol.CodeInvalidAccessKeyIdNotFound: {
 		status:    http.StatusNotFound,
@@ -52,37 +52,37 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeSignatureDoesNotMatch: {
 		status: http.StatusBadRequest,
-		message: "The signature does not fit the request. Check the secret, then compare: server string to sign " +
+		message: "The signature does not match the request. Check the secret, then compare: server string to sign " +
 			"is:{string to sign}",
-		recommend: "Compare the text that you signed with the one in the message.",
+		recommend: "Compare the string that you signed with the one in the message.",
 	},
 	protocol.CodeInvalidTimeStampFormat: {
 		status:    http.StatusBadRequest,
-		message:   "{name} must look like 2006-01-02T15:04:05Z.",
-		recommend: "Write the time in UTC with a Z at its end.",
+		message:   "{name} must have the format 2006-01-02T15:04:05Z.",
+		recommend: "Use UTC, with a trailing Z.",
 	},
 	protocol.CodeInvalidTimeStampExpired: {
 		status:    http.StatusBadRequest,
-		message:   "{name} is more than 15 minutes from the clock of this node ({now}).",
-		recommend: "Set the clock of the client, for example by NTP. The key pair is not at fault.",
+		message:   "{name} differs by more than 15 minutes from the clock of this node ({now}).",
+		recommend: "Correct the client's clock, for example with NTP. The access key is not the cause.",
 	},
 	protocol.CodeSignatureNonceUsed: {
 		status: http.StatusBadRequest,
-		message: "SignatureNonce {nonce} was used already with this access key. Send a fresh one with every request, " +
-			"retries included.",
-		recommend: "Send a fresh SignatureNonce with every request, retries included.",
+		message: "SignatureNonce {nonce} was already used with this access key. Send a new nonce with every request, " +
+			"including retries.",
+		recommend: "Send a new SignatureNonce with every request, including retries.",
 	},
 	protocol.CodeInvalidSecurityToken: {
 		status:  http.StatusBadRequest,
-		message: "Temporary credentials are not served here.",
+		message: "Temporary credentials (security tokens) are not supported.",
 	},
 	protocol.CodeInvalidActionNotFound: {
 		status:  http.StatusNotFound,
-		message: "There is no action {action} in version {version} here.",
+		message: "There is no action {action} in API version {version}.",
 	},
 	protocol.CodeInvalidVersion: {
 		status:  http.StatusBadRequest,
-		message: "There is no API version {version} here; known: {known}.",
+		message: "API version {version} is not supported; supported versions: {known}.",
 	},
 	protocol.CodeInvalidParameterFormat: {
 		status:  http.StatusBadRequest,
@@ -98,7 +98,7 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeForbiddenNoPermission: {
 		status:  http.StatusForbidden,
-		message: "{principal} may not do {action} on {resource}.",
+		message: "{principal} is not authorized to perform {action} on {resource}.",
 	},
 	protocol.CodeForbiddenKeyNotFound: {
 		status:  http.StatusNotFound,
@@ -118,31 +118,31 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeAliasAlreadyExists: {
 		status:  http.StatusBadRequest,
-		message: "Alias {name} exists already in region {region}.",
+		message: "Alias {name} already exists in region {region}.",
 	},
 	protocol.CodeRejectedDisabled: {
 		status:    http.StatusConflict,
 		message:   "Key {id} is Disabled.",
-		recommend: "EnableKey makes it usable again.",
+		recommend: "Call EnableKey to use the key again.",
 	},
 	protocol.CodeRejectedPendingDeletion: {
 		status:    http.StatusConflict,
-		message:   "Key {id} is waiting to be deleted.",
-		recommend: "CancelKeyDeletion makes it usable again.",
+		message:   "Key {id} is pending deletion.",
+		recommend: "Call CancelKeyDeletion to use the key again.",
 	},
 	protocol.CodeRejectedPendingImport: {
 		status:    http.StatusConflict,
 		message:   "Key {id} has no key material; import it.",
-		recommend: "GetParametersForImport and ImportKeyMaterial give it material.",
+		recommend: "Call GetParametersForImport and ImportKeyMaterial to import key material.",
 	},
 	protocol.CodeRejectedStateModifiedFailed: {
 		status:  http.StatusConflict,
-		message: "Key {id} is {state}; {action} is not possible then.",
+		message: "Key {id} is {state}; {action} is not allowed in this state.",
 	},
 	protocol.CodeRejectedDeletionProtection: {
 		status:    http.StatusConflict,
-		message:   "Deletion protection of key {id} is on.",
-		recommend: "Switch it off with SetDeletionProtection first.",
+		message:   "Key {id} has deletion protection enabled.",
+		recommend: "Disable it with SetDeletionProtection first.",
 	},
 	protocol.CodeRejectedUnsupportedOperation: {
 		status:  http.StatusBadRequest,
@@ -154,32 +154,32 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeRejectedLimitExceeded: {
 		status:  http.StatusBadRequest,
-		message: "The limit of {limit} {things} is reached.",
+		message: "The limit of {limit} {things} has been reached.",
 	},
 	protocol.CodeRejectedResourceExist: {
 		status:  http.StatusConflict,
-		message: "{kind} {name} exists already.",
+		message: "{kind} {name} already exists.",
 	},
 	protocol.CodeRejectedResourceInDeleteWindow: {
 		status:  http.StatusConflict,
-		message: "Secret {name} is waiting to be deleted.",
+		message: "Secret {name} is pending deletion.",
 	},
 	protocol.CodeUnsupportedAlias: {
 		status:    http.StatusBadRequest,
 		message:   "{action} takes a key id or key ARN, not an alias.",
-		recommend: "DescribeKey tells the key id behind an alias.",
+		recommend: "Call DescribeKey to get the key id for an alias.",
 	},
 	protocol.CodeUnsupportedOrigin: {
 		status:  http.StatusBadRequest,
-		message: "Key {id} has origin {origin}; {action} is not possible then.",
+		message: "Key {id} has origin {origin}; {action} is not supported for this origin.",
 	},
 	protocol.CodeUnsupportedProtectionLevel: {
 		status:  http.StatusBadRequest,
-		message: "ProtectionLevel {value} is not served; SOFTWARE is.",
+		message: "ProtectionLevel {value} is not supported; use SOFTWARE.",
 	},
 	protocol.CodeInvalidImportToken: {
 		status:  http.StatusBadRequest,
-		message: "The import token is unknown, used, or of another key.",
+		message: "The import token is unknown, was already used, or belongs to another key.",
 	},
 	protocol.CodeExpiredImportToken: {
 		status:  http.StatusBadRequest,
@@ -191,11 +191,11 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeMalformedPolicyDocument: {
 		status:  http.StatusBadRequest,
-		message: "The policy cannot be read: {reason}.",
+		message: "The policy is invalid: {reason}.",
 	},
 	protocol.CodeForbiddenOpened: {
 		status:  http.StatusBadRequest,
-		message: "The service is on already.",
+		message: "The service is already enabled.",
 	},
 	protocol.CodeDryRunOperationError: {
 		status:  http.StatusPreconditionFailed,
@@ -203,34 +203,34 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeValidationError: {
 		status:  http.StatusBadRequest,
-		message: "A parameter is not right: {reason} (DryRun).",
+		message: "A parameter is invalid: {reason} (DryRun).",
 	},
 	protocol.CodeAccessDeniedError: {
 		status:  http.StatusForbidden,
-		message: "{principal} may not do {action} (DryRun).",
+		message: "{principal} is not authorized to perform {action} (DryRun).",
 	},
 	protocol.CodeRejectedThrottling: {
 		status:    http.StatusTooManyRequests,
 		message:   "Too many requests: {limit}. Try again after {seconds} s.",
-		recommend: "Wait as long as Retry-After says.",
+		recommend: "Retry after the time given in Retry-After.",
 	},
 	protocol.CodeServiceUnavailableTemporary: {
 		status:    http.StatusServiceUnavailable,
-		message:   "This node cannot answer now: {reason}.",
-		recommend: "Ask another node, or wait as long as Retry-After says.",
+		message:   "This node is temporarily unavailable: {reason}.",
+		recommend: "Try another node, or retry after the time given in Retry-After.",
 	},
 	protocol.CodeInternalFailure: {
 		status:  http.StatusInternalServerError,
-		message: "An error inside the service; look for {request id} in its log.",
+		message: "An internal error occurred; search the node's log for {request id}.",
 	},
 	protocol.CodeForbiddenExportNotAllowed: {
 		status:  http.StatusForbidden,
-		message: "Export to this public key is not allowed: it belongs to no pinned peer region.",
+		message: "Export to this public key is not allowed: it does not belong to a pinned peer region.",
 	},
 
 	protocol.CodeNoPermission: {
 		status:  http.StatusForbidden,
-		message: "{principal} may not do {action} on {resource}.",
+		message: "{principal} is not authorized to perform {action} on {resource}.",
 	},
 	protocol.CodeEntityNotExistUser: {
 		status:  http.StatusNotFound,
@@ -262,15 +262,15 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeEntityAlreadyExistsUser: {
 		status:  http.StatusConflict,
-		message: "User {name} exists already.",
+		message: "User {name} already exists.",
 	},
 	protocol.CodeEntityAlreadyExistsPolicy: {
 		status:  http.StatusConflict,
-		message: "Policy {name} exists already.",
+		message: "Policy {name} already exists.",
 	},
 	protocol.CodeEntityAlreadyExistsUserPolicy: {
 		status:  http.StatusConflict,
-		message: "Policy {policy} is attached to user {name} already.",
+		message: "Policy {policy} is already attached to user {name}.",
 	},
 	protocol.CodeDeleteConflictUserAccessKey: {
 		status:  http.StatusConflict,
@@ -294,23 +294,23 @@ var errorKinds = map[string]errorKind{
 	},
 	protocol.CodeLimitExceededUser: {
 		status:  http.StatusConflict,
-		message: "The limit of {limit} users is reached.",
+		message: "The limit of {limit} users has been reached.",
 	},
 	protocol.CodeLimitExceededUserAccessKey: {
 		status:  http.StatusConflict,
-		message: "The limit of {limit} access keys a user is reached.",
+		message: "The limit of {limit} access keys per user has been reached.",
 	},
 	protocol.CodeLimitExceededUserPolicy: {
 		status:  http.StatusConflict,
-		message: "The limit of {limit} policies a user is reached.",
+		message: "The limit of {limit} policies per user has been reached.",
 	},
 	protocol.CodeLimitExceededPolicy: {
 		status:  http.StatusConflict,
-		message: "The limit of {limit} policies is reached.",
+		message: "The limit of {limit} policies has been reached.",
 	},
 	protocol.CodeLimitExceededPolicyVersion: {
 		status:  http.StatusConflict,
-		message: "The limit of {limit} versions a policy is reached.",
+		message: "The limit of {limit} versions per policy has been reached.",
 	},
 	protocol.CodeInvalidParameterUserNameInvalidChars: {
 		status:  http.StatusBadRequest,

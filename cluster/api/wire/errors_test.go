@@ -52,14 +52,14 @@ func TestErrorConstructors(t *testing.T) {
 		text   string
 		after  time.Duration
 	}{
-		{Missing("KeyId"), protocol.CodeMissingParameter, 400, "Parameter KeyId is needed and was not given.", 0},
+		{Missing("KeyId"), protocol.CodeMissingParameter, 400, "Required parameter KeyId is missing.", 0},
 		{Invalid("PageSize", "it is above 100"), protocol.CodeInvalidParameter, 400, "The value of PageSize is not allowed: it is above 100.", 0},
-		{errTooLarge("the body is over 64 KiB"), protocol.CodeParseRequestParameterException, 413, "The request cannot be read: the body is over 64 KiB.", 0},
+		{errTooLarge("the body is over 64 KiB"), protocol.CodeParseRequestParameterException, 413, "The request cannot be parsed: the body is over 64 KiB.", 0},
 		{Throttled("nonces", 1500*time.Millisecond), protocol.CodeRejectedThrottling, 429, "Too many requests: nonces. Try again after 2 s.", 1500 * time.Millisecond},
-		{Unavailable("no leader", 3*time.Second), protocol.CodeServiceUnavailableTemporary, 503, "This node cannot answer now: no leader.", 3 * time.Second},
+		{Unavailable("no leader", 3*time.Second), protocol.CodeServiceUnavailableTemporary, 503, "This node is temporarily unavailable: no leader.", 3 * time.Second},
 		{NewError(protocol.CodeForbiddenKeyNotFound, "{id}", "r"), protocol.CodeForbiddenKeyNotFound, 404, "There is no key {id} in region r.", 0},
 		{NewError(protocol.CodeForbiddenKeyNotFound), protocol.CodeForbiddenKeyNotFound, 404, "There is no key id in region region.", 0},
-		{NewError("NoSuchCode", "r1"), protocol.CodeInternalFailure, 500, "An error inside the service; look for r1 in its log.", 0},
+		{NewError("NoSuchCode", "r1"), protocol.CodeInternalFailure, 500, "An internal error occurred; search the node's log for r1.", 0},
 	} {
 		if tc.err.Code != tc.code || tc.err.Status != tc.status || tc.err.Message != tc.text || tc.err.RetryAfter != tc.after {
 			t.Errorf("%+v, want %+v", tc.err, tc)

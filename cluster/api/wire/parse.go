@@ -41,11 +41,11 @@ func (x *Request) decodeParams(text []byte, form bool) *Error {
 		var ok bool
 		p.Name, ok = x.unescape(name)
 		if !ok {
-			return Malformed("the name of a parameter has a bad escape or is not UTF-8")
+			return Malformed("a parameter name has an invalid escape or is not UTF-8")
 		}
 		p.Value, ok = x.unescape(value)
 		if !ok {
-			return Malformed("the value of " + Truncate(p.Name) + " has a bad escape or is not UTF-8")
+			return Malformed("the value of " + Truncate(p.Name) + " has an invalid escape or is not UTF-8")
 		}
 		x.Params = append(x.Params, p)
 	}

@@ -11,7 +11,7 @@ import (
 var describeAccountKmsStatusAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionDescribeAccountKmsStatus,
-	Summary:        "Tells that the service is on.",
+	Summary:        "Reports that the service is enabled.",
 	ResponseFields: []actions.ResponseField{{Path: "AccountStatus", Type: "string", Note: "Enabled"}},
 	Handle:         handleDescribeAccountKmsStatus,
 }
@@ -24,7 +24,7 @@ func handleDescribeAccountKmsStatus(_ context.Context, c *actions.Call) error {
 var openKmsServiceAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionOpenKmsService,
-	Summary: "Would switch the service on; it always is.",
+	Summary: "Exists for compatibility. The service is always enabled.",
 	Errors:  []string{protocol.CodeForbiddenOpened},
 	Handle:  handleOpenKmsService,
 }

@@ -31,7 +31,7 @@ const digestChars = 2 * sha256.Size
 func auditRecorder(c *actions.Call) (*audit.Recorder, error) {
 	if c.Config().Audit == nil {
 		return nil, wire.NewError(
-			protocol.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does",
+			protocol.CodeUnsupportedOperation, c.Action.Name, "this node has no audit log; send the request to a node that has one",
 		)
 	}
 	return c.Config().Audit, nil
@@ -40,75 +40,76 @@ func auditRecorder(c *actions.Call) (*audit.Recorder, error) {
 var searchAuditTrailAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSearchAuditTrail,
-	Summary: "Returns the next lines of the audit trails of all members that meet all conditions, " +
-		"the oldest first: at most 1 MiB, and maybe none although there are more.",
+	Summary: "Returns the next audit records that match all filters, from all members, oldest first. A page holds at " +
+		"most 1 MiB and may be empty even if more records follow.",
 	Params: []actions.ParamSpec{
 		{
 			Name:  actions.ParamKeyID,
 			Type:  actions.TypeKeyID,
 			Alias: true,
-			Note:  "key id, alias, or the ARN of one; an alias also stands for the key that it names now",
+			Note:  "key id, alias, or the ARN of either; an alias also matches the key that it currently points to",
 		},
 		{
 			Name: "Who",
 			Max:  2048,
-			Note: "users by name or ARN, root, meridian, or ids of access keys, separated by commas",
+			Note: "comma-separated user names, user ARNs, access key ids, root or meridian",
 		},
-		{Name: "ActionName", Max: 2048, Note: "actions or permissions, separated by commas"},
-		{Name: "Request", Max: 64, Note: "its id"},
+		{Name: "ActionName", Max: 2048, Note: "comma-separated actions or permissions"},
+		{Name: "Request", Max: 64, Note: "request id"},
 		actions.ContextParam,
 		{
 			Name: "Outcome",
 			Max:  128,
-			Note: "OK, unknown, the code of an error, or " + auditsearch.OutcomeRejected + ": any error, also of a row",
+			Note: "OK, unknown, an error code, or " + auditsearch.OutcomeRejected + " for any error, including an " +
+				"error in a batch row",
 		},
-		{Name: "ReportDigest", Max: digestChars, Note: "as RecordReport was given it"},
+		{Name: "ReportDigest", Max: digestChars, Note: "the digest that was passed to RecordReport"},
 		{
 			Name:    "OnlyRequests",
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "no checkpoints, nor what else a trail says of itself",
+			Note:    "omit checkpoints and other records about the audit log itself",
 		},
 		nodeParam,
 		{Name: "File", Enum: []string{string(auditlog.Changes), string(auditlog.Uses)}},
-		{Name: "Until", Max: 64, Note: "RFC 3339; lines before it"},
-		{Name: "Cursor", Max: auditsearch.MaxCursorBytes, Note: "NextCursor of the answer before"},
-		{Name: "Since", Max: 64, Unless: "Cursor", Note: "RFC 3339; where to begin without a Cursor"},
+		{Name: "Until", Max: 64, Note: "RFC 3339; return only records before this time"},
+		{Name: "Cursor", Max: auditsearch.MaxCursorBytes, Note: "NextCursor from the previous response"},
+		{Name: "Since", Max: 64, Unless: "Cursor", Note: "RFC 3339; start time when there is no Cursor"},
 		{
 			Name: "Last",
 			Type: actions.TypeInteger,
 			Min:  1,
 			Max:  100,
-			Note: "without both, begin so many lines before the end of each file",
+			Note: "without Cursor and Since, start this many records before the end of each file",
 		},
 		{
 			Name:    "BestEffort",
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "take from a failing disk what it gives; a cursor may miss lines then",
+			Note:    "return the records that can be read from a failing disk; the cursor may then skip records",
 		},
 	},
 	ResponseFields: []actions.ResponseField{
-		{Path: "Lines.Line[]", Type: "string", Note: "a JSON object, as the file has it"},
-		{Path: "More", Type: "boolean", Note: "false: the members that answered have no more for now"},
-		{Path: "Cursor", Type: "string", Note: "before the first line"},
+		{Path: "Lines.Line[]", Type: "string", Note: "one audit record, as the JSON object stored in the file"},
+		{Path: "More", Type: "boolean", Note: "false if the members that responded have no more records for now"},
+		{Path: "Cursor", Type: "string", Note: "position before the first record"},
 		{Path: "NextCursor", Type: "string"},
-		{Path: "KeyId", Type: "string", Note: "that was looked for; empty: an alias names none"},
-		{Path: "SilentNodes.NodeId[]", Type: "string", Note: "their lines come when they answer"},
-		{Path: "SampledCallers.Who[]", Type: "string", Note: "users with requests that were only counted"},
-		{Path: "Gaps.Gap[].Stream", Type: "string", Note: "chain and file of lines that are not there"},
+		{Path: "KeyId", Type: "string", Note: "the key that was searched for; empty if the alias points to no key"},
+		{Path: "SilentNodes.NodeId[]", Type: "string", Note: "unreachable nodes; their records are returned once they respond"},
+		{Path: "SampledCallers.Who[]", Type: "string", Note: "users with requests that were counted but not recorded individually"},
+		{Path: "Gaps.Gap[].Stream", Type: "string", Note: "chain and file of the missing records"},
 		{Path: "Gaps.Gap[].From", Type: "integer"},
-		{Path: "Gaps.Gap[].To", Type: "integer", Note: "0: not known"},
+		{Path: "Gaps.Gap[].To", Type: "integer", Note: "0 if unknown"},
 		{
 			Path: "Gaps.Gap[].Why",
 			Type: "string",
 			Note: typo.OrList([]string{auditsearch.GapRemoved, auditsearch.GapCorrupt, auditsearch.GapGone, auditsearch.GapRolledBack}),
 		},
-		{Path: "Gaps.Gap[].Before", Type: "timestamp", Note: "of the next line; empty: not known"},
+		{Path: "Gaps.Gap[].Before", Type: "timestamp", Note: "time of the next record; empty if unknown"},
 		{
 			Path: "UnknownCallers.Who[]",
 			Type: "string",
-			Note: "the entries of Who that are no user and no user's access key now",
+			Note: "entries of Who that match no current user or user's access key",
 		},
 		{Path: "RestoreDate", Type: "timestamp", Note: "set if the region was restored or recovered after Since"},
 		{Path: "Warning", Type: "string", Note: "only if the node could not check UnknownCallers and RestoreDate"},
@@ -158,7 +159,7 @@ func handleSearchAuditTrail(ctx context.Context, c *actions.Call) error {
 func parseSearchBounds(c *actions.Call, q *audit.Query) (err error) {
 	q.After, err = auditsearch.ParseCursor(c.Param("Cursor"))
 	if err != nil {
-		return wire.Invalid("Cursor", "it must be as an answer has given it")
+		return wire.Invalid("Cursor", "it must be an unmodified cursor from an earlier response")
 	}
 	switch {
 	case c.Param("Cursor") != "":
@@ -179,7 +180,7 @@ func timeParam(c *actions.Call, param string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, c.Param(param))
 	t = t.UTC()
 	if c.Param(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
-		return t, wire.Invalid(param, "it must be a time from 1970 on, such as 2026-12-25T08:00:00Z")
+		return t, wire.Invalid(param, "it must be a time in 1970 or later, such as 2026-12-25T08:00:00Z")
 	}
 	return t, nil
 }
@@ -201,7 +202,7 @@ func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) erro
 	}
 	request := strings.ToLower(strings.TrimSpace(c.Param("Request")))
 	if request != "" && (len(request) != len(uuid.Nil.String()) || uuid.Validate(request) != nil) {
-		return wire.Invalid("Request", "it must be one whole request id")
+		return wire.Invalid("Request", "it must be one complete request id")
 	}
 	f.Requests = actions.IsTrue(c.Param("OnlyRequests"))
 	f.RequireAny(auditsearch.EncodeField("request", request))
@@ -283,7 +284,7 @@ func filterByKey(ctx context.Context, c *actions.Call, f *audit.Filter) (id stri
 	case name.Kind == actions.RefOtherRegion:
 		err = c.ErrWrongRegion(actions.ParamKeyID, name.Region)
 	default:
-		err = wire.Invalid(actions.ParamKeyID, "it must be a key id, an alias, or the ARN of one in this account")
+		err = wire.Invalid(actions.ParamKeyID, "it must be a key id, an alias, or the ARN of either in this account")
 	}
 	f.RequireAny(auditsearch.EncodeField("key", id), auditsearch.EncodeField("alias", name.Alias))
 	return id, err
@@ -314,10 +315,11 @@ func writeSearchPage(c *actions.Call, p *audit.SearchPage, key string) {
 var getAuditCheckpointsAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionGetAuditCheckpoints,
-	Summary: "Has each member sign its audit trail as it is now, and returns the checkpoints.",
+	Summary: "Asks each member to sign the current state of its audit log, and returns the checkpoints.",
 	ResponseFields: []actions.ResponseField{
 		{Path: "Checkpoints.Checkpoint[]", Type: "string", Note: "a signed note"},
-		{Path: "SilentNodes.NodeId[]", Type: "string", Note: "theirs are the last that the others hold"},
+		{Path: "SilentNodes.NodeId[]", Type: "string", Note: "unreachable nodes; their checkpoints are the latest that " +
+			"the other members hold"},
 	},
 	Errors: []string{protocol.CodeUnsupportedOperation},
 	Handle: handleGetAuditCheckpoints,
@@ -343,7 +345,7 @@ func handleGetAuditCheckpoints(ctx context.Context, c *actions.Call) error {
 var recordReportAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRecordReport,
-	Summary: "Puts the digest of a report into the changes of this node's audit trail.",
+	Summary: "Records the digest of a report in this node's audit log of changes.",
 	Params:  []actions.ParamSpec{{Name: "Digest", Required: true, Max: digestChars, Note: "SHA-256 in lower-case hex"}},
 	Errors:  []string{protocol.CodeUnsupportedOperation},
 	Handle:  handleRecordReport,
@@ -353,7 +355,7 @@ var recordReportAction = actions.Action{
 // the digest.
 func handleRecordReport(ctx context.Context, c *actions.Call) error {
 	if digest := c.Param("Digest"); len(digest) != digestChars || strings.Trim(digest, "0123456789abcdef") != "" {
-		return wire.Invalid("Digest", "it must be "+actions.Decimal(digestChars)+" hex digits in lower case")
+		return wire.Invalid("Digest", "it must be "+actions.Decimal(digestChars)+" lower-case hex digits")
 	}
 	if _, err := auditRecorder(c); err != nil {
 		return err

@@ -15,15 +15,15 @@ var saveBackupAction = actions.Action{
 	Version:       protocol.MeridianVersion,
 	Name:          protocol.ActionSaveBackup,
 	AuditAsChange: true,
-	Summary: "Answers with a backup of the region, as `" + actions.BackupContentType +
-		"`: it has all that any node has answered before. A node sends two at a time, " +
-		"and breaks one off that is not read for a minute.",
+	Summary: "Returns a backup of the region as `" + actions.BackupContentType +
+		"`. The backup includes every write that any node acknowledged before the call. A node sends at most two " +
+		"backups at a time, and aborts one that is not read for a minute.",
 	Params: []actions.ParamSpec{
 		{
 			Name:    "AllowStale",
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "without a leader, send what this node has; the manifest says so",
+			Note:    "if there is no leader, send this node's local state; the manifest records this",
 		},
 	},
 	Handle: handleSaveBackup,
@@ -32,7 +32,7 @@ var saveBackupAction = actions.Action{
 func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {
 	b := &backupStream{slots: c.BackupSlots()}
 	if !b.slots.Acquire(&b.slot, c.Owner(), 1, nil) {
-		return wire.Throttled("this node is sending as many backups as it may", time.Second)
+		return wire.Throttled("this node is already sending the maximum number of backups", time.Second)
 	}
 	b.ReadCloser, err = c.Config().Backend.Backups().Open(ctx, actions.IsTrue(c.Param("AllowStale")))
 	if err != nil {

@@ -31,26 +31,27 @@ var (
 		{
 			Path: "Nodes.Node[].CertificateEnd",
 			Type: "timestamp",
-			Note: "of the one between the nodes; empty: not known",
+			Note: "expiry of the node-to-node certificate; empty if unknown",
 		},
 		{Path: "Nodes.Node[].ApiCertificateEnd", Type: "timestamp"},
-		{Path: "Nodes.Node[].CertificateError", Type: "string", Note: "why they may not have been renewed"},
+		{Path: "Nodes.Node[].CertificateError", Type: "string", Note: "why the certificates may not have been renewed"},
 	}
 )
 
 var describeClusterAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionDescribeCluster,
-	Summary: "Returns the members of the region, as they answer this node now; also while it has no leader.",
+	Summary: "Returns the members of the region and the status that each reports to this node. Works without a leader.",
 	ResponseFields: slices.Concat(certificateFields, []actions.ResponseField{
-		{Path: "Nodes.Node[].RenewsCertificates", Type: "boolean", Note: "false: the operator does, at least one"},
+		{Path: "Nodes.Node[].RenewsCertificates", Type: "boolean", Note: "false if the operator has to renew at least " +
+			"one certificate"},
 		{Path: "Nodes.Node[].Role", Type: "string", Note: "leader, voter or non-voter"},
-		{Path: "Nodes.Node[].Address", Type: "string", Note: "for the other nodes"},
-		{Path: "Nodes.Node[].Endpoint", Type: "string", Note: "URL of its API"},
+		{Path: "Nodes.Node[].Address", Type: "string", Note: "address for node-to-node traffic"},
+		{Path: "Nodes.Node[].Endpoint", Type: "string", Note: "URL of the node's API"},
 		{Path: "Nodes.Node[].Answers", Type: "boolean"},
-		{Path: "Nodes.Node[].Trouble", Type: "string", Note: "why the region can't count on it; empty: it keeps up"},
-		{Path: "Nodes.Node[].Pending", Type: "string", Note: "the change that it waits for"},
-		{Path: "RemovedNodes.NodeId[]", Type: "string", Note: "ids that are never used again"},
+		{Path: "Nodes.Node[].Trouble", Type: "string", Note: "why the node is unhealthy; empty if it is keeping up"},
+		{Path: "Nodes.Node[].Pending", Type: "string", Note: "the pending membership change"},
+		{Path: "RemovedNodes.NodeId[]", Type: "string", Note: "ids that can never be reused"},
 	}),
 	Handle: handleDescribeCluster,
 }
@@ -133,7 +134,7 @@ func membershipHandler(
 
 // withRejectionMessage sets the message of e to the reason why a membership change was rejected.
 func withRejectionMessage(e *wire.Error, rejection *roster.RejectedError) *wire.Error {
-	e.Message = "Refused: " + rejection.Text + "."
+	e.Message = "Rejected: " + rejection.Text + "."
 	return e
 }
 
@@ -141,8 +142,8 @@ var createJoinTokenAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCreateJoinToken,
 	DryRun:  true,
-	Summary: "Makes a token with which hosts join for 15 minutes. " +
-		"Its holder gets the root key and the root's access key.",
+	Summary: "Creates a join token that is valid for 15 minutes. The holder of the token receives the root key and " +
+		"root's access key.",
 	Params: []actions.ParamSpec{
 		{
 			Name:    "Uses",
@@ -150,7 +151,7 @@ var createJoinTokenAction = actions.Action{
 			Default: "1",
 			Min:     1,
 			Max:     roster.MaxVoters - 1,
-			Note:    "how many may",
+			Note:    "number of hosts that may join with the token",
 		},
 		actions.DryRunParam,
 	},
@@ -173,8 +174,8 @@ var setNodeRoleAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSetNodeRole,
 	DryRun:  true,
-	Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. " +
-		"DescribeCluster tells when the leader has done it.",
+	Summary: "Requests that a node be promoted, demoted or removed, unless the region would lose quorum. " +
+		"DescribeCluster shows when the leader has applied the change.",
 	Params: []actions.ParamSpec{
 		actions.Required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}},
 		actions.DryRunParam,
@@ -192,15 +193,15 @@ var revokeNodeAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRevokeNode,
 	DryRun:  true,
-	Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. " +
-		"The node itself answers 503.",
+	Summary: "Revokes a node's certificates, closes its connections and invalidates all join tokens. The leader then " +
+		"removes the node. The node to be revoked responds to this call with 503.",
 	Params: []actions.ParamSpec{
 		actions.Required(nodeParam),
 		{
 			Name:    "NeverJoined",
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "take an id that the region does not know",
+			Note:    "accept a node id that the region does not know",
 		},
 		actions.DryRunParam,
 	},
@@ -211,7 +212,7 @@ var revokeNodeAction = actions.Action{
 func revokeNode(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
 	err := m.Revoke(ctx, c.Param("NodeId"), actions.IsTrue(c.Param("NeverJoined")), c.IsDryRun())
 	if errors.Is(err, cluster.ErrRevokesItself) {
-		return wire.Unavailable("it is the node to be revoked, which is for another to do", time.Second)
+		return wire.Unavailable("a node cannot revoke itself, so another node must handle the request", time.Second)
 	}
 	return err
 }
@@ -220,9 +221,9 @@ var transferLeadershipAction = actions.Action{
 	Version:        protocol.MeridianVersion,
 	Name:           protocol.ActionTransferLeadership,
 	DryRun:         true,
-	Summary:        "Has a voter lead the region; without NodeId, any other than the present one.",
+	Summary:        "Transfers leadership to a voter. Without NodeId, any voter other than the current leader is chosen.",
 	Params:         []actions.ParamSpec{nodeParam, actions.DryRunParam},
-	ResponseFields: []actions.ResponseField{{Path: "NodeId", Type: "string", Note: "that leads now"}},
+	ResponseFields: []actions.ResponseField{{Path: "NodeId", Type: "string", Note: "the new leader"}},
 	Errors:         nodeErrors,
 	Handle:         membershipHandler(transferLeadership),
 }
@@ -237,7 +238,7 @@ var renewCertificatesAction = actions.Action{
 	Version:        protocol.MeridianVersion,
 	Name:           protocol.ActionRenewCertificates,
 	DryRun:         true,
-	Summary:        "Has a node make new certificates now; without NodeId, all of them.",
+	Summary:        "Renews a node's certificates now. Without NodeId, renews the certificates of all nodes.",
 	Params:         []actions.ParamSpec{nodeParam, actions.DryRunParam},
 	ResponseFields: certificateFields,
 	Errors:         nodeErrors,
@@ -254,16 +255,16 @@ var importAuthorityAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionImportAuthority,
 	DryRun:  true,
-	Summary: "Makes a certificate authority the region's. The nodes take their certificates from it at once.",
+	Summary: "Sets the region's CA. The nodes immediately get new certificates from it.",
 	Params: []actions.ParamSpec{
-		{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},
+		{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: the CA's certificate, followed by its chain up to the root"},
 		{Name: "PrivateKey", Required: true, Max: maxPEM, Note: "PEM, without a password"},
 		{Name: "For", Default: "both", Enum: []string{"both", "nodes", "api"}},
 		{
 			Name:    "ClientsTrustIt",
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "go on although the API's present authority can't vouch for it",
+			Note:    "proceed even if the current API CA cannot cross-sign the new one",
 		},
 		actions.DryRunParam,
 	},

@@ -16,7 +16,7 @@ import (
 var describeFeatureLevelAction = actions.Action{
 	Version:        protocol.MeridianVersion,
 	Name:           protocol.ActionDescribeFeatureLevel,
-	Summary:        "Returns the region's feature level, and which its nodes know.",
+	Summary:        "Returns the region's feature level and the level that its nodes support.",
 	ResponseFields: levelFields,
 	Handle:         handleDescribeFeatureLevel,
 }
@@ -32,8 +32,8 @@ func handleDescribeFeatureLevel(ctx context.Context, c *actions.Call) error {
 var raiseFeatureLevelAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRaiseFeatureLevel,
-	Summary: "Gives the region the highest feature level that its nodes know, " +
-		"so that what is new in their builds comes into use. Older builds can't take part any more.",
+	Summary: "Raises the region to the highest feature level that all its nodes support, which enables the new " +
+		"features of their builds. Older builds can no longer run in the region.",
 	ResponseFields: levelFields,
 	Errors:         []string{protocol.CodeUnsupportedOperation},
 	Handle:         handleRaiseFeatureLevel,
@@ -63,7 +63,7 @@ func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
 func queryLevels(ctx context.Context, c *actions.Call) (cluster.Levels, error) {
 	levels, err := c.Config().Backend.Levels(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) {
-		return levels, wire.Unavailable("no majority of the nodes tells which build it runs", time.Second)
+		return levels, wire.Unavailable("a quorum of nodes did not report which build they run", time.Second)
 	}
 	return levels, err
 }
@@ -77,12 +77,12 @@ func writeLevels(c *actions.Call, levels *cluster.Levels) {
 
 // levelFields documents the response of the feature level actions.
 var levelFields = []actions.ResponseField{
-	{Path: "FeatureLevel", Type: "integer", Note: "that the region has"},
-	{Path: "KnownLevel", Type: "integer", Note: "the highest that all nodes know which answered"},
+	{Path: "FeatureLevel", Type: "integer", Note: "the region's current level"},
+	{Path: "KnownLevel", Type: "integer", Note: "the highest level that all responding nodes support"},
 	{
 		Path: "OlderNodes.NodeId[]",
 		Type: "string",
-		Note: "nodes that have to be upgraded before the region gets the newest level",
+		Note: "nodes that must be upgraded before the region can use the newest level",
 	},
-	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer"},
+	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not respond"},
 }

@@ -23,8 +23,8 @@ import (
 var describeRegionsAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionDescribeRegions,
-	Summary: "Lists the regions that this deployment knows, itself first. " +
-		"A node without a leader leaves out those of TrustRegion.",
+	Summary: "Lists the regions that this deployment knows, starting with its own. A node without a leader omits the " +
+		"regions added with TrustRegion.",
 	ResponseFields: []actions.ResponseField{{Path: "Regions.Region[].RegionId", Type: "string"}},
 	Handle:         handleDescribeRegions,
 }
@@ -72,21 +72,21 @@ var trustRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionTrustRegion,
 	DryRun:  true,
-	Summary: "Lets data keys be exported to another region and notes where it is, " +
-		"in place of what was noted before. At most " + actions.Decimal(maxTrustedRegions) + " regions are trusted.",
+	Summary: "Allows data keys to be exported to another region and stores that region's endpoints, replacing any " +
+		"earlier entry. At most " + actions.Decimal(maxTrustedRegions) + " regions can be trusted.",
 	Params: []actions.ParamSpec{
 		otherRegionParam,
-		{Name: "Fingerprint", Required: true, Note: "of its transport key, as GetTransportKey answers it"},
+		{Name: "Fingerprint", Required: true, Note: "fingerprint of the region's transport key, as returned by GetTransportKey"},
 		{
 			Name:     "Endpoints",
 			Required: true,
 			Max:      maxTrustedEndpoints,
-			Note:     "https://HOST:PORT of its nodes, with commas between",
+			Note:     "comma-separated https://HOST:PORT of the region's nodes",
 		},
 		{
 			Name: "CA",
 			Max:  maxTrustedCA,
-			Note: "PEM certificates that vouch for them; without: the system's authorities",
+			Note: "PEM CA certificates for the endpoints; defaults to the system's CAs",
 		},
 		actions.DryRunParam,
 	},
@@ -135,15 +135,15 @@ func parseTrustedRegion(c *actions.Call) (*storepb.TrustedRegion, error) {
 	}
 	switch {
 	case !crypto.ValidRegion(r.Id):
-		return nil, wire.Invalid("Region", "it must be lower-case letters, digits and hyphens")
+		return nil, wire.Invalid("Region", "it must contain only lower-case letters, digits and hyphens")
 	case r.Id == c.Config().RegionID:
-		return nil, wire.Invalid("Region", "it is this region itself")
+		return nil, wire.Invalid("Region", "it must be a region other than this one")
 	case !named || err != nil || len(hash) != sha256.Size:
-		return nil, wire.Invalid("Fingerprint", "it must be sha256: and 64 hex digits")
+		return nil, wire.Invalid("Fingerprint", "it must be sha256: followed by 64 hex digits")
 	}
 	for _, e := range r.Endpoints {
 		if u, err := url.Parse(e); err != nil || u.Hostname() == "" || strings.TrimSuffix(e, "/") != "https://"+u.Host {
-			return nil, wire.Invalid("Endpoints", "each must be https://HOST:PORT")
+			return nil, wire.Invalid("Endpoints", "each endpoint must be https://HOST:PORT")
 		}
 	}
 	r.Ca, err = extractCertificates(c.Param("CA"))
@@ -156,12 +156,12 @@ func extractCertificates(text string) (string, error) {
 	var all []byte
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return "", wire.Invalid("CA", "it holds something else than certificates")
+			return "", wire.Invalid("CA", "it must contain only certificates")
 		}
 		all = append(all, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes})...)
 	}
 	if text != "" && all == nil {
-		return "", wire.Invalid("CA", "it holds no PEM certificate")
+		return "", wire.Invalid("CA", "it contains no PEM certificate")
 	}
 	return string(all), nil
 }
@@ -169,8 +169,8 @@ func extractCertificates(text string) (string, error) {
 var untrustRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionUntrustRegion,
-	Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. " +
-		"What the configuration allows stays.",
+	Summary: "Reverses TrustRegion. The change is in effect on every node when the call returns. The call is " +
+		"idempotent, and exports that the configuration allows remain allowed.",
 	Params: []actions.ParamSpec{otherRegionParam},
 	Errors: []string{protocol.CodeUnsupportedOperation},
 	Handle: handleUntrustRegion,
@@ -186,14 +186,14 @@ func handleUntrustRegion(ctx context.Context, c *actions.Call) error {
 var listTrustedRegionsAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionListTrustedRegions,
-	Summary: "Lists the trusted regions, and what the configuration of the node that answers adds to them.",
+	Summary: "Lists the trusted regions, and the additional trust in the responding node's configuration.",
 	ResponseFields: []actions.ResponseField{
 		{Path: "Regions.Region[].RegionId", Type: "string"},
-		{Path: "Regions.Region[].Fingerprint", Type: "string", Note: "of the transport key that is pinned"},
-		{Path: "Regions.Region[].Endpoints", Type: "string", Note: "with commas between"},
+		{Path: "Regions.Region[].Fingerprint", Type: "string", Note: "fingerprint of the pinned transport key"},
+		{Path: "Regions.Region[].Endpoints", Type: "string", Note: "comma-separated"},
 		{Path: "Regions.Region[].CA", Type: "string", Note: "PEM, or empty"},
-		{Path: "Peers.RegionId[]", Type: "string", Note: "the setting peers"},
-		{Path: "ExportToAny", Type: "boolean", Note: "export.allow is any"},
+		{Path: "Peers.RegionId[]", Type: "string", Note: "regions in the peers setting"},
+		{Path: "ExportToAny", Type: "boolean", Note: "true if export.allow is any"},
 	},
 	Handle: handleListTrustedRegions,
 }

@@ -16,12 +16,12 @@ import (
 var getTransportKeyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionGetTransportKey,
-	Summary: "Returns the public half of the key pair under which data keys come in from other regions.",
+	Summary: "Returns the public transport key, which other regions use to encrypt data keys for this region.",
 	ResponseFields: []actions.ResponseField{
-		{Path: "RegionId", Type: "string", Note: "of the region that answers"},
-		{Path: "TransportKeyVersion", Type: "integer", Note: "the newest"},
-		{Path: "PublicKey", Type: "base64", Note: "of HPKE (RFC 9180) with MLKEM768-P256"},
-		{Path: "Fingerprint", Type: "string", Note: "sha256: and 64 hex digits, as peers pin it"},
+		{Path: "RegionId", Type: "string", Note: "the responding region"},
+		{Path: "TransportKeyVersion", Type: "integer", Note: "the newest version"},
+		{Path: "PublicKey", Type: "base64", Note: "HPKE (RFC 9180) public key for MLKEM768-P256"},
+		{Path: "Fingerprint", Type: "string", Note: "sha256: followed by 64 hex digits; the value that peers pin"},
 		{Path: "CreationDate", Type: "timestamp"},
 	},
 	Handle: handleGetTransportKey,
@@ -30,7 +30,7 @@ var getTransportKeyAction = actions.Action{
 func handleGetTransportKey(ctx context.Context, c *actions.Call) error {
 	return c.Read(ctx, func(v *store.View) error {
 		if _, exists := v.Region(); !exists {
-			return wire.Unavailable("the region has not been made yet", time.Second)
+			return wire.Unavailable("the region has not been initialized yet", time.Second)
 		}
 		record, err := v.TransportKey(0)
 		if errors.Is(err, store.ErrNoTransportKey) {
@@ -57,9 +57,9 @@ func handleGetTransportKey(ctx context.Context, c *actions.Call) error {
 var rotateTransportKeyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRotateTransportKey,
-	Summary: "Makes a new transport key. The one before it still opens what is on its way; " +
-		"peers that pin have to pin the new one.",
-	ResponseFields: []actions.ResponseField{{Path: "TransportKeyVersion", Type: "integer", Note: "the new one"}},
+	Summary: "Generates a new transport key. The previous key still decrypts messages in flight. Peers that pin the " +
+		"key must pin the new one.",
+	ResponseFields: []actions.ResponseField{{Path: "TransportKeyVersion", Type: "integer", Note: "the new version"}},
 	Handle:         handleRotateTransportKey,
 }
 
@@ -84,7 +84,7 @@ func handleRotateTransportKey(ctx context.Context, c *actions.Call) error {
 	}
 	command := &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: body}}
 	result, err := c.Propose(ctx, command, actions.WriteSubject{Errors: actions.ResultErrors{
-		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another rotation of the transport key came first", time.Second),
+		storepb.Code_PRIMARY_CHANGED: wire.Throttled("a concurrent rotation of the transport key finished first", time.Second),
 	}})
 	if err != nil {
 		return err

@@ -31,16 +31,16 @@ func Actions() []actions.Action {
 var recipientParam = actions.ParamSpec{
 	Name:              "Recipient",
 	Type:              actions.TypeJSON,
-	UnsupportedReason: "Recipient is not served, and an answer in clear would break what it asks for",
+	UnsupportedReason: "Recipient is not supported, and a plaintext response would defeat its purpose",
 }
 
 // Response fields that several actions share.
 var (
 	keyFields = []actions.ResponseField{
-		{Path: "KeyId", Type: "string", Note: "id of the key, also where the request named an alias or ARN"},
+		{Path: "KeyId", Type: "string", Note: "the key id, even if the request used an alias or ARN"},
 		{Path: "KeyVersionId", Type: "string", Note: "version of the key that was used"},
 	}
 	blobFields = slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "CiphertextBlob", Type: "base64", Note: "names region, key and version inside"},
+		{Path: "CiphertextBlob", Type: "base64", Note: "includes the region, key id and key version"},
 	})
 )

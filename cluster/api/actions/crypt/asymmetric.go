@@ -16,14 +16,14 @@ import (
 // Parameters of the asymmetric actions.
 var (
 	encryptionSchemeParam = actions.ParamSpec{
-		Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must fit the key's spec",
+		Name: paramAlgorithm, Required: true, Enum: encryptionSchemes, Note: "must match the key spec",
 	}
 	signatureSchemeParam = actions.ParamSpec{
-		Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must fit the key's spec",
+		Name: paramAlgorithm, Required: true, Enum: signatureSchemes, Note: "must match the key spec",
 	}
 	digestParam = actions.ParamSpec{
 		Name: "Digest", Type: actions.TypeBase64, Required: true, Min: digestBytes, Max: digestBytes,
-		Note: "of the message, 32 bytes: SHA-256, or for SM2DSA SM3 over Z(A) and the message",
+		Note: "32-byte digest of the message: SHA-256, or for SM2DSA, SM3 over Z(A) and the message",
 	}
 	asymmetricErrors = slices.Concat(
 		actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, actions.CryptoStateErrors,
@@ -63,7 +63,7 @@ func runWithPair(
 		}
 		if usage != "" && p.key.Usage != usage {
 			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name,
-				"key "+p.key.ID.String()+" is for "+p.key.Usage)
+				"key "+p.key.ID.String()+" has usage "+p.key.Usage)
 		}
 		return check(p)
 	})
@@ -111,10 +111,10 @@ func findPair(
 	}
 	algorithm := actions.AlgorithmOf(k.Spec)
 	if algorithm.Symmetric() {
-		return nil, errUnsupported(c, "key "+k.ID.String()+" is of spec "+k.Spec)
+		return nil, errUnsupported(c, "key "+k.ID.String()+" has spec "+k.Spec)
 	}
 	if algorithm.Available() != nil {
-		return nil, errUnsupported(c, "keys of spec "+k.Spec+" are not served in FIPS-only mode")
+		return nil, errUnsupported(c, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
 	}
 	version, err := c.FindVersion(v, k.ID, versionParam)
 	if err != nil {
@@ -159,7 +159,7 @@ func checkScheme[S interface {
 	case !slices.Contains(possible, chosen):
 		return wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
 	case chosen.Available() != nil:
-		return wire.Invalid(param, string(chosen)+" is not served in FIPS-only mode")
+		return wire.Invalid(param, string(chosen)+" is not supported in FIPS-only mode")
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func checkScheme[S interface {
 func errNotDecrypted() *wire.Error {
 	e := wire.Invalid(paramBlob, "")
 	e.Details.Reason = protocol.ReasonInvalidAsymmetricCiphertext
-	e.Message = "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."
+	e.Message = "CiphertextBlob does not decrypt: it is corrupt, or was encrypted with a different key, version or algorithm."
 	return e
 }
 

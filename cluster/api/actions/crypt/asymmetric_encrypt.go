@@ -14,7 +14,7 @@ var asymmetricEncryptAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionAsymmetricEncrypt,
 	DryRun:  true,
-	Summary: "Encrypts with the public half of a key version.",
+	Summary: "Encrypts with the public key of a key version.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, actions.KeyVersionParam, encryptionSchemeParam,
 		{
@@ -22,13 +22,13 @@ var asymmetricEncryptAction = actions.Action{
 			Type:     actions.TypeBase64,
 			Required: true,
 			Min:      1,
-			Note:     "how long it may be depends on key and algorithm",
+			Note:     "the maximum length depends on the key and algorithm",
 		},
 		actions.DryRunParam,
 	},
 	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "CiphertextBlob", Type: "base64", Note: "as RSA or SM2 make it, without a header"},
+		{Path: "CiphertextBlob", Type: "base64", Note: "raw RSA or SM2 ciphertext, without a header"},
 	}),
 	Errors: asymmetricErrors,
 	Handle: handleAsymmetricEncrypt,
@@ -46,7 +46,7 @@ func handleAsymmetricEncrypt(ctx context.Context, c *actions.Call) error {
 		}
 		if limit := p.pair.Algorithm().MaxPlaintext(scheme); len(plaintext) > limit {
 			return wire.Invalid(
-				"Plaintext", "with this key and algorithm it may hold "+actions.Decimal(int64(limit))+" bytes",
+				"Plaintext", "with this key and algorithm it must be at most "+actions.Decimal(int64(limit))+" bytes",
 			)
 		}
 		return nil
@@ -65,14 +65,14 @@ var asymmetricDecryptAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionAsymmetricDecrypt,
 	DryRun:  true,
-	Summary: "Decrypts with the private half of a key version.",
+	Summary: "Decrypts with the private key of a key version.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, actions.KeyVersionParam, encryptionSchemeParam,
 		{
 			Name:     paramBlob,
 			Type:     actions.TypeBase64,
 			Required: true,
-			Note:     "of RSA as long as the modulus; of SM2 at most 6144 bytes",
+			Note:     "RSA: as long as the modulus; SM2: at most 6144 bytes",
 		},
 		actions.DryRunParam,
 	},

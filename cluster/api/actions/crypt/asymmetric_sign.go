@@ -19,7 +19,7 @@ var asymmetricSignAction = actions.Action{
 	},
 	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "Value", Type: "base64", Note: "the signature: of RSA as long as the modulus, of curves in ASN.1 DER"},
+		{Path: "Value", Type: "base64", Note: "the signature; RSA: as long as the modulus; elliptic curves: ASN.1 DER"},
 	}),
 	Errors: asymmetricErrors,
 	Handle: handleAsymmetricSign,
@@ -44,14 +44,14 @@ var asymmetricVerifyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionAsymmetricVerify,
 	DryRun:  true,
-	Summary: "Checks a signature.",
+	Summary: "Verifies a signature.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, actions.KeyVersionParam, signatureSchemeParam, digestParam,
 		{Name: "Value", Type: actions.TypeBase64, Required: true, Note: "the signature"}, actions.DryRunParam,
 	},
 	States: actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{
-		{Path: "Value", Type: "boolean", Note: "whether the signature is right; a wrong one is no error"},
+		{Path: "Value", Type: "boolean", Note: "whether the signature is valid; an invalid signature is not an error"},
 	}),
 	Errors: asymmetricErrors,
 	Handle: handleAsymmetricVerify,

@@ -20,16 +20,16 @@ var (
 		Name:     actions.ParamFrom,
 		Required: true,
 		Max:      crypto.MaxRegionBytes,
-		Note:     "region that the data keys come from",
+		Note:     "source region of the data keys",
 	}
 	toParam = actions.ParamSpec{
-		Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that the data keys go to",
+		Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "destination region of the data keys",
 	}
 	carriesParam = actions.ParamSpec{
 		Name:    paramCarries,
 		Default: carriesDataKeys,
 		Enum:    []string{carriesDataKeys, carriesTags},
-		Note:    "tags: only what tells whether both regions have the same data keys",
+		Note:    "tags: export only the tags that show whether both regions have the same data keys",
 	}
 )
 

@@ -17,7 +17,7 @@ var exportDataKeysAction = actions.Action{
 	Name:      protocol.ActionExportDataKeys,
 	TakesRows: true,
 	DryRun:    true,
-	Summary:   "Opens blobs and answers their data keys sealed to the transport key of another region.",
+	Summary:   "Decrypts ciphertexts and returns their data keys, encrypted to another region's transport key.",
 	Params:    []actions.ParamSpec{toParam, actions.TransportVersionParam, carriesParam, actions.DryRunParam},
 	States:    actions.CryptoStates,
 	Errors: slices.Concat(
@@ -96,7 +96,7 @@ func readTransportPublic(c *actions.Call) (*crypto.TransportPublic, error) {
 	}
 	public, err := crypto.ParseTransportPublic(b)
 	if err != nil {
-		return nil, wire.Malformed("the body does not begin with the public half of a transport key")
+		return nil, wire.Malformed("the body does not start with a public transport key")
 	}
 	return public, nil
 }

@@ -17,8 +17,8 @@ var importDataKeysAction = actions.Action{
 	Name:      protocol.ActionImportDataKeys,
 	TakesRows: true,
 	DryRun:    true,
-	Summary: "Seals data keys that another region exported, and proves by tags of the opened blobs that " +
-		"they are the same.",
+	Summary: "Encrypts data keys that another region exported. It then decrypts each new ciphertext and returns a tag, " +
+		"which proves that the data key is unchanged.",
 	Params: []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
 	States: actions.CryptoStates,
 	Errors: slices.Concat(
@@ -42,7 +42,7 @@ func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
 		dataKeys := batch.NewReader(plaintext)
 		tagKey := dataKeys.TagKey()
 		if dataKeys.Err() != nil {
-			return wire.Malformed("the message does not begin with a key of tags")
+			return wire.Malformed("the message does not start with a tag key")
 		}
 		b.tags = crypto.NewDataKeyTags(tagKey)
 		return b.importRows(r, dataKeys)
@@ -97,7 +97,7 @@ func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []b
 	case err != nil || found.err != nil:
 		return found.err, err
 	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintextBytes:
-		return wire.Invalid("data key", "it must hold 1 to "+actions.Decimal(protocol.MaxPlaintextBytes)+" bytes"), nil
+		return wire.Invalid("data key", "it must contain 1 to "+actions.Decimal(protocol.MaxPlaintextBytes)+" bytes"), nil
 	case b.IsDryRun():
 		return nil, nil
 	}

@@ -16,7 +16,7 @@ var tagDataKeysAction = actions.Action{
 	Name:      protocol.ActionTagDataKeys,
 	TakesRows: true,
 	DryRun:    true,
-	Summary:   "Tags data keys with the key that another region sent along, to be compared with the tags that it made.",
+	Summary:   "Computes tags of data keys with a tag key sent by another region, for comparison with that region's tags.",
 	Params:    []actions.ParamSpec{fromParam, actions.TransportVersionParam, actions.DryRunParam},
 	States:    actions.CryptoStates,
 	Errors: slices.Concat(
@@ -41,7 +41,7 @@ func handleTagDataKeys(ctx context.Context, c *actions.Call) error {
 		}
 		defer plaintext.Wipe()
 		if len(plaintext) != crypto.TagKeyBytes {
-			return wire.Malformed("the message does not hold the key of tags alone")
+			return wire.Malformed("the message must contain only the tag key")
 		}
 		b.tags = crypto.NewDataKeyTags(plaintext)
 		return b.decryptRows(r, false, func(row int, dataKey []byte, rejection *wire.Error) {

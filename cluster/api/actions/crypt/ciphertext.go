@@ -16,7 +16,7 @@ const paramBlob = "CiphertextBlob"
 // errInvalidBlob is the only error for a blob that is corrupt, has another encryption context, or is not Meridian's.
 // Telling these cases apart would leak information about the plaintext.
 func errInvalidBlob() *wire.Error {
-	return errInvalidBlobBecause("it is damaged, its encryption context is another, or it is not one of ours")
+	return errInvalidBlobBecause("it is corrupt, the encryption context does not match, or it is not a Meridian ciphertext")
 }
 
 // errInvalidBlobBecause rejects a blob for a reason that its header shows, and that reveals nothing about its
@@ -32,8 +32,8 @@ func errInvalidBlobBecause(reason string) *wire.Error {
 // key.
 func errMissingVersion(blob *crypto.Blob) *wire.Error {
 	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() +
-		", which this region does not have. " +
-		"The ciphertext is damaged, or the region was restored from a backup that is older than the version")
+		", which this region does not have. The ciphertext is corrupt, or the region was restored from a backup that " +
+		"is older than the version")
 }
 
 // readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
@@ -53,7 +53,7 @@ func readBlob(c *actions.Call) (crypto.Blob, error) {
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil && crypto.IsBase64OfBlob(raw) {
 		return crypto.Blob{}, errInvalidBlobBecause(
-			"it is Base64-encoded twice. Send the CiphertextBlob of the response as it is",
+			"it is Base64-encoded twice. Send the CiphertextBlob from the response unchanged",
 		)
 	}
 	if err != nil {

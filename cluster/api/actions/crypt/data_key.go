@@ -17,7 +17,7 @@ var generateDataKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGenerateDataKey,
 	DryRun:  true,
-	Summary: "Makes a random data key and returns it in clear and sealed.",
+	Summary: "Generates a random data key and returns it both in plaintext and encrypted.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, actions.DryRunParam,
 		recipientParam,
@@ -37,7 +37,7 @@ var generateDataKeyWithoutPlaintextAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGenerateDataKeyWithoutPlaintext,
 	DryRun:  true,
-	Summary: "Makes a random data key and returns it sealed only.",
+	Summary: "Generates a random data key and returns only its ciphertext.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, actions.DryRunParam,
 	},
@@ -92,13 +92,13 @@ var (
 		Default: "AES_256",
 		Enum:    []string{"AES_256", "AES_128"},
 		Unless:  "NumberOfBytes",
-		Note:    "ignored if NumberOfBytes is there",
+		Note:    "ignored if NumberOfBytes is set",
 	}
 	dataKeyBytesParam = actions.ParamSpec{
 		Name: "NumberOfBytes",
 		Type: actions.TypeInteger,
 		Min:  1,
 		Max:  maxDataKeyBytes,
-		Note: "default: what KeySpec says",
+		Note: "defaults to the length given by KeySpec",
 	}
 )

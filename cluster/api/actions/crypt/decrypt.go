@@ -14,7 +14,7 @@ var decryptAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionDecrypt,
 	DryRun:         true,
-	Summary:        "Opens a blob under the key version that it names.",
+	Summary:        "Decrypts a ciphertext with the key version named in its header.",
 	Params:         []actions.ParamSpec{blobParam, actions.ContextParam, actions.DryRunParam, recipientParam},
 	States:         actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{{Path: "Plaintext", Type: "base64"}}),

@@ -14,7 +14,7 @@ var encryptAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionEncrypt,
 	DryRun:  true,
-	Summary: "Seals a short plaintext under a key.",
+	Summary: "Encrypts a short plaintext with a key.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
 		plaintextParam,
@@ -70,7 +70,7 @@ func readPlaintext(c *actions.Call) (plaintext []byte, isText bool, err error) {
 	reason := actions.TextProblem(text, 0)
 	switch {
 	case len(text) > limit:
-		return reject("it holds more than " + actions.Decimal(int64(limit)) + " bytes")
+		return reject("it is longer than " + actions.Decimal(int64(limit)) + " bytes")
 	case reason != "":
 		return reject(reason)
 	}
@@ -80,8 +80,8 @@ func readPlaintext(c *actions.Call) (plaintext []byte, isText bool, err error) {
 // plaintextParam's Max is the highest limit that a region can configure. The handler applies the configured one.
 var plaintextParam = actions.ParamSpec{
 	Name: paramPlaintext, Type: actions.TypeBase64, AllowText: true, Required: true, Min: 1, Max: protocol.MaxPlaintextBytes,
-	Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " +
+	Note: "standard Base64 with padding, or any other text, which Decrypt returns unchanged; 1 to " +
 		actions.Decimal(protocol.DefaultMaxPlaintextBytes) +
-		" bytes, unless a setting of the region says otherwise; it is at most " +
+		" bytes by default; the region can be configured to allow up to " +
 		actions.Decimal(protocol.MaxPlaintextBytes),
 }

@@ -14,7 +14,7 @@ var exportDataKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionExportDataKey,
 	DryRun:  true,
-	Summary: "Opens a sealed data key and returns it encrypted under the public key that the caller sends.",
+	Summary: "Decrypts a data key and returns it encrypted under the caller's public key.",
 	Params: []actions.ParamSpec{
 		blobParam, actions.ContextParam, publicKeyParam, wrappingSchemeParam, wrappingKeySpecParam, actions.DryRunParam,
 	},
@@ -76,13 +76,13 @@ func handleExportDataKey(ctx context.Context, c *actions.Call) (err error) {
 
 // reasonTextBlob explains why a text blob is not exported: the recipient could not tell that it is text and not a data
 // key.
-const reasonTextBlob = "the blob holds a text, which only Decrypt gives back, and no data key"
+const reasonTextBlob = "the ciphertext contains text rather than a data key, and only Decrypt returns text"
 
 var generateAndExportDataKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGenerateAndExportDataKey,
 	DryRun:  true,
-	Summary: "Makes a data key and returns it sealed, and encrypted under the public key that the caller sends.",
+	Summary: "Generates a data key and returns it twice: encrypted under the KMS key, and encrypted under the caller's public key.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam, dataKeySpecParam, dataKeyBytesParam, actions.ContextParam, publicKeyParam,
 		wrappingSchemeParam, wrappingKeySpecParam, actions.DryRunParam,

@@ -18,13 +18,13 @@ var (
 		Name: paramPublicKey, Type: actions.TypeBase64, Required: true, Note: "SubjectPublicKeyInfo in DER, Base64",
 	}
 	wrappingSchemeParam = actions.ParamSpec{
-		Name: "WrappingAlgorithm", Required: true, Enum: encryptionSchemes, Note: "must fit the public key",
+		Name: "WrappingAlgorithm", Required: true, Enum: encryptionSchemes, Note: "must match the public key",
 	}
 	wrappingKeySpecParam = actions.ParamSpec{
 		Name:     "WrappingKeySpec",
 		Required: true,
 		Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
-		Note:     "kind of the public key",
+		Note:     "type of the public key",
 	}
 	exportErrors = slices.Concat(
 		actions.CryptoStateErrors, []string{protocol.CodeInvalidParameter}, actions.DryRunErrors,
@@ -51,7 +51,7 @@ func parseExportTarget(c *actions.Call) (*exportTarget, error) {
 	spec := c.Params.Value("WrappingKeySpec")
 	algorithm := actions.AlgorithmOf(spec)
 	if algorithm.Available() != nil {
-		return nil, wire.Invalid("WrappingKeySpec", spec+" is not served in FIPS-only mode")
+		return nil, wire.Invalid("WrappingKeySpec", spec+" is not supported in FIPS-only mode")
 	}
 	t := &exportTarget{scheme: crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))}
 	if err := checkScheme("WrappingAlgorithm", t.scheme, algorithm.EncryptionSchemes()); err != nil {
@@ -91,7 +91,7 @@ func checkExportAllowedTo(c *actions.Call, v *store.View, hash [sha256.Size]byte
 func (t *exportTarget) checkLength(param string, bytes int) error {
 	if limit := t.public.Algorithm().MaxPlaintext(t.scheme); bytes > limit {
 		return wire.Invalid(
-			param, "the public key and algorithm carry data keys of at most "+actions.Decimal(int64(limit))+" bytes",
+			param, "this public key and algorithm can wrap data keys of at most "+actions.Decimal(int64(limit))+" bytes",
 		)
 	}
 	return nil

@@ -33,7 +33,7 @@ var characterClasses = []struct{ exclude, characters string }{
 var getRandomPasswordAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGetRandomPassword,
-	Summary: "Makes a random password.",
+	Summary: "Generates a random password.",
 	Params: []actions.ParamSpec{
 		{Name: "PasswordLength", Type: actions.TypeString, Default: "32", Note: "8 to 128"},
 		trueOrFalseParam("ExcludeLowercase", "false"), trueOrFalseParam("ExcludeUppercase", "false"),
@@ -105,7 +105,7 @@ func passwordCharacters(c *actions.Call) (classes []string, err error) {
 		}
 	}
 	if len(classes) == 0 {
-		return nil, wire.Invalid(name, "with the other parameters it leaves no character to choose from")
+		return nil, wire.Invalid(name, "together with the other parameters, it excludes every character")
 	}
 	return classes, nil
 }

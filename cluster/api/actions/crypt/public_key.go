@@ -13,7 +13,7 @@ var getPublicKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGetPublicKey,
 	DryRun:  true,
-	Summary: "Returns the public half of a key version.",
+	Summary: "Returns the public key of a key version.",
 	Params:  []actions.ParamSpec{actions.AnyKeyParam, actions.KeyVersionParam, actions.DryRunParam},
 	States:  actions.CryptoStates,
 	ResponseFields: slices.Concat(keyFields, []actions.ResponseField{

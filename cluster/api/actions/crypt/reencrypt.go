@@ -21,7 +21,7 @@ var reEncryptAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionReEncrypt,
 	DryRun:  true,
-	Summary: "Opens a blob and seals the content under another key, without showing it.",
+	Summary: "Decrypts a ciphertext and encrypts it under another key, without returning the plaintext.",
 	Params: []actions.ParamSpec{
 		blobParam,
 		{
@@ -36,7 +36,8 @@ var reEncryptAction = actions.Action{
 			Name:  "SourceKeyId",
 			Type:  actions.TypeKeyID,
 			Alias: true,
-			Note:  "needed with an asymmetric source; with a blob it may be sent and must then be the key inside",
+			Note: "required for an asymmetric source; optional for a symmetric ciphertext, where it must match the " +
+				"key in the header",
 		},
 		{Name: "SourceKeyVersionId", Note: "asymmetric source only"},
 		{Name: "SourceEncryptionAlgorithm", Enum: encryptionSchemes, Note: "asymmetric source only"},
@@ -110,7 +111,7 @@ func checkSource(cc *actions.CryptoCall, v *store.View, source *store.Key, permi
 		return err
 	}
 	if named.ID != source.ID {
-		return wire.Invalid(paramSourceKey, "the blob was sealed under another key")
+		return wire.Invalid(paramSourceKey, "the ciphertext was encrypted under a different key")
 	}
 	return nil
 }
@@ -124,7 +125,7 @@ func reEncryptFromPair(ctx context.Context, cc *actions.CryptoCall) error {
 		}
 	}
 	if !cc.SourceContext.Empty() {
-		return wire.Invalid("SourceEncryptionContext", "what an asymmetric key encrypted has none")
+		return wire.Invalid("SourceEncryptionContext", "a ciphertext from an asymmetric key has no encryption context")
 	}
 	ciphertext, err := cc.ReadBase64(paramBlob)
 	if err != nil {
@@ -174,7 +175,7 @@ func findSourcePair(
 			return err
 		}
 		if p.key.Usage != actions.UsageEncrypt {
-			return errUnsupported(cc.Call, "key "+p.key.ID.String()+" is for "+p.key.Usage)
+			return errUnsupported(cc.Call, "key "+p.key.ID.String()+" has usage "+p.key.Usage)
 		}
 		if err := p.checkCiphertext(actions.ParamSourceAlgorithm, scheme, ciphertext); err != nil {
 			return err

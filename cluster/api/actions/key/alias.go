@@ -14,7 +14,7 @@ import (
 var createAliasAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateAlias,
-	Summary: "Gives a key a name.",
+	Summary: "Creates an alias for a key.",
 	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
 	States:  exceptPendingDeletion,
 	Errors: keyErrors(
@@ -39,7 +39,7 @@ func handleCreateAlias(ctx context.Context, c *actions.Call) error {
 var updateAliasAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionUpdateAlias,
-	Summary: "Moves a name to another key. The permission is needed on both keys.",
+	Summary: "Points an alias to another key. The caller needs the permission on both keys.",
 	Params:  []actions.ParamSpec{aliasParam, keyIDParam},
 	States:  editStates,
 	Errors: keyErrors(
@@ -76,7 +76,7 @@ func handleUpdateAlias(ctx context.Context, c *actions.Call) error {
 var deleteAliasAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionDeleteAlias,
-	Summary: "Takes a name away from its key.",
+	Summary: "Deletes an alias.",
 	Params:  []actions.ParamSpec{aliasParam},
 	Errors:  []string{protocol.CodeForbiddenAliasNotFound, protocol.CodeInvalidParameter},
 	Handle:  handleDeleteAlias,
@@ -110,7 +110,7 @@ var aliasListFields = slices.Concat([]actions.ResponseField{
 var listAliasesAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionListAliases,
-	Summary:        "Lists the aliases of the region, page by page, by name.",
+	Summary:        "Lists the region's aliases in pages, sorted by name.",
 	Params:         []actions.ParamSpec{pageNumberParam, pageSizeParam},
 	ResponseFields: aliasListFields,
 	Errors:         []string{protocol.CodeInvalidParameter},
@@ -132,7 +132,7 @@ func handleListAliases(ctx context.Context, c *actions.Call) error {
 var listAliasesByKeyIdAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionListAliasesByKeyId,
-	Summary:        "Lists the aliases of one key, page by page, by name.",
+	Summary:        "Lists one key's aliases in pages, sorted by name.",
 	Params:         []actions.ParamSpec{keyIDParam, pageNumberParam, pageSizeParam},
 	ResponseFields: aliasListFields,
 	Errors:         keyErrors(protocol.CodeInvalidParameter),
@@ -168,5 +168,5 @@ var aliasParam = actions.ParamSpec{
 	Name:     "AliasName",
 	Type:     actions.TypeAliasName,
 	Required: true,
-	Note:     "alias/ and 1 to 255 of A-Z a-z 0-9 _ / -, not starting with alias/acs",
+	Note:     "alias/ followed by 1 to 255 characters from A-Z a-z 0-9 _ / -; must not start with alias/acs",
 }

@@ -18,27 +18,27 @@ import (
 var createKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateKey,
-	Summary: "Makes a key and, unless its material is to be imported, its first version. " +
-		"Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
+	Summary: "Creates a key and, unless its material will be imported, its first version. Tags requires " +
+		"kms:TagResource and Policy requires kms:SetKeyPolicy, on all keys that have those tags.",
 	Params: []actions.ParamSpec{
 		descriptionParam,
 		{Name: "KeySpec", Default: actions.SpecAES256, Enum: actions.KeySpecNames},
 		{
 			Name: "KeyUsage",
 			Enum: []string{actions.UsageEncrypt, actions.UsageSign},
-			Note: "default: " + actions.UsageEncrypt + " where the spec can, else " + actions.UsageSign,
+			Note: "default: " + actions.UsageEncrypt + " if the spec supports it, otherwise " + actions.UsageSign,
 		},
 		{
 			Name:    "Origin",
 			Default: actions.OriginKMS,
 			Enum:    []string{actions.OriginKMS, actions.OriginExternal},
-			Note:    "EXTERNAL with symmetric specs only; such a key starts as PendingImport",
+			Note:    "EXTERNAL requires a symmetric spec, and the key starts as PendingImport",
 		},
 		{
 			Name:    "ProtectionLevel",
 			Default: actions.ProtectionSoftware,
 			Enum:    []string{actions.ProtectionSoftware, actions.ProtectionHSM},
-			Note:    "HSM is refused",
+			Note:    "HSM is rejected",
 		},
 		autoRotationParam, rotationIntervalParam, tagsParam, actions.KeyPolicyParam,
 		instanceParam("DKMSInstanceId"),
@@ -81,7 +81,7 @@ func handleCreateKey(ctx context.Context, c *actions.Call) error {
 	}
 	k, ok := store.KeyOf(result)
 	if !ok {
-		return fmt.Errorf("api: the result of CreateKey holds no key")
+		return fmt.Errorf("api: the result of CreateKey contains no key")
 	}
 	writeKeyMetadata(c, k)
 	return nil
@@ -126,11 +126,11 @@ func buildCreateKey(c *actions.Call) (*storepb.CreateKey, error) {
 		switch {
 		case body.Origin != actions.OriginKMS:
 			return nil, wire.Invalid(
-				"EnableAutomaticRotation", "keys of Origin "+actions.OriginExternal+" are not rotated automatically",
+				"EnableAutomaticRotation", "keys with Origin "+actions.OriginExternal+" cannot be rotated automatically",
 			)
 		case !actions.AlgorithmOf(body.Spec).Symmetric():
 			return nil, wire.Invalid(
-				"EnableAutomaticRotation", "keys of spec "+body.Spec+" are not rotated automatically",
+				"EnableAutomaticRotation", "keys of spec "+body.Spec+" cannot be rotated automatically",
 			)
 		}
 		interval, _ := actions.ParseDuration(p.Value("RotationInterval"))
@@ -154,9 +154,9 @@ func checkNewKey(body *storepb.CreateKey) error {
 	case body.ProtectionLevel != actions.ProtectionSoftware:
 		return wire.NewError(protocol.CodeUnsupportedProtectionLevel, body.ProtectionLevel)
 	case algorithm.Available() != nil:
-		return wire.Invalid("KeySpec", body.Spec+" is not served in FIPS-only mode")
+		return wire.Invalid("KeySpec", body.Spec+" is not supported in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
-		return wire.Invalid("KeyUsage", body.Spec+" is for "+typo.OrList(possible)+" only")
+		return wire.Invalid("KeyUsage", body.Spec+" supports "+typo.OrList(possible)+" only")
 	case body.Origin != actions.OriginKMS && !algorithm.Symmetric():
 		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
 	}

@@ -19,15 +19,15 @@ const deletedKeysPageSize = 100
 var listDeletedKeysAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionListDeletedKeys,
-	Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " +
-		actions.Decimal(deletedKeysPageSize) + " at a time in the order of their ids.",
-	Params: []actions.ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
+	Summary: "Lists the deleted keys that can still be undeleted. Other actions treat these keys as nonexistent. Returns " +
+		actions.Decimal(deletedKeysPageSize) + " keys per page, sorted by id.",
+	Params: []actions.ParamSpec{{Name: "From", Max: 36, Note: "the key id to start at"}},
 	ResponseFields: []actions.ResponseField{
 		{Path: "Keys.Key[].KeyId", Type: "string"},
 		{Path: "Keys.Key[].Description", Type: "string"},
-		{Path: "Keys.Key[].DeleteDate", Type: "timestamp", Note: "since when it is gone"},
-		{Path: "Keys.Key[].DestroyDate", Type: "timestamp", Note: "until when it is kept"},
-		{Path: "Next", Type: "string", Note: "From of the next call; empty: these are all"},
+		{Path: "Keys.Key[].DeleteDate", Type: "timestamp", Note: "when the key was deleted"},
+		{Path: "Keys.Key[].DestroyDate", Type: "timestamp", Note: "when the key will be destroyed"},
+		{Path: "Next", Type: "string", Note: "From for the next call; empty on the last page"},
 	},
 	Handle: handleListDeletedKeys,
 }
@@ -35,7 +35,7 @@ var listDeletedKeysAction = actions.Action{
 func handleListDeletedKeys(ctx context.Context, c *actions.Call) error {
 	from, ok := crypto.ParseKeyID(cmp.Or(c.Param("From"), crypto.KeyID{}.String()))
 	if !ok {
-		return wire.Invalid("From", "it is no key id")
+		return wire.Invalid("From", "it is not a key id")
 	}
 	return c.Read(ctx, func(v *store.View) error {
 		keys, err := v.DeletedKeys(from, deletedKeysPageSize+1)
@@ -65,11 +65,11 @@ func handleListDeletedKeys(ctx context.Context, c *actions.Call) error {
 var undeleteKeyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionUndeleteKey,
-	Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, " +
-		"also beyond the region's limits.",
+	Summary: "Restores a key listed by ListDeletedKeys, with its versions, tags and policy but without its aliases. " +
+		"Succeeds even if this exceeds the region's limits.",
 	Params: []actions.ParamSpec{keyIDParam},
 	ResponseFields: []actions.ResponseField{
-		{Path: "KeyState", Type: "string", Note: "Disabled, or PendingImport without material"},
+		{Path: "KeyState", Type: "string", Note: "Disabled, or PendingImport if the key has no material"},
 	},
 	Errors: keyErrors(),
 	Handle: handleUndeleteKey,

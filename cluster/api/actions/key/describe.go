@@ -12,7 +12,7 @@ import (
 var describeKeyAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionDescribeKey,
-	Summary:        "Tells the metadata of one key.",
+	Summary:        "Returns a key's metadata.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
 	ResponseFields: keyMetadataFields,
 	Errors:         actions.AliasOrKeyErrors,
@@ -32,11 +32,11 @@ var keyMetadataFields = []actions.ResponseField{
 	{
 		Path: "KeyMetadata.AutomaticRotation",
 		Type: "string",
-		Note: "Enabled, Disabled, or Suspended: on, but the key is not Enabled",
+		Note: "Enabled, Disabled, or Suspended (rotation is on, but the key is not Enabled)",
 	},
 	{Path: "KeyMetadata.CreationDate", Type: "timestamp"},
 	{Path: "KeyMetadata.Creator", Type: "string", Note: "account id"},
-	{Path: "KeyMetadata.DeleteDate", Type: "string", Note: "timestamp while PendingDeletion, else empty"},
+	{Path: "KeyMetadata.DeleteDate", Type: "string", Note: "timestamp while PendingDeletion, otherwise empty"},
 	{Path: "KeyMetadata.DeletionProtection", Type: "string", Note: "Enabled or Disabled"},
 	{Path: "KeyMetadata.DeletionProtectionDescription", Type: "string", Note: "only while protection is on"},
 	{Path: "KeyMetadata.Description", Type: "string", Note: "may be empty"},
@@ -47,12 +47,12 @@ var keyMetadataFields = []actions.ResponseField{
 	{
 		Path: "KeyMetadata.LastRotationDate",
 		Type: "timestamp",
-		Note: "creation of the newest version; of the key itself at first",
+		Note: "creation time of the newest version; initially that of the key",
 	},
 	{
 		Path: "KeyMetadata.MaterialExpireTime",
 		Type: "string",
-		Note: "timestamp for imported material that expires, else empty",
+		Note: "timestamp if the imported material expires, otherwise empty",
 	},
 	{
 		Path: "KeyMetadata.NextRotationDate",
@@ -65,7 +65,7 @@ var keyMetadataFields = []actions.ResponseField{
 	{
 		Path: "KeyMetadata.RotationInterval",
 		Type: "string",
-		Note: "seconds with an s, such as 604800s; only with NextRotationDate",
+		Note: "seconds followed by s, such as 604800s; present only with NextRotationDate",
 	},
 }
 

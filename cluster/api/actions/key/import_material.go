@@ -35,17 +35,17 @@ func (im *materialImport) scheme() crypto.EncryptionScheme {
 var importKeyMaterialAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionImportKeyMaterial,
-	Summary: "Gives a key of origin EXTERNAL its material; later the same material only.",
+	Summary: "Imports material into a key with origin EXTERNAL. Later imports must use the same material.",
 	Params: []actions.ParamSpec{
 		keyIDParam,
 		{
 			Name:     "EncryptedKeyMaterial",
 			Type:     actions.TypeBase64,
 			Required: true,
-			Note:     "the material, encrypted under the public key of GetParametersForImport",
+			Note:     "the material, encrypted under the public key from GetParametersForImport",
 		},
 		{Name: "ImportToken", Type: actions.TypeBase64, Required: true},
-		{Name: "KeyMaterialExpireUnix", Type: actions.TypeLong, Default: "0", Note: "seconds since 1970; 0: never"},
+		{Name: "KeyMaterialExpireUnix", Type: actions.TypeLong, Default: "0", Note: "Unix time in seconds; 0 means no expiry"},
 	},
 	States: exceptPendingDeletion,
 	Errors: keyErrors(
@@ -100,9 +100,9 @@ func errTokenConsumed(c *actions.Call, err error) error {
 	case protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary:
 		cause := e.Message
 		e = wire.NewError(protocol.CodeInvalidImportToken)
-		e.Message = "The import was not done: " + cause
+		e.Message = "The import failed: " + cause
 	}
-	e.Message += " The import token is used up; GetParametersForImport gives another."
+	e.Message += " The import token has been consumed; call GetParametersForImport for a new one."
 	return e
 }
 
@@ -158,7 +158,7 @@ func (im *materialImport) writeSubject() actions.WriteSubject {
 			protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout),
 		),
 		storepb.Code_MATERIAL_DIFFERS: errDifferentMaterial(),
-		storepb.Code_IN_PAST:          wire.Invalid(paramMaterialExpire, "it must be later than now"),
+		storepb.Code_IN_PAST:          wire.Invalid(paramMaterialExpire, "it must be in the future"),
 		storepb.Code_PRIMARY_CHANGED:  errPrimaryChanged,
 	}}
 }
@@ -175,7 +175,7 @@ func materialExpiry(c *actions.Call) (int64, error) {
 	case seconds > maxExpiry || seconds > math.MaxInt64/1000:
 		return 0, wire.Invalid(paramMaterialExpire, "it is after the year 9999")
 	case seconds <= c.Config().Now().Unix():
-		return 0, wire.Invalid(paramMaterialExpire, "it must be later than now")
+		return 0, wire.Invalid(paramMaterialExpire, "it must be in the future")
 	}
 	return seconds * 1000, nil
 }
@@ -226,11 +226,11 @@ func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, enc
 	switch {
 	case errors.Is(err, crypto.ErrDecrypt):
 		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial,
-			"it does not decrypt under the public key of the token, or is not "+actions.Decimal(int64(size))+
+			"it was not encrypted under the import token's public key, or is not "+actions.Decimal(int64(size))+
 				" bytes long")
 	case errors.Is(err, crypto.ErrNotApproved):
 		return nil, wire.NewError(
-			protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not served in FIPS-only mode",
+			protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not supported in FIPS-only mode",
 		)
 	}
 	return material, err
@@ -285,13 +285,13 @@ func importCommand(c *actions.Call, im *materialImport, material crypto.Secret) 
 }
 
 func errDifferentMaterial() error {
-	return wire.NewError(protocol.CodeInvalidKeyMaterial, "it is not the material that the key had before")
+	return wire.NewError(protocol.CodeInvalidKeyMaterial, "it differs from the material that was previously imported into the key")
 }
 
 var deleteKeyMaterialAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionDeleteKeyMaterial,
-	Summary: "Destroys imported material: the key is PendingImport then. Without material it does nothing.",
+	Summary: "Destroys imported key material and sets the key to PendingImport. Does nothing if the key has no material.",
 	Params:  []actions.ParamSpec{keyIDParam},
 	Errors:  keyErrors(protocol.CodeUnsupportedOrigin),
 	Handle:  handleDeleteKeyMaterial,

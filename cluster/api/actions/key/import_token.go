@@ -42,25 +42,25 @@ func importBinding(c *actions.Call, id crypto.KeyID, hash [16]byte, scheme crypt
 var getParametersForImportAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionGetParametersForImport,
-	Summary: "Hands out a public key and a token for one import of key material.",
+	Summary: "Returns a public key and a token for one import of key material.",
 	Params: []actions.ParamSpec{
 		keyIDParam,
 		{Name: "WrappingAlgorithm", Required: true, Enum: []string{
 			string(crypto.RSAESPKCS1v15), string(crypto.RSAESOAEPSHA1), string(crypto.RSAESOAEPSHA256),
 			string(crypto.SM2PKE),
-		}, Note: string(crypto.SM2PKE) + " is refused"},
+		}, Note: string(crypto.SM2PKE) + " is rejected"},
 		{
 			Name:     "WrappingKeySpec",
 			Required: true,
 			Enum:     []string{actions.SpecRSA2048, actions.SpecSM2},
-			Note:     actions.SpecSM2 + " is refused",
+			Note:     actions.SpecSM2 + " is rejected",
 		},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "KeyId", Type: "string", Note: "id of the key"},
-		{Path: "ImportToken", Type: "base64", Note: "good for one import"},
+		{Path: "ImportToken", Type: "base64", Note: "valid for one import"},
 		{Path: "PublicKey", Type: "base64", Note: "SubjectPublicKeyInfo in DER"},
-		{Path: "TokenExpireTime", Type: "timestamp", Note: "in 24 hours"},
+		{Path: "TokenExpireTime", Type: "timestamp", Note: "24 hours after the call"},
 	},
 	Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter),
 	Handle: handleGetParametersForImport,
@@ -70,11 +70,11 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 	scheme := crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))
 	switch {
 	case c.Params.Value("WrappingKeySpec") != actions.SpecRSA2048:
-		return wire.Invalid("WrappingKeySpec", "only "+actions.SpecRSA2048+" is served")
+		return wire.Invalid("WrappingKeySpec", "only "+actions.SpecRSA2048+" is supported")
 	case scheme == crypto.SM2PKE:
-		return wire.Invalid("WrappingAlgorithm", string(scheme)+" does not go with "+actions.SpecRSA2048)
+		return wire.Invalid("WrappingAlgorithm", string(scheme)+" cannot be used with "+actions.SpecRSA2048)
 	case scheme.Available() != nil:
-		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not served in FIPS-only mode")
+		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not supported in FIPS-only mode")
 	}
 	k, err := findKeyForToken(ctx, c)
 	if err != nil {
@@ -119,7 +119,7 @@ func handleGetParametersForImport(ctx context.Context, c *actions.Call) error {
 }
 
 func errTooManyTokens() *wire.Error {
-	return wire.Throttled("too many import tokens of the region wait to be used or to expire", time.Minute)
+	return wire.Throttled("the region has too many unused import tokens that have not expired yet", time.Minute)
 }
 
 // findKeyForToken finds the request's key, and fails early if the region has reached its limit of tokens, so that no

@@ -12,13 +12,13 @@ import (
 var listKeysAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionListKeys,
-	Summary: "Lists the keys of the region, page by page, in the order of their creation.",
+	Summary: "Lists the region's keys in pages, in order of creation.",
 	Params: []actions.ParamSpec{
 		pageNumberParam, pageSizeParam,
 		{
 			Name: "Filters",
 			Type: actions.TypeJSON,
-			Note: `list of {"Key":...,"Values":[...]}, at most 10 of 10 values; ` +
+			Note: "list of {\"Key\":...,\"Values\":[...]}, at most 10 filters with 10 values each; " +
 				`Key: KeyState, KeySpec, KeyUsage, ProtectionLevel, CreatorType`,
 		},
 	},
@@ -41,16 +41,16 @@ func handleListKeys(ctx context.Context, c *actions.Call) error {
 var describeKeysAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionDescribeKeys,
-	Summary: "Lists the keys as ListKeys does, each with its metadata.",
+	Summary: "Lists keys like ListKeys, and includes each key's metadata.",
 	Params: []actions.ParamSpec{
-		pageNumberParam, pageSizeParam, {Name: "Filters", Type: actions.TypeJSON, Note: "as for ListKeys"},
+		pageNumberParam, pageSizeParam, {Name: "Filters", Type: actions.TypeJSON, Note: "same as in ListKeys"},
 	},
 	ResponseFields: slices.Concat(
 		[]actions.ResponseField{
 			{
 				Path: "Keys.Key[].KeyMetadata",
 				Type: "object",
-				Note: "as DescribeKey answers it; without that permission KeyId and Arn alone",
+				Note: "as returned by DescribeKey; only KeyId and Arn if the caller lacks that permission",
 			},
 		},
 		pageFields,

@@ -56,7 +56,7 @@ func parseFilters(text string) (keyFilters, error) {
 func parseFilter(row map[string]any) (f keyFilter, problem string) {
 	for field := range row {
 		if field != "Key" && field != "Values" {
-			return f, "only Key and Values belong in it"
+			return f, "only the fields Key and Values are allowed"
 		}
 	}
 	f.property, _ = row["Key"].(string)
@@ -65,12 +65,12 @@ func parseFilter(row map[string]any) (f keyFilter, problem string) {
 	}
 	values, ok := row["Values"].([]any)
 	if !ok || len(values) == 0 || len(values) > maxFilterValues {
-		return f, "Values must be a list of 1 to " + actions.Decimal(maxFilterValues) + " texts"
+		return f, "Values must be a list of 1 to " + actions.Decimal(maxFilterValues) + " strings"
 	}
 	for _, v := range values {
 		text, ok := v.(string)
 		if !ok {
-			return f, "Values must be texts"
+			return f, "Values must be strings"
 		}
 		f.values = append(f.values, text)
 	}

@@ -9,14 +9,14 @@ import (
 var (
 	pageNumberParam = actions.ParamSpec{Name: "PageNumber", Type: actions.TypeInteger, Default: "1", Min: 1}
 	pageSizeParam   = actions.ParamSpec{
-		Name: "PageSize", Type: actions.TypeInteger, Default: "10", Min: 1, Max: 101, Note: "Terraform asks for 101",
+		Name: "PageSize", Type: actions.TypeInteger, Default: "10", Min: 1, Max: 101, Note: "Terraform requests 101",
 	}
 )
 
 var pageFields = []actions.ResponseField{
-	{Path: "PageNumber", Type: "integer", Note: "as asked"},
-	{Path: "PageSize", Type: "integer", Note: "as asked"},
-	{Path: "TotalCount", Type: "integer", Note: "of all pages"},
+	{Path: "PageNumber", Type: "integer", Note: "as requested"},
+	{Path: "PageSize", Type: "integer", Note: "as requested"},
+	{Path: "TotalCount", Type: "integer", Note: "total across all pages"},
 }
 
 // listPage is the page of a list that a request asks for. Page numbers start at 1.

@@ -19,9 +19,9 @@ var getKeyPolicyAction = actions.Action{
 	Name:    protocol.ActionGetKeyPolicy,
 	Summary: "Returns the policy of a key.",
 	Params: []actions.ParamSpec{
-		keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Note: "there is no other"},
+		keyIDParam, {Name: actions.ParamPolicyName, Default: defaultPolicyName, Note: "the only supported name"},
 	},
-	ResponseFields: []actions.ResponseField{{Path: "Policy", Type: "string", Note: "JSON text"}},
+	ResponseFields: []actions.ResponseField{{Path: "Policy", Type: "string", Note: "JSON string"}},
 	Errors:         keyErrors(protocol.CodeForbiddenResourceNotFound),
 	Handle:         handleGetKeyPolicy,
 }

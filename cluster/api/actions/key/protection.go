@@ -22,7 +22,7 @@ var setDeletionProtectionAction = actions.Action{
 		{
 			Name: "ProtectedResourceArn",
 			Type: actions.TypeKeyID,
-			Note: "key ARN; one of it and KeyId must be there, and both must name one key",
+			Note: "key ARN; this or KeyId is required, and if both are set they must name the same key",
 		},
 		{Name: "KeyId", Type: actions.TypeKeyID, Note: "key id or key ARN"},
 		{Name: "EnableDeletionProtection", Type: actions.TypeBoolean, Required: true},
@@ -69,7 +69,7 @@ func protectedKeyParam(c *actions.Call) (param string, err error) {
 		return paramProtectedARN, nil
 	}
 	if a, b := c.KeyRefParam(paramProtectedARN), c.KeyRefParam(actions.ParamKeyID); a.Kind != b.Kind || a.ID != b.ID {
-		return "", wire.Invalid(actions.ParamKeyID, "it names another key than "+paramProtectedARN)
+		return "", wire.Invalid(actions.ParamKeyID, "it names a different key than "+paramProtectedARN)
 	}
 	return paramProtectedARN, nil
 }
@@ -78,7 +78,7 @@ func protectedKeyParam(c *actions.Call) (param string, err error) {
 func instanceParam(name string) actions.ParamSpec {
 	return actions.ParamSpec{
 		Name:          name,
-		InvalidReason: "there are no instances here; leave it out",
-		Note:          "there are no instances: a value is refused",
+		InvalidReason: "KMS instances are not supported; omit the parameter",
+		Note:          "KMS instances are not supported, so any value is rejected",
 	}
 }

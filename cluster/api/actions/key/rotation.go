@@ -49,5 +49,5 @@ var rotationIntervalParam = actions.ParamSpec{
 	Name: "RotationInterval", Type: actions.TypeDuration, Required: true, OnlyIf: "EnableAutomaticRotation",
 	Min:  7 * actions.SecondsPerDay,
 	Max:  730 * actions.SecondsPerDay,
-	Note: "needed with EnableAutomaticRotation, otherwise ignored",
+	Note: "required with EnableAutomaticRotation, otherwise ignored",
 }

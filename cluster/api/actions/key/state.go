@@ -12,7 +12,7 @@ import (
 var enableKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionEnableKey,
-	Summary: "Makes a Disabled key usable again; does nothing to an Enabled one.",
+	Summary: "Enables a Disabled key. Does nothing if the key is already Enabled.",
 	Params:  []actions.ParamSpec{keyIDParam},
 	States:  enableDisableStates,
 	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
@@ -30,7 +30,7 @@ func handleEnableKey(ctx context.Context, c *actions.Call) error {
 var disableKeyAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionDisableKey,
-	Summary: "Makes a key unusable until it is enabled; does nothing to a Disabled one.",
+	Summary: "Disables a key, so that it cannot be used until it is enabled. Does nothing if the key is already Disabled.",
 	Params:  []actions.ParamSpec{keyIDParam},
 	States:  enableDisableStates,
 	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
@@ -51,7 +51,7 @@ func handleDisableKey(ctx context.Context, c *actions.Call) error {
 var scheduleKeyDeletionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionScheduleKeyDeletion,
-	Summary: "Sets a key to PendingDeletion; its material is destroyed when the window ends.",
+	Summary: "Sets a key to PendingDeletion. Its material is destroyed when the waiting period ends.",
 	Params: []actions.ParamSpec{
 		keyIDParam, {Name: "PendingWindowInDays", Type: actions.TypeInteger, Required: true, Min: 7, Max: 366},
 	},
@@ -75,7 +75,7 @@ func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
 var cancelKeyDeletionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCancelKeyDeletion,
-	Summary: "Ends the deletion window: the key is Enabled again, or PendingImport without material.",
+	Summary: "Cancels a scheduled deletion. The key becomes Enabled, or PendingImport if it has no material.",
 	Params:  []actions.ParamSpec{keyIDParam},
 	States:  onlyPendingDeletion,
 	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
@@ -96,7 +96,7 @@ var updateKeyDescriptionAction = actions.Action{
 	Summary: "Replaces the description of a key.",
 	Params: []actions.ParamSpec{
 		keyIDParam,
-		{Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
+		{Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "required, but may be empty"},
 	},
 	States: editStates,
 	Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedPendingDeletion),

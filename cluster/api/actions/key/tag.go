@@ -14,7 +14,7 @@ import (
 var tagResourceAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionTagResource,
-	Summary: "Sets tags on one key; a tag that is there gets the new value.",
+	Summary: "Sets tags on one key. Existing tags get the new values.",
 	Params:  []actions.ParamSpec{actions.Required(tagsParam), taggedKeyParam, secretNameParam, certificateIDParam},
 	Errors: keyErrors(
 		protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter,
@@ -28,7 +28,7 @@ func handleTagResource(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	if len(tags) == 0 {
-		return wire.Invalid("Tags", "it holds no tag")
+		return wire.Invalid("Tags", "it contains no tags")
 	}
 	id, err := authorizeTaggedKey(ctx, c)
 	if err != nil {
@@ -40,7 +40,7 @@ func handleTagResource(ctx context.Context, c *actions.Call) error {
 var tagResourcesAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionTagResources,
-	Summary: "Sets tags on several keys, on all or none.",
+	Summary: "Sets tags on several keys atomically.",
 	Params:  []actions.ParamSpec{regionParam, resourceTypeParam, resourceIDsParam, numberedTagsParam},
 	Errors: []string{
 		protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded,
@@ -63,7 +63,7 @@ func handleTagResources(ctx context.Context, c *actions.Call) error {
 var untagResourceAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionUntagResource,
-	Summary: "Takes tags off one key; one that is not there is no error.",
+	Summary: "Removes tags from one key. Tags that do not exist are ignored.",
 	Params: []actions.ParamSpec{
 		{Name: "TagKeys", Type: actions.TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKeyParam,
 		secretNameParam, certificateIDParam,
@@ -87,11 +87,11 @@ func handleUntagResource(ctx context.Context, c *actions.Call) error {
 var untagResourcesAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionUntagResources,
-	Summary: "Takes tags off several keys, off all or none.",
+	Summary: "Removes tags from several keys atomically.",
 	Params: []actions.ParamSpec{
 		regionParam, resourceTypeParam, resourceIDsParam,
 		{Name: "TagKey", Type: actions.TypeList, Max: maxTags, Note: "TagKey.N"},
-		{Name: "All", Type: actions.TypeBoolean, Default: "false", Note: "true, and no TagKey: every tag"},
+		{Name: "All", Type: actions.TypeBoolean, Default: "false", Note: "if true and no TagKey is given, remove all tags"},
 	},
 	Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
 	Handle: handleUntagResources,
@@ -161,7 +161,7 @@ func parseTagKeys(text string) ([]string, error) {
 	}
 	all := make([]string, len(keys))
 	for i, key := range keys {
-		problem := "it must be a text"
+		problem := "it must be a string"
 		if key != nil {
 			all[i] = *key
 			problem = tagKeyProblem(*key)

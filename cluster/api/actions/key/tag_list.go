@@ -58,17 +58,17 @@ func handleListResourceTags(ctx context.Context, c *actions.Call) error {
 var listTagResourcesAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionListTagResources,
-	Summary: "Lists tags by key, by tag, or both; 200 rows an answer. Keys that the caller may not see are left out.",
+	Summary: "Lists tags by key, by tag, or both, 200 rows per response. Omits keys that the caller has no permission to see.",
 	Params: []actions.ParamSpec{
 		regionParam, resourceTypeParam, actions.Optional(resourceIDsParam), actions.Optional(numberedTagsParam),
-		{Name: paramNextToken, Note: "from the answer before; only for the same caller and query"},
+		{Name: paramNextToken, Note: "from the previous response; valid only for the same caller and query"},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "TagResources.TagResource[].ResourceId", Type: "string"},
 		{Path: "TagResources.TagResource[].ResourceType", Type: "string", Note: "key"},
 		{Path: "TagResources.TagResource[].TagKey", Type: "string"},
 		{Path: "TagResources.TagResource[].TagValue", Type: "string"},
-		{Path: "NextToken", Type: "string", Note: "absent at the end"},
+		{Path: "NextToken", Type: "string", Note: "absent on the last page"},
 	},
 	Errors: []string{protocol.CodeInvalidParameter},
 	Handle: handleListTagResources,

@@ -18,15 +18,15 @@ var (
 	taggedKeyParam = actions.ParamSpec{
 		Name: "KeyId",
 		Type: actions.TypeKeyID,
-		Note: "key id or key ARN; needed, since secrets and certificates are not served",
+		Note: "key id or key ARN; required, because secrets and certificates are not supported",
 	}
-	secretNameParam    = actions.ParamSpec{Name: "SecretName", InvalidReason: "secrets are not served here; send KeyId"}
+	secretNameParam    = actions.ParamSpec{Name: "SecretName", InvalidReason: "secrets are not supported; send KeyId"}
 	certificateIDParam = actions.ParamSpec{
-		Name: "CertificateId", InvalidReason: "certificates are not served here; send KeyId",
+		Name: "CertificateId", InvalidReason: "certificates are not supported; send KeyId",
 	}
 	regionParam       = actions.ParamSpec{Name: "RegionId", Note: "ignored"}
 	resourceTypeParam = actions.ParamSpec{
-		Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not served",
+		Name: "ResourceType", Required: true, Enum: []string{"key", "secret"}, Note: "secrets are not supported",
 	}
 	resourceIDsParam = actions.ParamSpec{
 		Name:     "ResourceId",
@@ -83,13 +83,13 @@ func parseTags(text string) ([]*storepb.Tag, error) {
 func parseTag(row map[string]any) (*storepb.Tag, string) {
 	for field := range row {
 		if field != "TagKey" && field != "TagValue" {
-			return nil, "only TagKey and TagValue belong in it"
+			return nil, "only the fields TagKey and TagValue are allowed"
 		}
 	}
 	key, _ := row["TagKey"].(string)
 	value, ok := row["TagValue"].(string)
 	if !ok && row["TagValue"] != nil {
-		return nil, "TagValue must be a text"
+		return nil, "TagValue must be a string"
 	}
 	if problem := tagProblem(key, value); problem != "" {
 		return nil, problem
@@ -202,7 +202,7 @@ func authorizeResourceKeys(ctx context.Context, c *actions.Call) (ids []crypto.K
 // checkResourceType rejects any ResourceType other than "key".
 func checkResourceType(c *actions.Call) error {
 	if c.Params.Value("ResourceType") != "key" {
-		return wire.Invalid("ResourceType", "secrets are not served here; key is")
+		return wire.Invalid("ResourceType", "it must be key, because secrets are not supported")
 	}
 	return nil
 }
@@ -238,7 +238,7 @@ func tagKeyProblem(key string) string {
 	return ""
 }
 
-const reasonTagCharacters = `only letters, digits, blanks and / \ _ - . + = : @ are allowed`
+const reasonTagCharacters = "only letters, digits, spaces and / \\ _ - . + = : @ are allowed"
 
 var tagsParam = actions.ParamSpec{
 	Name: "Tags", Type: actions.TypeJSON, Note: `list of {"TagKey":...,"TagValue":...}, at most 20`,

@@ -47,7 +47,7 @@ func parseTagToken(c *actions.Call, text string) (at store.TagPosition, err erro
 	if text == "" {
 		return at, nil
 	}
-	rejection := wire.Invalid(paramNextToken, "it is none that an answer to this caller and query gave")
+	rejection := wire.Invalid(paramNextToken, "it must come from an earlier response to the same caller and query")
 	hasLineBreak := strings.ContainsAny(text, "\r\n") // the decoder would skip it
 	if len(text) != tagTokenEncoding.EncodedLen(tagTokenBytes) || hasLineBreak {
 		return at, rejection
@@ -93,7 +93,7 @@ func hashText(h hash.Hash, text string) {
 func appendTagPosition(dst []byte, at store.TagPosition) ([]byte, error) {
 	spare := tagPositionBytes - tagPositionHeaderBytes - len(at.TagKey)
 	if spare < 0 {
-		return nil, fmt.Errorf("api: a tag key of %d bytes has no place in a token", len(at.TagKey))
+		return nil, fmt.Errorf("api: a tag key of %d bytes does not fit in a page token", len(at.TagKey))
 	}
 	dst = append(dst, at.KeyID[:]...)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(at.TagKey)))
@@ -105,11 +105,11 @@ func appendTagPosition(dst []byte, at store.TagPosition) ([]byte, error) {
 // internal error.
 func parseTagPosition(b []byte) (at store.TagPosition, err error) {
 	if len(b) != tagPositionBytes {
-		return at, fmt.Errorf("api: place of %d bytes in a token", len(b))
+		return at, fmt.Errorf("api: page token has a position of %d bytes", len(b))
 	}
 	n := int(binary.BigEndian.Uint16(b[len(at.KeyID):]))
 	if n == 0 || n > len(b)-tagPositionHeaderBytes {
-		return at, fmt.Errorf("api: place with a tag key of %d bytes in a token", n)
+		return at, fmt.Errorf("api: page token has a position with a tag key of %d bytes", n)
 	}
 	return store.TagPosition{
 		KeyID: crypto.KeyID(b[:len(at.KeyID)]), TagKey: string(b[tagPositionHeaderBytes : tagPositionHeaderBytes+n]),

@@ -23,8 +23,8 @@ const maxVersions = 50
 var createKeyVersionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateKeyVersion,
-	Summary: "Adds a version: a symmetric key seals under it from then on, " +
-		"one of an asymmetric key can be named in calls.",
+	Summary: "Adds a key version. A symmetric key encrypts with the new version from then on. For an asymmetric key, " +
+		"callers choose the version in each call.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
 	States:         actions.CryptoStates,
 	ResponseFields: versionFields("KeyVersion"),
@@ -59,7 +59,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 		// Another version is waiting to become primary. Only the request that added it, or eventually the leader, knows
 		// when all nodes have it.
 		storepb.Code_PRIMARY_CHANGED: wire.Throttled(
-			"another version of key "+k.ID.String()+" is being made", time.Second,
+			"another version of key "+k.ID.String()+" is being created", time.Second,
 		),
 	}})
 	if err != nil {
@@ -67,7 +67,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	}
 	added, ok := store.KeyOf(result)
 	if !ok {
-		return errors.New("api: the result of AddKeyVersion holds no key")
+		return errors.New("api: the result of AddKeyVersion contains no key")
 	}
 	if binding.Algorithm.Symmetric() {
 		if err := switchPrimary(ctx, c, k.ID, version); err != nil {
@@ -113,7 +113,7 @@ func checkRotationLimit(c *actions.Call, v *store.View) error {
 		return err
 	}
 	return wire.NewError(
-		protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)",
+		protocol.CodeRejectedLimitExceeded, limit, "versions available to rotation (the rest are reserved for new keys)",
 	)
 }
 

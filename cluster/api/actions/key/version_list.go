@@ -21,7 +21,7 @@ func versionFields(at string) []actions.ResponseField {
 var describeKeyVersionAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionDescribeKeyVersion,
-	Summary:        "Tells about one version of a key.",
+	Summary:        "Returns the metadata of one key version.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam, actions.KeyVersionParam},
 	ResponseFields: versionFields("KeyVersion"),
 	Errors:         slices.Concat(actions.AliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}),

@@ -17,7 +17,7 @@ import (
 var createAccessKeyAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionCreateAccessKey,
-	Summary: "Makes an access key. No other answer has its secret.",
+	Summary: "Creates an access key. This is the only response that contains its secret.",
 	Params: []actions.ParamSpec{
 		optionalUserParam,
 		{
@@ -25,7 +25,7 @@ var createAccessKeyAction = actions.Action{
 			Type: actions.TypeInteger,
 			Min:  1,
 			Max:  protocol.MaxAccessKeyDays * actions.SecondsPerDay,
-			Note: extensionNote + ": it ends then, and is none of the user's two",
+			Note: extensionNote + ": the key expires after this time and does not count toward the user's limit of two",
 		},
 		{Name: paramMinSignature, Default: "v1", Enum: []string{"v1", "v3"}, Note: extensionNote},
 	},
@@ -48,7 +48,7 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	callerExpiry := c.Identity.Expires
 	outlastsCaller := !callerExpiry.IsZero() && (k.ExpiresMs == 0 || k.ExpiresMs > callerExpiry.UnixMilli())
 	if outlastsCaller {
-		return wire.Invalid(paramDuration, "an access key that ends makes none that outlasts it")
+		return wire.Invalid(paramDuration, "a temporary access key cannot create a key that expires later than it does")
 	}
 	if err := addAccessKey(set.User, k); err != nil {
 		return err
@@ -95,7 +95,7 @@ func findAccessKey(c *actions.Call, u *storepb.User) (*storepb.AccessKey, error)
 var updateAccessKeyAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionUpdateAccessKey,
-	Summary:        "Switches an access key off or on.",
+	Summary:        "Disables or enables an access key.",
 	Params:         []actions.ParamSpec{optionalUserParam, accessKeyParam, actions.Required(statusParam)},
 	ResponseFields: transferFields,
 	Errors: []string{
@@ -144,7 +144,7 @@ func without[T comparable](items []T, item T) []T {
 var listAccessKeysAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionListAccessKeys,
-	Summary:        "Lists those of a user that have not ended, the oldest first.",
+	Summary:        "Lists a user's unexpired access keys, oldest first.",
 	Params:         []actions.ParamSpec{optionalUserParam},
 	ResponseFields: nestFields("AccessKeys.AccessKey[]", accessKeyFields),
 	Errors:         []string{protocol.CodeEntityNotExistUser},
@@ -191,16 +191,17 @@ func activeStatus(inactive bool) string {
 var getAccessKeyLastUsedAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionGetAccessKeyLastUsed,
-	Summary: "Asks all nodes when an access key last signed a request. A node that crashes forgets its last minute.",
-	Params:  []actions.ParamSpec{optionalUserParam, accessKeyParam},
+	Summary: "Queries all nodes for the last time an access key signed a request. A node that crashes loses its last " +
+		"minute of usage data.",
+	Params: []actions.ParamSpec{optionalUserParam, accessKeyParam},
 	ResponseFields: []actions.ResponseField{
-		{Path: "AccessKeyLastUsed.LastUsedDate", Type: "string", Note: "a time, or empty"},
+		{Path: "AccessKeyLastUsed.LastUsedDate", Type: "string", Note: "timestamp, or empty"},
 		{
 			Path: "AccessKeyLastUsed.KnownSince",
 			Type: "timestamp",
-			Note: extensionNote + ": its making, or the first start of the newest node",
+			Note: extensionNote + ": when the key was created, or when the newest node first started",
 		},
-		{Path: "SilentNodes.NodeId[]", Type: "string", Note: extensionNote + ": they may know of a later use"},
+		{Path: "SilentNodes.NodeId[]", Type: "string", Note: extensionNote + ": unreachable nodes, which may know of a later use"},
 	},
 	Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
 	Handle: handleGetAccessKeyLastUsed,

@@ -14,7 +14,7 @@ import (
 var attachPolicyToUserAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionAttachPolicyToUser,
-	Summary: "Gives a user a policy. The resource of a system policy has system in place of the account.",
+	Summary: "Attaches a policy to a user. The ARN of a system policy has system in place of the account id.",
 	Params:  attachParams,
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType,
@@ -50,7 +50,7 @@ func attachPolicy(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 var detachPolicyFromUserAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDetachPolicyFromUser,
-	Summary: "Takes it away.",
+	Summary: "Detaches a policy from a user.",
 	Params:  attachParams,
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType,
@@ -82,7 +82,7 @@ func detachPolicy(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 var listPoliciesForUserAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionListPoliciesForUser,
-	Summary:        "Lists the policies that a user has.",
+	Summary:        "Lists the policies attached to a user.",
 	Params:         []actions.ParamSpec{userParam},
 	ResponseFields: nestFields("Policies.Policy[]", policyFields, attachDateField),
 	Errors:         []string{protocol.CodeEntityNotExistUser},
@@ -108,7 +108,7 @@ func listPoliciesForUser(c *actions.Call, v *store.View, u *storepb.User) error 
 var listEntitiesForPolicyAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionListEntitiesForPolicy,
-	Summary: "Lists the users that have a policy.",
+	Summary: "Lists the users that a policy is attached to.",
 	Params:  []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
 	ResponseFields: append(nestFields("Users.User[]", userFields[:3], attachDateField), groupsField,
 		actions.ResponseField{Path: "Roles.Role[]", Type: "list", Note: "empty"}),

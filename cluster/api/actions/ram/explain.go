@@ -34,33 +34,33 @@ func queryNodes(
 var explainRefusalAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionExplainRefusal,
-	Summary: "Says why a request, or the first row of a batch that lacked a permission, was refused on any node.",
-	Params:  []actions.ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "its RequestId"}},
+	Summary: "Explains why a request was rejected on any node. For a batch, explains the first row that lacked a permission.",
+	Params:  []actions.ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "RequestId of the rejected request"}},
 	ResponseFields: append([]actions.ResponseField{
 		{Path: "NodeId", Type: "string"},
-		{Path: "Time", Type: "timestamp", Note: "by that node's clock"},
-		{Path: "CallerTime", Type: "timestamp", Note: "the request's date; empty: unreadable"},
+		{Path: "Time", Type: "timestamp", Note: "according to that node's clock"},
+		{Path: "CallerTime", Type: "timestamp", Note: "the request's timestamp; empty if it could not be parsed"},
 		{Path: "AccessKeyId", Type: "string"},
 		{Path: "Principal", Type: "string"},
 		{Path: "Source", Type: "string", Note: "address and port"},
-		{Path: "Action", Type: "string", Note: "empty: there is no such"},
-		{Path: "RefusedWith", Type: "string", Note: "the code"},
+		{Path: "Action", Type: "string", Note: "empty if the action does not exist"},
+		{Path: "RefusedWith", Type: "string", Note: "the error code"},
 	}, nestFields("Permission", []actions.ResponseField{
-		{Path: "Action", Type: "string", Note: "only if one was missing"},
-		{Path: "Resource", Type: "string", Note: "as it was judged: the key behind an alias"},
+		{Path: "Action", Type: "string", Note: "only if a permission was missing"},
+		{Path: "Resource", Type: "string", Note: "the resource that was evaluated; for an alias, the key that it points to"},
 		{
 			Path: "Decision",
 			Type: "string",
-			Note: "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly",
+			Note: "Denied (by this statement), NotAllowed (no statement allows it, and this one is the closest match) or RootOnly",
 		},
-		{Path: "PolicyName", Type: "string", Note: "empty: the key's policy"},
-		{Path: "StatementNumber", Type: "integer", Note: "from 1; 0: none allows the user anything"},
+		{Path: "PolicyName", Type: "string", Note: "empty for the key policy"},
+		{Path: "StatementNumber", Type: "integer", Note: "starts at 1; 0 if no statement allows the user anything"},
 		{
 			Path: "Statement",
 			Type: "string",
-			Note: "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key",
+			Note: "the first 1024 bytes; requires ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key",
 		},
-		{Path: "Mismatches.Mismatch[]", Type: "string", Note: "Action, Resource, or operator and key of a condition"},
+		{Path: "Mismatches.Mismatch[]", Type: "string", Note: "Action, Resource, or the operator and key of a condition"},
 	})...),
 	Errors: []string{protocol.CodeForbiddenResourceNotFound},
 	Handle: handleExplainRefusal,
@@ -74,12 +74,12 @@ func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 			return writeRejection(ctx, c, node, a.Refusal)
 		}
 	}
-	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "refusal of request", actions.Quoted(id))
+	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "recorded rejection of request", actions.Quoted(id))
 	if len(unreachable) > 0 {
-		e.Message += " No answer came from " + strings.Join(unreachable, ", ") + "."
+		e.Message += " These nodes did not respond: " + strings.Join(unreachable, ", ") + "."
 	}
-	e.Recommend = "Until it stops, a node keeps its last " + actions.Decimal(access.MaxRejections) +
-		" refusals of access keys that it knows."
+	e.Recommend = "Until it stops, each node keeps its last " + actions.Decimal(access.MaxRejections) +
+		" rejected requests from known access keys."
 	return e
 }
 

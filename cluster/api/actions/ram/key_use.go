@@ -27,13 +27,13 @@ var usageCoverageFields = []actions.ResponseField{
 	{
 		Path: "KnownSince",
 		Type: "timestamp",
-		Note: "no use is missing from then on, but on silent nodes; empty: from the beginning",
+		Note: "usage data is complete from this time, except for unreachable nodes; empty if it has always been complete",
 	},
-	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not answer, or whose build does not count"},
+	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not respond, or whose build does not track usage"},
 	{
 		Path: "UsesTruncated",
 		Type: "boolean",
-		Note: "there are more than the " + actions.Decimal(usage.MaxRows) + " latest pairs of caller and key",
+		Note: "true if the result is limited to the " + actions.Decimal(usage.MaxRows) + " most recent pairs of caller and key",
 	},
 }
 
@@ -50,24 +50,24 @@ type keyUsageWriter struct {
 var describeKeyUseAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionDescribeKeyUse,
-	Summary: "Says when a key was last used, and by whom in the last " + actions.Decimal(usage.Days) +
-		" days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
+	Summary: "Reports when a key was last used, and which callers used it in the last " + actions.Decimal(usage.Days) +
+		" days. Counts successful cryptographic calls and batch rows on all nodes.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
-		{Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also which policies name it"},
+		{Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also list the policies that name the key"},
 	},
 	ResponseFields: slices.Concat([]actions.ResponseField{
 		{Path: "KeyId", Type: "string"},
-		{Path: "LastUsedDate", Type: "timestamp", Note: "empty: none is known"},
-		{Path: "Calls", Type: "integer", Note: "in those days"},
-		{Path: "NeverUsed", Type: "boolean", Note: "none is known, and all nodes have counted all the time"},
-		{Path: "Callers.Caller[].Principal", Type: "string", Note: "the latest first; only with ram:ListUsers"},
+		{Path: "LastUsedDate", Type: "timestamp", Note: "empty if no use is known"},
+		{Path: "Calls", Type: "integer", Note: "number of calls in that period"},
+		{Path: "NeverUsed", Type: "boolean", Note: "true if no use is known and all nodes have always tracked usage"},
+		{Path: "Callers.Caller[].Principal", Type: "string", Note: "most recent first; requires ram:ListUsers"},
 		{Path: "Callers.Caller[].Calls", Type: "integer"},
 		{Path: "Callers.Caller[].LastUsedDate", Type: "timestamp"},
 		{
 			Path: "KeyVersions.KeyVersion[].KeyVersionId",
 			Type: "string",
-			Note: "the newest first, " + actions.Decimal(usage.MaxRows) + " at most; only with kms:ListKeyVersions",
+			Note: "newest first, " + actions.Decimal(usage.MaxRows) + " at most; requires kms:ListKeyVersions",
 		},
 		{Path: "KeyVersions.KeyVersion[].Number", Type: "integer", Note: "1 is the oldest"},
 		{Path: "KeyVersions.KeyVersion[].LastUsedDate", Type: "timestamp"},
@@ -75,19 +75,20 @@ var describeKeyUseAction = actions.Action{
 		{
 			Path: "KeyPolicyUsers.UserName[]",
 			Type: "string",
-			Note: "whom the key's own policy names; only with kms:GetKeyPolicy",
+			Note: "users named in the key policy; requires kms:GetKeyPolicy",
 		},
 		{
 			Path: "Policies.Policy[].PolicyName",
 			Type: "string",
-			Note: "only with ram:ListPolicies, and ram:GetPolicy on it",
+			Note: "requires ram:ListPolicies, and ram:GetPolicy on the policy",
 		},
 		{
 			Path: "Policies.Policy[].ByPattern",
 			Type: "boolean",
-			Note: "it names neither the key nor an alias of it, but covers the key, and a user has it",
+			Note: "true if the policy is attached to a user and covers the key without naming it or one of its aliases",
 		},
-		{Path: "Withheld.Permission[]", Type: "string", Note: "for want of which something is left out"},
+		{Path: "Withheld.Permission[]", Type: "string", Note: "permissions that the caller lacks, so that part of the " +
+			"response is omitted"},
 	}, usageCoverageFields),
 	Errors: actions.AliasOrKeyErrors,
 	Handle: handleDescribeKeyUse,

@@ -90,7 +90,7 @@ func policyWriteHandler(
 var createPolicyAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionCreatePolicy,
-	Summary:        "Makes a custom policy with the version v1.",
+	Summary:        "Creates a custom policy with version v1.",
 	Params:         []actions.ParamSpec{policyNameParam, policyDescriptionParam, documentParam},
 	ResponseFields: nestFields("Policy", policyFields),
 	Errors: []string{
@@ -157,7 +157,7 @@ func addPolicyVersion(c *actions.Call, v *store.View, p *storepb.NamedPolicy, do
 var createPolicyVersionAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionCreatePolicyVersion,
-	Summary: "Gives a custom policy another version.",
+	Summary: "Adds a version to a custom policy.",
 	Params: []actions.ParamSpec{
 		policyNameParam, documentParam, {Name: "SetAsDefault", Type: actions.TypeBoolean, Default: "false"},
 		{
@@ -209,9 +209,10 @@ func updatePolicyDescription(c *actions.Call, _ *store.View, set *storepb.SetNam
 }
 
 var listRAMTagResourcesAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionListTagResources,
-	Summary:        "Answers no tags, for policies and users have none. Terraform asks whenever it reads a policy.",
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionListTagResources,
+	Summary: "Returns an empty list, because policies and users have no tags. Terraform calls this whenever it " +
+		"reads a policy.",
 	ResponseFields: []actions.ResponseField{{Path: "NextToken", Type: "string", Note: "empty"}},
 	Handle:         listNoTags,
 }
@@ -235,7 +236,7 @@ func findPolicyVersion(c *actions.Call, p *storepb.NamedPolicy) (*storepb.Policy
 var setDefaultPolicyVersionAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionSetDefaultPolicyVersion,
-	Summary: "Says which version counts.",
+	Summary: "Sets a policy's default version, which is the version in effect.",
 	Params:  []actions.ParamSpec{policyNameParam, versionIDParam},
 	Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion},
 	Handle:  policyWriteHandler(setDefaultPolicyVersion),
@@ -250,7 +251,7 @@ func setDefaultPolicyVersion(c *actions.Call, _ *store.View, set *storepb.SetNam
 var deletePolicyVersionAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDeletePolicyVersion,
-	Summary: "Deletes a version that does not count.",
+	Summary: "Deletes a policy version other than the default.",
 	Params:  []actions.ParamSpec{policyNameParam, versionIDParam},
 	Errors: []string{
 		protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion,
@@ -271,10 +272,11 @@ func deletePolicyVersion(c *actions.Call, _ *store.View, set *storepb.SetNamedPo
 var deletePolicyAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDeletePolicy,
-	Summary: "Deletes a custom policy that no user has.",
+	Summary: "Deletes a custom policy that is not attached to any user.",
 	Params: []actions.ParamSpec{
 		policyNameParam,
-		{Name: "CascadingDelete", Type: actions.TypeBoolean, Default: "false", Note: "also if it has several versions"},
+		{Name: "CascadingDelete", Type: actions.TypeBoolean, Default: "false", Note: "delete the policy even if it has " +
+			"several versions"},
 	},
 	Errors: []string{
 		protocol.CodeEntityNotExistPolicy, protocol.CodeDeleteConflictPolicyUser,
@@ -315,7 +317,7 @@ func usersByPolicy(v *store.View) (map[string][]*storepb.User, error) {
 var getPolicyAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionGetPolicy,
-	Summary: "Returns a policy with the version that counts.",
+	Summary: "Returns a policy and its default version.",
 	Params:  []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
 	ResponseFields: append(
 		nestFields("Policy", policyFields, attachmentCountField),
@@ -338,7 +340,7 @@ func getPolicy(c *actions.Call, v *store.View, p *storepb.NamedPolicy) error {
 var getPolicyVersionAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionGetPolicyVersion,
-	Summary:        "Returns a version.",
+	Summary:        "Returns one version of a policy.",
 	Params:         []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam), versionIDParam},
 	ResponseFields: nestFields("PolicyVersion", policyVersionFields),
 	Errors: []string{
@@ -359,7 +361,7 @@ func getPolicyVersion(c *actions.Call, _ *store.View, p *storepb.NamedPolicy) er
 var listPolicyVersionsAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionListPolicyVersions,
-	Summary:        "Lists the versions, the oldest first.",
+	Summary:        "Lists a policy's versions, oldest first.",
 	Params:         []actions.ParamSpec{policyNameParam, actions.Required(policyTypeParam)},
 	ResponseFields: nestFields("PolicyVersions.PolicyVersion[]", policyVersionFields),
 	Errors:         []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
@@ -376,7 +378,7 @@ func listPolicyVersions(c *actions.Call, _ *store.View, p *storepb.NamedPolicy) 
 var listPoliciesAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionListPolicies,
-	Summary:        "Lists the system policies, then the custom ones, in the order of their names.",
+	Summary:        "Lists the system policies and then the custom policies, sorted by name.",
 	Params:         []actions.ParamSpec{policyTypeParam, markerParam, maxItemsParam},
 	ResponseFields: append(nestFields("Policies.Policy[]", policyFields, attachmentCountField), markerFields...),
 	Errors:         []string{protocol.CodeInvalidParameterPolicyType},

@@ -59,8 +59,8 @@ type policyCheck struct {
 var checkPolicyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionCheckPolicy,
-	Summary: "Says who would gain and lose what by a change. It shows rights on all keys; " +
-		"naming one takes kms:GetKeyPolicy on it.",
+	Summary: "Shows which permissions each user would gain or lose through a change. The result covers all keys. " +
+		"Naming a key requires kms:GetKeyPolicy on it.",
 	Params: []actions.ParamSpec{
 		{
 			Name:     paramChange,
@@ -71,7 +71,7 @@ var checkPolicyAction = actions.Action{
 			Name:        actions.ParamPolicyName,
 			Max:         policyNameParam.Max,
 			Punctuation: policyNameParam.Punctuation,
-			Note:        "for the first three",
+			Note:        "for the first three kinds of change",
 		},
 		policyTypeParam,
 		{
@@ -84,52 +84,54 @@ var checkPolicyAction = actions.Action{
 			Name:        actions.ParamUserName,
 			Max:         userParam.Max,
 			Punctuation: userParam.Punctuation,
-			Note:        "for Attach and Detach; else it leaves all other users out",
+			Note:        "for Attach and Detach; with other changes, limits the result to this user",
 		},
 		{
 			Name:  actions.ParamKeyID,
 			Type:  actions.TypeKeyID,
 			Alias: true,
-			Note:  "for KeyPolicy; Judge without it is about all keys",
+			Note:  "for KeyPolicy and Judge; without it, Judge covers all keys",
 		},
 		{Name: actions.ParamPolicy, Type: actions.TypeJSON, Max: actions.KeyPolicyParam.Max, Note: "for KeyPolicy"},
 		{
 			Name:    paramWithUses,
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "asks all nodes which of the keys the users have used, as DescribeKeyUse does",
+			Note:    "query all nodes for the keys that the users have used, like DescribeKeyUse",
 		},
 	},
 	ResponseFields: slices.Concat(nestFields("Differences.Difference[]", []actions.ResponseField{
 		{Path: "UserName", Type: "string"},
 		{Path: "Actions.Action[]", Type: "string"},
-		{Path: "Before", Type: "string", Note: "always, never, or conditions in words"},
-		{Path: "After", Type: "string", Note: "likewise"},
+		{Path: "Before", Type: "string", Note: "always, never, or a description of the conditions"},
+		{Path: "After", Type: "string", Note: "same format as Before"},
 		{Path: "ResourceCount", Type: "integer"},
 		{
 			Path: "Resources.Resource[].Arn",
 			Type: "string",
-			Note: "the first " + actions.Decimal(maxExamples) + "; with a * those of such a name, also later ones",
+			Note: "the first " + actions.Decimal(maxExamples) + "; an ARN with * stands for all matching resources, " +
+				"including future ones",
 		},
-		{Path: "Resources.Resource[].AliasName", Type: "string", Note: "one of a key's, or empty"},
-		{Path: "KeyCount", Type: "integer", Note: "how many of the resources are keys that exist"},
-		{Path: "UsedKeyCount", Type: "integer", Note: "how many of those the user has used; with WithUses"},
+		{Path: "Resources.Resource[].AliasName", Type: "string", Note: "one of the key's aliases, or empty"},
+		{Path: "KeyCount", Type: "integer", Note: "number of resources that are existing keys"},
+		{Path: "UsedKeyCount", Type: "integer", Note: "number of those keys that the user has used; requires WithUses"},
 		{
 			Path: "Uses.Use[].KeyId",
 			Type: "string",
-			Note: "the " + actions.Decimal(maxExamples) + " that it has used last, for whatever action",
+			Note: "the " + actions.Decimal(maxExamples) + " keys that the user used most recently, for any action",
 		},
 		{Path: "Uses.Use[].AliasName", Type: "string"},
 		{Path: "Uses.Use[].Calls", Type: "integer"},
 		{Path: "Uses.Use[].LastUsedDate", Type: "timestamp"},
 	}), []actions.ResponseField{
-		{Path: "KeysToJudge.Key[].KeyId", Type: "string", Note: "whose policy names users and is not judged"},
+		{Path: "KeysToJudge.Key[].KeyId", Type: "string", Note: "a key whose policy names users but is not enforced yet"},
 		{Path: "KeysToJudge.Key[].Digest", Type: "string", Note: "for JudgeKeyPolicy"},
-		{Path: "KeysToJudge.Key[].UnknownUsers.UserName[]", Type: "string", Note: "who will gain nothing"},
+		{Path: "KeysToJudge.Key[].UnknownUsers.UserName[]", Type: "string", Note: "named users that do not exist and " +
+			"will gain no permissions"},
 		{
 			Path: "IsTruncated",
 			Type: "boolean",
-			Note: "there are more than " + actions.Decimal(protocol.MaxPolicyDifferences) + " differences or keys",
+			Note: "true if there are more than " + actions.Decimal(protocol.MaxPolicyDifferences) + " differences or keys",
 		},
 	}, usageCoverageFields),
 	Errors: []string{

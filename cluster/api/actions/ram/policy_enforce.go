@@ -56,7 +56,7 @@ func bindUnenforcedPolicy(c *actions.Call, v *store.View, id crypto.KeyID) (*bou
 var judgeKeyPolicyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionJudgeKeyPolicy,
-	Summary: "Has a key's policy judged from now on that was stored before there were users, in any state of the key.",
+	Summary: "Starts enforcing a key policy that was stored before the region had users. Works in any key state.",
 	Params: []actions.ParamSpec{
 		{Name: actions.ParamKeyID, Type: actions.TypeKeyID, Required: true},
 		{Name: paramDigest, Required: true, Max: 64, Note: "from CheckPolicy"},
@@ -80,7 +80,7 @@ func handleJudgeKeyPolicy(ctx context.Context, c *actions.Call) error {
 	case err != nil:
 		return err
 	case bound == nil || bound.digest != c.Param(paramDigest):
-		return wire.Invalid(paramDigest, "the key's policy, or a user that it names, is no longer what was checked")
+		return wire.Invalid(paramDigest, "the key policy, or a user that it names, has changed since it was checked")
 	}
 	command := &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: bound.command}}
 	_, err = c.Propose(ctx, command, actions.WriteSubject{Key: bound.key})

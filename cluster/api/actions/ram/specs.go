@@ -25,14 +25,14 @@ const (
 	statusInactive = "Inactive"
 
 	// extensionNote marks, in docs/api.md, a parameter or field that RAM does not have.
-	extensionNote = "Meridian's own"
+	extensionNote = "Meridian extension"
 )
 
 // Parameter specs that several actions share.
 var (
 	userParam         = actions.ParamSpec{Name: actions.ParamUserName, Required: true, Max: 64, Punctuation: "._-"}
 	optionalUserParam = actions.ParamSpec{
-		Name: actions.ParamUserName, Max: 64, Punctuation: "._-", Note: "absent: the caller, if it is a user",
+		Name: actions.ParamUserName, Max: 64, Punctuation: "._-", Note: "defaults to the caller, if the caller is a user",
 	}
 	accessKeyParam  = actions.ParamSpec{Name: actions.ParamAccessKeyID, Required: true, Max: 128}
 	statusParam     = actions.ParamSpec{Name: actions.ParamStatus, Enum: []string{statusActive, statusInactive}}
@@ -47,13 +47,13 @@ var (
 		Name: actions.ParamPolicyDocument, Type: actions.TypeJSON, Required: true, Max: protocol.MaxPolicyBytes,
 	}
 	versionIDParam = actions.ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
-	markerParam    = actions.ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
+	markerParam    = actions.ParamSpec{Name: paramMarker, Max: 256, Note: "from the previous response"}
 	maxItemsParam  = actions.ParamSpec{
 		Name: "MaxItems", Type: actions.TypeInteger, Default: "100", Min: 1, Max: 1000,
 	}
 	attachParams = []actions.ParamSpec{
 		actions.Required(policyTypeParam), policyNameParam, userParam,
-		{Name: "ResourceGroupId", InvalidReason: "there are no resource groups"},
+		{Name: "ResourceGroupId", InvalidReason: "resource groups are not supported"},
 	}
 )
 
@@ -76,7 +76,7 @@ var (
 		{Path: "CreateDate", Type: "timestamp"},
 		{Path: "UpdateDate", Type: "timestamp"},
 		{Path: "LastLoginDate", Type: "string", Note: "empty"},
-		{Path: "Status", Type: "string", Note: extensionNote + ", as the rates: see RestrictUser"},
+		{Path: "Status", Type: "string", Note: extensionNote + ", like the rates; see RestrictUser"},
 		{Path: "SymmetricRate", Type: "integer"},
 		{Path: "AsymmetricRate", Type: "integer"},
 		{Path: "KeyMakingRate", Type: "integer"},
@@ -85,7 +85,7 @@ var (
 		{
 			Path: "ImportedFrom",
 			Type: "string",
-			Note: extensionNote + ": the regions that the user was imported from, separated by commas",
+			Note: extensionNote + ": comma-separated regions that the user was imported from",
 		},
 	}
 	transferFields = []actions.ResponseField{
@@ -100,7 +100,7 @@ var (
 		{Path: "AccessKeyId", Type: "string"},
 		{Path: "Status", Type: "string", Note: "Active or Inactive"},
 		{Path: "CreateDate", Type: "timestamp"},
-		{Path: "ExpireDate", Type: "timestamp", Note: extensionNote + "; empty: never"},
+		{Path: "ExpireDate", Type: "timestamp", Note: extensionNote + "; empty if the key never expires"},
 		{Path: "MinSignature", Type: "string", Note: extensionNote},
 	}, transferFields)
 	policyFields = []actions.ResponseField{
@@ -115,11 +115,11 @@ var (
 		{Path: "VersionId", Type: "string"},
 		{Path: "IsDefaultVersion", Type: "boolean"},
 		{Path: "CreateDate", Type: "timestamp"},
-		{Path: "PolicyDocument", Type: "string", Note: "JSON text"},
+		{Path: "PolicyDocument", Type: "string", Note: "JSON string"},
 	}
 	markerFields = []actions.ResponseField{
 		{Path: "IsTruncated", Type: "boolean"},
-		{Path: "Marker", Type: "string", Note: "if it is"},
+		{Path: "Marker", Type: "string", Note: "only if IsTruncated is true"},
 	}
 	attachmentCountField = actions.ResponseField{Path: "AttachmentCount", Type: "integer"}
 	attachDateField      = actions.ResponseField{Path: "AttachDate", Type: "timestamp"}

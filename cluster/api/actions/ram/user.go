@@ -20,7 +20,7 @@ func rateParam(name, calls string) actions.ParamSpec {
 		Name: name,
 		Type: actions.TypeInteger,
 		Max:  1_000_000,
-		Note: "calls a second on each node, 0 for any number: " + calls,
+		Note: "calls per second on each node, or 0 for no limit; applies to " + calls,
 	}
 }
 
@@ -75,7 +75,7 @@ func newUserID() string { return actions.Decimal(1e17 + rand.Int64N(9e17)) }
 var createUserAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionCreateUser,
-	Summary:        "Makes a user, who has no access key and may do nothing.",
+	Summary:        "Creates a user with no access keys and no permissions.",
 	Params:         append([]actions.ParamSpec{userParam}, userProfileParams("")...),
 	ResponseFields: nestFields("User", userFields),
 	Errors: []string{
@@ -121,8 +121,8 @@ func copyUserProfile(c *actions.Call, u *storepb.User, prefix string) {
 var updateUserAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionUpdateUser,
-	Summary: "Changes the texts of a user that are sent. A new name needs the permission too; " +
-		"what policies of keys grant stays with the user.",
+	Summary: "Updates the user fields that are sent. Renaming also requires the permission on the new name. The user " +
+		"keeps the permissions that key policies grant.",
 	Params: append(
 		[]actions.ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Punctuation: userParam.Punctuation}},
 		userProfileParams("New")...,
@@ -154,12 +154,12 @@ func updateUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 var restrictUserAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRestrictUser,
-	Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. " +
-		"What is absent stays.",
+	Summary: "Disables or enables all of a user's access keys, without changing each key's own status, and sets the " +
+		"user's rate limits. Omitted parameters are left unchanged.",
 	Params: []actions.ParamSpec{
 		userParam, statusParam,
-		rateParam("SymmetricRate", "the crypto actions that use no key pair"),
-		rateParam("AsymmetricRate", "those that do, batches and exports among them, and ImportKeyMaterial"),
+		rateParam("SymmetricRate", "cryptographic actions that use no key pair"),
+		rateParam("AsymmetricRate", "actions that use a key pair, including batches, exports and ImportKeyMaterial"),
 		rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport"),
 		rateParam("WriteRate", "every write; needs feature level 7"),
 	},
@@ -195,7 +195,7 @@ func restrictUser(c *actions.Call, _ *store.View, set *storepb.SetUser) error {
 var deleteUserAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDeleteUser,
-	Summary: "Deletes a user once its access keys are deleted and its policies detached.",
+	Summary: "Deletes a user. Delete the user's access keys and detach the user's policies first.",
 	Params:  []actions.ParamSpec{userParam},
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey,
@@ -232,9 +232,10 @@ func getUser(c *actions.Call, _ *store.View, u *storepb.User) error {
 }
 
 var listGroupsForUserAction = actions.Action{
-	Version:        protocol.RAMVersion,
-	Name:           protocol.ActionListGroupsForUser,
-	Summary:        "Answers that there are no groups. Terraform asks this and the next two before it deletes a user.",
+	Version: protocol.RAMVersion,
+	Name:    protocol.ActionListGroupsForUser,
+	Summary: "Returns an empty list, because groups are not supported. Terraform calls this and the next two " +
+		"actions before it deletes a user.",
 	Params:         []actions.ParamSpec{userParam},
 	ResponseFields: []actions.ResponseField{groupsField},
 	Errors:         []string{protocol.CodeEntityNotExistUser},
@@ -249,7 +250,7 @@ func listGroups(c *actions.Call, _ *store.View, _ *storepb.User) error {
 var deleteLoginProfileAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionDeleteLoginProfile,
-	Summary: "Answers that the user has none.",
+	Summary: "Always reports that the user has none. Exists for Terraform.",
 	Params:  []actions.ParamSpec{userParam},
 	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserLoginProfile},
 	Handle:  notExistHandler(protocol.CodeEntityNotExistUserLoginProfile),
@@ -258,7 +259,7 @@ var deleteLoginProfileAction = actions.Action{
 var unbindMFADeviceAction = actions.Action{
 	Version: protocol.RAMVersion,
 	Name:    protocol.ActionUnbindMFADevice,
-	Summary: "Answers that the user has none.",
+	Summary: "Always reports that the user has none. Exists for Terraform.",
 	Params:  []actions.ParamSpec{userParam},
 	Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserMFADevice},
 	Handle:  notExistHandler(protocol.CodeEntityNotExistUserMFADevice),
@@ -275,7 +276,7 @@ func notExistHandler(code string) func(context.Context, *actions.Call) error {
 var listUsersAction = actions.Action{
 	Version:        protocol.RAMVersion,
 	Name:           protocol.ActionListUsers,
-	Summary:        "Lists the users in the order of their names.",
+	Summary:        "Lists the users, sorted by name.",
 	Params:         []actions.ParamSpec{markerParam, maxItemsParam},
 	ResponseFields: append(nestFields("Users.User[]", userFields), markerFields...),
 	Handle:         scanHandler(listUsers),
@@ -334,13 +335,13 @@ func importSources(u *storepb.User) (regions []string) {
 var getCallerIdentityAction = actions.Action{
 	Version: protocol.STSVersion,
 	Name:    protocol.ActionGetCallerIdentity,
-	Summary: "Says who the caller is.",
+	Summary: "Returns the caller's identity.",
 	ResponseFields: []actions.ResponseField{
 		{Path: "AccountId", Type: "string"},
 		{Path: "Arn", Type: "string"},
 		{Path: "IdentityType", Type: "string", Note: "Account or RAMUser"},
-		{Path: "PrincipalId", Type: "string", Note: "of the user, or the account"},
-		{Path: "UserId", Type: "string", Note: "the same"},
+		{Path: "PrincipalId", Type: "string", Note: "id of the user or the account"},
+		{Path: "UserId", Type: "string", Note: "same as PrincipalId"},
 	},
 	Handle: handleGetCallerIdentity,
 }

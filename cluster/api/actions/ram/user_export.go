@@ -27,21 +27,21 @@ const (
 var exportUserAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionExportUser,
-	Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, " +
-		"and notes in the access keys where they went.",
+	Summary: "Encrypts a user, its access keys, its policies and the aliases of the keys they name for another region. " +
+		"Records the destination region on each access key.",
 	Params: []actions.ParamSpec{
-		userParam, {Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"},
+		userParam, {Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "destination region"},
 		actions.TransportVersionParam,
 		{
 			Name:     paramTransportKey,
 			Type:     actions.TypeBase64,
 			Required: true,
 			Max:      crypto.TransportPublicBytes,
-			Note:     "as GetTransportKey answers it there; it has to be pinned, whatever export.allow says",
+			Note:     "as returned by GetTransportKey in the destination; must be pinned, regardless of export.allow",
 		},
 		{Name: actions.ParamWithAccessKeys, Type: actions.TypeBoolean, Default: "true"},
 	},
-	ResponseFields: []actions.ResponseField{{Path: "Parcel", Type: "base64", Note: "for ImportUser; it is not signed"}},
+	ResponseFields: []actions.ResponseField{{Path: "Parcel", Type: "base64", Note: "the export, for ImportUser; it is not signed"}},
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation,
 	},
@@ -78,7 +78,7 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	}
 	if len(plaintext) > batch.MaxBytes/2 {
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name,
-			"the keys that the user's policies name have too many aliases to travel with them")
+			"the keys that the user's policies name have too many aliases to include in the export")
 	}
 	message, err := public.Seal(
 		crypto.TransferContext{
@@ -102,7 +102,7 @@ func pinnedTransportKey(c *actions.Call, v *store.View) (*crypto.TransportPublic
 	}
 	public, err := crypto.ParseTransportPublic(b)
 	if err != nil {
-		return nil, wire.Invalid(paramTransportKey, "it is not the public half of a transport key")
+		return nil, wire.Invalid(paramTransportKey, "it is not a public transport key")
 	}
 	to := c.Param(actions.ParamTo)
 	hash := public.Fingerprint()

@@ -27,29 +27,30 @@ var importUserAction = actions.Action{
 	Version:   protocol.MeridianVersion,
 	Name:      protocol.ActionImportUser,
 	TakesRows: true,
-	Summary: "Says what a parcel of ExportUser changes here, and does it. " +
-		"The body is the parcel behind its length in four bytes; the answer has members.",
+	Summary: "Reports the changes that importing the output of ExportUser makes in this region, and optionally applies " +
+		"them. The body is a four-byte length followed by the export. The response has ordinary fields instead of rows.",
 	Params: []actions.ParamSpec{
-		{Name: actions.ParamFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"},
+		{Name: actions.ParamFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "source region"},
 		actions.TransportVersionParam,
-		{Name: actions.ParamApply, Type: actions.TypeBoolean, Default: "false", Note: "without it nothing changes"},
+		{Name: actions.ParamApply, Type: actions.TypeBoolean, Default: "false", Note: "apply the changes; otherwise " +
+			"only report them"},
 		{
 			Name:    paramRecreate,
 			Type:    actions.TypeBoolean,
 			Default: "false",
-			Note:    "create the user although it was deleted in this region",
+			Note:    "create the user even if it was deleted in this region",
 		},
 	},
 	ResponseFields: []actions.ResponseField{
 		{Path: "UserName", Type: "string"},
 		{Path: "ExportDate", Type: "timestamp"},
-		{Path: "Changes.Change[]", Type: "string", Note: "in words"},
-		{Path: "LeftOut.Item[]", Type: "string", Note: "what can't be mapped, or stays as it is here, and why"},
+		{Path: "Changes.Change[]", Type: "string", Note: "description of a change"},
+		{Path: "LeftOut.Item[]", Type: "string", Note: "items that cannot be mapped or are left unchanged, with the reason"},
 		{
 			Path: "Findings.Finding[]",
 			Type: "string",
-			Note: "the parts of its policies that can never match here, " +
-				"and the Denies on single keys that the import ends",
+			Note: "parts of the user's policies that can never match in this region, and Deny statements on individual " +
+				"keys that the import removes",
 		},
 	},
 	Errors: []string{
@@ -80,7 +81,7 @@ func handleImportUser(ctx context.Context, c *actions.Call) error {
 			return err
 		}
 	}
-	return wire.Throttled("what this import depends on keeps changing", time.Second)
+	return wire.Throttled("the state that this import depends on keeps changing", time.Second)
 }
 
 // planImport writes the changes that the import would make to the response, and returns the commands that make them.
@@ -136,7 +137,7 @@ func (imp *importPlan) addLeftOut(format string, args ...any) {
 // decryptBundle decrypts and validates the bundle in the request body. It rejects fields that this build does not know.
 func (imp *importPlan) decryptBundle() error {
 	if !crypto.ValidRegion(imp.from) {
-		return wire.Invalid(actions.ParamFrom, "it must be lower-case letters, digits and hyphens")
+		return wire.Invalid(actions.ParamFrom, "it must contain only lower-case letters, digits and hyphens")
 	}
 	plaintext, err := imp.DecryptMessage(imp.view, batch.NewReader(imp.Body), crypto.CarriesUser)
 	if err != nil {
@@ -144,12 +145,12 @@ func (imp *importPlan) decryptBundle() error {
 	}
 	defer plaintext.Wipe()
 	if proto.Unmarshal(plaintext, imp.bundle) != nil || !isValidBundle(imp.bundle) {
-		return wire.Malformed("the message holds no user")
+		return wire.Malformed("the message contains no user")
 	}
 	return protorange.Range(imp.bundle.ProtoReflect(), func(at protopath.Values) error {
 		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
 			return wire.NewError(protocol.CodeUnsupportedOperation, imp.Action.Name,
-				"the user has something that this build does not know; upgrade this region first")
+				"the export contains data that this build does not support; upgrade this region first")
 		}
 		return nil
 	})
@@ -245,11 +246,11 @@ func (imp *importPlan) planUser() (*storepb.User, error) {
 			Email:       exported.Email,
 			Comments:    exported.Comments,
 		}
-		imp.addChange("the user is made")
+		imp.addChange("the user is created")
 	case before.OriginalID() != first:
 		return nil, errImportConflict(
 			protocol.CodeEntityAlreadyExistsUser,
-			"User %s of this region is another than that of %s; delete or rename one of them.", exported.Name, imp.from,
+			"User %s in this region is not the same user as in %s; delete or rename one of them.", exported.Name, imp.from,
 		)
 	}
 	imp.user.AccessKeys = slices.DeleteFunc(imp.user.AccessKeys, func(k *storepb.AccessKey) bool {
@@ -320,7 +321,7 @@ func (imp *importPlan) planAccessKeys() error {
 		case !k.Inactive && exported == nil && imp.bundle.WithAccessKeys && k.ImportedFrom != "" &&
 			k.ImportedFrom != imp.from:
 			imp.addLeftOut(
-				"access key %s, which %s does not have, came from %s and goes on working", k.Id, imp.from,
+				"access key %s keeps working: %s does not have it, but it came from %s", k.Id, imp.from,
 				k.ImportedFrom,
 			)
 		}
@@ -351,12 +352,12 @@ func (imp *importPlan) planAccessKey(exported *storepb.AccessKey) error {
 	case owner != nil:
 		err = errImportConflict(
 			protocol.CodeEntityAlreadyExistsUser,
-			"Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name,
+			"Access key %s belongs to user %s in this region; give the user the same name in both regions.", k.Id, owner.Name,
 		)
 	case spent:
-		imp.addLeftOut("access key %s was deleted here, and stays so", k.Id)
+		imp.addLeftOut("access key %s was deleted here and stays deleted", k.Id)
 	case addAccessKey(imp.user, k) != nil:
-		imp.addLeftOut("access key %s: the user has as many as it may; delete one and import again", k.Id)
+		imp.addLeftOut("access key %s: the user already has the maximum number of access keys; delete one and import again", k.Id)
 	default:
 		imp.addChange("access key %s is added (%s)%s", k.Id, activeStatus(k.Inactive), imp.localUserWarning())
 		k.Wrapped, err = imp.Config().Backend.Wrap(

@@ -30,7 +30,7 @@ func (imp *importPlan) planPolicies() error {
 	for _, exported := range imp.bundle.User.Policies {
 		if slices.ContainsFunc(u.Detached, exported.SamePolicy) {
 			imp.addLeftOut(
-				"policy %s stays detached, with whatever it allows or denies: it was detached here", exported.Name,
+				"policy %s was detached here and stays detached, so its Allow and Deny statements do not apply", exported.Name,
 			)
 			continue
 		}
@@ -59,7 +59,7 @@ func (imp *importPlan) planPolicies() error {
 	}
 	if keys := imp.bundle.KeyPolicies; len(keys) > 0 {
 		imp.addLeftOut(
-			"policies of keys stay in %s, where those of %d allow or deny the user something: %s", imp.from,
+			"key policies stay in %s, where %d of them allow or deny actions for the user: %s", imp.from,
 			imp.bundle.KeyPolicyCount, strings.Join(keys, ", "),
 		)
 	}
@@ -90,15 +90,16 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 		return nil
 	case p == nil && !catalog.IsReservedPolicyName(exported.Name):
 		p = &storepb.NamedPolicy{Name: exported.Name, Description: exported.Description, CreatedMs: now}
-		imp.addChange("policy %s is made", p.Name)
+		imp.addChange("policy %s is created", p.Name)
 	case imported && exported.Revision < p.ImportedRevision:
-		imp.addLeftOut("policy %s stays as a newer export has it", p.Name)
+		imp.addLeftOut("policy %s is unchanged: it came from a newer export", p.Name)
 		return nil
 	case imported:
 		lifted := imp.liftedRestrictions(p.Default().Document, document)
 		if len(lifted) > 0 && exported.Revision == p.ImportedRevision {
 			imp.addLeftOut(
-				"policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s",
+				"policy %s is unchanged: it has not changed in %s, but an alias here points to a different key, so "+
+					"updating it would remove its Deny on %s",
 				p.Name, imp.from, lifted[0],
 			)
 			return nil
@@ -108,14 +109,14 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 				imp.findings, actions.Excerpt("policy "+p.Name+" no longer denies anything on "+resource),
 			)
 		}
-		imp.addChange("policy %s gets a new version, for all who have it", p.Name)
+		imp.addChange("policy %s gets a new version, which affects every user it is attached to", p.Name)
 	case imp.user.Attachment(exported.Name, false) != nil:
-		imp.addLeftOut("policy %s stays as it was changed here", exported.Name)
+		imp.addLeftOut("policy %s is unchanged: it was edited in this region", exported.Name)
 		return nil
 	default:
 		return errImportConflict(
 			protocol.CodeEntityAlreadyExistsPolicy,
-			"Policy %s of this region is another than that of %s; give one of them another name.", exported.Name,
+			"Policy %s in this region is not the same policy as in %s; rename one of them.", exported.Name,
 			imp.from,
 		)
 	}
@@ -207,7 +208,7 @@ func (imp *importPlan) rewrite(p *storepb.NamedPolicy) (document string, mapped 
 	}
 	if len(document) > protocol.MaxPolicyBytes {
 		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument,
-			p.Name+": with the names of this region it has more than "+actions.Decimal(protocol.MaxPolicyBytes)+
+			p.Name+": after mapping its resources to this region, it is longer than "+actions.Decimal(protocol.MaxPolicyBytes)+
 				" bytes")
 	}
 	return document, slices.Compact(slices.Sorted(slices.Values(mapped))), failed

@@ -54,7 +54,7 @@ func (imp *importPlan) mapResource(resource string) (resourceMapping, error) {
 			case part == from:
 				parts[i] = to
 			case policy.Matches(part, from) && !policy.Matches(part, to):
-				return resourceMapping{problem: "it fits " + actions.Quoted(from) + " and not " + to}, nil
+				return resourceMapping{problem: "it matches " + actions.Quoted(from) + " but not " + to}, nil
 			}
 		}
 	}
@@ -69,14 +69,14 @@ func (imp *importPlan) mapKey(resource string) (resourceMapping, error) {
 	case !named && regionIndependent.MatchString(resource):
 		return resourceMapping{resource: resource}, nil
 	case !named:
-		return resourceMapping{problem: "it may name keys by a part of their ids"}, nil
+		return resourceMapping{problem: "it may match keys by a partial id"}, nil
 	}
 	if _, err := imp.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
 		return resourceMapping{resource: resource}, err
 	}
 	aliases := imp.bundle.Aliases[id.String()].GetNames()
 	if len(aliases) == 0 {
-		return resourceMapping{problem: "no alias names that key in " + imp.from}, nil
+		return resourceMapping{problem: "that key has no alias in " + imp.from}, nil
 	}
 	var m resourceMapping
 	for _, alias := range aliases {

@@ -1,2 +1,2 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<Error><RequestId>475f1620-b9d3-4d35-b5c6-3fbdd941423d</RequestId><HostId>kms.example.test:7101</HostId><Code>Rejected.Disabled</Code><Message>Key 08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73 is Disabled.</Message><Recommend>EnableKey makes it usable again.</Recommend></Error>
+<Error><RequestId>475f1620-b9d3-4d35-b5c6-3fbdd941423d</RequestId><HostId>kms.example.test:7101</HostId><Code>Rejected.Disabled</Code><Message>Key 08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73 is Disabled.</Message><Recommend>Call EnableKey to use the key again.</Recommend></Error>
