@@ -191,13 +191,13 @@ func TestParseBlobRefusesForeignBytes(t *testing.T) {
 		{"an algorithm that is none", "algorithm 0x08 is unknown", with(1, 8)},
 		{"no algorithm", "algorithm 0x00 is unknown", with(1, 0)},
 		{"a reserved flag", "flags 0x80", with(2, 0x80)},
-		{"no region", "no region", with(3, 0)},
+		{"no region", "invalid region name", with(3, 0)},
 		{"a region longer than all", "truncated", with(3, 200)},
-		{"a region in upper case", "no region", with(4, 'E')},
-		{"a region with a NUL", "no region", with(5, 0)},
-		{"a hyphen first", "no region", with(4, '-')},
+		{"a region in upper case", "invalid region name", with(4, 'E')},
+		{"a region with a NUL", "invalid region name", with(5, 0)},
+		{"a hyphen first", "invalid region name", with(4, '-')},
 		{"too long", "longer than 8192", append(bytes.Clone(blob), make([]byte, MaxBlobBytes)...)},
-		{"region of 64", "no region", []byte(referenceBlobHeader(strings.Repeat("a", 64), testHeader.KeyID, testHeader.VersionID) + strings.Repeat("x", 60))},
+		{"region of 64", "invalid region name", []byte(referenceBlobHeader(strings.Repeat("a", 64), testHeader.KeyID, testHeader.VersionID) + strings.Repeat("x", 60))},
 	} {
 		b, err := ParseBlob(test.blob)
 		if !errors.Is(err, ErrNotBlob) || !strings.Contains(fmt.Sprint(err), test.reason) {

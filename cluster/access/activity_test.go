@@ -79,7 +79,7 @@ func TestLastUsesAreSavedEachMinute(t *testing.T) {
 		var log strings.Builder
 		m, state := NewActivity(start), &noUsers{store: empty}
 		defer m.Persist(path, state, slog.New(slog.NewTextHandler(&log, nil)))()
-		if !strings.Contains(log.String(), "may be forgotten") {
+		if !strings.Contains(log.String(), "may be lost") {
 			t.Errorf("the log says of a torn file: %q", log.String())
 		}
 		deleted, _ := NewAccessKey()

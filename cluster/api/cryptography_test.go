@@ -15,7 +15,7 @@ import (
 
 func parseTestBlob(b []byte) (crypto.Blob, error) { return crypto.ParseBlob(b) }
 
-const blobMessage = "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours."
+const blobMessage = "CiphertextBlob does not open: it is corrupt, the encryption context does not match, or it is not a Meridian ciphertext."
 
 func TestEncryptDecrypt(t *testing.T) {
 	h := newHarness(t, Limits{})

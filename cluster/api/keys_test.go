@@ -138,7 +138,7 @@ func TestLifeOfAKey(t *testing.T) {
 		t.Errorf("deleted at %q", got)
 	}
 	r = h.fails(t, protocol.CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
-	if want := "Key " + key + " is PendingDeletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root; EnableKey is not possible then."; r.message() != want {
+	if want := "Key " + key + " is PendingDeletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root; EnableKey is not allowed in this state."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
 	h.ok(t, "CancelKeyDeletion", params{"KeyId": key})

@@ -37,7 +37,7 @@ func (h *harness) try(tb testing.TB, action string, p params) reply {
 			rows.Message()
 		}
 		if _, why := rows.Outcome(); why != nil {
-			message, explained := strings.CutSuffix(why.Message, " Whoever may read policies sees why: meridian explain "+r.header.Get("X-Acs-Request-Id"))
+			message, explained := strings.CutSuffix(why.Message, " A caller with permission to read policies can see why: meridian explain "+r.header.Get("X-Acs-Request-Id"))
 			if explained != (why.Code == forbidden) {
 				tb.Errorf("a row is refused with %s: %s", why.Code, why.Message)
 			}

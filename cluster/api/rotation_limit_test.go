@@ -15,7 +15,7 @@ func TestRotationLeavesVersionsForNewKeys(t *testing.T) {
 	for range 7 {
 		h.ok(t, "CreateKeyVersion", rotate)
 	}
-	says(t, h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", rotate), "kept for new keys")
+	says(t, h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", rotate), "reserved for new keys")
 	h.newKey(t)
 	h.newKey(t)
 }

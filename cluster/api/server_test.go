@@ -182,7 +182,7 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 	if err == nil {
 		t.Fatal("an empty configuration was taken")
 	}
-	for _, want := range []string{"no backend", "region id", "account", "node id", "identities", "plaintext", "keys", "nonces"} {
+	for _, want := range []string{"no backend", "region id", "account", "node id", "identities", "plaintext", "key limit", "nonce limit"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not reported: %v", want, err)
 		}

@@ -66,7 +66,7 @@ func refusals() map[string]string {
 	const form = "its Condition must be"
 	return map[string]string{
 		"":                           "not a valid JSON policy document (line 1)",
-		"{\n\"Version\":\"1\",\n]\n": "in line 3",
+		"{\n\"Version\":\"1\",\n]\n": "(line 3)",
 		"[]":                         "not a valid JSON policy",
 
 		`{"Version":"1","Statement":[1]}`:    "statement 1: it must be an object",
