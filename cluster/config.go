@@ -138,19 +138,19 @@ func (c *Config) Validate() error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !settings.ValidNodeID(c.NodeID) {
-		report("node id %q: 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit", c.NodeID)
+		report("node id %q must be 1 to 64 letters, digits, '.', '_' or '-', and start with a letter or digit", c.NodeID)
 	}
 	if !crypto.ValidRegion(c.Region) {
-		report("region %q is not a region's name", c.Region)
+		report("region %q is not a valid region name", c.Region)
 	}
 	if c.Account == "" {
 		report("account is missing")
 	}
 	if c.DataDir == "" {
-		report("data folder is missing")
+		report("data directory is missing")
 	}
 	if c.KeyVersions < 0 {
-		report("limit of key versions: %d is negative", c.KeyVersions)
+		report("key version limit %d is negative", c.KeyVersions)
 	}
 	errs = append(errs, checkDeprecatedFields(c))
 	errs = append(errs, settings.CheckVoters(c.NodeID, c.Voters)...)
@@ -176,8 +176,8 @@ func (c *Config) Validate() error {
 	t.SetDefaults()
 	if t.Lease-2*t.LeaseRenewal < 3*t.Heartbeat {
 		report(
-			"lease %v less two renewals of %v must be three heartbeat timeouts of %v at least, "+
-				"or an election outlives the lease",
+			"lease %v minus two renewal intervals of %v must be at least three heartbeat timeouts of %v, or leases "+
+				"expire during an election",
 			t.Lease, t.LeaseRenewal, t.Heartbeat,
 		)
 	}

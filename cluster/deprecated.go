@@ -142,7 +142,7 @@ type Freshness interface {
 // ErrStale is the error of [Freshness.Check] for a view that is too old.
 //
 // Deprecated: No function of this package returns it. A read that stays outdated fails with [ErrUnavailable].
-var ErrStale = errors.New("cluster: the view is too old")
+var ErrStale = errors.New("cluster: the view is stale")
 
 // checkDeprecatedFields rejects values of deprecated settings that the node can no longer honour.
 func checkDeprecatedFields(c *Config) error {

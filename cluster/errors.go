@@ -27,11 +27,11 @@ var (
 	ErrDiskFull = errors.New("cluster: the disk is nearly full")
 	// ErrRejected means that the leader does not understand the command, or that the command is too large. The write was
 	// not started, and retrying does not help.
-	ErrRejected = errors.New("cluster: the leader refuses the command")
+	ErrRejected = errors.New("cluster: the leader rejected the command")
 	// ErrSealed means that this node has not unwrapped the keyring.
 	ErrSealed = keys.ErrSealed
 	// ErrBehind means that the node's state did not reach ReadOptions.MinIndex in time.
-	ErrBehind = errors.New("cluster: the state has not reached the index asked for")
+	ErrBehind = errors.New("cluster: the state has not reached the requested index")
 	// ErrStateDiffers means that a majority of the region has a different state at the same index. The node stops, and
 	// fetches the majority's state at its next start.
 	ErrStateDiffers = nodeerr.ErrStateDiffers
@@ -55,7 +55,7 @@ var (
 	ErrRemoved = members.ErrRemoved
 	// ErrOutgrown means that the disk was rolled back to a time when this node was the only voter.
 	ErrOutgrown = errors.New(
-		"cluster: this data folder is from before the other voters joined, and would make a region of its own",
+		"cluster: this data directory predates the joining of the other voters, and would form a separate region",
 	)
 	// ErrDuplicateNode means that another process runs with this node's id at the address that the region has for it.
 	ErrDuplicateNode = members.ErrDuplicateNode

@@ -58,7 +58,7 @@ type fsm struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 // errFSMFailed is the response to every call after a storage error.
-var errFSMFailed = fmt.Errorf("%w: the state cannot be trusted until the node was restarted", raftlog.ErrStorage)
+var errFSMFailed = fmt.Errorf("%w: the state cannot be trusted until the node is restarted", raftlog.ErrStorage)
 
 // errApply marks an error that the store returned while applying entries.
 var errApply = errors.New("applying entries")
@@ -220,7 +220,7 @@ func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	// After a start, Raft replays entries that the state has already applied. A snapshot taken during the replay would
 	// carry a lower index than its content, and the start-up checks rely on that index.
 	if applied, _ := m.store.Applied(); m.lastDelivered < applied {
-		return nil, fmt.Errorf("state is at %d, the log was replayed up to %d only", applied, m.lastDelivered)
+		return nil, fmt.Errorf("state is at index %d, but the log was replayed only up to %d", applied, m.lastDelivered)
 	}
 	sn, err := m.store.Snapshot()
 	if err != nil {

@@ -71,7 +71,7 @@ func (l *leadership) openWhileLeading(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		n.log.Warn("the term could not be opened", "term", number, "error", err)
+		n.log.Warn("failed to open the leader's term", "term", number, "error", err)
 		_ = wait.Sleep(ctx, pause, nil) // the loop condition checks ctx
 	}
 }
@@ -171,8 +171,8 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 			n.log.Warn(message, "error", err)
 		}
 	}
-	logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
-	logError("no transport key yet", due.EnsureTransportKey())
+	logError("failed to raise the feature level", n.levels.RaiseIfSettled(t.ctx))
+	logError("failed to create the transport key", due.EnsureTransportKey())
 	ticker := time.NewTicker(n.cfg.Timing.Jobs)
 	defer ticker.Stop()
 	for {
@@ -184,9 +184,9 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 		}
 		n.writer.stepDownIfDiskLow(t)
 		if !n.disk.Low() {
-			logError("the feature level was not raised", n.levels.RaiseIfSettled(t.ctx))
+			logError("failed to raise the feature level", n.levels.RaiseIfSettled(t.ctx))
 		}
-		logError("work that is due was not finished", due.RunDue(t.clocks.AgreedTime()))
+		logError("failed to finish scheduled key operations", due.RunDue(t.clocks.AgreedTime()))
 	}
 }
 

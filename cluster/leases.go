@@ -100,7 +100,7 @@ func noLeaseReason(until, now lease.Instant) string {
 	case until == lease.Never:
 		return "this node has no lease from a leader"
 	case until > now:
-		return "this node's state is behind what its lease asks for"
+		return "this node's state is behind the index that its lease requires"
 	default:
 		return fmt.Sprintf(
 			"this node has had no lease from a leader for %v", max(now-until, time.Millisecond).Round(time.Millisecond),
@@ -196,10 +196,10 @@ func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse,
 	case err != nil:
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
 		reason, _ := transport.Explain(err)
-		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.ID, leader.Address, reason)
+		text := fmt.Sprintf("%s at %s does not respond (%s)", leader.ID, leader.Address, reason)
 		if l.renewalError.Swap(&text) == nil && n.life.Ctx.Err() == nil {
 			n.log.Warn(
-				"a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err,
+				"lease renewal got no response", "leader", leader.ID, "address", leader.Address, "error", err,
 			)
 		}
 		return
@@ -256,7 +256,7 @@ func (l *leases) leave(ctx context.Context) {
 		Seq:   left.Name.Seq,
 	})
 	if err != nil {
-		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
+		n.log.Info("failed to notify the leader that this node is stopping: writes may wait once for its lease to expire", "error", err)
 	}
 }
 

@@ -59,14 +59,14 @@ func newMetrics(n *Node) *nodeMetrics {
 	m.addRequestMetrics()
 	m.stepDowns = m.registry.CounterVec(
 		"meridian_cluster_unheard_total",
-		"Times that this node gave leadership up because no majority of the others reached it at its address.",
+		"Times this node stepped down as leader because a quorum could not reach it at its address.",
 		"address",
 		nil,
 	).WithLabelValues(n.cfg.address())
 	m.memberDown = promauto.With(m.registry).NewGaugeVec(
 		prometheus.GaugeOpts{
 			Name: "meridian_cluster_member_down",
-			Help: "1 on the leader for each member that does not answer it.",
+			Help: "1 on the leader for each member that does not respond to it.",
 		},
 		[]string{"member"},
 	)
@@ -84,31 +84,31 @@ func newMetrics(n *Node) *nodeMetrics {
 func (m *nodeMetrics) addRequestMetrics() {
 	m.writes = m.registry.CounterVec(
 		"meridian_cluster_writes_total",
-		"Writes taken by this node, by how they ended.", "outcome", outcomeLabels.writes,
+		"Writes received by this node, by outcome.", "outcome", outcomeLabels.writes,
 	)
-	m.writeTime = m.registry.Histogram("meridian_cluster_write_seconds", "Time from taking a write to its outcome.")
+	m.writeTime = m.registry.Histogram("meridian_cluster_write_seconds", "Time from receiving a write to its outcome.")
 	m.readRounds = m.registry.CounterVec(
 		"meridian_cluster_read_index_rounds_total",
-		"Questions for a read index, each for many reads, by outcome.", "outcome", outcomeLabels.readRounds,
+		"Read index requests, by outcome. One request serves many reads.", "outcome", outcomeLabels.readRounds,
 	)
-	m.roundTime = m.registry.Histogram("meridian_cluster_read_index_seconds", "Time of one question for a read index.")
+	m.roundTime = m.registry.Histogram("meridian_cluster_read_index_seconds", "Duration of a read index request.")
 	m.storageOps = promauto.With(m.registry).NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "meridian_cluster_storage_seconds",
-		Help:    "Time of calls to the Raft log on disk.",
+		Help:    "Duration of calls to the on-disk Raft log.",
 		Buckets: metrics.LatencyBuckets,
 	}, []string{"operation"})
 	m.clockAlarmGauge = m.registry.Gauge(
 		"meridian_cluster_clock_alarm",
-		"1 on a leader that rotates and destroys no keys, and has no material expire, "+
-			"because no quorum of the voters has a clock close to its own.",
+		"1 on a leader that has paused key rotation, key destruction and key material expiry because no quorum of "+
+			"voters has a clock close to its own.",
 	)
 	m.readsWithoutLease = m.registry.Counter(
-		"meridian_lease_refused_reads_total", "Reads refused because this node had no lease.",
+		"meridian_lease_refused_reads_total", "Reads rejected because this node had no lease.",
 	)
 	m.renewals = m.registry.CounterVec(
 		"meridian_lease_renewals_total",
-		"Lease renewals sent to the leader, by what became of them: "+
-			"granted, denied (it does not lead, or not yet), failed (no answer).",
+		"Lease renewals sent to the leader, by outcome: granted, denied (the recipient is not, or not yet, the "+
+			"leader), failed (no response).",
 		"outcome",
 		outcomeLabels.renewals,
 	)
@@ -131,7 +131,7 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 	})
 	gauge(
 		"meridian_lease_remaining_seconds",
-		"Time for which this node may still answer without hearing from the leader.",
+		"Time for which this node may keep serving reads without hearing from the leader.",
 		func() float64 {
 			if !n.life.Running.Load() {
 				return 0
@@ -149,20 +149,20 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 	}
 	gauge(
 		"meridian_cluster_rolled_back_timestamp_seconds",
-		"When this process was let in with a disk that had gone back to an earlier state; 0: it was not.",
+		"Unix time at which this process was admitted with a rolled-back disk, or 0 if it was not.",
 		ofGate((*members.Admitter).RolledBackAt),
 	)
 	gauge(
 		"meridian_cluster_copies",
-		"Members of which this node has turned a second process away in the last ten minutes.",
+		"Members for which this node rejected a duplicate process in the last ten minutes.",
 		ofGate((*members.Admitter).DuplicateCount),
 	)
 	gauge(
 		"meridian_cluster_foreign_nodes",
-		"Nodes that have lately greeted or answered with the data of another region of the same name.",
+		"Nodes recently seen in a handshake with the data of another region of the same name.",
 		ofGate((*members.Admitter).ForeignNodeCount),
 	)
-	gauge("meridian_cluster_key_versions", "Key versions of the region.", func() float64 {
+	gauge("meridian_cluster_key_versions", "Key versions in the region.", func() float64 {
 		if !n.life.Running.Load() {
 			return 0
 		}
@@ -170,25 +170,25 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 		totals, _ := store.FromView(n.store, func(v *store.View) (store.Totals, error) { return v.Totals(), nil })
 		return float64(totals.Versions)
 	})
-	gauge("meridian_cluster_key_versions_limit", "limits.key_versions of this node; 0: none.", func() float64 {
+	gauge("meridian_cluster_key_versions_limit", "This node's limits.key_versions, or 0 if there is no limit.", func() float64 {
 		return float64(n.cfg.KeyVersions)
 	})
-	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 {
+	gauge("meridian_cluster_sealed", "1 while the node is sealed (its keyring is not unwrapped).", func() float64 {
 		return metrics.Bool(n.Sealed())
 	})
-	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 {
+	gauge("meridian_cluster_healthy", "0 after a fatal storage error, otherwise 1.", func() float64 {
 		return metrics.Bool(!n.life.Failed())
 	})
-	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 {
+	gauge("meridian_cluster_writes_waiting", "Writes in flight on this leader.", func() float64 {
 		return float64(n.writer.pending.Load())
 	})
-	gauge("meridian_cluster_disk_free_bytes", "Free bytes on the volume of the data folder.", func() float64 {
+	gauge("meridian_cluster_disk_free_bytes", "Free bytes on the volume of the data directory.", func() float64 {
 		left, _ := n.disk.FreeSpace()
 		return float64(left)
 	})
 	promauto.With(m.registry).NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "meridian_certificate_not_after_seconds",
-		Help:        "When the listener's certificate expires, in seconds since 1970.",
+		Help:        "Unix time at which the listener's certificate expires.",
 		ConstLabels: prometheus.Labels{"listener": "cluster"},
 	}, func() float64 {
 		if !n.life.Running.Load() {
@@ -198,8 +198,7 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 	})
 	gauge(
 		"meridian_cluster_disk_low",
-		"1 while the disk is nearly full: as a leader the node then refuses writes, "+
-			"and so does the region if no majority has room.",
+		"1 while the disk is nearly full. The region rejects writes if this node is the leader, or if no quorum has free space.",
 		func() float64 { return metrics.Bool(n.disk.Low()) },
 	)
 }
@@ -208,7 +207,7 @@ func (m *nodeMetrics) addBackupGauges(n *Node) {
 	status := func() protocol.BackupStatus { return n.backups.service.Scheduler.Status() }
 	m.registry.GaugeFunc(
 		"meridian_backup_age_seconds",
-		"Age of the region's newest scheduled backup that was checked, as far as this node knows; +Inf: there is none.",
+		"Age of the region's newest verified scheduled backup known to this node, or +Inf if there is none.",
 		func() float64 {
 			if newest := status().Newest.Time; !newest.IsZero() {
 				return max(0, n.cfg.Now().Sub(newest).Seconds())
@@ -218,16 +217,16 @@ func (m *nodeMetrics) addBackupGauges(n *Node) {
 	)
 	m.registry.GaugeFunc(
 		"meridian_backup_interval_seconds",
-		"backups.every of this node; 0: it makes no backups.", func() float64 { return status().Every.Seconds() },
+		"This node's backups.every, or 0 if it takes no backups.", func() float64 { return status().Every.Seconds() },
 	)
 	m.registry.GaugeFunc(
 		"meridian_backup_missing_versions",
-		"Key versions that the newest scheduled backup does not have.",
+		"Key versions that are not in the newest scheduled backup.",
 		func() float64 { return float64(status().Unbacked) },
 	)
 	m.registry.GaugeFunc(
 		"meridian_backup_failing",
-		"1 while this node's last backup, or its last list of destroyed keys, has failed.",
+		"1 if this node's last attempt to write a backup or the list of destroyed keys failed.",
 		func() float64 { return metrics.Bool(status().Error != "") },
 	)
 }

@@ -100,11 +100,11 @@ func (n *Node) fail(reason error) {
 	if !n.life.SetFatal(reason) {
 		return
 	}
-	n.log.Error("the node stops", "error", reason)
+	n.log.Error("the node is stopping after a fatal error", "error", reason)
 	n.releaseLease()
 	if marker := markerFor(reason); marker != "" {
 		if err := n.disk.CreateMarkerWithTimeout(marker); err != nil {
-			n.log.Error("what is wrong with the state could not be noted", "error", err)
+			n.log.Error("failed to write the marker file that records the problem with the state", "error", err)
 		}
 	}
 	n.cfg.Exit(reason)
@@ -142,7 +142,7 @@ func (n *Node) releaseLease() {
 }
 
 // errPanic marks a panic in an RPC handler. The cause is a bug, or a corrupt page of the state, on which bbolt panics.
-var errPanic = errors.New("cluster: a call could not be answered")
+var errPanic = errors.New("cluster: panic while handling a call")
 
 // failOnPanic stops the node after a panic in an RPC handler. The handler may have left the lease or other state half
 // updated, so the node must not continue to serve.

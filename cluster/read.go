@@ -133,7 +133,7 @@ func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) 
 		}
 	}
 	n.metrics.readsWithoutLease.Inc()
-	return fmt.Errorf("%w: %d tries of a read were each overtaken by writes", ErrUnavailable, maxReadAttempts)
+	return fmt.Errorf("%w: all %d read attempts conflicted with concurrent writes", ErrUnavailable, maxReadAttempts)
 }
 
 // runAndClose calls f and closes the view even if f panics. A view that stays open pins its pages and blocks shutdown
@@ -157,7 +157,7 @@ func (r *reader) waitForIndex(ctx context.Context, index uint64) error {
 	if err := n.life.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.fsm.applied.Load(), index)
+	return fmt.Errorf("%w: applied index is %d, requested %d", ErrBehind, n.fsm.applied.Load(), index)
 }
 
 // handleStoreError converts an error of the store into ErrStopped. Unless the store was merely closed, the error is

@@ -193,7 +193,7 @@ func (s *rpcServer) ReadIndex(
 	case nodeerr.IsTransient(err):
 		return &clusterpb.ReadIndexResponse{}, nil
 	default:
-		n.limitedLog.Error("a read index was not found out", "error", err)
+		n.limitedLog.Error("failed to determine the read index", "error", err)
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 	return &clusterpb.ReadIndexResponse{Leading: true, Index: index}, nil

@@ -99,10 +99,10 @@ func (r statusReporter) notReadyReasons() []string {
 
 var (
 	readyDesc = prometheus.NewDesc(
-		"meridian_node_ready", "1 while the node answers reads and can decrypt, as /readyz says.", nil, nil,
+		"meridian_node_ready", "1 while the node serves reads and can decrypt, as reported by /readyz.", nil, nil,
 	)
 	notReadyDesc = prometheus.NewDesc(
-		"meridian_node_refuses", "1 for each reason for which the node refuses.", []string{"reason"}, nil,
+		"meridian_node_refuses", "1 for each reason for which the node is rejecting requests.", []string{"reason"}, nil,
 	)
 )
 
@@ -138,5 +138,5 @@ func (n *Node) noRegionError() error {
 	if phase := n.life.Phase(); phase != "" {
 		return errors.New("cluster: " + phase)
 	}
-	return errors.New("cluster: the region has not been made yet")
+	return errors.New("cluster: the region has not been created yet")
 }

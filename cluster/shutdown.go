@@ -18,7 +18,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		n.leases.leave(ctx)
 		// The log of a quiet region never reaches the snapshot threshold, so it is compacted here.
 		if err := n.snapshots.TakeIfChanged(ctx); err != nil {
-			n.log.Warn("no snapshot at stop", "error", err)
+			n.log.Warn("failed to take a snapshot at shutdown", "error", err)
 		}
 	}
 	clean := !n.life.Failed()

@@ -179,10 +179,10 @@ func validateCommand(c *storepb.Command) error {
 		return err
 	}
 	if len(c.Id) != store.CommandIDBytes {
-		return fmt.Errorf("command id of %d bytes", len(c.Id))
+		return fmt.Errorf("command id has an invalid length of %d bytes", len(c.Id))
 	}
 	if size := proto.Size(c); size > maxCommandSize {
-		return fmt.Errorf("command of %d bytes, at most %d", size, maxCommandSize)
+		return fmt.Errorf("command of %d bytes exceeds the limit of %d", size, maxCommandSize)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (w *writer) stepDownIfDiskLow(t *openTerm) {
 	if !n.disk.StaysLow() || len(free) <= (len(n.raft.OtherVoters())+1)/2 {
 		return
 	}
-	n.raft.StepDown(t.ctx, free[0], "the disk of this leader stays nearly full")
+	n.raft.StepDown(t.ctx, free[0], "this leader's disk is still nearly full")
 }
 
 // MajorityHasSpace reports whether withSpace voters are a majority of all voters. While some disk is nearly full, a

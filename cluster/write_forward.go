@@ -95,7 +95,7 @@ func decodeAttempts(leader string, proposed []*clusterpb.Proposed, commands int)
 	if len(proposed) != commands {
 		lost := attempt{
 			outcome: outcomeUnknown,
-			reason:  fmt.Errorf("leader %s: %d outcomes of %d writes", leader, len(proposed), commands),
+			reason:  fmt.Errorf("leader %s returned %d outcomes for %d writes", leader, len(proposed), commands),
 		}
 		return slices.Repeat([]attempt{lost}, commands)
 	}
@@ -114,7 +114,7 @@ func decodeAttempt(leader string, p *clusterpb.Proposed) attempt {
 	case outcomeDecided:
 		a.result = new(storepb.Result)
 		if err := proto.Unmarshal(p.Result, a.result); err != nil {
-			return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("result of the leader: %w", err)}
+			return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("decoding the leader's result: %w", err)}
 		}
 	case outcomeNotLeader:
 		a.reason = nodeerr.ErrNotLeader
@@ -163,10 +163,10 @@ func (w *writer) submitForwarded(sender string, p *proposal) (a attempt, ok bool
 	}
 	// The log receives these bytes, which may be longer than the encoding of c that validateCommand measured.
 	if err == nil && len(p.command) > maxCommandSize {
-		err = fmt.Errorf("command of %d bytes, at most %d", len(p.command), maxCommandSize)
+		err = fmt.Errorf("command of %d bytes exceeds the limit of %d", len(p.command), maxCommandSize)
 	}
 	if err == nil && c.GetOrigin().GetNode() != sender {
-		err = errors.New("the command's origin is not its sender")
+		err = errors.New("the command's origin does not match its sender")
 	}
 	if err == nil {
 		err = w.checkForwarded(&c)
@@ -177,7 +177,7 @@ func (w *writer) submitForwarded(sender string, p *proposal) (a attempt, ok bool
 	// The audit record names only the principal, which a node can forge, so the sending node is logged here.
 	if key := c.GetScheduleKeyDeletion().GetKeyId(); len(key) == len(crypto.KeyID{}) {
 		w.node.log.Info(
-			"a node asks for the deletion of a key",
+			"a node forwarded a request to delete a key",
 			"peer", sender, "key", crypto.KeyID(key).String(), "principal", c.Origin.Principal,
 		)
 	}
@@ -189,11 +189,11 @@ func (w *writer) checkForwarded(c *storepb.Command) error {
 	// Applying a feature level that this build does not support would stop every node.
 	level := max(c.GetRaiseFeatureLevel().GetLevel(), c.GetInitRegion().GetFeatureLevel())
 	if level > store.FeatureLevel {
-		return fmt.Errorf("feature level %d, the leader knows %d", level, store.FeatureLevel)
+		return fmt.Errorf("feature level %d is above the leader's maximum of %d", level, store.FeatureLevel)
 	}
 	switch c.Body.(type) {
 	case *storepb.Command_DestroyKeys, *storepb.Command_PurgeKeys, *storepb.Command_ExpireKeyMaterial:
-		return errors.New("what is due the leader finds itself, by the clocks of a quorum")
+		return errors.New("only the leader may propose scheduled deletions and expiries, based on a quorum's clocks")
 	}
 	return nil
 }

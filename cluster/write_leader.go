@@ -119,6 +119,6 @@ func awaitApply(f raft.ApplyFuture) attempt {
 	case error:
 		return attempt{outcome: outcomeUnknown, reason: r}
 	default:
-		return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("state machine answered %T", r)}
+		return attempt{outcome: outcomeUnknown, reason: fmt.Errorf("state machine returned unexpected type %T", r)}
 	}
 }

@@ -55,7 +55,7 @@ func Parse(chain, key, bridge []byte) (*CA, error) {
 		return nil, err
 	}
 	if !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%q is no authority: its certificate lacks basicConstraints CA:TRUE", pair.Leaf.Subject)
+		return nil, fmt.Errorf("%q is not a CA: its certificate lacks basicConstraints CA:TRUE", pair.Leaf.Subject)
 	}
 	ca := &CA{key: pair.PrivateKey.(crypto.Signer)}
 	ca.chain, err = Decode(chain)
@@ -99,7 +99,7 @@ func (ca *CA) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*x509.C
 		return nil, err
 	}
 	if !now.Before(ca.NotAfter()) {
-		return nil, fmt.Errorf("the authority has ended on %s", ca.NotAfter().UTC().Format(time.DateOnly))
+		return nil, fmt.Errorf("the CA expired on %s", ca.NotAfter().UTC().Format(time.DateOnly))
 	}
 	template.NotBefore = now.Add(-backdate)
 	template.NotAfter = now.Add(lifetime)
@@ -190,17 +190,17 @@ func Verify(chain []*x509.Certificate, root *x509.Certificate) error {
 func (ca *CA) CheckUsable(now time.Time) error {
 	for i, issuer := range ca.chain[1:] {
 		if err := ca.chain[i].CheckSignatureFrom(issuer); err != nil {
-			return fmt.Errorf("%q is followed by %q, which has not signed it (%w): "+
-				"put each certificate before its issuer's, and no others", ca.chain[i].Subject, issuer.Subject, err)
+			return fmt.Errorf("%q is followed by %q, which did not sign it (%w): put each certificate before its "+
+				"issuer's, and include no others", ca.chain[i].Subject, issuer.Subject, err)
 		}
 	}
 	switch {
 	case !isRoot(ca.Root()): // Go would accept it as a root, but OpenSSL would not
-		return fmt.Errorf("its chain does not go up to a root: append the certificate of %q", ca.Root().Issuer)
+		return fmt.Errorf("its chain does not end in a root certificate: append the certificate of %q", ca.Root().Issuer)
 	case slices.ContainsFunc(ca.chain, func(c *x509.Certificate) bool { return now.Before(c.NotBefore) }):
 		return errors.New("it is not valid yet")
 	case ca.NotAfter().Sub(now) < renewBefore:
-		return fmt.Errorf("it ends on %s, and has to last for 30 days at least", ca.NotAfter().UTC().Format(time.DateOnly))
+		return fmt.Errorf("it expires on %s, but must be valid for at least 30 more days", ca.NotAfter().UTC().Format(time.DateOnly))
 	}
 	return nil
 }

@@ -32,13 +32,13 @@ func NewKey() (crypto.Signer, []byte, error) {
 func ParseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("no key in PEM")
+		return nil, errors.New("no PEM key found")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if signer, ok := key.(crypto.Signer); ok {
 		return signer, nil
 	}
-	return nil, errors.Join(errors.New("no key that signs"), err)
+	return nil, errors.Join(errors.New("not a signing key"), err)
 }
 
 func encodeKey(key crypto.Signer) ([]byte, error) {
@@ -84,7 +84,7 @@ func Decode(text []byte) (certs []*x509.Certificate, err error) {
 		}
 	}
 	if len(certs) == 0 {
-		return nil, errors.Join(errors.New("holds no certificate"), err)
+		return nil, errors.Join(errors.New("contains no certificate"), err)
 	}
 	return certs, nil
 }

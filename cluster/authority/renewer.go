@@ -73,7 +73,7 @@ func (r *Renewer) readRecord() (last renewalRecord, err error) {
 		return last, nil
 	}
 	if err == nil && json.Unmarshal(text, &last) != nil {
-		err = fmt.Errorf("%s is damaged: remove it", path)
+		err = fmt.Errorf("%s is corrupt: remove it", path)
 	}
 	return last, err
 }
@@ -82,8 +82,8 @@ func (r *Renewer) readRecord() (last renewalRecord, err error) {
 func (r *Renewer) CheckWritable() error {
 	for _, file := range []string{r.CertFile, r.CAFile} {
 		if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil && file != "" {
-			return fmt.Errorf("the server may not write in %s (%w): "+
-				"give the folder to its user, and under systemd install the unit of this build", filepath.Dir(file), err)
+			return fmt.Errorf("the server cannot write to %s (%w): make the server's user the owner of the directory, "+
+				"and under systemd install this build's unit file", filepath.Dir(file), err)
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func canonicalHosts(hosts []string) (all []string) {
 // NodeName returns the region and node id in a node certificate's only URI, spiffe://meridian/<region>/<node id>.
 func NodeName(cert *x509.Certificate) (region, id string, err error) {
 	if len(cert.URIs) != 1 {
-		return "", "", fmt.Errorf("certificate has %d URIs, a node's has exactly one", len(cert.URIs))
+		return "", "", fmt.Errorf("certificate has %d URIs, but a node certificate must have exactly one", len(cert.URIs))
 	}
 	u := cert.URIs[0]
 	parts := strings.Split(strings.TrimPrefix(u.Path, "/"), "/")

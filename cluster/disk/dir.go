@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNoWrites means that a write to the data directory failed or timed out.
-var ErrNoWrites = errors.New("cluster: the disk does not take writes")
+var ErrNoWrites = errors.New("cluster: the disk is not accepting writes")
 
 // Limits are the thresholds for the data directory's volume. A zero size or duration selects the default.
 type Limits struct {
@@ -64,7 +64,7 @@ type Dir struct {
 // a storage call hangs.
 func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onStall func(error)) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fmt.Errorf("data folder: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	d := &Dir{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
 	if err := d.probe(ctx); err != nil {

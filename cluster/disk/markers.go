@@ -27,7 +27,7 @@ func (d *Dir) CreateMarker(name string) error {
 // failing, for which the watchdog's report would come too late.
 func (d *Dir) CreateMarkerWithTimeout(name string) error {
 	limit := d.limits.StallLimit
-	cause := fmt.Errorf("%w: %s is not made after %v", ErrNoWrites, name, limit)
+	cause := fmt.Errorf("%w: creating %s did not finish within %v", ErrNoWrites, name, limit)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limit, cause)
 	defer cancel()
 	return wait.Await(ctx, func() error { return d.CreateMarker(name) })

@@ -47,7 +47,7 @@ func (d *Dir) watchSpace(ctx context.Context) {
 func (d *Dir) CheckSpace() {
 	free, err := d.limits.Free(d.path)
 	if err != nil {
-		d.log.Error("free space of the data folder cannot be read", "dir", d.path, "error", err)
+		d.log.Error("failed to read the free space of the data directory", "dir", d.path, "error", err)
 		return
 	}
 	d.free.Store(free)
@@ -61,7 +61,7 @@ func (d *Dir) CheckSpace() {
 		if low {
 			d.log.Error("disk nearly full", "dir", d.path, "free_bytes", free, "low_water_bytes", d.limits.MinFree)
 		} else {
-			d.log.Info("disk has room again", "dir", d.path, "free_bytes", free)
+			d.log.Info("disk has free space again", "dir", d.path, "free_bytes", free)
 		}
 	}
 	switch {
@@ -72,7 +72,7 @@ func (d *Dir) CheckSpace() {
 		err = d.ensureReserve()
 	}
 	if err != nil {
-		d.log.Warn("reserve file", "error", err)
+		d.log.Warn("failed to maintain the reserve file", "error", err)
 	}
 }
 
@@ -122,7 +122,7 @@ func (d *Dir) releaseReserve() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil:
-		d.log.Error("disk full: the reserve was given up", "dir", d.path, "bytes", d.limits.Reserve)
+		d.log.Error("disk full: released the reserve file", "dir", d.path, "bytes", d.limits.Reserve)
 	}
 	return err
 }
@@ -136,7 +136,7 @@ func (d *Dir) probe(ctx context.Context) error {
 		return err
 	}
 	if err := d.releaseReserve(); err != nil {
-		return fmt.Errorf("%w: giving up the reserve: %w", ErrNoWrites, err)
+		return fmt.Errorf("%w: releasing the reserve file: %w", ErrNoWrites, err)
 	}
 	return probeDisk(ctx, d.path, d.limits.StallLimit)
 }

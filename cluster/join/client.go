@@ -42,7 +42,7 @@ func SelfSigned(key crypto.Signer) (tls.Certificate, error) {
 // TemporaryError is a failure after which the same request may be retried.
 type TemporaryError struct{ error }
 
-var errOtherRegion = errors.New("another authority")
+var errOtherRegion = errors.New("different CA")
 
 // Send sends a join request to the member named in the token and returns its response. Meanwhile it accepts the
 // member's callback on h.Listener. Each error is one line that tells the operator what to do, and a TemporaryError may
@@ -57,20 +57,20 @@ func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
 
 	conn, err := h.connect(ctx, t)
 	if errors.Is(err, errOtherRegion) {
-		return nil, fmt.Errorf("the token is of another region than the node at %s, "+
-			"or the authority of %s was exchanged since; make another on a member: meridian cluster token",
+		return nil, fmt.Errorf("the token belongs to a different region than the node at %s, or the CA of %s has been "+
+			"rotated since; create a new token on a member: meridian cluster token",
 			t.Address, t.Region)
 	}
 	opErr, ok := errors.AsType[*net.OpError](err)
 	isTLSAlert := ok && opErr.Op == "remote error"
 	if isTLSAlert || errors.As(err, new(tls.RecordHeaderError)) {
-		return nil, fmt.Errorf("what answers at %s takes no joins (%w): "+
-			"name the listen.cluster of a member, as a rule port 9411, with --via HOST:PORT", t.Address, err)
+		return nil, fmt.Errorf("the server at %s does not accept joins (%w): pass a member's listen.cluster address, "+
+			"usually port 9411, with --via HOST:PORT", t.Address, err)
 	}
 	if err != nil {
 		reason, _ := transport.Explain(err)
-		return nil, TemporaryError{fmt.Errorf("this host does not reach the member at %s (%s): "+
-			"open that port for it, or name another member with --via HOST:PORT", t.Address, reason)}
+		return nil, TemporaryError{fmt.Errorf("this host cannot reach the member at %s (%s): open that port to this "+
+			"host, or choose another member with --via HOST:PORT", t.Address, reason)}
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	r.Secret = t.Secret[:]
@@ -81,7 +81,7 @@ func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
 	switch {
 	case err != nil:
 		return nil, TemporaryError{
-			fmt.Errorf("the member at %s has not answered (%w); the same command goes on", t.Address, err),
+			fmt.Errorf("the member at %s did not respond (%w); run the same command again to resume", t.Address, err),
 		}
 	case resp.Passing:
 		return nil, TemporaryError{errors.New(resp.Refusal)}

@@ -32,13 +32,13 @@ func (t Token) Text() string {
 func ParseToken(text string) (t Token, err error) {
 	encoded, ok := strings.CutPrefix(strings.Join(strings.Fields(text), ""), tokenPrefix)
 	if !ok {
-		return t, errors.New("that is no token: one begins with " + tokenPrefix +
+		return t, errors.New("not a join token: a token begins with " + tokenPrefix +
 			" and is printed by `meridian init`, or on a member by `meridian cluster token`")
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(encoded)
 	tooShort := len(raw) < crc32.Size+len(t.Secret)+len(t.Authority)
 	if err != nil || tooShort || binary.BigEndian.Uint32(raw) != crc32.ChecksumIEEE(raw[crc32.Size:]) {
-		return t, errors.New("the token is cut short or mistyped: copy the whole of it again")
+		return t, errors.New("the token is truncated or mistyped: copy the whole token again")
 	}
 	rest := raw[crc32.Size:]
 	rest = rest[copy(t.Secret[:], rest):]

@@ -31,10 +31,10 @@ type cipherCache struct {
 
 var (
 	// errMaterial means that a record is intact but its key material cannot be unwrapped or parsed.
-	errMaterial = errors.New("cluster: key material does not open under the region's keyring")
+	errMaterial = errors.New("cluster: key material cannot be unwrapped with the region's keyring")
 	// errAlgorithm means that a record is intact but its algorithm is unknown to this build or does not suit the
 	// operation.
-	errAlgorithm = errors.New("cluster: the key version's algorithm is unknown to this build, or not for this")
+	errAlgorithm = errors.New("cluster: the key version's algorithm is unknown to this build, or does not support this operation")
 )
 
 // keyCiphers holds the cached versions of one key. It is immutable.
@@ -95,7 +95,7 @@ func (c *cipherCache) cipher(
 		return nil, err
 	}
 	if cached.cipher == nil {
-		return nil, fmt.Errorf("%w: key %s, version %s: %v is no cipher",
+		return nil, fmt.Errorf("%w: key %s, version %s: %v is not a symmetric cipher",
 			errAlgorithm, id, version, cached.private.Algorithm())
 	}
 	return cached.cipher, nil

@@ -25,7 +25,7 @@ func checkCanary(ring *crypto.Keyring, region store.Region) error {
 	}
 	defer text.Wipe()
 	if string(text) != canary {
-		return errors.New("cluster: the region's canary is another text")
+		return errors.New("cluster: the region's canary decrypts to an unexpected value")
 	}
 	return nil
 }

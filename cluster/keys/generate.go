@@ -15,7 +15,7 @@ func (u *Unsealer) Generate(
 	ctx context.Context, clusterID []byte,
 ) (wrapped seal.Wrapped, wrappedCanary []byte, err error) {
 	if u.cfg.Seal == nil {
-		return wrapped, nil, fmt.Errorf("%w: making the region needs a root key", ErrSealed)
+		return wrapped, nil, fmt.Errorf("%w: creating the region requires a root key", ErrSealed)
 	}
 	ring, err := crypto.GenerateKeyring()
 	if err != nil {
@@ -44,7 +44,7 @@ func wrapKeyring(ctx context.Context, provider seal.Provider, ring *crypto.Keyri
 	}
 	defer unwrapped.Wipe()
 	if !unwrapped.Equal(plain) {
-		return seal.Wrapped{}, errors.New("cluster: the root key returned another keyring than it wrapped")
+		return seal.Wrapped{}, errors.New("cluster: unwrapping with the root key returned a different keyring than was wrapped")
 	}
 	return wrapped, nil
 }

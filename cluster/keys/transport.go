@@ -30,7 +30,7 @@ func (m *Material) TransportKey(v *store.View, version uint32) (*crypto.Transpor
 		return nil, fmt.Errorf("%w: transport key, version %d: %w", errMaterial, record.Version, err)
 	}
 	if string(k.Public().Bytes()) != string(record.Public) {
-		return nil, fmt.Errorf("%w: transport key, version %d: its halves are of two pairs",
+		return nil, fmt.Errorf("%w: transport key, version %d: the public and private keys do not match",
 			errMaterial, record.Version)
 	}
 	return k, nil

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrForeign means that the stored state belongs to a different region or account than the configured one.
-var ErrForeign = errors.New("cluster: the data folder belongs elsewhere")
+var ErrForeign = errors.New("cluster: the data directory belongs to another node or region")
 
 // Config configures an Unsealer.
 type Config struct {
@@ -91,7 +91,7 @@ func (u *Unsealer) Run(ctx context.Context) error {
 		for {
 			region, ok, err := u.cfg.State().Region()
 			if err != nil {
-				u.cfg.Logger.Error("the region's keyring cannot be read", "error", err)
+				u.cfg.Logger.Error("failed to read the region's keyring", "error", err)
 				if !retry.Wait(ctx) {
 					return nil
 				}
@@ -112,7 +112,7 @@ func (u *Unsealer) Run(ctx context.Context) error {
 			}
 			text := err.Error()
 			u.sealedReason.Store(&text)
-			u.cfg.Logger.Error("the node stays sealed", "error", err)
+			u.cfg.Logger.Error("the node remains sealed", "error", err)
 			if !retry.WaitOr(ctx, u.retryNow) {
 				return nil
 			}
@@ -175,7 +175,7 @@ func (u *Unsealer) unseal(ctx context.Context, region store.Region) error {
 // unwrap checks that region is the configured one, and unwraps its keyring with the configured root key.
 func (u *Unsealer) unwrap(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
 	if region.Region != u.cfg.Region || region.Account != u.cfg.Account {
-		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: the region is %q of account %q, configured are %q and %q",
+		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: the region is %q of account %q, but the configuration says %q and %q",
 			ErrForeign, region.Region, region.Account, u.cfg.Region, u.cfg.Account)
 	}
 	if u.cfg.Seal == nil {
@@ -205,7 +205,7 @@ func unwrapAndVerify(
 	ctx context.Context, root seal.Provider, region store.Region, w store.WrappedKeyring,
 ) (*crypto.Keyring, error) {
 	if w.Provider != root.Name() {
-		return nil, fmt.Errorf("the keyring is wrapped by %q, configured is %q", w.Provider, root.Name())
+		return nil, fmt.Errorf("the keyring is wrapped by %q, but the configuration says %q", w.Provider, root.Name())
 	}
 	plain, err := root.Unwrap(ctx, seal.Wrapped{Provider: w.Provider, KeyID: w.KeyID, Ciphertext: w.Ciphertext},
 		seal.KeyringAAD(region.Region, region.ClusterID))

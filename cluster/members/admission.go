@@ -44,10 +44,10 @@ func (a *Admitter) WaitForAdmission(ctx context.Context, onWait func(why string)
 		return err
 	}
 	a.notReady.Store(nil)
-	a.cfg.Logger.Info("the node is let in", "by", basis.String(), "start", a.StartCount())
+	a.cfg.Logger.Info("the node was admitted", "by", basis.String(), "start", a.StartCount())
 	if attempt.rolledBack {
 		a.rolledBackAt.Store(time.Now().Unix())
-		a.cfg.Logger.Warn("the disk of this node had gone back to an earlier state: it catches up with the others",
+		a.cfg.Logger.Warn("this node's disk was rolled back: catching up with the other nodes",
 			"writes_may_be_lost", basis == byMajority)
 	}
 	// Have the members that responded record this run before Raft votes or acknowledges anything. Maintain notifies the
@@ -107,7 +107,7 @@ func (a *Admitter) collectReplies(
 	for {
 		select {
 		case <-ctx.Done():
-			return notAdmitted, fmt.Errorf("waiting to be let in: %w", ctx.Err())
+			return notAdmitted, fmt.Errorf("waiting to be admitted: %w", ctx.Err())
 		case <-ticker.C:
 			startHandshakes(true)
 		case <-a.handshakeReceived:
@@ -141,7 +141,7 @@ func (a *Admitter) setNotReady(reason *NotReady) bool {
 	if reason == nil || old != nil && *old == *reason {
 		return false
 	}
-	a.cfg.Logger.Warn("the node may not take part", "reason", reason.Reason, "why", reason.Text)
+	a.cfg.Logger.Warn("the node cannot participate", "reason", reason.Reason, "why", reason.Text)
 	return true
 }
 

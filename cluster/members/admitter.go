@@ -16,11 +16,11 @@ import (
 )
 
 // ErrDuplicateNode means that another process is already running with this node's id.
-var ErrDuplicateNode = errors.New("cluster: this node runs twice")
+var ErrDuplicateNode = errors.New("cluster: another process is running as this node")
 
 // ErrRemoved means that this node has been removed from the region.
-var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id is never used again. " +
-	"To bring this host back: meridian join TOKEN --rejoin, with a token of `meridian cluster token` on a member")
+var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id cannot be reused. To add this " +
+	"host again, run meridian join TOKEN --rejoin with a token from `meridian cluster token` on a member")
 
 // Config connects an Admitter to its node.
 type Config struct {

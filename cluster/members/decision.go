@@ -32,7 +32,7 @@ func (r handshakeReply) logEnd() protocol.LogPosition {
 // failureReason describes, for the operator, why the member has not admitted this node.
 func (r handshakeReply) failureReason() string {
 	if r.err == nil {
-		return "no answer yet"
+		return "no response yet"
 	}
 	reason, _ := transport.Explain(r.err)
 	return reason
@@ -130,7 +130,7 @@ func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *NotReady) {
 	case hasLeader:
 		return notAdmitted, a.notReady(Waiting, a.describeLeaderWait(withLeader))
 	case len(missing) == 0 && a.hasPendingHandshake() && now.Sub(a.started) < majorityWaitHeartbeats*a.cfg.Heartbeat:
-		const text = "for the non-voters, who may have become voters since this disk was written"
+		const text = "the non-voters have not responded yet, and may have become voters since this disk was written"
 		return notAdmitted, &NotReady{Waiting, text}
 	case len(missing) == 0:
 		return byAll, nil
@@ -139,7 +139,7 @@ func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *NotReady) {
 	case now.Sub(a.majoritySince) >= majorityWaitHeartbeats*a.cfg.Heartbeat:
 		return byMajority, nil
 	}
-	text := "nobody leads, and too few voters answer. Start " + strings.Join(missing, " or ")
+	text := "there is no leader, and too few voters respond. Start " + strings.Join(missing, " or ")
 	return notAdmitted, a.notReady(Waiting, text)
 }
 
@@ -174,10 +174,10 @@ func (a *admissionAttempt) hasPendingHandshake() bool {
 func (a *admissionAttempt) describeLeaderWait(withLeader handshakeReply) string {
 	if withLeader.LeaderId == a.cfg.Self {
 		return withLeader.from +
-			" follows another process of this node. If that lasts, this one is a copy: stop it"
+			" follows another process with this node's id. If this persists, this process is a duplicate: stop it"
 	}
 	return fmt.Sprintf(
-		"the leader, %s at %s, has not let it in (%s). If that lasts, check the network between them (listen.cluster)",
+		"the leader, %s at %s, has not admitted this node (%s). If this persists, check the network between them (listen.cluster)",
 		withLeader.LeaderId, withLeader.LeaderAddress, a.replies[withLeader.LeaderId].failureReason())
 }
 
@@ -196,7 +196,6 @@ func (r handshakeReply) asDuplicate(cfg *Config) protocol.DuplicateNode {
 
 // rolledBackAdvice tells the operator of a node with a rolled-back disk which voters to start.
 func rolledBackAdvice(missing string) string {
-	return "its disk has gone back to an earlier state, and what it has forgotten may be on no node that answers. " +
-		"Start " + missing + ". If that data is gone for good, start this node once with " +
-		"`meridian server --restored`: acknowledged writes may be lost then"
+	return "this node's disk was rolled back, and the lost writes may not be on any node that responds. Start " + missing + ". If that data is permanently lost, start this node once with `meridian server " +
+		"--restored`, which may lose acknowledged writes"
 }

@@ -35,7 +35,7 @@ func (a *Admitter) HandleHandshake(ctx context.Context, sender string, r *cluste
 	}
 	senderRun := runFromProto(r.Run)
 	if len(senderRun.Token) != tokenBytes {
-		return nil, status.Errorf(codes.InvalidArgument, "token of %d bytes", len(senderRun.Token))
+		return nil, status.Errorf(codes.InvalidArgument, "token has an invalid length of %d bytes", len(senderRun.Token))
 	}
 	switch err := a.mergePeerList(sender, r.Address, r.Book); {
 	case errors.Is(err, errForeign):
@@ -99,7 +99,7 @@ func (a *Admitter) ReportForeignNode(id, address string) {
 // recordRejection adds a process to RejectedNodes, and logs it unless it is already listed.
 func (a *Admitter) recordRejection(node protocol.DuplicateNode) {
 	if a.rejected.add(node) {
-		a.cfg.Logger.Error("a node is not let in", "peer", node.ID, "why", node.String())
+		a.cfg.Logger.Error("a node was denied admission", "peer", node.ID, "why", node.String())
 	}
 }
 
@@ -143,7 +143,7 @@ func (a *Admitter) acceptNewAddress(m protocol.Peer, senderRun processRun, resp 
 		return nil
 	}
 	a.pendingAddresses.Delete(m.ID)
-	a.cfg.Logger.Info("a node has moved", "peer", m.ID, "address", m.Address, "before", resp.Called)
+	a.cfg.Logger.Info("a node's address changed", "peer", m.ID, "address", m.Address, "before", resp.Called)
 	return a.cfg.Peers.announceAddress(m.ID, m.Address, senderRun.Start)
 }
 

@@ -75,7 +75,7 @@ func (a *Admitter) checkReachable(replies []handshakeReply) *NotReady {
 			return &NotReady{Unreachable, r.asDuplicate(&a.cfg).String()}
 		case r.GetUnreached() != "":
 			return &NotReady{Unreachable, fmt.Sprintf(
-				"%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s",
+				"%s cannot reach this node at %s (%s). Check the firewall for that port, and cluster.dial on %[1]s",
 				r.from, r.Called, r.Unreached)}
 		}
 	}
@@ -96,8 +96,8 @@ func (a *Admitter) checkVoteFloor(replies []handshakeReply) *NotReady {
 	for _, r := range replies {
 		if r.GetHealing() && !r.logEnd().Before(f.end) {
 			a.preferLog(f.end)
-			return &NotReady{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. " +
-				"To go on without what only it has, stop it"}
+			return &NotReady{Waiting, r.from + " has the newest log, and will become the leader once it has rebuilt " +
+				"its state. To continue without the writes that only that node has, stop it"}
 		}
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrLogCorrupt means that an entry or value read from the Raft log differs from the one that was written.
-var ErrLogCorrupt = errors.New("cluster: the Raft log is damaged")
+var ErrLogCorrupt = errors.New("cluster: the Raft log is corrupt")
 
 // checksumBytes is the length of the checksum, a truncated SHA-256, that follows each value and each entry's data.
 const checksumBytes = 8

@@ -24,7 +24,7 @@ var (
 	// ErrNoLog means that the log file is missing or unreadable.
 	ErrNoLog = errors.New("cluster: the Raft log is missing")
 	// ErrInUse means that another process has the data directory open.
-	ErrInUse = errors.New("cluster: another process uses this data folder")
+	ErrInUse = errors.New("cluster: another process is using this data directory")
 )
 
 // openFile opens the log's file in dir. If the file does not exist, it is first created with createFile.
@@ -32,14 +32,14 @@ func openFile(dir string, initialize func(raft.StableStore) error) (db *raftbolt
 	path := filepath.Join(dir, File)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := createFile(path, initialize); err != nil {
-			return nil, fmt.Errorf("making %s: %w", path, err)
+			return nil, fmt.Errorf("creating %s: %w", path, err)
 		}
 	}
 	if err = checkNotTruncated(path); err == nil {
 		db, err = raftboltdb.New(boltOptions(path))
 	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("%w: %s is locked; stop the other one, or give this node a folder of its own",
+		return nil, fmt.Errorf("%w: %s is locked; stop the other process, or give this node its own directory",
 			ErrInUse, path)
 	}
 	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) ||
@@ -66,7 +66,7 @@ func checkNotTruncated(path string) error {
 	return db.View(func(tx *bbolt.Tx) error {
 		info, err := os.Stat(path)
 		if err == nil && info.Size() < tx.Size() {
-			err = fmt.Errorf("%w: it ends after %d of %d bytes", bolterrors.ErrInvalid, info.Size(), tx.Size())
+			err = fmt.Errorf("%w: the file is truncated to %d of %d bytes", bolterrors.ErrInvalid, info.Size(), tx.Size())
 		}
 		return err
 	})

@@ -15,11 +15,10 @@ import (
 )
 
 // RecoveryAdvice is appended to errors about a data directory that can no longer be used under its node id.
-const RecoveryAdvice = "this node stays away and the others go on while they are a majority; " +
-	"to bring this host back under a new id: meridian join TOKEN --rejoin, " +
-	"with a token of `meridian cluster token` on another node. " +
-	"If the region has no other node: meridian recover --without-log, " +
-	"or meridian backup restore if state.db is lost too"
+const RecoveryAdvice = "this node cannot start, and the other nodes keep serving as long as they have a quorum; to add " +
+	"this host again under a new id, run meridian join TOKEN --rejoin with a token from `meridian " +
+	"cluster token` on another node. If the region has no other node, run meridian recover " +
+	"--without-log, or meridian backup restore if state.db is lost too"
 
 // ErrStorage wraps a storage error. Such an error is always fatal to the process and is never sent as a response.
 var ErrStorage = errors.New("cluster: storage failed")

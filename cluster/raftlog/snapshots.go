@@ -43,7 +43,7 @@ func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots
 	// Let Raft retain one more than removeOld does, so that Raft never deletes a large file in one step.
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots+1, log)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot folder: %w", err)
+		return nil, fmt.Errorf("snapshot directory: %w", err)
 	}
 	// Raft leaves a temporary directory behind if the process is killed during a snapshot.
 	leftovers, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*.tmp"))
@@ -183,8 +183,8 @@ func (s *Snapshots) checkSpace() error {
 		return err
 	}
 	if free < s.minFree {
-		return fmt.Errorf("cluster: no room for a snapshot: %d bytes are free, %d must stay free: "+
-			"free space on the volume of %s", free, s.minFree, s.dir)
+		return fmt.Errorf("cluster: not enough space for a snapshot: %d bytes are free, and %d must stay free: free up "+
+			"space on the volume of %s", free, s.minFree, s.dir)
 	}
 	return nil
 }

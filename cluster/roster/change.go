@@ -20,7 +20,7 @@ func (r *Region) Assign(id string, role Role) error {
 	case r.Role(id) == role, r.isLeaving(id) && role == Leaving:
 		return nil
 	case r.isLeaving(id):
-		return Reject("%s was removed, and its id is never used again; on its host: meridian join TOKEN --rejoin", id)
+		return Reject("%s was removed, and its id cannot be reused; on its host, run: meridian join TOKEN --rejoin", id)
 	case role == Voter && !r.staysVoter(n):
 		if err := r.checkPromotable(id); err != nil {
 			return err
@@ -42,13 +42,12 @@ func (r *Region) Assign(id string, role Role) error {
 func (r *Region) checkPromotable(id string) error {
 	switch n := r.Member(id); {
 	case n.ID == "":
-		return Reject("%s is only being added: promote it once it serves (meridian cluster status)", id)
+		return Reject("%s is still being added: promote it once it is serving (see meridian cluster status)", id)
 	case n.Unfit != "":
-		return Reject("%s %s, and as a voter would count against the majority: "+
-			"promote it once it serves (meridian cluster status)", id, n.Unfit)
+		return Reject("%s %s, and as a voter it would count against the quorum: promote it once it is serving (see "+
+			"meridian cluster status)", id, n.Unfit)
 	case len(r.filterMembers(func(n Node) bool { return r.staysVoter(n) || r.Role(n.ID) == Voter })) >= MaxVoters:
-		return Reject("the region has %d voters, the most there can be: "+
-			"first demote one (meridian cluster demote NODE)", MaxVoters)
+		return Reject("the region already has the maximum of %d voters: demote one first (meridian cluster demote NODE)", MaxVoters)
 	}
 	return nil
 }
@@ -75,18 +74,18 @@ func (r *Region) PickNextLeader(wanted string) (string, error) {
 		if len(healthy) > 0 {
 			return healthy[0].ID, nil
 		}
-		return "", Reject("no voter but %s is up: first start or promote another (meridian cluster status)", r.Leader)
+		return "", Reject("%s is the only voter that is up: start or promote another first (see meridian cluster status)", r.Leader)
 	}
 	if err := r.CheckKnown(wanted); err != nil {
 		return "", err
 	}
 	switch n := r.Member(wanted); {
 	case r.isLeaving(wanted):
-		return "", Reject("%s was removed: name a member, or none", wanted)
+		return "", Reject("%s was removed: name a member, or omit the name", wanted)
 	case !r.staysVoter(n):
-		return "", Reject("%s is no voter: first meridian cluster promote %[1]s", wanted)
+		return "", Reject("%s is not a voter: first run meridian cluster promote %[1]s", wanted)
 	case n.Unfit != "":
-		return "", Reject("%s %s: name another voter, or none", wanted, n.Unfit)
+		return "", Reject("%s %s: name another voter, or omit the name", wanted, n.Unfit)
 	}
 	return wanted, nil
 }
@@ -99,8 +98,8 @@ func (r *Region) CheckRevocable(id string) error {
 	}
 	up := r.filterMembers(func(n Node) bool { return n.Voter && n.ID != id && !n.Silent })
 	if voters := len(r.voters()); len(up) <= voters/2 {
-		return Reject("without %s, %d of %d voters would answer, which is no majority: "+
-			"first start the others, join more, or meridian cluster demote %[1]s", id, len(up), voters)
+		return Reject("without %s, only %d of %d voters would respond, which is not a quorum: first start the other "+
+			"voters, join more nodes, or run meridian cluster demote %[1]s", id, len(up), voters)
 	}
 	return nil
 }

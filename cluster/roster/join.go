@@ -33,17 +33,17 @@ func (r *Region) Admit(a Application, key []byte) (string, error) {
 	spec := r.findUnfinishedJoin(key)
 	switch use := findTokenUse(token, key); {
 	case r.isRevokedKey(key):
-		return "", Reject("the key of this host was revoked: join with a new one")
+		return "", Reject("this host's key was revoked: join with a new key")
 	case spec == nil && use != nil: // the host may have voted under that id, or was removed
-		return "", Reject("this host has used the token before, as %s; %s", use.Node, newTokenAdvice)
+		return "", Reject("this host has already used the token, as %s; %s", use.Node, newTokenAdvice)
 	case spec == nil:
 		spec, err = r.addSpec(a, key)
 		if err != nil {
 			return "", err
 		}
 	case spec.Address != a.Address || !a.AnyName && spec.Id != a.Name:
-		return "", Reject("this host began to join as %s at %s: go on with that name and address, "+
-			"or first, on a member: meridian cluster remove %[1]s", spec.Id, spec.Address)
+		return "", Reject("this host started joining as %s at %s: resume with that name and address, or first run on a "+
+			"member: meridian cluster remove %[1]s", spec.Id, spec.Address)
 	}
 	if findTokenUse(token, key) == nil {
 		token.Used = append(token.Used, &storepb.TokenUse{Key: key, Node: spec.Id})
@@ -90,13 +90,13 @@ func (r *Region) checkReplaceable(a Application) error {
 	}
 	for _, s := range r.Seats {
 		if s.Replaces == a.Replaces {
-			return Reject("%s is being replaced by %s already: wait for that, or first meridian cluster remove %[2]s",
+			return Reject("%s is already being replaced by %s: wait for that to finish, or first run meridian cluster remove %[2]s",
 				a.Replaces, s.Id)
 		}
 	}
 	if a.NonVoter && r.staysVoter(r.Member(a.Replaces)) {
-		return Reject("%s is a voter, which a non-voter can't replace: "+
-			"leave --non-voter out, or first meridian cluster demote %[1]s", a.Replaces)
+		return Reject("%s is a voter and cannot be replaced by a non-voter: omit --non-voter, or first run meridian "+
+			"cluster demote %[1]s", a.Replaces)
 	}
 	return r.CheckKnown(a.Replaces)
 }
@@ -105,8 +105,8 @@ func (r *Region) checkReplaceable(a Application) error {
 // name with a numeric suffix.
 func (r *Region) FreeName(a Application) (string, error) {
 	if r.isIDTaken(a.Name) && !a.AnyName {
-		return "", Reject("the name %s is taken: a node has or had it, and ids are never used again. "+
-			"Give another with --name, or in a ready certificate", a.Name)
+		return "", Reject("the name %s is taken by a current or former node, and ids cannot be reused. Choose another "+
+			"with --name, or in the certificate that you supply", a.Name)
 	}
 	id := a.Name
 	stem := a.Name
@@ -130,13 +130,12 @@ func (r *Region) checkAddressAndSize(a Application) error {
 	}
 	for _, n := range staying {
 		if n.Address == a.Address {
-			return Reject("%s is the address of %s. If this host takes its place, add: --replace %[2]s",
+			return Reject("%s is the address of %s. If this host replaces that node, pass --replace %[2]s",
 				a.Address, n.ID)
 		}
 	}
 	if len(staying) >= MaxMembers {
-		return Reject("the region has %d members, the most there can be: "+
-			"first remove one (meridian cluster remove NODE)", MaxMembers)
+		return Reject("the region already has the maximum of %d members: remove one first (meridian cluster remove NODE)", MaxMembers)
 	}
 	return nil
 }

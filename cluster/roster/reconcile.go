@@ -109,9 +109,9 @@ func (r *Region) whyNotPromoted(id string, ready int) string {
 	switch voters := len(r.filterMembers(r.staysVoter)); {
 	case r.Role(id) == Voter, r.Member(r.findSpec(id).GetReplaces()).Voter:
 	case voters >= MaxVoters:
-		return "becomes a voter when another is demoted: the region has the most there can be"
+		return "becomes a voter when another is demoted: the region has the maximum number of voters"
 	case voters == 1 && ready < 2:
-		return "becomes a voter together with the next node that joins: two voters are worse than one"
+		return "becomes a voter together with the next node that joins: two voters are less available than one"
 	}
 	return ""
 }
@@ -123,11 +123,11 @@ func (r *Region) Pending(id string) string {
 		return ""
 	case n.Voter:
 		if err := checkQuorumWithout(r.voters(), id); err != nil {
-			return "keeps its vote for now: " + err.Error()
+			return "remains a voter for now: " + err.Error()
 		}
-		return "gives up its vote"
+		return "is being demoted to non-voter"
 	case r.isLeaving(id):
-		return "is removed once its lease has ended"
+		return "will be removed once its lease expires"
 	}
 	joiners := r.filterMembers(func(n Node) bool { return r.Role(n.ID) == Joiner && (n.ID == id || n.Unfit == "") })
 	return cmp.Or(r.whyNotPromoted(id, len(joiners)), "becomes a voter once it has kept up for 10 s")

@@ -119,8 +119,8 @@ func (r *Region) filterMembers(matches func(Node) bool) []Node {
 func checkQuorumWithout(voters []Node, without string) error {
 	voters = slices.DeleteFunc(voters, func(n Node) bool { return n.ID == without })
 	if len(voters) == 0 {
-		return Reject("%s is the last voter, and a region needs one: "+
-			"first join another node and promote it (meridian cluster token)", without)
+		return Reject("%s is the last voter, and a region needs at least one: first join another node (meridian "+
+			"cluster token) and promote it", without)
 	}
 	var problems, ids []string
 	for _, n := range voters {
@@ -132,8 +132,8 @@ func checkQuorumWithout(voters []Node, without string) error {
 	up := len(voters) - len(ids)
 	need := len(voters)/2 + 1
 	if up < need {
-		return Reject("without %s, %d of %d voters would be up, and a majority is %d: %s. "+
-			"First bring %s back, or remove it: meridian cluster remove %[6]s",
+		return Reject("without %s, only %d of %d voters would be up, and a quorum is %d: %s. First bring %s back, or "+
+			"remove it: meridian cluster remove %[6]s",
 			without, up, len(voters), need, strings.Join(problems, ", "), ids[0])
 	}
 	return nil

@@ -18,7 +18,7 @@ const (
 	// told that it has expired.
 	MaxTokens = 64
 
-	newTokenAdvice = "make another on a member: meridian cluster token"
+	newTokenAdvice = "create a new token on a member: meridian cluster token"
 )
 
 // AddToken stores the hash of a join token that is valid for the given number of joins, and returns its expiry.
@@ -26,8 +26,8 @@ func (r *Region) AddToken(secret []byte, uses int) (time.Time, error) {
 	if len(r.Tokens) >= MaxTokens {
 		i := slices.IndexFunc(r.Tokens, r.isExpired)
 		if i < 0 {
-			return time.Time{}, Reject("%d tokens were made within 15 minutes, the most there can be: "+
-				"use one of them, or wait until the first has ended", MaxTokens)
+			return time.Time{}, Reject("the maximum of %d tokens were created in the last 15 minutes: use one of them, "+
+				"or wait until the oldest expires", MaxTokens)
 		}
 		r.Tokens = slices.Delete(r.Tokens, i, i+1)
 	}
@@ -56,18 +56,18 @@ func (r *Region) Token(secret, key []byte) (*storepb.JoinToken, error) {
 		return subtle.ConstantTimeCompare(t.Hash, hash[:]) == 1
 	})
 	if i < 0 {
-		return nil, Reject("the region does not know this token, which is old or of another region; %s", newTokenAdvice)
+		return nil, Reject("unknown token: it is old or belongs to another region; %s", newTokenAdvice)
 	}
 	switch t := r.Tokens[i]; {
 	case r.isExpired(t):
-		return nil, Reject("the token has ended: it was good for the 15 minutes until %s; %s",
+		return nil, Reject("the token has expired: it was valid for 15 minutes, until %s; %s",
 			time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339), newTokenAdvice)
 	case findTokenUse(t, key) == nil && len(t.Used) >= int(t.Uses):
 		var ids []string
 		for _, use := range t.Used {
 			ids = append(ids, use.Node)
 		}
-		return nil, Reject("the token is used up, by %s; %s", strings.Join(ids, " and "), newTokenAdvice)
+		return nil, Reject("the token was used up by %s; %s", strings.Join(ids, " and "), newTokenAdvice)
 	default:
 		return t, nil
 	}

@@ -20,13 +20,13 @@ func CheckVoters(node string, voters []Voter) []error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if len(voters) > roster.MaxVoters {
-		report("%d voters, at most %d", len(voters), roster.MaxVoters)
+		report("%d voters exceed the maximum of %d", len(voters), roster.MaxVoters)
 	}
 	ids := map[string]bool{}
 	addresses := map[string]bool{}
 	for _, v := range voters {
 		if !ValidNodeID(v.ID) {
-			report("voter %q is not a node id", v.ID)
+			report("voter %q is not a valid node id", v.ID)
 		}
 		if _, port, err := net.SplitHostPort(v.Address); err != nil || port == "" || port == "0" {
 			report("voter %q: address %q is not host:port", v.ID, v.Address)

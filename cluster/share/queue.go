@@ -9,7 +9,7 @@ import (
 )
 
 // ErrBusy means that a task was not started, because its owner has too many tasks waiting or it waited too long.
-var ErrBusy = errors.New("share: work comes faster than it is done")
+var ErrBusy = errors.New("share: the queue is overloaded")
 
 // maxBatchTime is the time after which a batch starts no further task.
 const maxBatchTime = 10 * time.Millisecond

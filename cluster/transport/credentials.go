@@ -60,12 +60,12 @@ func (c *credentials) loadPair() (*tls.Certificate, error) {
 		return nil, err
 	}
 	if region != c.region || id != c.nodeID {
-		return nil, fmt.Errorf("%s names node %q of region %q, this is node %q of region %q",
+		return nil, fmt.Errorf("%s names node %q of region %q, but this is node %q of region %q",
 			c.certFile, id, region, c.nodeID, c.region)
 	}
 	if known := c.pinnedKey(id); known != nil && !bytes.Equal(known, authority.Fingerprint(cert.Leaf)) {
-		return nil, fmt.Errorf("%s is not the key by which the region knows %s: "+
-			"put that back, or join under a new id (meridian join TOKEN --rejoin)", c.keyFile, id)
+		return nil, fmt.Errorf("%s is not the key that the region has on record for %s: restore that key, or join "+
+			"under a new id (meridian join TOKEN --rejoin)", c.keyFile, id)
 	}
 	return &cert, nil
 }
@@ -86,7 +86,7 @@ func (c *credentials) loadCA() error {
 	return nil
 }
 
-var errUntrusted = errors.New("is not good with the CA")
+var errUntrusted = errors.New("cannot be verified with the CA")
 
 // findTrustAnchor returns the root against which the node's own certificate verifies, or an error that wraps
 // errUntrusted if there is none.

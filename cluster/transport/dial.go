@@ -109,7 +109,7 @@ func (c *Config) Probe(ctx context.Context, region, address string) (id string, 
 func (t *Transport) VerifyJoinerAddress(ctx context.Context, address string, key []byte) error {
 	conn, err := t.cfg.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
 		if !bytes.Equal(key, authority.Fingerprint(chain[0])) {
-			return fmt.Errorf("%w: node %q answers there", ErrPeer, chain[0].Subject.CommonName)
+			return fmt.Errorf("%w: node %q responds at that address", ErrPeer, chain[0].Subject.CommonName)
 		}
 		return nil
 	}))

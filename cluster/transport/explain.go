@@ -13,19 +13,19 @@ import (
 var knownFailures = []struct{ text, reason, repair string }{
 	{"connection refused", "connection refused",
 		"start that node, or put its listen.cluster address into bootstrap.voters"},
-	{"no such host", "no such host", "correct its host name in bootstrap.voters, or the name service"},
+	{"no such host", "no such host", "correct its host name in bootstrap.voters, or fix DNS"},
 	{"no route to host", "no route to host", "check its address in bootstrap.voters, the network and the firewall"},
 	{"network is unreachable", "network is unreachable",
 		"check its address in bootstrap.voters and this machine's routes"},
 	{"unknown authority", "bad certificate: signed by another CA",
-		"give both nodes certificates of the same CA, and its ca.crt as listen.cluster.tls.ca"},
-	{"expired", "bad certificate: expired or not yet valid", "renew the certificate, or set the clocks"},
-	{"certificate", "bad certificate", "bad certificate: is its CA the same?"},
-	{"handshake", "the TLS handshake fails",
+		"give both nodes certificates from the same CA, and set listen.cluster.tls.ca to that CA's ca.crt"},
+	{"expired", "bad certificate: expired or not yet valid", "renew the certificate, or correct the clocks"},
+	{"certificate", "bad certificate", "bad certificate: check that both nodes use the same CA"},
+	{"handshake", "TLS handshake failed",
 		"check that its address in bootstrap.voters is its listen.cluster, not another listener"},
-	{"first record does not look like", "no TLS there",
+	{"first record does not look like", "not a TLS listener",
 		"check that its address in bootstrap.voters is its listen.cluster, not another listener"},
-	{"timeout", "no answer", "check its address in bootstrap.voters, the network and the firewall"},
+	{"timeout", "no response", "check its address in bootstrap.voters, the network and the firewall"},
 }
 
 const sameVotersAdvice = "make bootstrap.voters the same on every node"
@@ -37,7 +37,7 @@ func Explain(err error) (reason, repair string) {
 	// This is our own ErrPeer message, which already says it all: the peer's certificate names another node.
 	if _, other, ok := strings.Cut(text, "transport: peer refused: node "); ok {
 		other = strings.ReplaceAll(strings.TrimSuffix(other, `"`), `\"`, `"`)
-		return "node " + other, "check the addresses in bootstrap.voters: another node is behind this one"
+		return "node " + other, "check the addresses in bootstrap.voters: a different node is listening at this address"
 	}
 	for _, f := range knownFailures {
 		if strings.Contains(text, f.text) {
@@ -48,11 +48,11 @@ func Explain(err error) (reason, repair string) {
 		return text, sameVotersAdvice
 	}
 	if status.Code(err) == codes.DeadlineExceeded {
-		return "no answer", "check its address in bootstrap.voters, the network and the firewall"
+		return "no response", "check its address in bootstrap.voters, the network and the firewall"
 	}
 	var statusErr interface{ GRPCStatus() *status.Status }
 	if !errors.As(err, &statusErr) {
 		return text, sameVotersAdvice
 	}
-	return text, "look into that node's log"
+	return text, "check that node's log"
 }

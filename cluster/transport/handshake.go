@@ -63,7 +63,7 @@ func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) 
 			if err := verify(state.PeerCertificates); err != nil || state.NegotiatedProtocol == protocol {
 				return err
 			}
-			return fmt.Errorf("%w: it does not speak %s", ErrPeer, protocol)
+			return fmt.Errorf("%w: it does not support protocol %s", ErrPeer, protocol)
 		},
 	}
 }
@@ -89,7 +89,7 @@ func (t *Transport) nodeVerifier(nodeID string) func([]*x509.Certificate) error 
 	return func(chain []*x509.Certificate) error {
 		id, err := t.Identify(chain, x509.ExtKeyUsageServerAuth)
 		if err == nil && nodeID != "" && id != nodeID {
-			return fmt.Errorf("%w: node %q answers where %q was expected", ErrPeer, id, nodeID)
+			return fmt.Errorf("%w: node %q responded where %q was expected", ErrPeer, id, nodeID)
 		}
 		return err
 	}
@@ -104,13 +104,13 @@ func (t *Transport) Identify(chain []*x509.Certificate, usage x509.ExtKeyUsage) 
 	switch known := t.credentials.pinnedKey(id); {
 	case err != nil:
 	case region != t.cfg.Region:
-		err = fmt.Errorf("node %q belongs to region %q, this is %q", id, region, t.cfg.Region)
+		err = fmt.Errorf("node %q belongs to region %q, but this is %q", id, region, t.cfg.Region)
 	case known == nil:
 		_, err = verifyChain(chain, t.TrustedCAs(), usage)
 	case !bytes.Equal(known, authority.Fingerprint(chain[0])):
-		err = fmt.Errorf("node %q shows another key than the region has for it", id)
+		err = fmt.Errorf("node %q presented a different key than the region has on record for it", id)
 	case time.Now().After(chain[0].NotAfter):
-		t.logWarning("the certificate of "+id+" has run out; it is let in by its key, and renews it", "peer", id)
+		t.logWarning("the certificate of "+id+" has expired; the node is accepted by its pinned key, and will renew the certificate", "peer", id)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrPeer, err)

@@ -24,11 +24,10 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	switch {
 	case err == nil:
 	case hasPassword(key):
-		err = fmt.Errorf("%s has a password, which Meridian does not ask for: "+
-			"openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
+		err = fmt.Errorf("%s is password-protected, which Meridian does not support: remove the password with openssl "+
+			"pkey -in %s -out FILE", keyFile, keyFile)
 	case isLeafMisplaced(chain, key):
-		err = fmt.Errorf("%s begins with the certificate of an authority: "+
-			"the one of this key comes first, then those that signed it", certFile)
+		err = fmt.Errorf("%s begins with a CA certificate: put this key's certificate first, followed by its issuers", certFile)
 	default:
 		err = fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 	}

@@ -15,7 +15,7 @@ import (
 // ErrUnreachable means that a Raft stream could not be opened, so nothing was sent.
 var ErrUnreachable = errors.New("transport: node cannot be reached")
 
-var errNotReady = errors.New("transport: Raft does not take streams yet")
+var errNotReady = errors.New("transport: Raft is not accepting streams yet")
 
 // RaftLayer is Raft's view of the transport: a raft.StreamLayer over
 // authenticated connections.

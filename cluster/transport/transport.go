@@ -229,14 +229,14 @@ func (t *Transport) acceptLoop() {
 			case <-t.running.Done():
 				return
 			case <-time.After(pause):
-				t.logWarning("accepting failed", "error", err)
+				t.logWarning("accept failed", "error", err)
 				continue
 			}
 		}
 		slot := new(share.Claim)
 		if !t.handshakes.Acquire(slot, share.OwnerOfAddress(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
 			_ = conn.Close()
-			t.logWarning("too many connections wait to authenticate", "remote", conn.RemoteAddr())
+			t.logWarning("too many connections are waiting to authenticate", "remote", conn.RemoteAddr())
 			continue
 		}
 		t.wg.Go(func() {
@@ -244,7 +244,7 @@ func (t *Transport) acceptLoop() {
 			if err := t.authenticate(conn); err != nil {
 				_ = conn.Close()
 				host, reason := describeRejection(conn, err)
-				t.logWarning(fmt.Sprintf("refused the connection of %s: %s", host, reason), "remote", host)
+				t.logWarning(fmt.Sprintf("rejected a connection from %s: %s", host, reason), "remote", host)
 			}
 		})
 	}

@@ -1,9 +1,9 @@
-# Alerts about days, looked at by the hour: promtool test rules deploy/alerts/meridian-days.test.yml
+# Tests of alerts that span days, evaluated hourly: promtool test rules deploy/alerts/meridian-days.test.yml
 rule_files: [meridian.rules.yml]
 evaluation_interval: 1h
 
 tests:
-  # Certificates of both listeners, one renewed in time; 0 is a node that only starts.
+  # Certificates of both listeners, one of them renewed in time. A node that is still starting reports 0.
   - interval: 1d
     input_series:
       - { series: 'meridian_certificate_not_after_seconds{job="meridian-a", instance="n1", listener="api"}', values: "1728000x30" }
@@ -24,5 +24,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1, listener: api }
             exp_annotations:
-              summary: "The api certificate of n1 expires within a day, or has"
+              summary: "The api certificate of n1 has expired or expires within a day"
               runbook_url: docs/runbooks/certificate-ends.md

@@ -3,7 +3,7 @@ rule_files: [meridian.rules.yml]
 evaluation_interval: 5s
 
 tests:
-  # One node of three ends: the others go on, so only that node is told of.
+  # One node of three exits. The others keep serving, so only that node alerts.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x11 0x60" }
@@ -17,13 +17,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "n1 does not answer: the region bears one fault less"
+              summary: "n1 is not responding: the region tolerates one failure fewer"
               runbook_url: docs/runbooks/node-down.md
-      # The election takes less than the 15 s after which nobody leads.
+      # The election finishes within the 15 s that MeridianNoLeader waits.
       - { alertname: MeridianNoLeader, eval_time: 75s, exp_alerts: [] }
       - { alertname: MeridianNoLeader, eval_time: 2m, exp_alerts: [] }
 
-  # No leader in one region of two: that region alone is named.
+  # One of two regions has no leader, and only that region alerts.
   - interval: 5s
     input_series:
       - { series: 'meridian_raft_is_leader{job="meridian-a", instance="n1"}', values: "0x40" }
@@ -37,10 +37,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a has no leader: no write is taken"
+              summary: "meridian-a has no leader: writes are unavailable"
               runbook_url: docs/runbooks/no-leader.md
 
-  # A node that hears no leader. One that starts refuses too, and is none.
+  # A node without contact to a leader alerts. A starting node also rejects requests, but does not alert.
   - interval: 5s
     input_series:
       - { series: 'meridian_node_refuses{job="meridian-a", instance="n1", reason="no_lease"}', values: "0x5 1x20" }
@@ -54,10 +54,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1, reason: no_lease }
             exp_annotations:
-              summary: "n1 has no lease: it hears no leader"
+              summary: "n1 has no lease: it has no contact with a leader"
               runbook_url: docs/runbooks/no-lease.md
 
-  # A node without its root key. One that only starts is none.
+  # A node without its root key alerts. A starting node does not.
   - interval: 30s
     input_series:
       - { series: 'meridian_cluster_sealed{job="meridian-a", instance="n1"}', values: "1x10" }
@@ -71,10 +71,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "n1 has no root key: it replicates and refuses cryptography"
+              summary: "n1 has no root key: it replicates but rejects cryptographic operations"
               runbook_url: docs/runbooks/node-sealed.md
 
-  # Restarts, one of which is an upgrade and three of which are a loop.
+  # One restart is an upgrade; three are a crash loop.
   - interval: 1m
     input_series:
       - { series: 'process_start_time_seconds{job="meridian-a", instance="n1"}', values: "100x5 500x10" }
@@ -86,10 +86,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n2 }
             exp_annotations:
-              summary: "n2 ends and starts again and again"
+              summary: "n2 is restarting repeatedly"
               runbook_url: docs/runbooks/node-down.md
 
-  # A node that is far behind the furthest of its region, not of another.
+  # Lag is measured against the most advanced node of the same region.
   - interval: 30s
     input_series:
       - { series: 'meridian_cluster_applied_index{job="meridian-a", instance="n1"}', values: "50000x10" }
@@ -101,10 +101,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, instance: n2 }
             exp_annotations:
-              summary: "n2 does not keep up with the region"
+              summary: "n2 is lagging behind the region"
               runbook_url: docs/runbooks/node-behind.md
 
-  # Writes that were refused, by reason; decided ones never alert.
+  # Rejected writes alert by reason; decided writes never alert.
   - interval: 1m
     input_series:
       - { series: 'meridian_cluster_writes_total{job="meridian-a", instance="n1", outcome="decided"}', values: "0+100x10" }
@@ -117,7 +117,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1, outcome: throttled }
             exp_annotations:
-              summary: "n1 refused writes: throttled"
+              summary: "n1 rejected writes: throttled"
               runbook_url: docs/runbooks/writes-refused.md
 
   # A leader that the others could not reach.
@@ -132,11 +132,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1, address: "n1:9411" }
             exp_annotations:
-              summary: "n1 led and gave up, for the other nodes can't connect to it at n1:9411"
+              summary: "n1 stepped down as leader because the other nodes cannot connect to it at n1:9411"
               runbook_url: docs/runbooks/no-lease.md
       - { alertname: MeridianNodeUnreachable, eval_time: 20m, exp_alerts: [] }
 
-  # An old disk waits for five minutes and is let in; later a copy is turned away. A moment of waiting is no alert.
+  # A rolled-back disk is admitted after five minutes; later a duplicate node is rejected. A brief wait does not alert.
   - interval: 1m
     input_series:
       - { series: 'meridian_node_refuses{job="meridian-a", instance="n1", reason="old_disk"}', values: "1x4 0x70" }
@@ -150,7 +150,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a, instance: n1, reason: old_disk }
             exp_annotations:
-              summary: "n1 may not take part (old_disk): meridian status says what to do"
+              summary: "n1 cannot participate (old_disk): run meridian status for the next step"
               runbook_url: docs/runbooks/node-not-let-in.md
       - { alertname: MeridianNodeNotLetIn, eval_time: 6m, exp_alerts: [] }
       - { alertname: MeridianDiskRolledBack, eval_time: 2m, exp_alerts: [] }
@@ -159,7 +159,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "n1 was started on a disk that had gone back to an earlier state"
+              summary: "n1 was started on a rolled-back disk"
               runbook_url: docs/runbooks/old-disk.md
       - { alertname: MeridianDiskRolledBack, eval_time: 66m, exp_alerts: [] }
       - alertname: MeridianNodeCopied
@@ -167,11 +167,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a }
             exp_annotations:
-              summary: "A copy of a node of meridian-a was started and turned away: meridian status names it"
+              summary: "A duplicate of a node of meridian-a was started and rejected: meridian status identifies it"
               runbook_url: docs/runbooks/node-copied.md
       - { alertname: MeridianNodeCopied, eval_time: 21m, exp_alerts: [] }
 
-  # Two states at one index: at once.
+  # Different states at the same index alert immediately.
   - interval: 1m
     input_series:
       - { series: 'meridian_state_differs{job="meridian-a", instance="n1"}', values: "0x3 1x3" }
@@ -186,7 +186,7 @@ tests:
               summary: "n1 and another node have different states at the same index"
               runbook_url: docs/runbooks/states-differ.md
 
-  # A region without room for key versions, and a version that had to be replaced.
+  # A region at its key version limit, and a version that had to be replaced.
   - interval: 1m
     input_series:
       - { series: 'meridian_cluster_rotations_held{job="meridian-a", instance="n1"}', values: "0x5 1x20" }
@@ -199,7 +199,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "meridian-a is running out of key versions: keys that are due are not rotated"
+              summary: "meridian-a is running out of key versions: scheduled rotations are paused"
               runbook_url: docs/runbooks/rotations-held.md
       - { alertname: MeridianBadKeyVersion, eval_time: 10m, exp_alerts: [] }
       - alertname: MeridianBadKeyVersion
@@ -207,10 +207,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "n1 found a new key version that does not work, before it came into use"
+              summary: "n1 found a new key version that failed its self-check before it was used"
               runbook_url: docs/runbooks/bad-key-version.md
 
-  # Regions at full strength, of three nodes, of two and of one.
+  # Healthy regions of three nodes, two nodes and one node.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -248,7 +248,7 @@ tests:
       - { alertname: MeridianNoRoomForWrites, eval_time: 2m, exp_alerts: [] }
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
-  # One of three down, which is one fault away; one of five, which is not.
+  # With one of three nodes down, a region is one failure from an outage; with one of five, it is not.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -291,10 +291,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a works and bears no more fault: the next node that fails stops writes or reads"
+              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
               runbook_url: docs/runbooks/one-fault-away.md
 
-  # One of three hears no leader; two of three are sealed.
+  # One of three nodes has no contact with a leader; two of three are sealed.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -335,14 +335,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a works and bears no more fault: the next node that fails stops writes or reads"
+              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
               runbook_url: docs/runbooks/one-fault-away.md
           - exp_labels: { severity: page, job: meridian-b }
             exp_annotations:
-              summary: "meridian-b works and bears no more fault: the next node that fails stops writes or reads"
+              summary: "meridian-b is serving but cannot tolerate another failure: losing one more node stops writes or reads"
               runbook_url: docs/runbooks/one-fault-away.md
 
-  # No node answers: all down; all sealed; no majority left.
+  # No node serves: all are down, all are sealed, or quorum is lost.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "0x30" }
@@ -376,21 +376,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "No node of meridian-a answers reads and cryptography"
+              summary: "No node of meridian-a serves reads or cryptographic operations"
               runbook_url: docs/runbooks/region-refuses.md
           - exp_labels: { severity: page, job: meridian-b }
             exp_annotations:
-              summary: "No node of meridian-b answers reads and cryptography"
+              summary: "No node of meridian-b serves reads or cryptographic operations"
               runbook_url: docs/runbooks/region-refuses.md
           - exp_labels: { severity: page, job: meridian-c }
             exp_annotations:
-              summary: "No node of meridian-c answers reads and cryptography"
+              summary: "No node of meridian-c serves reads or cryptographic operations"
               runbook_url: docs/runbooks/region-refuses.md
       - { alertname: MeridianNoRoomForWrites, eval_time: 2m, exp_alerts: [] }
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
-  # Disks without room: of one follower, which leaves writes one fault away; of the leader,
-  # which hands over and leaves the same; of a majority.
+  # Full disks: on one follower, which leaves writes one failure from an outage; on the leader,
+  # which transfers leadership with the same result; and on a majority.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -445,25 +445,25 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-b }
             exp_annotations:
-              summary: "meridian-b refuses writes: its leader, or a majority of it, has no room on the disk"
+              summary: "meridian-b rejects writes: its leader, or a majority of its nodes, is out of disk space"
               runbook_url: docs/runbooks/disk-low.md
           - exp_labels: { severity: page, job: meridian-c }
             exp_annotations:
-              summary: "meridian-c refuses writes: its leader, or a majority of it, has no room on the disk"
+              summary: "meridian-c rejects writes: its leader, or a majority of its nodes, is out of disk space"
               runbook_url: docs/runbooks/disk-low.md
       - alertname: MeridianOneFaultAway
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a works and bears no more fault: the next node that fails stops writes or reads"
+              summary: "meridian-a is serving but cannot tolerate another failure: losing one more node stops writes or reads"
               runbook_url: docs/runbooks/one-fault-away.md
           - exp_labels: { severity: page, job: meridian-b }
             exp_annotations:
-              summary: "meridian-b works and bears no more fault: the next node that fails stops writes or reads"
+              summary: "meridian-b is serving but cannot tolerate another failure: losing one more node stops writes or reads"
               runbook_url: docs/runbooks/one-fault-away.md
 
-  # A disk without room while another node is down; one of five without room.
+  # A full disk while another node is down; a full disk on one node of five.
   - interval: 5s
     input_series:
       - { series: 'up{job="meridian-a", instance="n1"}', values: "1x30" }
@@ -509,7 +509,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian-a }
             exp_annotations:
-              summary: "meridian-a refuses writes: its leader, or a majority of it, has no room on the disk"
+              summary: "meridian-a rejects writes: its leader, or a majority of its nodes, is out of disk space"
               runbook_url: docs/runbooks/disk-low.md
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
 
@@ -526,7 +526,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian, member: hz-3 }
             exp_annotations:
-              summary: "hz-3 of meridian is down and stays a member. If it is lost: meridian cluster token, then on a new host: meridian join TOKEN --replace hz-3"
+              summary: "hz-3 of meridian is down but is still a member. If it is lost, run: meridian cluster token, then on a new host: meridian join TOKEN --replace hz-3"
               runbook_url: docs/runbooks/node-down.md
       - { alertname: MeridianForeignNode, eval_time: 3m, exp_alerts: [] }
       - alertname: MeridianForeignNode
@@ -534,10 +534,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian }
             exp_annotations:
-              summary: "meridian has met a node of another region of the same name: meridian status names it"
+              summary: "meridian has contacted a node of another region with the same name: meridian status identifies it"
               runbook_url: docs/runbooks/foreign-node.md
 
-  # Backups: the node that knows the newest counts, and a region without a schedule, or at its first one, is left alone.
+  # Backups: the newest one known to any node counts. A region with no schedule, or at its first backup, does not alert.
   - interval: 4m
     input_series:
       - { series: 'meridian_backup_interval_seconds{job="meridian-late", instance="n1"}', values: "3600x6" }
@@ -573,7 +573,7 @@ tests:
               summary: "meridian-late has missed two scheduled backups, or has none"
               runbook_url: docs/runbooks/backups-fail.md
 
-  # A failure that the next try mends is not told of.
+  # A failure that the next attempt fixes does not alert.
   - interval: 1m
     input_series:
       - { series: 'meridian_backup_failing{job="meridian", instance="n1"}', values: "0 1x8" }
@@ -585,7 +585,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian, instance: n1 }
             exp_annotations:
-              summary: "n1 fails to write its backups or the list of destroyed keys"
+              summary: "n1 is failing to write its backups or the list of destroyed keys"
               runbook_url: docs/runbooks/backups-fail.md
 
   - name: a burst beyond a share is no alert, a flood is
@@ -601,7 +601,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian, instance: a }
             exp_annotations:
-              summary: a keeps refusing a caller that wants more than its share
+              summary: a keeps throttling a caller that exceeds its share
               runbook_url: docs/runbooks/callers-throttled.md
 
   - name: an audit trail that fails for a minute, and one that gives way
@@ -618,14 +618,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: meridian, instance: n1 }
             exp_annotations:
-              summary: "n1 can't write its audit trail, and refuses requests"
+              summary: "n1 cannot write its audit log and is rejecting requests"
               runbook_url: docs/runbooks/audit-trail.md
       - alertname: MeridianAuditGivesWay
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian, instance: n2 }
             exp_annotations:
-              summary: "n2 removes uses from its audit trail for want of room"
+              summary: "n2 is evicting key usage records from its audit log because it is low on space"
               runbook_url: docs/runbooks/audit-trail.md
 
   # Young audit records are a problem only on a node that evicts; n2 is new, and n3 keeps two days.

@@ -89,7 +89,7 @@ func IssueWith(a *authority.CA, trusted []byte, s authority.Subject, now time.Ti
 	certs, err := a.Issue(s, now, authority.Lifetime)
 	if err != nil {
 		return join.Issued{}, roster.Reject(
-			"the authority can't make a certificate for %s %v: %v. Give other names, or import another authority",
+			"the CA cannot issue a certificate for %s %v: %v. Use other names, or import another CA",
 			s.Node, s.Hosts, err,
 		)
 	}

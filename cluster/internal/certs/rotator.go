@@ -90,7 +90,7 @@ func (c *Config) Renewers() (node, api *authority.Renewer) {
 func (c *Rotator) Ready() error {
 	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
 		wait.Signal(c.due)
-		return errors.New("cluster: the certificates are being looked at")
+		return errors.New("cluster: the certificates are being checked")
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (c *Rotator) Run() {
 		if err == nil {
 			pause = checkInterval
 		} else if c.env.Life.Err() == nil {
-			c.env.LimitedLogger.Warn("the certificates were not looked at", "error", err)
+			c.env.LimitedLogger.Warn("failed to check the certificates", "error", err)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clus
 	status.Error = nodeerr.Message(err)
 	response.Error = status.Error
 	if err != nil {
-		c.env.LimitedLogger.Error("a certificate is not renewed", "error", err)
+		c.env.LimitedLogger.Error("failed to renew a certificate", "error", err)
 	}
 	c.status.Store(status)
 	return response, nil
@@ -182,7 +182,7 @@ func (c *Rotator) renew(r *authority.Renewer, desired *storepb.Roster, force boo
 	if outcome != authority.Renewed {
 		return outcome, err
 	}
-	c.env.Logger.Info("a certificate is renewed", "file", r.CertFile)
+	c.env.Logger.Info("certificate renewed", "file", r.CertFile)
 	if r.Use == authority.Nodes {
 		err = errors.Join(err, c.env.ReloadCA())
 	} else if c.env.OnAPIRenewed != nil {

@@ -83,7 +83,7 @@ func (g *Guard) LocalLimit() (int64, error) {
 	return max(g.clockLimit(), last.UnixMilli()), err
 }
 
-var errNoClocks = errors.New("cluster: no majority of the voters has told its time")
+var errNoClocks = errors.New("cluster: no quorum of voters has reported its time")
 
 // Limit returns timestamp if a majority of the voters accepts it, and otherwise the highest timestamp that a majority
 // accepts. It asks the voters only if earlier responses do not settle the question.
@@ -146,11 +146,11 @@ func (g *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	limit, err := g.Limit(ctx, latest)
 	if err == nil && limit < latest {
 		err = fmt.Errorf(
-			"cluster: no majority of the voters' clocks confirms the stamp %s",
+			"cluster: no quorum of voters' clocks confirms the timestamp %s",
 			time.UnixMilli(latest).UTC().Format(time.RFC3339),
 		)
 		g.cfg.LimitedLogger.Error(
-			"entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err,
+			"rejecting entries with future timestamps: clocks are wrong, or a node's certificate was stolen", "error", err,
 		)
 	}
 	return err

@@ -50,8 +50,8 @@ func (m *Monitor) AgreedTime() (time.Time, bool) {
 		m.cfg.SetAlarm(true)
 		if !m.alarmed {
 			m.cfg.Logger.Error(
-				"no quorum of the voters has a clock close to the leader's: "+
-					"no key is rotated or destroyed and no material expires until one has",
+				"no quorum of voters has a clock close to the leader's: key rotation, key destruction and key material "+
+					"expiry are paused until the clocks agree",
 				"limit", Tolerance, "error", err,
 			)
 		}
@@ -60,7 +60,7 @@ func (m *Monitor) AgreedTime() (time.Time, bool) {
 	}
 	m.cfg.SetAlarm(false)
 	if m.alarmed {
-		m.cfg.Logger.Info("a quorum of the voters has a clock close to the leader's again")
+		m.cfg.Logger.Info("a quorum of voters has a clock close to the leader's again")
 	}
 	m.alarmed = false
 	return agreed, true

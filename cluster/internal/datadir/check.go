@@ -29,9 +29,9 @@ func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 		case errors.Is(err, store.ErrCorrupt):
 			d.env.Fail(err)
 		case err != nil:
-			d.cfg.Logger.Warn("the state was not checked after an unclean stop", "error", err)
+			d.cfg.Logger.Warn("failed to check the state after an unclean shutdown", "error", err)
 		default:
-			d.cfg.Logger.Info("the state was checked after an unclean stop", "took", time.Since(started))
+			d.cfg.Logger.Info("checked the state after an unclean shutdown", "took", time.Since(started))
 		}
 	})
 	return nil
@@ -65,7 +65,7 @@ func (d *Dir) checkState(ctx context.Context) error {
 	}
 	if free < uint64(size)+d.cfg.Disk.MinFree {
 		d.cfg.Logger.Warn(
-			"the disk has no room to check the structure of the state file: only its records are checked",
+			"not enough free space to check the structure of the state file: checking only its records",
 			"free_bytes", free, "needed_bytes", size,
 		)
 		return d.Store.CheckRecords(ctx)

@@ -37,8 +37,8 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	others := d.Members.Others(d.cfg.NodeID)
 	if len(others) == 0 {
 		return fmt.Errorf(
-			"%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; "+
-				"restore a backup: meridian backup restore",
+			"%w: the log begins at index %d, no usable snapshot or state reaches that index, and no other node has the "+
+				"state; restore a backup: meridian backup restore",
 			nodeerr.ErrLogGap, d.first,
 		)
 	}
@@ -46,7 +46,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	defer d.env.Metrics.fetching.Set(0)
 	d.Fetching.Store(true)
 	defer d.Fetching.Store(false)
-	d.env.Life.SetPhase("rebuilding: asks the other nodes for the state")
+	d.env.Life.SetPhase("rebuilding: requesting the state from the other nodes")
 	defer d.env.Life.SetPhase("")
 	retry := wait.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	var reported time.Time
@@ -56,7 +56,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 			v := others[i]
 			err := d.fetchFrom(ctx, clients.Client(v.ID))
 			if err == nil {
-				d.cfg.Logger.Info("a state was fetched", "from", v.ID)
+				d.cfg.Logger.Info("fetched the state from another node", "from", v.ID)
 				return nil
 			}
 			reasons[v.ID] = err
@@ -66,11 +66,11 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 		if time.Since(reported) > reportInterval {
 			reported = time.Now()
 			d.cfg.Logger.Error(
-				"the state is lost and no other node gives one yet", "must_cover", d.minSnapshotIndex(), "phase", phase,
+				"the state is lost and no other node has provided it yet", "must_cover", d.minSnapshotIndex(), "phase", phase,
 			)
 		}
 		if !retry.Wait(ctx) {
-			return fmt.Errorf("waiting for a state from %v: %w", reasons, ctx.Err())
+			return fmt.Errorf("waiting for the state from %v: %w", reasons, ctx.Err())
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(fetchStallTimeout, func() { cancel(errors.New("it does not go on sending")) })
+	stall := time.AfterFunc(fetchStallTimeout, func() { cancel(errors.New("the transfer stalled")) })
 	defer stall.Stop()
 	stream, err := peer.FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: d.minSnapshotIndex()})
 	if err != nil {
@@ -118,15 +118,15 @@ func checkHeader(h *clusterpb.StateHeader, d *contents) (c raft.Configuration, e
 		return c, errors.New("no header")
 	case len(h.ClusterId) == 0 ||
 		d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
-		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", keys.ErrForeign, h.ClusterId, h.DataEpoch)
+		return c, fmt.Errorf("%w: the received state belongs to cluster %x, data epoch %x", keys.ErrForeign, h.ClusterId, h.DataEpoch)
 	case h.Index < d.minSnapshotIndex():
-		return c, fmt.Errorf("it is at %d", h.Index)
+		return c, fmt.Errorf("its state is only at index %d", h.Index)
 	case len(h.Configuration) == 0:
-		return c, errors.New("no configuration")
+		return c, errors.New("no Raft configuration")
 	}
 	defer func() {
 		if r := recover(); r != nil { // Raft's decoder panics on malformed input
-			err = fmt.Errorf("configuration: %v", r)
+			err = fmt.Errorf("decoding the Raft configuration: %v", r)
 		}
 	}()
 	return raft.DecodeConfiguration(h.Configuration), nil
@@ -142,7 +142,7 @@ func receiveState(
 		m, err := stream.Recv()
 		switch {
 		case errors.Is(err, io.EOF) && received != size:
-			return fmt.Errorf("%d bytes of %d", received, size)
+			return fmt.Errorf("received %d of %d bytes", received, size)
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
@@ -151,7 +151,7 @@ func receiveState(
 		onProgress()
 		received += uint64(len(m.Data))
 		if received > size {
-			return fmt.Errorf("more than %d bytes", size)
+			return fmt.Errorf("received more than the announced %d bytes", size)
 		}
 		if _, err := to.Write(m.Data); err != nil {
 			return err
@@ -165,5 +165,5 @@ func fetchingPhase(failures map[string]error) string {
 	for id, err := range failures {
 		reasons[id], _ = transport.Explain(err)
 	}
-	return "rebuilding: waits for the state from " + lifecycle.ListReasons(reasons)
+	return "rebuilding: waiting for the state from " + lifecycle.ListReasons(reasons)
 }

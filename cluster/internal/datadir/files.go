@@ -23,8 +23,8 @@ func Exists(path ...string) bool {
 func CheckUnused(dir string) error {
 	if settings.HasData(dir) {
 		return fmt.Errorf(
-			"%s has the data of a node: move it away if that is not needed any more, "+
-				"or name another folder with --set node.data=FOLDER",
+			"%s already contains a node's data: move it away if it is no longer needed, or choose another directory "+
+				"with --set node.data=DIR",
 			dir,
 		)
 	}
@@ -48,7 +48,7 @@ func RequireLog(dir string) error {
 		return nil
 	}
 	return fmt.Errorf(
-		"%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s",
+		"%w: %s contains none, and bootstrap.voters is not set to form a new region. Mount the node's disk; if the disk is lost, %s",
 		raftlog.ErrNoLog, dir, raftlog.RecoveryAdvice,
 	)
 }

@@ -82,7 +82,7 @@ func loadIdentity(stable raft.StableStore, node, region string) (*Identity, erro
 		return nil, fmt.Errorf("%w: %s is empty or new; %s", raftlog.ErrNoLog, raftlog.File, raftlog.RecoveryAdvice)
 	}
 	if want := region + "/" + node; string(name) != want {
-		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", keys.ErrForeign, name, want)
+		return nil, fmt.Errorf("%w: it belongs to %q, but the configuration says %q", keys.ErrForeign, name, want)
 	}
 	id.Incarnation, err = id.Stable.Bytes(keyIncarnation)
 	if err != nil {
@@ -128,7 +128,7 @@ func (id *Identity) SetFormed() error {
 // not use its id. Before that, a new incarnation replaces the old one, because no vote can have been counted yet.
 func (id *Identity) AdmitPeer(peer string, incarnation []byte) (bool, error) {
 	if len(incarnation) != incarnationBytes {
-		return false, fmt.Errorf("incarnation of %d bytes", len(incarnation))
+		return false, fmt.Errorf("incarnation has an invalid length of %d bytes", len(incarnation))
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -162,7 +162,7 @@ func (id *Identity) BindCluster(clusterID, dataEpoch []byte) error {
 		return nil
 	}
 	if len(known) > 0 {
-		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", keys.ErrForeign, known, bound)
+		return fmt.Errorf("%w: the log belongs to cluster %x, but the state to %x", keys.ErrForeign, known, bound)
 	}
 	return id.Stable.Set([]byte(KeyCluster), bound)
 }

@@ -54,7 +54,7 @@ func (d *Dir) MaintainMembersFile() {
 		text := d.Members.Marshal()
 		if !bytes.Equal(text, written) {
 			if err := durable.WriteFile(filepath.Join(d.cfg.DataDir, membersFile), text, 0o600); err != nil {
-				d.cfg.Logger.Warn("the list of members for meridian status is not written", "error", err)
+				d.cfg.Logger.Warn("failed to write the member list for meridian status", "error", err)
 			}
 			written = text
 		}

@@ -20,18 +20,18 @@ func NewMetrics(r metrics.Registry) *Metrics {
 	rebuildSources := []string{"log", restoreSnapshot.String(), snapshotState.String(), fetchState.String()}
 	return &Metrics{
 		fetching: r.Gauge(
-			"meridian_state_seeding", "1 while the node waits for another node to give it the region's state.",
+			"meridian_state_seeding", "1 while the node is waiting to fetch the region's state from another node.",
 		),
 		rebuilds: r.CounterVec(
 			"meridian_state_rebuilds_total",
-			"Starts of this process at which the state was rebuilt, by what from: "+
-				"log, snapshot (of this node), state (which got a new snapshot), peer.",
+			"State rebuilds at the start of this process, by source: log, snapshot (this node's own), state (a new "+
+				"snapshot was taken of it), peer.",
 			"source",
 			rebuildSources,
 		),
 		rebuiltAt: r.Gauge(
 			"meridian_state_rebuilt_timestamp_seconds",
-			"When the state was rebuilt at the start of this process; 0: it was not.",
+			"Unix time at which the state was rebuilt when this process started, or 0 if it was not.",
 		),
 	}
 }

@@ -117,7 +117,7 @@ func (d *Dir) loadAndCheckMembers() error {
 	case d.Members.IsRemoved(d.cfg.NodeID):
 		return members.ErrRemoved
 	case len(d.Members.All()) == 0:
-		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", nodeerr.ErrNotMember)
+		return fmt.Errorf("%w: neither its data directory nor bootstrap.voters lists any members", nodeerr.ErrNotMember)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (d *Dir) openLog() error {
 	}
 	if !Exists(d.cfg.DataDir, raftlog.File) && Exists(d.cfg.DataDir, settings.StateFile) {
 		return fmt.Errorf(
-			"%w: %s holds %s but no %s; %s",
+			"%w: %s contains %s but no %s; %s",
 			raftlog.ErrNoLog, d.cfg.DataDir, settings.StateFile, raftlog.File, raftlog.RecoveryAdvice,
 		)
 	}
@@ -197,7 +197,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 	switch {
 	case interrupted >= maxInterruptedReads:
 		d.cfg.Logger.Error(
-			"the last runs ended while they read the state file: it is set aside and rebuilt", "runs", interrupted,
+			"previous runs crashed while reading the state file: quarantining and rebuilding it", "runs", interrupted,
 		)
 		if err := d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()); err != nil {
 			return err
@@ -214,7 +214,7 @@ func (d *Dir) openState(ctx context.Context) (err error) {
 		err = d.verifyState(ctx, suspect)
 	}
 	if errors.Is(err, store.ErrCorrupt) {
-		d.cfg.Logger.Error("the state file is damaged: it is set aside and rebuilt", "error", err)
+		d.cfg.Logger.Error("the state file is corrupt: quarantining and rebuilding it", "error", err)
 		if d.Store != nil {
 			_ = d.Store.Close() // its content is discarded
 		}
@@ -238,7 +238,7 @@ func (d *Dir) applyMarkers(path string) error {
 		return err
 	}
 	if differs {
-		d.cfg.Logger.Error("the state differed from the other nodes': it is set aside and fetched from them")
+		d.cfg.Logger.Error("the state differed from the other nodes': quarantining it and fetching theirs")
 		d.distrusted = true
 		d.stateLost = true
 		if err := d.env.Disk.Quarantine(path, settings.StateFile, "differing", d.cfg.Now()); err != nil {
@@ -250,7 +250,7 @@ func (d *Dir) applyMarkers(path string) error {
 	if err != nil || !corrupt {
 		return err
 	}
-	d.cfg.Logger.Error("the state file was found damaged: it is set aside and rebuilt")
+	d.cfg.Logger.Error("the state file was found to be corrupt: quarantining and rebuilding it")
 	d.stateLost = true
 	return errors.Join(d.env.Disk.Quarantine(path, settings.StateFile, "damaged", d.cfg.Now()), d.env.Disk.RemoveMarker(CorruptMarker))
 }
@@ -259,7 +259,7 @@ func (d *Dir) applyMarkers(path string) error {
 // died while it used the state, and a corrupt page would make bbolt panic again at every start.
 func (d *Dir) verifyState(ctx context.Context, suspect bool) error {
 	if suspect {
-		d.cfg.Logger.Warn("the last run ended while it applied an entry or read the state: the whole state is checked")
+		d.cfg.Logger.Warn("the last run crashed while applying an entry or reading the state: checking the whole state")
 		if err := d.checkState(ctx); err != nil {
 			return err
 		}
@@ -309,7 +309,7 @@ func (d *Dir) findSnapshot() error {
 // quarantineSnapshot moves a snapshot out of Raft's reach. It first records the snapshot's index, which the node must
 // still cover.
 func (d *Dir) quarantineSnapshot(id string, snapshotIndex uint64, why string, cause error) error {
-	d.cfg.Logger.Error("a snapshot is set aside", "snapshot", id, "error", cause)
+	d.cfg.Logger.Error("quarantining a snapshot", "snapshot", id, "error", cause)
 	if err := d.Identity.raiseSnapshotFloor(snapshotIndex); err != nil {
 		return err
 	}
@@ -350,7 +350,7 @@ func (d *Dir) inspectState() (err error) {
 	}
 	d.stateCluster = region.Identity()
 	if region.Region != d.cfg.Region || region.Account != d.cfg.Account {
-		return fmt.Errorf("%w: the state is of region %q, account %q; configured are %q and %q",
+		return fmt.Errorf("%w: the state belongs to region %q, account %q, but the configuration says %q and %q",
 			keys.ErrForeign, region.Region, region.Account, d.cfg.Region, d.cfg.Account)
 	}
 	node, ok, err := v.Node(d.cfg.NodeID)
@@ -359,7 +359,7 @@ func (d *Dir) inspectState() (err error) {
 	}
 	if ok && string(node.Incarnation) != string(d.Identity.Incarnation) {
 		return fmt.Errorf(
-			"%w: the state beside %s is of another data folder of node %q",
+			"%w: the state file next to %s comes from another data directory of node %q",
 			nodeerr.ErrReplaced, raftlog.File, d.cfg.NodeID,
 		)
 	}

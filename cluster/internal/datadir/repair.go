@@ -29,7 +29,7 @@ func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 			err = d.restoreNewest()
 		case snapshotState:
 			d.cfg.Logger.Warn(
-				"no snapshot connects the log to the state: one is made of the state",
+				"no snapshot connects the log to the state: taking a snapshot of the state",
 				"applied", d.applied, "log_begins", d.first,
 			)
 			err = snapshot.Create(d.env.Life.Ctx, d.Store, d.Log.Snapshots, d.env.Life.IsIdle)
@@ -60,7 +60,7 @@ func (d *Dir) finishRepair(last repairStep) error {
 	}
 	if source != "" {
 		d.env.Metrics.recordRebuild(source, d.cfg.Now())
-		d.cfg.Logger.Info("the state is rebuilt", "from", source, "applied", d.applied)
+		d.cfg.Logger.Info("rebuilt the state", "from", source, "applied", d.applied)
 	}
 	return d.env.Disk.RemoveMarker(DiffersMarker)
 }
@@ -79,7 +79,7 @@ func (d *Dir) restoreNewest() error {
 	}
 	_, content, err := d.Log.Snapshots.Open(meta.ID) // reads the whole snapshot
 	if err == nil {
-		d.cfg.Logger.Info("the state is restored from a snapshot", "snapshot", meta.ID)
+		d.cfg.Logger.Info("restored the state from a snapshot", "snapshot", meta.ID)
 		err = d.Store.Restore(content)
 		content.Close()
 		switch {

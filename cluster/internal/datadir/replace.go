@@ -35,7 +35,7 @@ func Acquire(dir string) (Lock, error) {
 	f, err := os.Open(dir)
 	if err == nil && !disk.TryLock(f) {
 		err = errors.Join(
-			fmt.Errorf("%w: a start, a restore or a recover is at work in %s; wait for it", raftlog.ErrInUse, dir),
+			fmt.Errorf("%w: a server start, restore or recovery is in progress in %s; wait for it to finish", raftlog.ErrInUse, dir),
 			f.Close(),
 		)
 	}

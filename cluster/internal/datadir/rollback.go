@@ -30,10 +30,10 @@ func (c *Config) listPath() string { return backup.Dir(c.BackupDir).ListPath(c.R
 
 func (c *Config) errRolledBack() error {
 	return fmt.Errorf(
-		"%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
-			"since would work again. Put the current data back if it exists. "+
-			"Otherwise `meridian recover` applies that list. "+
-			"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it",
+		"%w: %s comes from a later state or a later restore of this region, so keys that were disabled or destroyed "+
+			"since then would work again. Put the current data back if it exists. Otherwise run `meridian "+
+			"recover`, which applies that list. If the list only comes from a trial run, `meridian recover "+
+			"--destroyed none` continues without it",
 		nodeerr.ErrRolledBack, c.listPath(),
 	)
 }

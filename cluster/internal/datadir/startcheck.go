@@ -70,22 +70,22 @@ func (d *contents) checkLog() error {
 	switch {
 	case d.logCluster != nil && d.stateCluster != nil && !bytes.Equal(d.logCluster, d.stateCluster):
 		return fmt.Errorf(
-			"%w: the log is of cluster %x, the state of cluster %x; %s",
+			"%w: the log belongs to cluster %x, but the state to cluster %x; %s",
 			keys.ErrForeign, d.logCluster, d.stateCluster, raftlog.RecoveryAdvice,
 		)
 	case d.applied > end:
 		return fmt.Errorf(
-			"%w: the state has applied %d, log and snapshot end at %d; %s",
+			"%w: the state has applied index %d, but the log and snapshot end at %d; %s",
 			nodeerr.ErrLogTail, d.applied, end, raftlog.RecoveryAdvice,
 		)
 	case d.appliedTerm > max(d.term, d.floorTerm):
 		return fmt.Errorf(
-			"%w: the state has applied an entry of term %d, log and snapshot know of term %d only; %s",
+			"%w: the state has applied an entry of term %d, but the log and snapshot only reach term %d; %s",
 			nodeerr.ErrLogTail, d.appliedTerm, max(d.term, d.floorTerm), raftlog.RecoveryAdvice,
 		)
 	case d.logCluster != nil && end == 0:
 		return fmt.Errorf(
-			"%w: it is empty, yet the node has taken part in a region; %s", nodeerr.ErrLogTail, raftlog.RecoveryAdvice,
+			"%w: the log is empty, although the node has been a member of a region; %s", nodeerr.ErrLogTail, raftlog.RecoveryAdvice,
 		)
 	}
 	return nil

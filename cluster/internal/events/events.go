@@ -53,7 +53,7 @@ func (l Log) RecordPending(dataDir string) {
 		err = os.Remove(path)
 	}
 	if err != nil {
-		l.Logger.Error("the restore or recover has no audit record", "error", err)
+		l.Logger.Error("failed to write the audit record of the restore or recovery", "error", err)
 	}
 }
 
@@ -64,7 +64,7 @@ func (l Log) Record(e Event) bool {
 	}
 	err := l.Recorder.Happened(e)
 	if err != nil {
-		l.Logger.Error("an event has no audit record", "action", e.Action, "error", err)
+		l.Logger.Error("failed to write the audit record of an event", "action", e.Action, "error", err)
 	}
 	return err == nil
 }

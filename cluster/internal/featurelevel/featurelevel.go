@@ -65,7 +65,7 @@ func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 		return Levels{}, err
 	}
 	if !ok {
-		return Levels{}, fmt.Errorf("%w: the region has not been made yet", nodeerr.ErrUnavailable)
+		return Levels{}, fmt.Errorf("%w: the region has not been created yet", nodeerr.ErrUnavailable)
 	}
 	members, err := c.cfg.Members(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	l := summarize(region.FeatureLevel, members)
 	if !l.quorum {
 		return l, fmt.Errorf(
-			"%w: no majority of the voters answered, %s did not", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "),
+			"%w: no quorum of voters responded; no response from %s", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "),
 		)
 	}
 	return l, nil
@@ -143,7 +143,7 @@ func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 		return fmt.Errorf("raising the feature level: %s %s", result.Code, result.What)
 	}
 	c.cfg.Logger.Info(
-		"the region has a new feature level: older builds can't take part any more",
+		"raised the region's feature level: older builds can no longer participate",
 		"level", l.Common, "before", l.Region,
 	)
 	return nil
@@ -166,7 +166,7 @@ func (e *LevelError) Error() string {
 		text += "; nodes with older builds: " + strings.Join(older, ", ")
 	}
 	if len(e.Levels.Silent) > 0 {
-		text += "; without an answer: " + strings.Join(e.Levels.Silent, ", ")
+		text += "; no response from: " + strings.Join(e.Levels.Silent, ", ")
 	}
 	return text
 }

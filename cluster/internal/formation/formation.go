@@ -147,7 +147,7 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 	for _, v := range f.cfg.Voters {
 		if v.ID != f.cfg.NodeID {
 			others = append(others, v)
-			pending[v.ID] = "not asked yet"
+			pending[v.ID] = "not contacted yet"
 		}
 	}
 	f.cfg.Life.SetPhase(formingPhase(pending))
@@ -160,14 +160,14 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 			}
 			if errors.Is(err, nodeerr.ErrReplaced) {
 				return fmt.Errorf(
-					"%w: node %q knows node %q with another data folder; %s",
+					"%w: node %q knows node %q with a different data directory; %s",
 					nodeerr.ErrReplaced, id, f.cfg.NodeID, raftlog.RecoveryAdvice,
 				)
 			}
 			if status.Code(err) == codes.FailedPrecondition {
 				return fmt.Errorf(
-					"%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, "+
-						"with --rejoin if it has had a node",
+					"%w: node %q responded: %s; add this host with `meridian join TOKEN`, and pass --rejoin if it has "+
+						"run a node before",
 					nodeerr.ErrNotMember, id, status.Convert(err).Message(),
 				)
 			}
@@ -175,7 +175,7 @@ func (f *Formation) handshakeUntilAccepted(ctx context.Context) error {
 			if pending[id] != reason {
 				pending[id] = reason
 				f.cfg.Logger.Warn(
-					"forming the region: waits for a voter",
+					"forming the region: waiting for a voter",
 					"voter", id, "address", f.cfg.Members.AddressOf(id), "error", reason, "repair", repair,
 				)
 			}
@@ -235,12 +235,12 @@ func (f *Formation) handshake(ctx context.Context, v protocol.Peer) error {
 		return err
 	}
 	if !accepted {
-		return fmt.Errorf("node %q came with other data", v.ID)
+		return fmt.Errorf("node %q responded with a different data directory than before", v.ID)
 	}
 	return nil
 }
 
 // formingPhase returns the start-up phase that lists the voters this node waits for, with the reasons.
 func formingPhase(pending map[string]string) string {
-	return "forming: waits for " + lifecycle.ListReasons(pending)
+	return "forming: waiting for " + lifecycle.ListReasons(pending)
 }

@@ -27,8 +27,8 @@ func (f *Formation) EnsureRegion(ctx context.Context) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		f.cfg.Life.SetPhase("forming: the region cannot be made: " + err.Error())
-		f.cfg.Logger.Error("the region could not be made", "error", err)
+		f.cfg.Life.SetPhase("forming: cannot create the region: " + err.Error())
+		f.cfg.Logger.Error("failed to create the region", "error", err)
 		if !retry.Wait(ctx) {
 			return false
 		}
@@ -64,12 +64,12 @@ func (f *Formation) createRegion(ctx context.Context) error {
 	}
 	switch result.Code {
 	case storepb.Code_OK:
-		f.cfg.Logger.Info("the region was made", "region", f.cfg.Region, "cluster", fmt.Sprintf("%x", clusterID))
+		f.cfg.Logger.Info("region created", "region", f.cfg.Region, "cluster", fmt.Sprintf("%x", clusterID))
 		return nil
 	case storepb.Code_REGION_EXISTS:
 		return nil
 	}
-	return fmt.Errorf("making the region: %s %s", result.Code, result.What)
+	return fmt.Errorf("creating the region: %s %s", result.Code, result.What)
 }
 
 // EnsureRegistered registers this node's incarnation in the replicated state once the region exists. It retries until
@@ -121,7 +121,7 @@ func (f *Formation) register() (done bool, err error) {
 	}
 	if !bytes.Equal(known, f.cfg.Identity.Incarnation) {
 		return false, fmt.Errorf(
-			"%w: node %q is registered with another data folder", nodeerr.ErrReplaced, f.cfg.NodeID,
+			"%w: node %q is registered with a different data directory", nodeerr.ErrReplaced, f.cfg.NodeID,
 		)
 	}
 	return true, nil

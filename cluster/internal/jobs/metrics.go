@@ -17,16 +17,16 @@ func NewMetrics(registerer prometheus.Registerer) *Metrics {
 	return &Metrics{
 		rotationsHeld: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "meridian_cluster_rotations_held",
-			Help: "1 on a leader that does not rotate keys that are due, " +
-				"because the versions that limits.key_versions has left are kept for new keys.",
+			Help: "1 on a leader that has paused scheduled rotations because the versions remaining under " +
+				"limits.key_versions are reserved for new keys.",
 		}),
 		versionsWaiting: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "meridian_cluster_versions_waiting",
-			Help: "Key versions that wait to become primary, as the leader last saw them; 0 elsewhere.",
+			Help: "Key versions waiting to become primary, as last seen by the leader; 0 on other nodes.",
 		}),
 		badVersions: factory.NewCounter(prometheus.CounterOpts{
 			Name: "meridian_cluster_bad_versions_total",
-			Help: "Key versions that this node, as the leader, found not to work before they came into use.",
+			Help: "Key versions that failed the self-check on this node, as leader, before they were used.",
 		}),
 	}
 }

@@ -15,7 +15,7 @@ import (
 // makePrimary self-checks a pending version and makes it the primary one. Every serving node must already have it.
 func (j *Jobs) makePrimary(binding crypto.Binding, wrapped []byte) error {
 	if err := j.Keys.SelfCheck(binding, wrapped); err != nil {
-		return fmt.Errorf("version %s stays out of use: %w", binding.VersionID, err)
+		return fmt.Errorf("version %s failed its self-check and will not be used: %w", binding.VersionID, err)
 	}
 	result, err := j.Propose(j.ctx, keys.SwitchPrimary(binding))
 	if err != nil {
@@ -105,7 +105,7 @@ func (j *Jobs) finishRotation(v *pendingVersion) error {
 	if !v.bad {
 		v.bad = true
 		j.Metrics.badVersions.Inc()
-		j.Logger.Error("a key version does not work: it stays out of use, and another is made in its place",
+		j.Logger.Error("a key version failed its self-check: it will not be used, and a replacement will be created",
 			"key", v.key.ID.String(), "version", v.version.ID.String(), "error", err)
 	}
 	if v.key.State != store.Enabled {

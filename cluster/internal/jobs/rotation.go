@@ -13,7 +13,7 @@ import (
 )
 
 // errVersionLimit means that the region has reached its limit on key versions.
-var errVersionLimit = errors.New("the region has as many key versions as it may")
+var errVersionLimit = errors.New("the region has reached its limit of key versions")
 
 // rotateDue gives every key whose rotation is due a new primary version.
 func (j *Jobs) rotateDue(now time.Time) error {
@@ -27,7 +27,7 @@ func (j *Jobs) rotateDue(now time.Time) error {
 	var errs []error
 	if due.unsupported > 0 {
 		errs = append(errs, fmt.Errorf(
-			"%d keys that are due are of a spec that this node does not serve in FIPS-only mode", due.unsupported))
+			"%d keys due for rotation have a key spec that this node does not support in FIPS-only mode", due.unsupported))
 	}
 	for _, k := range due.keys {
 		err := j.rotate(k, crypto.VersionID{})
@@ -51,10 +51,9 @@ func (j *Jobs) setRotationsBlocked(blocked bool) {
 	j.Metrics.setRotationsBlocked(blocked)
 	switch {
 	case blocked && !j.rotationsBlocked:
-		j.Logger.Error("keys that are due are not rotated: "+
-			"the key versions that limits.key_versions has left are kept for new keys", "limit", j.KeyVersions)
+		j.Logger.Error("scheduled rotations are paused: the versions remaining under limits.key_versions are reserved for new keys", "limit", j.KeyVersions)
 	case !blocked && j.rotationsBlocked:
-		j.Logger.Info("there is room for key versions again: keys that are due are rotated")
+		j.Logger.Info("key versions are available again: resuming scheduled rotations")
 	}
 	j.rotationsBlocked = blocked
 }

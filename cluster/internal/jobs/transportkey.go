@@ -23,12 +23,12 @@ func (j *Jobs) EnsureTransportKey() error {
 	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}})
 	switch {
 	case err != nil:
-		return fmt.Errorf("making the transport key: %w", err)
+		return fmt.Errorf("creating the transport key: %w", err)
 	case result.Code == storepb.Code_OK:
-		j.Logger.Info("the region has a transport key", "version", result.TransportVersion)
+		j.Logger.Info("transport key created", "version", result.TransportVersion)
 	// PRIMARY_CHANGED means that a concurrent command created it
 	case result.Code != storepb.Code_PRIMARY_CHANGED:
-		return fmt.Errorf("making the transport key: %s %s", result.Code, result.What)
+		return fmt.Errorf("creating the transport key: %s %s", result.Code, result.What)
 	}
 	return nil
 }

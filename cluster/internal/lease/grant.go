@@ -3,7 +3,7 @@ package lease
 import "errors"
 
 // ErrNotLeader means that this server is not the leader of a term that it has opened.
-var ErrNotLeader = errors.New("lease: this server leads no open term")
+var ErrNotLeader = errors.New("lease: this server is not the leader of an open term")
 
 // OnRenew handles a renewal from the authenticated server from, and returns the grant to send back (rules 2, 7, 16). ok
 // is false if there is nothing to send: this server does not lead, or the renewal is late or a duplicate.

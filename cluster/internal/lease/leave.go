@@ -46,7 +46,7 @@ func (t *termState) recordLeft(from NodeID, l Left) {
 }
 
 // ErrOwnRemoval means that a leader must transfer leadership before it is removed or demoted.
-var ErrOwnRemoval = errors.New("lease: a leader does not remove itself")
+var ErrOwnRemoval = errors.New("lease: a leader cannot remove itself")
 
 // MarkLeaving is the first step of removing a server: it gets no more grants
 // for the rest of the term, whatever becomes of the removal (rule 15).

@@ -64,11 +64,11 @@ func (c Config) validate() error {
 		what string
 	}{
 		{c.Self == "", "Self is empty"},
-		{c.Start == 0, "Start must be raised and stored before the first renewal"},
+		{c.Start == 0, "Start must be incremented and stored before the first renewal"},
 		{c.Length <= 0, "Length must be above 0"},
 		{c.Margin < 0, "Margin must not be negative"},
 		{c.Renewal <= 0 || c.Renewal*2 >= c.Length, "Renewal must be above 0 and below half of Length"},
-		{c.Clock == nil || c.Raft == nil || c.Machine == nil, "Clock, Raft and Machine are needed"},
+		{c.Clock == nil || c.Raft == nil || c.Machine == nil, "Clock, Raft and Machine are required"},
 	} {
 		if f.bad {
 			errs = append(errs, errors.New(f.what))

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrUnknown means that the term of a write ended before the write was released, so this server cannot acknowledge it.
-var ErrUnknown = errors.New("lease: the term of this write is over")
+var ErrUnknown = errors.New("lease: the term of this write has ended")
 
 // waiter is a write that is applied here and not yet released.
 type waiter struct {

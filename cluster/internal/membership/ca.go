@@ -40,8 +40,8 @@ func (c *CertificateResponse) checkImportable(first bool, problem string) error 
 	switch {
 	case first && c.Node == nil:
 		return roster.Reject(
-			"the first authority comes in while all members serve, and %s does not (%s): "+
-				"start it, or meridian cluster remove %[1]s",
+			"importing the first CA requires all members to be serving, and %s is not (%s): start it, or run meridian "+
+				"cluster remove %[1]s",
 			c.ID, c.Error,
 		)
 	case problem != "":
@@ -91,13 +91,13 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 		return nil, err
 	case s.Nodes == nil && s.Api == nil:
 		return nil, roster.Reject(
-			"the region was formed by hand and issues no certificates: put new ones in place of the files, %s",
+			"the region was formed manually and does not issue certificates: replace the certificate files yourself, %s",
 			ImportCAHint,
 		)
 	case id == "":
 		return m.certify(ctx, s.Members, !dryRun), nil
 	case s.Member(id).ID == "":
-		return nil, cmp.Or(s.CheckKnown(id), roster.Reject("%s is not a member now: name another, or none", id))
+		return nil, cmp.Or(s.CheckKnown(id), roster.Reject("%s is not currently a member: name another node, or omit the name", id))
 	}
 	return m.certify(ctx, []roster.Node{s.Member(id)}, !dryRun), nil
 }
@@ -105,7 +105,7 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 // ImportCA makes a CA the region's, and has all members renew their certificates from it.
 func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateResponse, error) {
 	if err := i.Authority.CheckUsable(m.cfg.Now()); err != nil {
-		return nil, roster.Reject("the authority will not do: %v", err)
+		return nil, roster.Reject("the CA cannot be used: %v", err)
 	}
 	var all []roster.Node
 	for again := true; again; {
@@ -153,7 +153,7 @@ func (m *Membership) applyImport(s *View, i CAImport, results []CertificateRespo
 // the first import it also pins the members' keys in s.
 func (m *Membership) prepareNodeCA(s *View, a *authority.CA, results []CertificateResponse) (*storepb.Authority, error) {
 	if s.Nodes == nil && slices.ContainsFunc(s.Seats, func(spec *storepb.Seat) bool { return spec.ArriveByMs != 0 }) {
-		return nil, roster.Reject("a node is joining: wait until it serves, or remove it (meridian cluster status)")
+		return nil, roster.Reject("a node is joining: wait until it is serving, or remove it (see meridian cluster status)")
 	}
 	for _, c := range results {
 		if err := c.checkImportable(s.Nodes == nil, c.response.GetNodeObstacle()); err != nil {
@@ -166,7 +166,7 @@ func (m *Membership) prepareNodeCA(s *View, a *authority.CA, results []Certifica
 	probe := authority.Subject{Key: a.Certificate().PublicKey, Node: m.cfg.NodeID, Region: m.cfg.Region}
 	if _, err := a.Issue(probe, s.Now, authority.Lifetime); err != nil {
 		return nil, roster.Reject(
-			"the authority can't vouch for nodes (%v): import it for the API alone, with --for api", err,
+			"the CA cannot issue node certificates (%v): import it for the API only, with --for api", err,
 		)
 	}
 	return m.cfg.Certificates.Wrap(a)
@@ -196,9 +196,9 @@ func (m *Membership) prepareAPICA(s *View, i CAImport, results []CertificateResp
 	if !i.ClientsTrustIt &&
 		slices.ContainsFunc(results, func(c CertificateResponse) bool { return c.API != nil && !staysTrusted(c.API) }) {
 		return nil, roster.Reject(
-			"clients that trust only the API's present authority would fail, for that can't vouch for this one: " +
-				"give them the new root first and add --clients-trust-it, " +
-				"or import it for the nodes alone, with --for nodes",
+			"clients that trust only the API's current CA would fail, because that CA cannot cross-sign the new one: " +
+				"give them the new root certificate first and pass --clients-trust-it, or import the CA for the " +
+				"nodes only, with --for nodes",
 		)
 	}
 	record, err := m.cfg.Certificates.Wrap(a)

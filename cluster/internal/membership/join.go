@@ -65,13 +65,13 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 		response = &join.Response{
 			Passing: true,
 			Refusal: fmt.Sprintf(
-				"%s can't take a join now (%v): look at `meridian status` there; then the same command goes on",
+				"%s cannot accept a join now (%v): check `meridian status` there, then run the same command again to resume",
 				j.cfg.NodeID, err,
 			),
 		}
 	} else {
 		j.cfg.Logger.Info(
-			"a node joins", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
+			"a node is joining", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
 		)
 	}
 	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.ResponseTimeout)), json.NewEncoder(conn).Encode(response), err)
@@ -81,7 +81,7 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 // configuration.
 func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Response, err error) {
 	if !j.cfg.Life.Running.Load() {
-		return nil, errors.New("it is starting")
+		return nil, errors.New("the node is starting")
 	}
 	s, err := j.membership.readSurvey(ctx)
 	if err == nil {
@@ -108,7 +108,7 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 	})
 	for err == nil && !j.cfg.Members.Has(response.Node) {
 		if wait.Sleep(ctx, j.cfg.LeaseMargin, nil) != nil {
-			err = errors.New("no leader has added the node in time")
+			err = errors.New("no leader added the node in time")
 		}
 	}
 	if err != nil {
@@ -128,16 +128,16 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	_, _, malformed := net.SplitHostPort(a.Address)
 	switch {
 	case malformed != nil || !settings.ValidNodeID(a.Name):
-		return roster.Reject("%q at %q is not a node's id at HOST:PORT: give --name and --address", a.Name, a.Address)
+		return roster.Reject("%q at %q is not a valid node id and HOST:PORT: pass --name and --address", a.Name, a.Address)
 	case a.skew.Abs() > clockguard.Tolerance:
 		return roster.Reject(
-			"the clock of this host is off by %v from that of %s, and may be by %v: "+
-				"set the one that is wrong (timedatectl set-ntp true)",
+			"this host's clock differs by %v from the clock of %s, and the limit is %v: correct the wrong clock "+
+				"(timedatectl set-ntp true)",
 			a.skew.Round(time.Second), j.cfg.NodeID, clockguard.Tolerance,
 		)
 	case a.Level < region.FeatureLevel:
 		return roster.Reject(
-			"this build knows feature level %d, the region has %d: install the build of %s, %s",
+			"this build supports feature level %d, but the region is at %d: install the build that %s runs, %s",
 			a.Level, region.FeatureLevel, j.cfg.NodeID, j.build,
 		)
 	case a.RootKey != "" &&
@@ -151,8 +151,8 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	if err := j.cfg.Transport.VerifyJoinerAddress(ctx, a.Address, a.key()); err != nil {
 		reason, _ := transport.Explain(err)
 		return roster.Reject(
-			"this host reaches %s, but %[1]s does not reach it at %s (%s): "+
-				"open that port for the other nodes, or give the right --address",
+			"this host can reach %s, but %[1]s cannot reach this host at %s (%s): open that port to the other nodes, "+
+				"or pass the correct --address",
 			j.cfg.NodeID, a.Address, reason,
 		)
 	}
@@ -172,7 +172,7 @@ func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Re
 }
 
 // ImportCAHint ends the messages about a region that has no CA.
-const ImportCAHint = "or first bring the authority in: meridian cluster authority import"
+const ImportCAHint = "or import the CA first: meridian cluster authority import"
 
 // nodeCertificate issues the new node's cluster certificate. If the region has no CA for nodes, it verifies the
 // certificate that the host presented instead.
@@ -186,15 +186,14 @@ func (j *JoinServer) nodeCertificate(s *View, a *joinRequest, id string) (join.I
 	}
 	if len(a.certificates[0].URIs) == 0 {
 		return join.Issued{}, roster.Reject(
-			"%s was formed by hand and issues no certificates: "+
-				"give --node-cert, --node-key, --api-cert and --api-key, %s",
+			"%s was formed manually and does not issue certificates: pass --node-cert, --node-key, --api-cert and --api-key, %s",
 			j.cfg.Region, ImportCAHint,
 		)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		if named, err := j.cfg.Transport.Identify(a.certificates, usage); named != id {
 			return join.Issued{}, roster.Reject(
-				"--node-cert does not make this host node %s of %s (%v): have it signed as those of the members are",
+				"--node-cert is not valid for node %s of %s (%v): have it issued in the same way as the members' certificates",
 				id, j.cfg.Region, cmp.Or(err, errors.New("it names "+named)),
 			)
 		}
@@ -209,12 +208,12 @@ func (j *JoinServer) apiCertificate(s *View, a *joinRequest, id string) (join.Is
 		return certs.ForExternalCert(s.Api)
 	case s.Api == nil:
 		return join.Issued{}, roster.Reject(
-			"%s issues no certificates for its API: give --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint,
+			"%s does not issue API certificates: pass --api-cert and --api-key, %s", j.cfg.Region, ImportCAHint,
 		)
 	}
 	key, err := x509.ParsePKIXPublicKey(a.APIKey)
 	if err != nil {
-		return join.Issued{}, roster.Reject("the key for the API can't be read: %v", err)
+		return join.Issued{}, roster.Reject("cannot read the key for the API certificate: %v", err)
 	}
 	return j.cfg.Certificates.Issue(s.Roster, authority.API, authority.Subject{Key: key, Node: id, Hosts: a.Hosts})
 }

@@ -139,7 +139,7 @@ func (m *Membership) addStatuses(ctx context.Context, s *View) {
 }
 
 // errConflict means that the desired membership has changed since it was read.
-var errConflict = errors.New("cluster: another change of the members came first")
+var errConflict = errors.New("cluster: conflict with a concurrent membership change")
 
 func (s *View) isEdited() bool { return !proto.Equal(s.Roster, s.committed) }
 
@@ -161,7 +161,7 @@ func (m *Membership) commit(ctx context.Context, s *View) error {
 	case storepb.Code_OVERTAKEN:
 		return errConflict
 	}
-	return fmt.Errorf("%w: changing the roster: %s", nodeerr.ErrUnavailable, result.Code)
+	return fmt.Errorf("%w: changing the membership: %s", nodeerr.ErrUnavailable, result.Code)
 }
 
 // edit reads the desired membership, lets change modify it, and commits the result. It starts over if another change
@@ -189,7 +189,7 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 	anchor, err := m.cfg.Transport.TrustAnchor()
 	if err != nil {
 		return token, end, roster.Reject(
-			"%s can't prove itself to a joiner: %v. Renew its certificate, or ask another node", m.cfg.NodeID, err,
+			"%s cannot authenticate itself to a joining host: %v. Renew its certificate, or use another node", m.cfg.NodeID, err,
 		)
 	}
 	token = join.Token{Region: m.cfg.Region, Address: m.cfg.Members.AddressOf(m.cfg.NodeID)}

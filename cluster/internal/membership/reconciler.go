@@ -51,7 +51,7 @@ func (r *Reconciler) Run() {
 		var err error
 		pause, err = r.reconcileOnce()
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errConflict) {
-			r.leader.LimitedLogger.Warn("a change of the members is tried again", "error", err)
+			r.leader.LimitedLogger.Warn("retrying a membership change", "error", err)
 			pause = r.cfg.Heartbeat
 		}
 	}
@@ -79,7 +79,7 @@ func (r *Reconciler) reconcileOnce() (time.Duration, error) {
 	if step == roster.Wait {
 		return r.cfg.Heartbeat, nil
 	}
-	r.cfg.Logger.Info("the members change", "step", string(step), "member", id)
+	r.cfg.Logger.Info("changing the membership", "step", string(step), "member", id)
 	return 0, r.withAudit(step, id, func() error { return r.applyStep(step, id, s.configurationIndex) })
 }
 

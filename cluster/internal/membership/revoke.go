@@ -13,7 +13,7 @@ import (
 
 // ErrRevokesItself means that a node was asked to revoke its own id. Another node must do that, because this one would
 // be disconnected before it learned the outcome.
-var ErrRevokesItself = fmt.Errorf("%w: a node does not revoke itself: ask another", nodeerr.ErrUnavailable)
+var ErrRevokesItself = fmt.Errorf("%w: a node cannot revoke itself: send the request to another node", nodeerr.ErrUnavailable)
 
 // Revoke revokes all certificates of a node id, including future renewals. The node counts as removed immediately and
 // leaves Raft's configuration afterwards. Revoke returns once every serving node has disconnected it. allowUnknown
@@ -40,7 +40,7 @@ func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun
 		Body: &storepb.Command_RevokeNode{RevokeNode: &storepb.RevokeNode{Id: id}},
 	})
 	if err == nil && result.Code != storepb.Code_OK {
-		return roster.Reject("%s is not revoked: %s %s", id, result.Code, result.What)
+		return roster.Reject("%s was not revoked: %s %s", id, result.Code, result.What)
 	}
 	return err
 }

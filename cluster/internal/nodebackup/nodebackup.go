@@ -74,7 +74,7 @@ type Config struct {
 }
 
 // errReplacing aborts a backup that would delay the installation of the leader's snapshot.
-var errReplacing = fmt.Errorf("%w: the node catches up by a snapshot", nodeerr.ErrUnavailable)
+var errReplacing = fmt.Errorf("%w: the node is catching up from a snapshot", nodeerr.ErrUnavailable)
 
 // New returns a Service. The caller must run its Scheduler.
 func New(cfg Config) *Service {
@@ -257,7 +257,7 @@ func (b *Service) checkFreeSpace(dir string) error {
 	free, err := limits.Free(dir)
 	if err == nil && free < 2*limits.MinFree {
 		err = fmt.Errorf(
-			"%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there",
+			"%s has %d MiB free, and backups must leave %d MiB free (twice disk.min_free): free up space there",
 			dir, free>>20, 2*limits.MinFree>>20,
 		)
 	}

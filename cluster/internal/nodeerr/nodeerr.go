@@ -17,7 +17,7 @@ var (
 	// ErrUnavailable means that no leader was reachable in time. The write was not started.
 	ErrUnavailable = errors.New("cluster: no leader could be reached in time")
 	// ErrOutcomeUnknown means that the write may have taken effect, or may still do so.
-	ErrOutcomeUnknown = errors.New("cluster: the outcome of the write is not known")
+	ErrOutcomeUnknown = errors.New("cluster: the outcome of the write is unknown")
 	// ErrStopped means that the node is shutting down or has stopped after a fatal error.
 	ErrStopped = errors.New("cluster: the node is stopped")
 	// ErrNoLeader means that this node knows of no leader.
@@ -25,7 +25,7 @@ var (
 	// ErrNotLeader means that a node could not prove that it is the leader.
 	ErrNotLeader = errors.New("cluster: not the leader")
 	// ErrNotRunning is the response to an RPC that arrives while Raft is not running on this node.
-	ErrNotRunning = status.Error(codes.Unavailable, "the node does not take part in Raft yet")
+	ErrNotRunning = status.Error(codes.Unavailable, "the node is not participating in Raft yet")
 )
 
 // Errors about the node's data.
@@ -33,7 +33,7 @@ var (
 	// ErrStateDiffers means that a majority has a different state at the same index.
 	ErrStateDiffers = errors.New("cluster: the state differs from the other nodes'")
 	// ErrReplaced means that the region knows this node id with a different data directory.
-	ErrReplaced = errors.New("cluster: this node id belongs to other data")
+	ErrReplaced = errors.New("cluster: this node id belongs to a different data directory")
 	// ErrNotMember means that the region was formed without this node.
 	ErrNotMember = errors.New("cluster: this node is not a member of the region")
 	// ErrLogTail means that the state is ahead of the Raft log.
@@ -41,7 +41,7 @@ var (
 	// ErrLogGap means that entries are missing between the newest snapshot and the Raft log.
 	ErrLogGap = errors.New("cluster: the Raft log does not connect to the snapshot")
 	// ErrRolledBack means that the only voter's data is older than the list of destroyed keys.
-	ErrRolledBack = errors.New("cluster: the data directory has gone back in time")
+	ErrRolledBack = errors.New("cluster: the data directory was rolled back")
 )
 
 // IsTransient reports whether err is explained by an election, a shutdown or an unreachable peer.

@@ -90,7 +90,7 @@ func (q *Service) Query(ctx context.Context, id string, topic Topic, query []byt
 }
 
 func errNoHandler(id string, topic Topic) error {
-	return fmt.Errorf("cluster: node %s starts, or keeps no %q", id, topic)
+	return fmt.Errorf("cluster: node %s is starting, or has no handler for %q", id, topic)
 }
 
 // Serve responds to another node's query with the local handler.

@@ -101,11 +101,11 @@ func (c failedConn) NewStream(
 func UnhealthyReason(s *protocol.NodeStatus) string {
 	switch {
 	case s == nil:
-		return "does not answer"
+		return "does not respond"
 	case slices.ContainsFunc(s.Refuses, func(why string) bool {
 		return why != protocol.NotReadyAPI && why != protocol.NotReadyBehind && why != protocol.NotReadySealed
 	}):
-		return "does not keep up"
+		return "is lagging"
 	case s.Sealed:
 		return "is sealed"
 	}

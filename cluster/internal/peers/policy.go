@@ -53,7 +53,7 @@ func (p *Policy) Authorize(sender, method string) error {
 	}
 	check, ok := methodRules[method]
 	if !ok {
-		return status.Errorf(codes.PermissionDenied, "%s is open to nobody, %s included", method, sender)
+		return status.Errorf(codes.PermissionDenied, "no node may call %s, including %s", method, sender)
 	}
 	return check(p, sender)
 }
@@ -64,7 +64,7 @@ func allowInitialVoter(p *Policy, sender string) error {
 	switch {
 	case p.Members.IsRemoved(sender), p.Life.Running.Load() && !p.IsServer(sender):
 		return status.Errorf(
-			codes.FailedPrecondition, "region %s is already formed, %s is not a member", p.Region, sender,
+			codes.FailedPrecondition, "region %s is already formed, and %s is not a member", p.Region, sender,
 		)
 	case !p.Members.Has(sender):
 		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, p.NodeID)
@@ -87,7 +87,7 @@ func allowMember(p *Policy, sender string) error {
 // allowUnlessRemoved also allows unknown nodes, which may have joined while this node was down.
 func allowUnlessRemoved(p *Policy, sender string) error {
 	if p.Members.IsRemoved(sender) {
-		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, p.Region)
+		return status.Errorf(codes.PermissionDenied, "%s is no longer a member of region %s", sender, p.Region)
 	}
 	return nil
 }

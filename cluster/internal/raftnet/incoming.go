@@ -14,14 +14,14 @@ import (
 // ErrLogReplaced is returned by Run and must end the process. Raft has emptied its log to install a snapshot, but still
 // caches the old last index (hashicorp/raft issue 697). It would vote by that index and reject every entry after the
 // snapshot.
-var ErrLogReplaced = errors.New("cluster: the leader's snapshot has replaced entries that were never committed; " +
-	"the node goes on from it at its next start")
+var ErrLogReplaced = errors.New("cluster: the leader's snapshot replaced entries that were never committed; the node " +
+	"resumes from the snapshot at its next start")
 
 // ErrForked is returned by Run if this node has applied committed entries that the region has since lost, as after
 // --restored. Raft would overwrite those entries in the log but leave their effects in the state.
-var ErrForked = errors.New("cluster: this node has writes that its region has lost and gone on without. " +
-	"Copy its data folder to a safe place; " +
-	"to give those writes up and take part again, remove state.db and snapshots from it")
+var ErrForked = errors.New("cluster: this node has writes that its region lost and continued without. Copy its data " +
+	"directory to a safe place; to discard those writes and participate again, remove state.db and " +
+	"snapshots from the data directory")
 
 // Consumer returns the channel from which Raft receives the RPCs that Run lets through.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }

@@ -46,4 +46,4 @@ func New(network *raft.NetworkTransport, cfg Config) *Transport {
 }
 
 // errOldLog rejects a vote request for a log that is not Config.Electable.
-var errOldLog = errors.New("another node has a newer log, and is to lead")
+var errOldLog = errors.New("another node has a newer log and must become the leader")

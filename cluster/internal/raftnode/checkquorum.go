@@ -73,8 +73,7 @@ func (q *CheckQuorum) Watch(ctx context.Context) {
 		failedChecks = 0
 		to := others[next%len(others)]
 		next++
-		why := "no majority reaches this leader, and nobody gets a lease: " +
-			"check whether the others can connect to its address"
+		why := "no quorum can reach this leader, so no leases are granted: check that the other nodes can connect to its address"
 		if q.cfg.Raft.StepDown(ctx, to, why, "address", q.cfg.Address()) {
 			q.cfg.StepDowns.Inc()
 			q.delayCampaigns()
@@ -116,6 +115,6 @@ func (q *CheckQuorum) setTimeouts(timeout time.Duration) {
 	c.HeartbeatTimeout = timeout
 	c.ElectionTimeout = timeout
 	if err := q.cfg.Raft.ReloadConfig(c); err != nil {
-		q.cfg.Logger.Error("Raft's timeouts stay as they are", "error", err)
+		q.cfg.Logger.Error("failed to change Raft's timeouts", "error", err)
 	}
 }

@@ -144,13 +144,13 @@ func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool
 			r.IsMember(string(seen.PeerID)) {
 			down.WithLabelValues(string(seen.PeerID)).Set(1)
 			unreachable[seen.PeerID] = true
-			r.cfg.Logger.Warn("a peer does not answer", "peer", string(seen.PeerID))
+			r.cfg.Logger.Warn("a peer is not responding", "peer", string(seen.PeerID))
 		}
 	case raft.ResumedHeartbeatObservation:
 		if unreachable[seen.PeerID] {
 			delete(unreachable, seen.PeerID)
 			down.DeleteLabelValues(string(seen.PeerID))
-			r.cfg.Logger.Info("a peer answers again", "peer", string(seen.PeerID))
+			r.cfg.Logger.Info("a peer is responding again", "peer", string(seen.PeerID))
 		}
 	}
 }
@@ -167,7 +167,7 @@ func (r *Replica) TransferOnShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := r.InFlight.Do(ctx, r.LeadershipTransfer); err != nil {
-		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
+		r.cfg.Logger.Warn("failed to transfer leadership", "error", err)
 	}
 }
 
@@ -185,10 +185,10 @@ func (r *Replica) CommitBarrier(ctx context.Context) error {
 // StepDown transfers leadership to another voter and reports whether it succeeded. ctx is the term's context. why and
 // more are logged.
 func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
-	r.cfg.Logger.Warn("leadership is handed over", append([]any{"why", why, "to", string(to.ID)}, more...)...)
+	r.cfg.Logger.Warn("transferring leadership", append([]any{"why", why, "to", string(to.ID)}, more...)...)
 	err := r.InFlight.Do(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })
 	if err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Warn("leadership was not handed over", "error", err)
+		r.cfg.Logger.Warn("failed to transfer leadership", "error", err)
 		return false
 	}
 	return r.cfg.Life.Ctx.Err() == nil // the term has ended, by the transfer or by a shutdown

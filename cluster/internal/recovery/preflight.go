@@ -69,7 +69,7 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 		_, cause, _ := strings.Cut(m.Error, "desc = ")
 		h.State, _ = transport.Explain(errors.New(cmp.Or(cause, m.Error)))
 		if strings.Contains(m.Error, "DeadlineExceeded") {
-			h.State = "no answer"
+			h.State = "no response"
 		}
 		return h
 	}
@@ -89,7 +89,7 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 	case s.LeaderID != "":
 		h.State = "follows " + s.LeaderID
 	case s.Fault != "" || s.Obstacle != "" || s.Phase != "":
-		h.State = "can't take part: " + cmp.Or(s.Fault, s.Obstacle, s.Phase)
+		h.State = "cannot participate: " + cmp.Or(s.Fault, s.Obstacle, s.Phase)
 	default:
 		h.State = "gets too few votes"
 	}
@@ -139,7 +139,7 @@ func (c *Preflight) checkQuorumLost() error {
 	for _, h := range c.Nodes {
 		if h.leader != "" {
 			return fmt.Errorf(
-				"the region has a leader (%s %s), so there is nothing to recover. A lost host is replaced by: "+
+				"the region has a leader (%s %s), so there is nothing to recover. To replace a lost host, run: "+
 					"meridian join TOKEN --replace NODE",
 				h.ID, h.State,
 			)
@@ -150,15 +150,15 @@ func (c *Preflight) checkQuorumLost() error {
 	}
 	if len(states) == 1 && len(c.Missing()) == 0 && c.Own().Voter {
 		return fmt.Errorf(
-			"1 of 1 voters are there: %s loses nothing if it is simply started. "+
-				"If it refuses to start because of its log: meridian recover --without-log",
+			"1 of 1 voters is available: just start %s, which loses nothing. If it fails to start because of its log, "+
+				"run: meridian recover --without-log",
 			c.Self,
 		)
 	}
 	if missing := len(c.Missing()); len(states) > missing {
 		return fmt.Errorf(
-			"%d of %d voters are there, a majority, which elects without losing anything once all of them run and "+
-				"reach each other (listen.cluster). Now: %s",
+			"%d of %d voters are available, which is a quorum. They will elect a leader without data loss once they "+
+				"are all running and can reach each other (listen.cluster). Current state: %s",
 			len(states), len(states)+missing, strings.Join(states, "; "),
 		)
 	}
@@ -171,13 +171,14 @@ func (c *Preflight) checkNewest() error {
 		switch {
 		case h.occupant != "":
 			return fmt.Errorf(
-				"%s runs at %s, but does not tell what it has (%s). If the region goes on there, join it: "+
-					"meridian join TOKEN --rejoin. Else mend that, or stop it",
+				"%s is running at %s, but does not report its log position (%s). If the region is still serving there, "+
+					"join it: meridian join TOKEN --rejoin. Otherwise fix that problem, or stop that node",
 				h.occupant, h.Address, h.State,
 			)
 		case h.Newest && !c.Own().Newest:
 			return fmt.Errorf(
-				"%s has more than %s: recover there. To give up what only it has, stop it and name it in --lost",
+				"%s has a newer log than %s: run the recovery there. To discard the writes that only that node has, "+
+					"stop it and list it in --lost",
 				h.ID, c.Self,
 			)
 		}
@@ -191,15 +192,15 @@ func (c *Preflight) checkLostList(lost []string) error {
 	for _, id := range lost {
 		switch h := c.find(id); {
 		case h.ID == "":
-			return fmt.Errorf("the region has no node %q; missing are: %s", id, expectedFlag)
+			return fmt.Errorf("the region has no node %q; to list the missing voters, pass %s", id, expectedFlag)
 		case !h.isMissing():
-			return fmt.Errorf("%s is not lost; missing are: %s", id, expectedFlag)
+			return fmt.Errorf("%s is not lost; to list the missing voters, pass %s", id, expectedFlag)
 		}
 	}
 	if slices.ContainsFunc(c.Missing(), func(id string) bool { return !slices.Contains(lost, id) }) {
 		return fmt.Errorf(
-			"voters that do not answer may still be serving where this host can't reach them. "+
-				"Start those that have their data; if all are gone for good, and off, say so: %s",
+			"voters that do not respond may still be serving where this host cannot reach them. Start those that still "+
+				"have their data; if all are permanently lost and shut down, confirm that with %s",
 			expectedFlag,
 		)
 	}

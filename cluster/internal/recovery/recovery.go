@@ -127,8 +127,8 @@ func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, lat
 	}
 	if !later.Restored.IsZero() {
 		when := later.Restored.UTC().Format(time.DateTime)
-		warning := "The region was restored or recovered once more after this data, on " + when +
-			" UTC: a backup from after that may have more"
+		warning := "The region was restored or recovered again after this data was written, on " + when +
+			" UTC: a later backup may contain newer data"
 		s.Warnings = append(s.Warnings, warning)
 	}
 }
@@ -261,7 +261,7 @@ func (s *newRegion) createLog(ctx context.Context, dir string, state *store.Stor
 func checkClock(now, known time.Time) error {
 	if known.Sub(now) > 24*time.Hour {
 		return fmt.Errorf(
-			"the clock of this host says %s, and the data is of %s: set it (timedatectl set-ntp true)",
+			"this host's clock says %s, but the data is from %s: correct the clock (timedatectl set-ntp true)",
 			now.UTC().Format(time.DateOnly), known.UTC().Format(time.DateOnly),
 		)
 	}

@@ -45,8 +45,8 @@ func PlanRestore(
 	}
 	if seen := cfg.Dialer.Probe(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))); len(seen) > 0 {
 		return nil, fmt.Errorf(
-			"%s still answers for region %s at %s, and a restore would make a second one. "+
-				"If it serves, join it; if it has its data, `meridian recover` there loses less; else stop it first",
+			"%s still responds for region %s at %s, and a restore would create a second region. If it is serving, join "+
+				"it; if it has its data, `meridian recover` there loses less; otherwise stop it first",
 			seen[0].ID, cfg.Region, seen[0].Address,
 		)
 	}
@@ -102,8 +102,8 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 	if fresh {
 		r.Warnings = append(
 			r.Warnings,
-			"The backup has no authority for the API that is still good, so there is a new one: give "+api.CAFile+
-				" to the clients, or bring in the one that they trust: meridian cluster authority import",
+			"The backup has no API CA that is still valid, so a new one is generated: give "+api.CAFile+
+				" to the clients, or import the CA that they trust: meridian cluster authority import",
 		)
 	}
 	return err

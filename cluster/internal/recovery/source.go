@@ -53,7 +53,7 @@ func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
 	return s, nil
 }
 
-const otherOptionsHint = "recover on another node, or else restore a backup"
+const otherOptionsHint = "recover on another node, or restore a backup"
 
 // open opens the log, and rejects a directory that a region cannot be recovered from.
 func (s *Source) open() (err error) {
@@ -76,7 +76,7 @@ func (s *Source) open() (err error) {
 	case s.end.Index == 0:
 		return fmt.Errorf("%s has none of the region's data: %s", s.cfg.NodeID, otherOptionsHint)
 	case datadir.Exists(s.cfg.DataDir, datadir.DiffersMarker):
-		return fmt.Errorf("the state of %s was found to differ from the others': %s", s.cfg.NodeID, otherOptionsHint)
+		return fmt.Errorf("the state of %s was found to differ from the other nodes': %s", s.cfg.NodeID, otherOptionsHint)
 	}
 	return s.findMembers()
 }
@@ -116,7 +116,7 @@ func (s *Source) explainLogError(err error) error {
 		errors.As(err, new(syscall.Errno)) {
 		return err
 	}
-	return fmt.Errorf("%s. Recover on another node, or give up the last writes that %s has not applied: --without-log",
+	return fmt.Errorf("%s. Recover on another node, or pass --without-log to discard the last writes that %s has not applied",
 		strings.TrimSuffix(err.Error(), "; "+raftlog.RecoveryAdvice), s.cfg.NodeID)
 }
 

@@ -133,10 +133,10 @@ func (s *Source) checkState(v *store.View) error {
 	region, _ := v.Region()
 	bound, err := raftlog.Values{StableStore: s.log}.Bytes(datadir.KeyCluster)
 	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
-		return fmt.Errorf("%w: its state is not of the region of its log; %s", keys.ErrForeign, otherOptionsHint)
+		return fmt.Errorf("%w: its state and its log belong to different regions; %s", keys.ErrForeign, otherOptionsHint)
 	}
 	if behind := checkClock(s.cfg.Now(), v.LastTimestamp()); behind != nil && !s.resetTime {
-		return fmt.Errorf("%w. If the clock is right now and was ahead before, add --reset-time", behind)
+		return fmt.Errorf("%w. If the clock is correct now and was ahead before, pass --reset-time", behind)
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Revocat
 	if desired.Nodes == nil || desired.Api == nil {
 		next.Warnings = append(
 			next.Warnings,
-			"The region was formed by hand: give the joins ready certificates (--node-cert, --api-cert), "+
+			"The region was formed manually: pass existing certificates to each join (--node-cert, --api-cert), "+
 				membership.ImportCAHint,
 		)
 	}

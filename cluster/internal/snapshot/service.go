@@ -55,7 +55,7 @@ func (s *Service) Run() {
 		select {
 		case <-ticker.C:
 			if err := s.TakeIfChanged(s.cfg.Life.Ctx); err != nil && s.cfg.Life.Ctx.Err() == nil {
-				s.cfg.Logger.Warn("no snapshot by time", "error", err)
+				s.cfg.Logger.Warn("failed to take a periodic snapshot", "error", err)
 			}
 		case <-s.cfg.Life.Ctx.Done():
 			return
@@ -70,7 +70,7 @@ func (s *Service) TakeIfChanged(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("the newest snapshot cannot be used: another is made", "error", err)
+		s.cfg.Logger.Warn("the newest snapshot is unusable: taking another", "error", err)
 	}
 	err = s.cfg.TakeSnapshot(ctx)
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
@@ -88,12 +88,12 @@ func (s *Service) FetchState(
 		return nodeerr.ErrNotRunning
 	}
 	if !s.sending.CompareAndSwap(false, true) {
-		return status.Error(codes.ResourceExhausted, "the node gives its state to another one")
+		return status.Error(codes.ResourceExhausted, "the node is already sending its state to another node")
 	}
 	defer s.sending.Store(false)
 	err := s.send(stream, r.MinIndex)
 	if err != nil {
-		s.cfg.Logger.Warn("a state was not given", "error", err)
+		s.cfg.Logger.Warn("failed to send the state to another node", "error", err)
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	return nil
@@ -141,7 +141,7 @@ func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.Sna
 	meta, applied, err := s.cfg.Log.Snapshots.Newest()
 	if err != nil || meta == nil || meta.Index < index || applied < s.cfg.Applied() {
 		if err := s.cfg.TakeSnapshot(ctx); err != nil {
-			s.cfg.Logger.Info("raft made no snapshot", "error", err)
+			s.cfg.Logger.Info("raft did not take a snapshot", "error", err)
 		}
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 	}
@@ -151,10 +151,10 @@ func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.Sna
 		errCreate := Create(s.cfg.Life.Ctx, s.cfg.Store, s.cfg.Log.Snapshots, s.cfg.Life.IsIdle)
 		meta, _, err = s.cfg.Log.Snapshots.Newest()
 		if err != nil || meta == nil {
-			return nil, errors.Join(errors.New("this node has no snapshot to give"), errCreate, err)
+			return nil, errors.Join(errors.New("this node has no snapshot to send"), errCreate, err)
 		}
 		if meta.Index < index {
-			return nil, errors.Join(fmt.Errorf("this node's state is at %d, not at %d", meta.Index, index), errCreate)
+			return nil, errors.Join(fmt.Errorf("this node's state is at index %d, but %d is required", meta.Index, index), errCreate)
 		}
 	}
 	return meta, nil

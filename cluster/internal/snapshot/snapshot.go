@@ -48,7 +48,7 @@ type Cancelable struct {
 }
 
 // ErrSuperseded aborts a local snapshot because a newer one from the leader is being restored.
-var ErrSuperseded = errors.New("cluster: the leader's snapshot came in between")
+var ErrSuperseded = errors.New("cluster: superseded by the leader's snapshot")
 
 // NewCancelable returns a snapshot that owns view. Writing stops when ctx is done, and is throttled unless idle returns
 // true.
@@ -113,7 +113,7 @@ func Create(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle fun
 		return err
 	}
 	if len(configuration) == 0 {
-		return fmt.Errorf("%w: the state at %d knows no members", nodeerr.ErrLogGap, sn.Index())
+		return fmt.Errorf("%w: the state at index %d lists no members", nodeerr.ErrLogGap, sn.Index())
 	}
 	sink, err := to.Create(
 		raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, PeerEncoder,

@@ -21,17 +21,16 @@ func NewMetrics(r metrics.Registry) *Metrics {
 	return &Metrics{
 		comparedAt: r.Gauge(
 			"meridian_state_compared_timestamp_seconds",
-			"When the state was last found equal to that of a majority of the region.",
+			"Unix time at which the state last matched that of a quorum of the region.",
 		),
 		comparisons: r.CounterVec(
 			"meridian_state_comparisons_total",
-			"Comparisons of the state with the other nodes', by what they came to: "+
-				"agreed, unsettled (no majority known), outvoted.",
+			"Comparisons of the state with the other nodes', by outcome: agreed, unsettled (no known majority), outvoted.",
 			"outcome",
 			outcomes,
 		),
 		differs: r.Gauge(
-			"meridian_state_differs", "1 when the last comparison found another state at the same index on some node.",
+			"meridian_state_differs", "1 if the last comparison found a node with a different state at the same index.",
 		),
 	}
 }

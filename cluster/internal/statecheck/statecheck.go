@@ -162,17 +162,17 @@ func (c *Checker) compare(ctx context.Context) {
 	case v == outvoted:
 		c.cfg.Fail(
 			fmt.Errorf(
-				"%w at index %d, where a majority with %v agrees; it is fetched from them at the next start",
+				"%w at index %d, where a majority including %v agrees; the node fetches their state at its next start",
 				nodeerr.ErrStateDiffers, index, names,
 			),
 		)
 	case differs && v == agreed:
 		c.cfg.Logger.Error(
-			"the state of a node differs from this one's and the majority's", "index", index, "nodes", names,
+			"another node's state differs from that of this node and the majority", "index", index, "nodes", names,
 		)
 	case differs:
 		c.cfg.Logger.Error(
-			"the states of nodes differ, and no majority tells which is right: none of them is given up",
+			"the nodes' states differ and no majority agrees: no state is discarded",
 			"index", index, "nodes", names,
 		)
 	}
@@ -206,7 +206,7 @@ func (c *Checker) CompareState(
 	hash, known := c.cfg.Store.HashAt(r.Index)
 	region, formed, err := c.cfg.Store.Region()
 	if err != nil && !nodeerr.IsTransient(err) {
-		c.cfg.LimitedLogger.Error("the state was not compared with another node's", "error", err)
+		c.cfg.LimitedLogger.Error("failed to compare the state with another node's", "error", err)
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 	if !known || !formed || err != nil {

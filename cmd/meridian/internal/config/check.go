@@ -76,24 +76,24 @@ func (c *checker) checkIdentityAndLog() {
 	cfg := &c.l.Config
 	if c.require("node.id", cfg.Node.ID, "a name for this node, unique in its region") &&
 		!settings.ValidNodeID(cfg.Node.ID) {
-		c.fail("node.id", "is %q; take 1 to 64 letters, digits, dots, hyphens or underscores, a letter or digit first",
+		c.fail("node.id", "is %q; use 1 to 64 letters, digits, dots, hyphens or underscores, starting with a letter or digit",
 			cfg.Node.ID)
 	}
-	c.require("node.data", cfg.Node.Data, "a folder for the node's state")
+	c.require("node.data", cfg.Node.Data, "a directory for the node's state")
 	if c.require("region.id", cfg.Region.ID, "a name for the region, as in ARNs") &&
 		!crypto.ValidRegion(cfg.Region.ID) {
-		c.fail("region.id", "is %q; take 1 to %d lower-case letters, digits or hyphens",
+		c.fail("region.id", "is %q; use 1 to %d lower-case letters, digits or hyphens",
 			cfg.Region.ID, crypto.MaxRegionBytes)
 	}
-	if c.require("region.account", cfg.Region.Account, "the account's number, as in ARNs") &&
+	if c.require("region.account", cfg.Region.Account, "the account number, as in ARNs") &&
 		!accountPattern.MatchString(cfg.Region.Account) {
-		c.fail("region.account", "is %q; an account is a number of at most 32 digits", cfg.Region.Account)
+		c.fail("region.account", "is %q; must be a number of at most 32 digits", cfg.Region.Account)
 	}
 	if cfg.Log.Level != "debug" && cfg.Log.Level != "info" && cfg.Log.Level != "warn" && cfg.Log.Level != "error" {
-		c.fail("log.level", "is %q; it is one of debug, info, warn, error", cfg.Log.Level)
+		c.fail("log.level", "is %q; must be debug, info, warn or error", cfg.Log.Level)
 	}
 	if cfg.Log.Format != "json" && cfg.Log.Format != "text" {
-		c.fail("log.format", "is %q; it is json or text", cfg.Log.Format)
+		c.fail("log.format", "is %q; must be json or text", cfg.Log.Format)
 	}
 }
 
@@ -119,21 +119,21 @@ func (c *checker) checkListeners() {
 	}
 	if host, port, err := net.SplitHostPort(advertised); err == nil {
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			c.fail(path, "is missing: other nodes cannot reach %q; give the host:port under which they do", advertised)
+			c.fail(path, "is missing: other nodes cannot reach %q; set the host:port at which they reach this node", advertised)
 		} else if port == "0" {
-			c.fail(path, "needs a port that other nodes can know, not 0")
+			c.fail(path, "needs a fixed port that other nodes can connect to, not 0")
 		}
 	} else if l.Cluster.Advertise != "" {
-		c.fail(path, "is %q; write host:port", advertised)
+		c.fail(path, "is %q; must be host:port", advertised)
 	}
-	c.require("listen.cluster.tls.cert", l.Cluster.TLS.Cert, "this node's certificate by the region's CA")
+	c.require("listen.cluster.tls.cert", l.Cluster.TLS.Cert, "this node's certificate, issued by the region's CA")
 	c.require("listen.cluster.tls.key", l.Cluster.TLS.Key, "the key of listen.cluster.tls.cert")
 	c.require("listen.cluster.tls.ca", l.Cluster.TLS.CA, "the certificate of the region's CA")
 	c.checkNetworks("listen.api.proxies", l.API.Proxies)
 	c.checkNetworks("listen.http.proxies", l.HTTP.Proxies)
 	for i, name := range l.Names {
 		if name == "" || strings.ContainsAny(name, "/:@ ") && net.ParseIP(name) == nil {
-			c.fail("listen.names", "[%d] is %q; write a host name or address without port", i, name)
+			c.fail("listen.names", "[%d] is %q; must be a host name or address without a port", i, name)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (c *checker) checkSocket(path, name string) {
 		return
 	}
 	if info, err := os.Lstat(name); err == nil && info.Mode().Type() != os.ModeSocket {
-		c.fail(path, "is %s, which is there and is no socket: it would have to be removed", name)
+		c.fail(path, "is %s, which exists and is not a socket: the server would have to delete it", name)
 	}
 }
 
@@ -156,11 +156,11 @@ func (c *checker) checkAddress(path, address string) bool {
 	}
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
-		c.fail(path, "is %q; write host:port, or :port for all addresses", address)
+		c.fail(path, "is %q; must be host:port, or :port for all addresses", address)
 		return true
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		c.fail(path, "is %q; a port is a number up to 65535", address)
+		c.fail(path, "is %q; the port must be a number up to 65535", address)
 	}
 	return true
 }
@@ -184,44 +184,44 @@ func (c *checker) checkDial() {
 		case id == c.l.Config.Node.ID:
 			c.fail(path, "names this node itself, %q", id)
 		case !settings.ValidNodeID(id):
-			c.fail(path, "names %q, which is not a node id", id)
+			c.fail(path, "names %q, which is not a valid node id", id)
 		case err != nil || host == "" || port == "" || port == "0":
-			c.fail(path, "has %q for %s; write host:port", dial[id], id)
+			c.fail(path, "has %q for %s; must be host:port", dial[id], id)
 		}
 	}
 }
 
 func (c *checker) checkAccessAndSeal() {
 	a := &c.l.Config.Access.Root
-	if c.require("access.root.id", a.ID, "the access key id of the account's root") && !protocol.ValidAccessKeyID(a.ID) {
-		c.fail("access.root.id", "is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
+	if c.require("access.root.id", a.ID, "the root user's access key id") && !protocol.ValidAccessKeyID(a.ID) {
+		c.fail("access.root.id", "is not a valid access key id: use 1 to 128 letters, digits, dots, hyphens or underscores")
 	}
-	c.require("access.root.secret", string(a.Secret), "where its secret is: file://PATH or env://NAME")
+	c.require("access.root.secret", string(a.Secret), "the location of its secret, file://PATH or env://NAME")
 	if previous := &a.Previous; previous.ID != "" || previous.Secret != "" {
 		if c.require("access.root.previous.id", previous.ID,
 			"the access key id that access.root.previous.secret belongs to") && !protocol.ValidAccessKeyID(previous.ID) {
 			c.fail("access.root.previous.id",
-				"is not an access key id: take 1 to 128 letters, digits, dots, hyphens or underscores")
+				"is not a valid access key id: use 1 to 128 letters, digits, dots, hyphens or underscores")
 		}
 		c.require("access.root.previous.secret", string(previous.Secret),
-			"where the secret of access.root.previous.id is: file://PATH or env://NAME")
+			"the location of the secret of access.root.previous.id, file://PATH or env://NAME")
 	}
 	if _, known := protocol.ParseSignature(a.MinSignature); !known {
-		c.fail("access.root.min_signature", "is %q; it is v1 or v3", a.MinSignature)
+		c.fail("access.root.min_signature", "is %q; must be v1 or v3", a.MinSignature)
 	}
 	if _, known := protocol.ParseSignature(cmp.Or(a.Previous.MinSignature, "v1")); !known {
-		c.fail("access.root.previous.min_signature", "is %q; it is v1 or v3", a.Previous.MinSignature)
+		c.fail("access.root.previous.min_signature", "is %q; must be v1 or v3", a.Previous.MinSignature)
 	}
 	s := &c.l.Config.Seal
 	if s.Type != SealFile {
-		c.fail("seal.type", "is %q; it is file", s.Type)
+		c.fail("seal.type", "is %q; must be file", s.Type)
 	}
-	if !c.require("seal.path", s.Path, "the root key file; make one with: meridian seal keygen PATH") {
+	if !c.require("seal.path", s.Path, "the root key file; generate one with: meridian seal keygen PATH") {
 		return
 	}
 	data := c.l.Config.Node.Data
 	if data != "" && (isWithin(data, s.Path) || isWithin(followLinks(data), followLinks(s.Path))) {
-		c.fail("seal.path", "lies inside node.data: whoever copies the data would have its key too")
+		c.fail("seal.path", "is inside node.data: any copy of the data would include the root key")
 	}
 }
 
@@ -257,7 +257,7 @@ func (c *checker) checkLimits() {
 	c.checkRange("limits.aliases", l.Aliases, 1, 100_000_000)
 	c.checkRange("limits.key_versions", l.KeyVersions, 1, 1_000_000_000)
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
-		c.fail("limits.version_interval", "is %s; from 0s to 8784h", v)
+		c.fail("limits.version_interval", "is %s; must be between 0s and 8784h", v)
 	}
 	c.checkRange("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintextBytes)
 	c.checkRange("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
@@ -266,24 +266,24 @@ func (c *checker) checkLimits() {
 		c.checkRange("limits.connections", l.AllConnections, 16, 2_000_000)
 	}
 	if l.RequestMemory < 8*MiB {
-		c.fail("limits.request_memory", "is %s; at least 8MiB, so that the largest request fits", l.RequestMemory)
+		c.fail("limits.request_memory", "is %s; must be at least 8MiB, so that the largest request fits", l.RequestMemory)
 	}
 	m := &c.l.Config.Memory
 	c.checkRange("memory.gogc", m.GOGC, 10, 10_000)
 	if m.Limit != 0 && m.Limit < 64*MiB {
-		c.fail("memory.limit", "is %s; less than 64MiB leaves no room to work", m.Limit)
+		c.fail("memory.limit", "is %s; the server needs at least 64MiB", m.Limit)
 	}
 }
 
 func (c *checker) checkRange(path string, n, low, high int) {
 	if n < low || n > high {
-		c.fail(path, "is %d; it is %d to %d", n, low, high)
+		c.fail(path, "is %d; must be between %d and %d", n, low, high)
 	}
 }
 
 func (c *checker) checkOneOf(path, value, one, other string) {
 	if value != one && value != other {
-		c.fail(path, "is %q; write %s or %s", value, one, other)
+		c.fail(path, "is %q; must be %s or %s", value, one, other)
 	}
 }
 
@@ -292,20 +292,20 @@ func (c *checker) checkPeers() {
 	for i, p := range c.l.Config.Peers {
 		switch {
 		case !crypto.ValidRegion(p.Region):
-			c.fail("peers", "[%d].region is %q; it names the other region", i, p.Region)
+			c.fail("peers", "[%d].region is %q; must be the name of the other region", i, p.Region)
 		case p.Region == c.l.Config.Region.ID:
 			c.fail("peers", "[%d].region is this region itself", i)
 		case seen[p.Region]:
 			c.fail("peers", "names %q twice", p.Region)
 		}
 		if _, ok := p.TransportKeyHashes(); !ok {
-			c.fail("peers", "[%d].transport_key is %q; write sha256: and the 64 hex digits of the public key's hash",
+			c.fail("peers", "[%d].transport_key is %q; must be sha256: followed by the 64 hex digits of the public key's hash",
 				i, p.TransportKey)
 		}
 		seen[p.Region] = true
 	}
 	if allow := c.l.Config.Export.Allow; allow != ExportPinned && allow != ExportAny {
-		c.fail("export.allow", "is %q; it is %s or %s", allow, ExportPinned, ExportAny)
+		c.fail("export.allow", "is %q; must be %s or %s", allow, ExportPinned, ExportAny)
 	}
 }
 
@@ -314,24 +314,24 @@ func (c *checker) checkAudit() {
 	c.checkOneOf("audit.trail", a.Trail, AuditOn, AuditOff)
 	c.checkOneOf("audit.sync", a.Sync, SyncAtCheckpoint, SyncAlways)
 	if a.Keep.Changes < auditlog.MinKeepChanges {
-		c.fail("audit.keep.changes", "is %s; at least %s",
+		c.fail("audit.keep.changes", "is %s; must be at least %s",
 			durationText(a.Keep.Changes), durationText(auditlog.MinKeepChanges))
 	}
 	if a.Keep.Uses < auditlog.MinKeepUses {
-		c.fail("audit.keep.uses", "is %s; at least %s", a.Keep.Uses, Size(auditlog.MinKeepUses))
+		c.fail("audit.keep.uses", "is %s; must be at least %s", a.Keep.Uses, Size(auditlog.MinKeepUses))
 	}
 }
 
 func (c *checker) checkBackups() {
 	b := c.l.Config.Backups
 	if b.Every != 0 && b.Every < time.Second {
-		c.fail("backups.every", "is %s; at least 1s, or 0s for none", b.Every)
+		c.fail("backups.every", "is %s; must be at least 1s, or 0s to disable backups", b.Every)
 	}
 	c.checkRange("backups.keep", b.Keep, 1, 10_000)
 	origins := c.l.origins
 	scheduleIsSet := origins["backups.every"] != "" || origins["backups.keep"] != ""
 	if scheduleIsSet && origins["backups.to"] == "" && b.Every != 0 {
-		c.require("backups.to", b.To, "the folder for the backups")
+		c.require("backups.to", b.To, "the directory for backups")
 	}
 }
 
@@ -339,32 +339,32 @@ func (c *checker) checkTimings() {
 	r := &c.l.Config.Raft
 	const floor = 50 * time.Millisecond
 	if r.HeartbeatTimeout < floor {
-		c.fail("raft.heartbeat_timeout", "is %s; at least %s", r.HeartbeatTimeout, floor)
+		c.fail("raft.heartbeat_timeout", "is %s; must be at least %s", r.HeartbeatTimeout, floor)
 	}
 	if r.CommitTimeout < time.Millisecond || r.CommitTimeout > time.Second {
-		c.fail("raft.commit_timeout", "is %s; from 1ms to 1s", r.CommitTimeout)
+		c.fail("raft.commit_timeout", "is %s; must be between 1ms and 1s", r.CommitTimeout)
 	}
 	if r.SnapshotInterval < time.Second {
-		c.fail("raft.snapshot_interval", "is %s; at least 1s", r.SnapshotInterval)
+		c.fail("raft.snapshot_interval", "is %s; must be at least 1s", r.SnapshotInterval)
 	}
 	if r.SnapshotMaxAge < r.SnapshotInterval {
-		c.fail("raft.snapshot_max_age", "is %s; at least raft.snapshot_interval, %s",
+		c.fail("raft.snapshot_max_age", "is %s; must be at least raft.snapshot_interval, which is %s",
 			r.SnapshotMaxAge, r.SnapshotInterval)
 	}
 	if r.StateCheck < time.Second || r.StateCheck > time.Hour {
-		c.fail("raft.state_check", "is %s; from 1s to 1h", r.StateCheck)
+		c.fail("raft.state_check", "is %s; must be between 1s and 1h", r.StateCheck)
 	}
 	c.checkRange("raft.snapshot_threshold", r.SnapshotThreshold, 1, 100_000_000)
 	// With fewer trailing entries, the log can be truncated past entries that a follower has not acknowledged yet, and
 	// Raft then sends that follower the snapshot over and over (hashicorp/raft#697).
 	c.checkRange("raft.trailing_logs", r.TrailingLogs, 100, 100_000_000)
 	if r.Hold > maxHold {
-		c.fail("raft.hold", "is %s; at most %s", r.Hold, maxHold)
+		c.fail("raft.hold", "is %s; must be at most %s", r.Hold, maxHold)
 	}
 	if d := c.l.Config.Disk.StallLimit; d < time.Second {
-		c.fail("disk.stall_limit", "is %s; at least 1s", d)
+		c.fail("disk.stall_limit", "is %s; must be at least 1s", d)
 	}
 	if g := c.l.Config.Shutdown.Grace; g < 100*time.Millisecond || g > 10*time.Minute {
-		c.fail("shutdown.grace", "is %s; from 100ms to 10m", g)
+		c.fail("shutdown.grace", "is %s; must be between 100ms and 10m", g)
 	}
 }

@@ -21,7 +21,7 @@ func (c *checker) checkPorts() {
 		}
 		for _, other := range known {
 			if other.port == l.port && (l.host == other.host || isWildcardHost(l.host) || isWildcardHost(other.host)) {
-				c.fail(l.path, "has the port of %s, %s; each listener needs its own", other.path, l.port)
+				c.fail(l.path, "uses the same port as %s, %s; each listener needs its own", other.path, l.port)
 				break
 			}
 		}
@@ -45,11 +45,10 @@ func (c *checker) checkBootstrapAddress() {
 	switch {
 	case listener.Advertise != "":
 		if _, _, err := net.SplitHostPort(entry); err == nil && !strings.EqualFold(listener.Advertise, entry) {
-			c.fail(path, "has %s for this node, listen.cluster.advertise is %s; they must be the same",
+			c.fail(path, "has %s for this node, but listen.cluster.advertise is %s; they must be the same",
 				entry, listener.Advertise)
 		}
 	case cannotMatchListener(entry, listener.Address):
-		c.fail(path, "has %s for this node, which listens on %s; "+
-			"if they mean the same, say so with listen.cluster.advertise", entry, listener.Address)
+		c.fail(path, "has %s for this node, which listens on %s; if both addresses reach this node, set listen.cluster.advertise", entry, listener.Address)
 	}
 }

@@ -41,7 +41,7 @@ type Config struct {
 	Seal      Seal      `key:"seal"`
 	Limits    Limits    `key:"limits"`
 	Export    Export    `key:"export"`
-	Peers     []Peer    `key:"peers" help:"the other regions: region, and transport_key (sha256:HEX of its public key, of several with blanks between) where data keys may be exported to it"`
+	Peers     []Peer    `key:"peers" help:"other regions, each with region and, to allow exporting data keys to it, transport_key (sha256:HEX of its public key; separate several with spaces)"`
 	Backups   Backups   `key:"backups"`
 	Audit     Audit     `key:"audit"`
 	Raft      Raft      `key:"raft"`
@@ -53,8 +53,8 @@ type Config struct {
 
 // Node identifies this server within its region.
 type Node struct {
-	ID   string `key:"id" help:"name of this node, unique in the region and fixed for the life of its data"`
-	Data string `key:"data" kind:"path" help:"folder of the node's state"`
+	ID   string `key:"id" help:"name of this node; unique in the region, and fixed for the life of its data directory"`
+	Data string `key:"data" kind:"path" help:"directory for the node's state"`
 }
 
 // Region identifies the region that this node belongs to.
@@ -70,27 +70,27 @@ type Listen struct {
 	Cluster ClusterListener `key:"cluster"`
 	Ops     OpsListener     `key:"ops"`
 	Pprof   PprofListener   `key:"pprof"`
-	Names   []string        `key:"names" help:"further host names that clients use for this node, such as a balancer's"`
+	Names   []string        `key:"names" help:"additional host names that clients use for this node, such as a load balancer's"`
 }
 
 // APIListener configures the API over TLS.
 type APIListener struct {
-	Address string   `key:"address" help:"host:port of the API over TLS; empty: off"`
+	Address string   `key:"address" help:"host:port of the API over TLS; empty disables it"`
 	TLS     TLS      `key:"tls"`
-	Proxies []string `key:"proxies" help:"networks of balancers, as 10.0.0.0/24: connections from these, and only these, begin with the PROXY protocol"`
+	Proxies []string `key:"proxies" help:"networks of load balancers, such as 10.0.0.0/24; connections from these networks, and only these, must use the PROXY protocol"`
 }
 
 // TLS names the PEM files of a certificate, its key and its CA.
 type TLS struct {
 	Cert string `key:"cert" kind:"path" help:"PEM certificate chain, leaf first"`
 	Key  string `key:"key" kind:"path" help:"PEM private key"`
-	CA   string `key:"ca" kind:"path" help:"PEM certificate of the authority that clients trust, for the command line on this host; kept up to date where the region has the authority"`
+	CA   string `key:"ca" kind:"path" help:"PEM certificate of the CA that clients trust, used by the CLI on this host; updated automatically if the region manages the CA"`
 }
 
 // HTTPListener configures the API over plain HTTP.
 type HTTPListener struct {
-	Address string   `key:"address" help:"host:port of the API without TLS; empty: off. A request on it can be read and, on another node, replayed"`
-	Proxies []string `key:"proxies" help:"as listen.api.proxies"`
+	Address string   `key:"address" help:"host:port of the API without TLS; empty disables it. Requests can be intercepted, and replayed on another node"`
+	Proxies []string `key:"proxies" help:"same as listen.api.proxies, for this listener"`
 }
 
 // Prefixes parses a list of networks in CIDR notation.
@@ -98,7 +98,7 @@ func Prefixes(networks []string) (all []netip.Prefix, err error) {
 	for i, text := range networks {
 		p, err := netip.ParsePrefix(text)
 		if err != nil || p.Addr().Is4In6() {
-			return nil, fmt.Errorf("[%d] is %q; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address",
+			return nil, fmt.Errorf("[%d] is %q; must be a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address",
 				i, text)
 		}
 		all = append(all, p)
@@ -109,31 +109,31 @@ func Prefixes(networks []string) (all []netip.Prefix, err error) {
 // ClusterListener configures the listener for traffic between the nodes of the region.
 type ClusterListener struct {
 	Address   string     `key:"address" help:"host:port for the other nodes"`
-	Advertise string     `key:"advertise" help:"host:port under which the other nodes reach this one; empty: the address"`
+	Advertise string     `key:"advertise" help:"host:port at which the other nodes reach this node; defaults to the address"`
 	TLS       ClusterTLS `key:"tls"`
 }
 
 // ClusterTLS names the PEM files of the node's certificate, its key and the region's CA.
 type ClusterTLS struct {
-	Cert string `key:"cert" kind:"path" help:"PEM certificate of this node, by the region's CA"`
+	Cert string `key:"cert" kind:"path" help:"PEM certificate of this node, issued by the region's CA"`
 	Key  string `key:"key" kind:"path" help:"PEM private key"`
 	CA   string `key:"ca" kind:"path" help:"PEM certificate of the region's CA"`
 }
 
 // OpsListener configures the listener for health, metrics and status, which has neither TLS nor authentication.
 type OpsListener struct {
-	Address string `key:"address" help:"host:port of /healthz, /readyz, /metrics and /status; empty: off. Nothing secret, but keep it inside"`
+	Address string `key:"address" help:"host:port of /healthz, /readyz, /metrics and /status; empty disables it. It serves no secrets, but keep it on an internal network"`
 }
 
 // PprofListener configures the listener for Go's profiles. Only a Unix socket is offered, because profiles reveal too
 // much to be exposed on a network.
 type PprofListener struct {
-	Socket string `key:"socket" kind:"path" help:"unix socket for Go's profiles; empty: off"`
+	Socket string `key:"socket" kind:"path" help:"Unix socket for Go profiles (pprof); empty disables it"`
 }
 
 // Bootstrap lists the initial members of a region that is formed by hand.
 type Bootstrap struct {
-	Voters []Voter `key:"voters" help:"the region's first nodes, this one among them: id, address. The same list on each; read at the first start only. None where init or join made the node"`
+	Voters []Voter `key:"voters" help:"the region's initial nodes (id, address), including this one. Use the same list on each node; read only at the first start. Leave empty if init or join created the node"`
 }
 
 // Voter is one of the initial members of a region.
@@ -144,7 +144,7 @@ type Voter struct {
 
 // Cluster configures how this node reaches the other nodes of its region.
 type Cluster struct {
-	Dial map[string]string `key:"dial" help:"NODE: host:port at which this node reaches another whose own address it cannot reach, as through a tunnel"`
+	Dial map[string]string `key:"dial" help:"map of NODE: host:port, for nodes that this node cannot reach at their advertised address, for example behind a tunnel"`
 }
 
 // Access holds the identities that are defined in the configuration.
@@ -155,44 +155,44 @@ type Access struct {
 // RootKey is the access key of the account's root user, who has every permission. It is unrelated to the root key that
 // Seal names.
 type RootKey struct {
-	ID     string    `key:"id" help:"access key id of the account's root"`
-	Secret SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
+	ID     string    `key:"id" help:"access key id of the account's root user"`
+	Secret SecretRef `key:"secret" help:"location of its secret: file://PATH or env://NAME"`
 	// MinSignature is the weakest accepted signature version, as access.ParseSignature reads it.
-	MinSignature string `key:"min_signature" help:"v1 takes both ways to sign; v3 only the one that signs host and body: older clients are refused"`
+	MinSignature string `key:"min_signature" help:"v1 accepts both signature versions; v3 accepts only the one that signs the host and body, which rejects older clients"`
 	// Previous is accepted too, while the key is being rotated.
 	Previous PreviousKey `key:"previous"`
 }
 
 // PreviousKey is the root user's previous access key.
 type PreviousKey struct {
-	ID           string    `key:"id" help:"access key id that is taken as well while clients change over; it may be the same; empty: none"`
-	Secret       SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
-	MinSignature string    `key:"min_signature" help:"v1 or v3; empty: as access.root.min_signature"`
+	ID           string    `key:"id" help:"access key id that is also accepted during a rotation; may equal access.root.id; empty for none"`
+	Secret       SecretRef `key:"secret" help:"location of its secret: file://PATH or env://NAME"`
+	MinSignature string    `key:"min_signature" help:"v1 or v3; defaults to access.root.min_signature"`
 }
 
 // Seal configures where the root key is kept. The root key wraps the region's keyring.
 type Seal struct {
-	Type string `key:"type" help:"file: the root key is a file (meridian seal keygen)"`
-	Path string `key:"path" kind:"path" help:"the root key file, mode 0600, beside and not inside node.data"`
+	Type string `key:"type" help:"where the root key is kept; only file is supported (meridian seal keygen)"`
+	Path string `key:"path" kind:"path" help:"the root key file; must have mode 0600 and be outside node.data"`
 }
 
 // Limits bounds the resources that callers can consume.
 type Limits struct {
-	Keys                  int  `key:"keys" help:"keys in the region"`
-	Aliases               int  `key:"aliases" help:"aliases in the region"`
-	KeyVersions           int  `key:"key_versions" help:"key versions in the region, of all keys together. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
-	Plaintext             int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
-	NoncesPerKey          int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
-	ConnectionsPerAddress int  `key:"connections_per_address" help:"API connections from one address"`
-	AllConnections        int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
-	RequestMemory         Size `key:"request_memory" help:"memory for requests and answers that are under way"`
+	Keys                  int  `key:"keys" help:"maximum number of keys in the region"`
+	Aliases               int  `key:"aliases" help:"maximum number of aliases in the region"`
+	KeyVersions           int  `key:"key_versions" help:"maximum number of key versions in the region, across all keys. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
+	Plaintext             int  `key:"plaintext" help:"maximum plaintext size for Encrypt in bytes, at most 6144"`
+	NoncesPerKey          int  `key:"nonces_per_key" help:"nonces that this node remembers per user or root access key; further requests are throttled"`
+	ConnectionsPerAddress int  `key:"connections_per_address" help:"maximum API connections from one address"`
+	AllConnections        int  `key:"connections" help:"maximum API connections in total, capped by the open file limit; 0 means 10000 or twice connections_per_address, whichever is greater"`
+	RequestMemory         Size `key:"request_memory" help:"memory for in-flight requests and responses"`
 
-	VersionInterval time.Duration `key:"version_interval" help:"least time between two versions of a key that CreateKeyVersion makes; 0s: none"`
+	VersionInterval time.Duration `key:"version_interval" help:"minimum time between two versions of a key created by CreateKeyVersion; 0s for no minimum"`
 }
 
 // Export configures where ExportDataKey may send data keys.
 type Export struct {
-	Allow string `key:"allow" help:"pinned-peers: only to trusted regions, and to public keys that peers pins; any: to whatever public key a caller with the right sends"`
+	Allow string `key:"allow" help:"pinned-peers exports only to trusted regions and to public keys pinned in peers; any exports to any public key that an authorized caller sends"`
 }
 
 // Values of Export.Allow.
@@ -228,23 +228,23 @@ func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
 
 // Backups configures the scheduled backups, which the nodes take turns making.
 type Backups struct {
-	Every time.Duration `key:"every" help:"time between two backups of the region, which its nodes make in turns; 0s: only the list of destroyed keys is written"`
-	Keep  int           `key:"keep" help:"backups that stay in the folder"`
-	To    string        `key:"to" kind:"path" help:"folder for them and for that list, best on another machine; empty: nothing is written"`
+	Every time.Duration `key:"every" help:"interval between backups of the region, which its nodes take in rotation; with 0s, only the list of destroyed keys is written"`
+	Keep  int           `key:"keep" help:"number of backups to keep in the directory"`
+	To    string        `key:"to" kind:"path" help:"directory for backups and the list of destroyed keys, ideally on another machine; empty disables both"`
 }
 
 // Audit configures the node's audit log.
 type Audit struct {
-	Trail string    `key:"trail" help:"on, or off: nothing is written, and nothing removed"`
-	Dir   string    `key:"dir" kind:"path" help:"folder of this node's trail; empty: audit in node.data"`
-	Sync  string    `key:"sync" help:"checkpoint: lines are synced every few seconds, and a loss of power takes the last ones; always: before the answer"`
+	Trail string    `key:"trail" help:"on or off; when off, no audit records are written or removed"`
+	Dir   string    `key:"dir" kind:"path" help:"directory for this node's audit log; defaults to audit in node.data"`
+	Sync  string    `key:"sync" help:"checkpoint syncs records every few seconds, so a power failure loses the latest ones; always syncs before each response"`
 	Keep  AuditKeep `key:"keep"`
 }
 
 // AuditKeep configures the retention of audit records.
 type AuditKeep struct {
-	Changes time.Duration `key:"changes" help:"for how long writes and changes of members stay, at least 24h"`
-	Uses    Size          `key:"uses" help:"room for reads, uses of keys and refusals, at least 4MiB"`
+	Changes time.Duration `key:"changes" help:"how long to keep records of writes and membership changes, at least 24h"`
+	Uses    Size          `key:"uses" help:"disk space for records of reads, key usage and rejected requests, at least 4MiB"`
 }
 
 // Values of Audit.Trail and Audit.Sync.
@@ -265,33 +265,33 @@ func (c *Config) AuditDir() string {
 
 // Raft holds the consensus timings, which should be the same on every node of a region.
 type Raft struct {
-	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"silence after which a follower suspects its leader; 500ms in one place, 1s up to 50ms apart"`
-	CommitTimeout     time.Duration `key:"commit_timeout" help:"delay after which followers hear of a commit if what told them was lost"`
-	SnapshotInterval  time.Duration `key:"snapshot_interval" help:"how often to look whether a snapshot is due"`
-	SnapshotThreshold int           `key:"snapshot_threshold" help:"log entries after which one is"`
-	SnapshotMaxAge    time.Duration `key:"snapshot_max_age" help:"time after which one is, if anything changed"`
-	TrailingLogs      int           `key:"trailing_logs" help:"log entries kept behind a snapshot for followers that were away"`
-	Hold              time.Duration `key:"hold" help:"how long a call waits for an election before it is refused; at most 30s"`
-	StateCheck        time.Duration `key:"state_check" help:"how often a node compares its state with the others', give or take a quarter"`
+	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"time without contact after which a follower suspects that its leader has failed; use 500ms within one site, 1s for nodes up to 50ms apart"`
+	CommitTimeout     time.Duration `key:"commit_timeout" help:"delay after which followers learn of a commit if the original notification was lost"`
+	SnapshotInterval  time.Duration `key:"snapshot_interval" help:"how often to check whether a snapshot is due"`
+	SnapshotThreshold int           `key:"snapshot_threshold" help:"number of log entries after which a snapshot is due"`
+	SnapshotMaxAge    time.Duration `key:"snapshot_max_age" help:"time after which a snapshot is due, if anything has changed"`
+	TrailingLogs      int           `key:"trailing_logs" help:"log entries kept after a snapshot, so that lagging followers can catch up"`
+	Hold              time.Duration `key:"hold" help:"how long a request waits for an election before it is rejected; at most 30s"`
+	StateCheck        time.Duration `key:"state_check" help:"how often a node compares its state with the other nodes', with 25% jitter"`
 }
 
 // Disk holds the limits on disk latency and space.
 type Disk struct {
-	StallLimit time.Duration `key:"stall_limit" help:"a write that takes longer ends the process: a hung disk must not lead"`
-	MinFree    Size          `key:"min_free" help:"free space below which writes are refused"`
-	Reserve    Size          `key:"reserve" help:"size of a file kept to be given up when the disk is full"`
-	MaxState   Size          `key:"max_state" help:"size that the state file may reach; 0: no bound"`
+	StallLimit time.Duration `key:"stall_limit" help:"the process exits if a disk write takes longer, so that a node with a hung disk cannot remain leader"`
+	MinFree    Size          `key:"min_free" help:"free space below which writes are rejected"`
+	Reserve    Size          `key:"reserve" help:"size of a reserve file that is deleted to free space when the disk is full"`
+	MaxState   Size          `key:"max_state" help:"maximum size of the state file; 0 for no limit"`
 }
 
 // Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment take precedence.
 type Memory struct {
-	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 64MiB or a quarter"`
-	Limit Size `key:"limit" help:"heap size from which the collector works harder; 0: three quarters of what the machine or its cgroup has"`
+	GOGC  int  `key:"gogc" help:"heap growth in percent between garbage collections; the live heap is small, so a high value is cheap. With values up to 400, a server's heap grows by no more than 64MiB or a quarter"`
+	Limit Size `key:"limit" help:"heap size at which the garbage collector works harder; 0 means three quarters of the machine's or cgroup's memory"`
 }
 
 // Shutdown configures the graceful shutdown.
 type Shutdown struct {
-	Grace time.Duration `key:"grace" help:"time for running requests to end, and again for the node to hand over and stop"`
+	Grace time.Duration `key:"grace" help:"time allowed for in-flight requests to finish, and again for the node to transfer leadership and stop"`
 }
 
 // Log configures the log on standard error.

@@ -59,7 +59,7 @@ func (r *layer) readSection(
 	}
 	if n.Kind != yaml.MappingNode {
 		walkLeaves(fields, func(f *field) { r.unparsed[f.path] = true })
-		r.fail(n.Line, "%s takes keys of its own, such as %q", describePath(path), fields[0].name)
+		r.fail(n.Line, "%s must contain nested keys, such as %q", describePath(path), fields[0].name)
 		return
 	}
 	seen := map[string]int{}
@@ -68,7 +68,7 @@ func (r *layer) readSection(
 		content := n.Content[i+1]
 		keyPath := joinPath(path, key.Value)
 		if first, twice := seen[key.Value]; twice {
-			r.fail(key.Line, "%q is given twice, first in line %d", keyPath, first)
+			r.fail(key.Line, "%q is set twice, first on line %d", keyPath, first)
 			continue
 		}
 		seen[key.Value] = key.Line
@@ -96,7 +96,7 @@ func suggestion(near string, siblings []*field) string {
 	for i, f := range siblings {
 		names[i] = f.name
 	}
-	return "; here stand " + strings.Join(names, ", ")
+	return "; valid keys here are " + strings.Join(names, ", ")
 }
 
 // readValue parses and stores the value of a field that is not a section. line is the line of its key.
@@ -123,7 +123,7 @@ func (r *layer) readValue(f *field, line int, n *yaml.Node) {
 // readSectionList parses a list of mappings into a slice of the field's item type.
 func (r *layer) readSectionList(f *field, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.SequenceNode {
-		r.fail(n.Line, "%q is a list", f.path)
+		r.fail(n.Line, "%q must be a list", f.path)
 		return nil, false
 	}
 	before := len(r.problems)
@@ -154,7 +154,7 @@ func (r *layer) readLeaf(f *field, path string, n *yaml.Node) (any, bool) {
 		return r.readStringMap(path, n)
 	}
 	if n.Kind != yaml.ScalarNode {
-		r.fail(n.Line, "%q takes one value", path)
+		r.fail(n.Line, "%q must be a single value", path)
 		return nil, false
 	}
 	v, err := r.parseScalar(f, n.Value)
@@ -167,14 +167,14 @@ func (r *layer) readLeaf(f *field, path string, n *yaml.Node) (any, bool) {
 
 func (r *layer) readStringList(path string, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.SequenceNode {
-		r.fail(n.Line, "%q is a list", path)
+		r.fail(n.Line, "%q must be a list", path)
 		return nil, false
 	}
 	list := []string{}
 	for _, content := range n.Content {
 		content = resolveAlias(content)
 		if content.Kind != yaml.ScalarNode {
-			r.fail(content.Line, "%q is a list of texts", path)
+			r.fail(content.Line, "%q must be a list of strings", path)
 			return nil, false
 		}
 		list = append(list, content.Value)
@@ -185,7 +185,7 @@ func (r *layer) readStringList(path string, n *yaml.Node) (any, bool) {
 // readStringMap parses a mapping of strings to strings.
 func (r *layer) readStringMap(path string, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.MappingNode {
-		r.fail(n.Line, "%q is a list of names with a text each", path)
+		r.fail(n.Line, "%q must be a map of names to strings", path)
 		return nil, false
 	}
 	texts := map[string]string{}
@@ -197,7 +197,7 @@ func (r *layer) readStringMap(path string, n *yaml.Node) (any, bool) {
 			return nil, false
 		}
 		if content.Kind != yaml.ScalarNode {
-			r.fail(content.Line, "%q takes one text for %q", path, key.Value)
+			r.fail(content.Line, "%q must have a single string for %q", path, key.Value)
 			return nil, false
 		}
 		texts[key.Value] = content.Value

@@ -118,7 +118,7 @@ func readSettings(settings []string, dir string) []*layer {
 		path, value, ok := strings.Cut(s, "=")
 		r := newLayer(dir, func(int) string { return "--set " + path })
 		if !ok || path == "" {
-			r.fail(0, "write PATH=VALUE, such as log.level=debug")
+			r.fail(0, "expected PATH=VALUE, such as log.level=debug")
 		} else {
 			r.readSetting(path, value, func(path string) string { return path })
 		}
@@ -146,7 +146,7 @@ func (r *layer) readSetting(path, text string, displayName func(path string) str
 		r.fail(0, "unknown key%s", hint)
 		return
 	case f.kind == kindSection:
-		r.fail(0, "%q takes keys of its own, such as %q", path, displayName(f.fields[0].path))
+		r.fail(0, "%q must contain nested keys, such as %q", path, displayName(f.fields[0].path))
 		return
 	}
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
@@ -167,7 +167,7 @@ func (r *layer) readSetting(path, text string, displayName func(path string) str
 		}
 		var doc yaml.Node
 		if err := yaml.Unmarshal([]byte(text), &doc); err != nil || len(doc.Content) == 0 {
-			r.fail(0, "%q is a list, written as in YAML: %s", path, syntax)
+			r.fail(0, "%q must be written in YAML syntax: %s", path, syntax)
 			return
 		}
 		n = doc.Content[0]

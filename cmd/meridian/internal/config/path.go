@@ -47,7 +47,6 @@ func (l *Loaded) checkCopy(file string) error {
 	if named, err := os.Stat(filepath.Join(l.Config.Node.Data, "raft.db")); err == nil && os.SameFile(copied, named) {
 		return nil
 	}
-	return fmt.Errorf("%s lies in a copy of %s, but names the data of the original. "+
-		"To use the copy's own files: sed -i 's,%[2]s/,,' %[1]s. "+
-		"To keep using the original's, remove %[3]s", file, original, filepath.Join(l.dir, data))
+	return fmt.Errorf("%s is in a copy of %s, but refers to the original's data. To use the copy's own files: sed -i "+
+		"'s,%[2]s/,,' %[1]s. To keep using the original's, remove %[3]s", file, original, filepath.Join(l.dir, data))
 }

@@ -30,7 +30,7 @@ func parseSecretRef(text string) (SecretRef, error) {
 		return SecretRef(text), nil
 	}
 	// The error must not quote the text, which may be the secret itself.
-	return "", errors.New("a secret is never written here; point to it with file://PATH or env://NAME")
+	return "", errors.New("secrets cannot be written in the configuration; refer to the secret with file://PATH or env://NAME")
 }
 
 // resolve makes a relative file reference absolute, based on dir.
@@ -54,7 +54,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	}
 	path, ok := strings.CutPrefix(string(r), "file://")
 	if !ok {
-		return nil, errors.New("no secret is given")
+		return nil, errors.New("no secret is configured")
 	}
 	// With O_NONBLOCK a named pipe without a writer reads as empty instead of blocking.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -67,7 +67,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 		return nil, err
 	}
 	if !crypto.IsPrivateFile(info) {
-		return nil, fmt.Errorf("%s is open to others (mode %04o): chmod go= %s", path, info.Mode().Perm(), path)
+		return nil, fmt.Errorf("%s is accessible to other users (mode %04o): run chmod go= %s", path, info.Mode().Perm(), path)
 	}
 	text, err := textfile.ReadSecret(f, path, maxSecretBytes)
 	if err != nil {

@@ -36,7 +36,7 @@ func ParseYAML(text []byte, to any) error {
 	case err != nil:
 		return yamlError(err)
 	}
-	return &YAMLError{next.Line, "a second document begins, behind a line of ---: put all into one"}
+	return &YAMLError{next.Line, "a second YAML document begins after ---: merge the documents into one"}
 }
 
 var yamlLinePattern = regexp.MustCompile(`^(?:yaml: )?line (\d+): `)
@@ -54,9 +54,9 @@ func yamlError(err error) *YAMLError {
 		text = text[len(m[0]):]
 	}
 	if typeErr != nil {
-		return &YAMLError{line, "want " + wantedKind(text)}
+		return &YAMLError{line, "expected " + wantedKind(text)}
 	}
-	return &YAMLError{line, "not YAML: " + redactQuoted(strings.TrimPrefix(text, "yaml: "))}
+	return &YAMLError{line, "invalid YAML: " + redactQuoted(strings.TrimPrefix(text, "yaml: "))}
 }
 
 // wantedKind describes the expected kind of value, given the parser's message "cannot unmarshal ... into TYPE".
@@ -65,11 +65,11 @@ func wantedKind(text string) string {
 	case strings.HasPrefix(kind, "[]"):
 		return "a list here"
 	case kind == "string":
-		return "a text here"
+		return "a string here"
 	case strings.HasPrefix(kind, "int"):
 		return "a number here"
 	}
-	return "names with values here"
+	return "a mapping here"
 }
 
 // redactQuoted replaces the input that a parser message quotes with an ellipsis, since it may be a secret. Quoted

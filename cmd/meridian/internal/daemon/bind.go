@@ -38,18 +38,18 @@ func explainBindError(setting, address string, err error) error {
 	host, port, splitErr := net.SplitHostPort(address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("%s: %s: %w: another process has it, perhaps another server here; "+
-			"stop that one (ss -ltnp shows it) or choose another port",
+		return fmt.Errorf("%s: %s: %w: another process, perhaps another Meridian server, is using it; stop that "+
+			"process (ss -ltnp shows it) or choose another port",
 			setting, address, syscall.EADDRINUSE)
 	case errors.Is(err, syscall.EADDRNOTAVAIL) && splitErr == nil:
 		advice := ""
 		if strings.HasPrefix(setting, "listen.cluster") {
-			advice = ", and put the one by which others reach it into listen.cluster.advertise"
+			advice = ", and set listen.cluster.advertise to the address at which other nodes reach this one"
 		}
-		return fmt.Errorf("%s: %s: %w: this machine has no address %s; take one of its own, or :%s for all%s",
+		return fmt.Errorf("%s: %s: %w: this machine has no address %s; use one of its addresses, or :%s for all of them%s",
 			setting, address, syscall.EADDRNOTAVAIL, host, port, advice)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("%s: %s: %w: this user may not have a port below 1024; choose a higher one",
+		return fmt.Errorf("%s: %s: %w: this user cannot bind ports below 1024; choose a higher port",
 			setting, address, syscall.EACCES)
 	}
 	return fmt.Errorf("%s: %w", setting, err)

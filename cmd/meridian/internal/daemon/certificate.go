@@ -42,7 +42,7 @@ func openAPICertificate(
 	c.current.Store(&pair)
 	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "meridian_certificate_not_after_seconds",
-		Help:        "When the listener's certificate expires, in seconds since 1970.",
+		Help:        "Unix time at which the listener's certificate expires.",
 		ConstLabels: prometheus.Labels{"listener": "api"},
 	}, func() float64 { return float64(c.current.Load().Leaf.NotAfter.Unix()) })
 	return c, metrics.Register(expiry)
@@ -76,11 +76,11 @@ func checkNotExpired(file string, pair *tls.Certificate) error {
 // Reload reads the files again and logs the outcome.
 func (c *apiCertificate) Reload() {
 	if err := c.load(); err != nil {
-		c.log.Error("The certificate was not reloaded; the old one stays.",
+		c.log.Error("Failed to reload the certificate; keeping the old one.",
 			"event", "certificate_reload_failed", "error", err.Error())
 		return
 	}
-	c.log.Info("The certificate is reloaded.",
+	c.log.Info("Certificate reloaded.",
 		"event", "certificate_reloaded", "not_after", c.current.Load().Leaf.NotAfter)
 }
 
@@ -116,7 +116,7 @@ func (c *apiCertificate) Watch(ctx context.Context) error {
 			return nil
 		case e, ok := <-watcher.Events:
 			if !ok {
-				return errors.New("the watch ended")
+				return errors.New("the file watcher stopped")
 			}
 			if c.isAffectedBy(e) {
 				debounce.Reset(reloadDebounce)
@@ -125,9 +125,9 @@ func (c *apiCertificate) Watch(ctx context.Context) error {
 			c.Reload()
 		case err, ok := <-watcher.Errors:
 			if !ok {
-				return errors.New("the watch ended")
+				return errors.New("the file watcher stopped")
 			}
-			c.log.Warn("Changes of certificates may go unseen; SIGHUP reloads too.",
+			c.log.Warn("Certificate changes may not be detected; send SIGHUP to reload them.",
 				"event", "certificate_watch_failed", "error", err.Error())
 		}
 	}

@@ -106,7 +106,7 @@ func checkCA(path string) error {
 		return err
 	}
 	if !x509.NewCertPool().AppendCertsFromPEM(text) {
-		return fmt.Errorf("%s holds no PEM certificate", path)
+		return fmt.Errorf("%s contains no PEM certificate", path)
 	}
 	return nil
 }
@@ -122,17 +122,17 @@ func checkDataDir(path string) error {
 	}
 	switch {
 	case errors.Is(err, syscall.ENOTDIR):
-		return fmt.Errorf("%s cannot be made: %s is not a folder", path, filepath.Dir(existing))
+		return fmt.Errorf("cannot create %s: %s is not a directory", path, filepath.Dir(existing))
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder", existing)
+		return fmt.Errorf("%s is not a directory", existing)
 	case unix.Access(existing, unix.W_OK|unix.X_OK) == nil:
 		return nil
 	case existing == path:
-		return fmt.Errorf("%s cannot be written to by this user", path)
+		return fmt.Errorf("%s is not writable by this user", path)
 	}
-	return fmt.Errorf("%s cannot be made: %s cannot be written to by this user", path, existing)
+	return fmt.Errorf("cannot create %s: %s is not writable by this user", path, existing)
 }
 
 // checkCertificates checks the configured certificates before the server waits for other nodes. Its error is not

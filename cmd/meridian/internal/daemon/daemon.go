@@ -97,7 +97,7 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 	signal.Ignore(syscall.SIGPIPE) // losing the reader of the log must not kill the server
 	s.log = newLogger(queue, s.cfg.Log.Format, s.level, "region", s.cfg.Region.ID, "node", s.cfg.Node.ID)
 	s.systemd.log = s.log
-	s.log.Info("The server starts.",
+	s.log.Info("The server is starting.",
 		"event", "server_starting", "version", process.Version(), "build", process.ThisBuild(), "pid", os.Getpid())
 
 	err := checkCertificates(l)
@@ -173,13 +173,13 @@ func (s *server) serve(ctx context.Context) error {
 	failed := make(chan error, len(s.listeners))
 	for _, l := range s.listeners {
 		background.Go(func() { failed <- l.serve() })
-		s.log.Info("The API is served.", "event", "listening", "listener", l.name, "address", l.Addr().String())
+		s.log.Info("Serving the API.", "event", "listening", "listener", l.name, "address", l.Addr().String())
 	}
 	s.serving.Store(true)
 	if s.certificate != nil {
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {
-				s.log.Warn("Changes of certificates go unseen; SIGHUP reloads too.",
+				s.log.Warn("Certificate changes will not be detected; send SIGHUP to reload them.",
 					"event", "certificate_watch_failed", "error", err.Error())
 			}
 		})
@@ -187,7 +187,7 @@ func (s *server) serve(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			s.log.Info("The server stops.", "event", "server_stopping")
+			s.log.Info("The server is stopping.", "event", "server_stopping")
 			s.drain()
 			return nil
 		case err := <-failed:
@@ -212,7 +212,7 @@ func (s *server) drain() {
 	for _, l := range s.listeners {
 		group.Go(func() {
 			if err := l.Shutdown(ctx); err != nil {
-				s.log.Warn("Requests were cut off.",
+				s.log.Warn("In-flight requests were aborted.",
 					"event", "drain_incomplete", "listener", l.name, "error", err.Error())
 			}
 		})

@@ -13,20 +13,20 @@ import (
 // exit terminates the process because of a fatal error that the node reported. Requests are drained first only if the
 // node was removed from the cluster.
 func (s *server) exit(reason error) {
-	message := "Storage failed; the process ends, and its log decides what happened once it runs again."
+	message := "Storage failed; exiting. After a restart, the Raft log determines which writes took effect."
 	event := "storage_failed"
 	switch {
 	case errors.Is(reason, cluster.ErrRemoved):
-		message = "The node was removed; the process ends."
+		message = "The node was removed; exiting."
 		event = "node_removed"
 		if s.serving.Load() {
 			s.drain()
 			s.closeAuditLog()
 		}
 	case isPermanent(reason):
-		message = "The node can't go on with this data; the process ends."
+		message = "The node cannot continue with this data; exiting."
 	case errors.Is(reason, cluster.ErrLogReplaced):
-		message = "The process ends, and has to be started again."
+		message = "Exiting; the process must be restarted."
 	}
 	s.log.Error(message, "event", event, "error", joinLines(reason))
 	s.systemd.notifyFailed(reason)

@@ -59,14 +59,13 @@ func growthPercent(gogc int, live uint64) int {
 func (s *server) maxAPIConnections() (int, error) {
 	var files unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
-		return 0, fmt.Errorf("the limit of open files: %w", err)
+		return 0, fmt.Errorf("reading the open file limit: %w", err)
 	}
 	l := &s.cfg.Limits
 	wanted := cmp.Or(l.AllConnections, max(protocol.DefaultConnections, 2*l.ConnectionsPerAddress))
 	possible := connectionsForFileLimit(int(min(files.Cur, math.MaxInt32)))
 	if possible < wanted {
-		s.log.Warn("The limit of open files allows fewer connections than limits.connections. "+
-			"Raise it (LimitNOFILE=, ulimit -Hn).",
+		s.log.Warn("The open file limit allows fewer connections than limits.connections. Raise it (LimitNOFILE=, ulimit -Hn).",
 			"event", "few_files", "files", files.Cur, "connections", possible)
 	}
 	return min(wanted, possible), nil

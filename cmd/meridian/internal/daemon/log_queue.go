@@ -57,7 +57,7 @@ func (q *logQueue) run() {
 		q.dropped = 0
 		q.mu.Unlock()
 		if n > 0 {
-			_, _ = fmt.Fprintf(q.out, `{"level":"WARN","msg":"Lines of the log were dropped: it is read too slowly.",`+
+			_, _ = fmt.Fprintf(q.out, `{"level":"WARN","msg":"Log messages were dropped: the log reader is too slow.",`+
 				`"event":"log_lines_dropped","lines":%d}`+"\n", n)
 		}
 	}

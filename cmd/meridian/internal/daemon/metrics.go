@@ -24,7 +24,7 @@ func newRegistry() *prometheus.Registry {
 // newBuildInfoMetric returns a gauge whose value is always 1 and whose labels describe the build.
 func newBuildInfoMetric(b process.Build) prometheus.Collector {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "meridian_build_info", Help: "1; the labels tell which build runs.",
+		Name: "meridian_build_info", Help: "Always 1; the labels identify the running build.",
 		ConstLabels: prometheus.Labels{
 			"version": b.Version, "commit": b.Commit, "commit_date": b.Date, "modified": strconv.FormatBool(b.Modified),
 		},

@@ -64,7 +64,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 func (s *server) newAuditRecorder() *audit.Recorder {
 	cfg := s.cfg
 	if cfg.Audit.Trail == config.AuditOff {
-		s.log.Warn("No audit trail is written (audit.trail).", "event", "audit_off")
+		s.log.Warn("The audit log is disabled (audit.trail).", "event", "audit_off")
 		return nil
 	}
 	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: auditlog.Config{
@@ -81,7 +81,7 @@ func (s *server) newAuditRecorder() *audit.Recorder {
 // closeAuditLog closes the audit log. A failure is logged and does not affect the exit code.
 func (s *server) closeAuditLog() {
 	if err := s.audit.Close(); err != nil {
-		s.log.Warn("The last lines of the audit trail have no checkpoint.",
+		s.log.Warn("The last audit records are not covered by a checkpoint.",
 			"event", "audit_not_closed", "error", err.Error())
 	}
 }

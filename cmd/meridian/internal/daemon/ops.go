@@ -85,7 +85,7 @@ func removeSocket(path string) error {
 	case err != nil:
 		return err
 	case info.Mode().Type() != os.ModeSocket:
-		return fmt.Errorf("%s is there and is no socket", path)
+		return fmt.Errorf("%s exists and is not a socket", path)
 	}
 	return os.Remove(path)
 }
@@ -151,7 +151,7 @@ func (o *opsServer) setPhase(phase string) {
 func (o *opsServer) setStopping() { o.stopping.Store(true) }
 
 var (
-	errStarting = errors.New("starting: the API is not open yet")
+	errStarting = errors.New("starting: the API is not listening yet")
 	errStopping = errors.New("stopping")
 )
 

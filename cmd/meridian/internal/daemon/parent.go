@@ -37,7 +37,7 @@ func (s *server) watchParent(ctx context.Context) context.Context {
 	// The goroutine is not waited for: it runs until the pipe closes or the process exits.
 	go func() {
 		_, _ = pipe.Read(make([]byte, 1)) // the parent never writes, so this returns at EOF
-		s.log.Warn("Whoever started this server is gone; it stops.", "event", "parent_gone")
+		s.log.Warn("The parent process has exited; stopping the server.", "event", "parent_gone")
 		cancel()
 	}()
 	return ctx

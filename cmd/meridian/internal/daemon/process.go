@@ -19,12 +19,12 @@ func keyMemoryLocked() (bool, error) {
 // material could be written to swap.
 func (s *server) prepareProcess() {
 	if err := process.HardenPermanently(); err != nil {
-		s.log.Warn("The process's memory is not protected as it should be.",
+		s.log.Warn("Failed to protect the process's memory.",
 			"event", "hardening_failed", "error", err.Error())
 	}
 	if devices := swapInUse(); len(devices) > 0 {
-		s.log.Warn("Swap is on: keys in memory may be written to disk. "+
-			"Switch it off, or forbid it to this service (MemorySwapMax=0).",
+		s.log.Warn("Swap is enabled: keys in memory may be written to disk. Disable swap on the host or for this "+
+			"service (MemorySwapMax=0).",
 			"event", "swap_enabled", "devices", devices)
 	}
 	s.warnIfKeyMemoryUnlocked(keyMemoryLocked())
@@ -37,10 +37,10 @@ func (s *server) warnIfKeyMemoryUnlocked(locked bool, err error) {
 	const event = "key_memory_unlocked"
 	switch {
 	case err != nil:
-		s.log.Warn("Memory for keys cannot be reserved.", "event", event, "error", err.Error())
+		s.log.Warn("Failed to reserve memory for keys.", "event", event, "error", err.Error())
 	case !locked:
-		s.log.Warn("Memory for keys cannot be locked: they may be written to swap. "+
-			"Raise the limit of locked memory (LimitMEMLOCK=, ulimit -l).",
+		s.log.Warn("Failed to lock memory for keys: they may be written to swap. Raise the locked memory limit "+
+			"(LimitMEMLOCK=, ulimit -l).",
 			"event", event)
 	}
 }

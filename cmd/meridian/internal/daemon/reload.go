@@ -22,17 +22,17 @@ func (s *server) reload() {
 		s.certificate.Reload()
 	}
 	if err := s.node.ReloadCA(); err != nil {
-		s.log.Error("The certificates between the nodes were not reloaded; the old ones stay.",
+		s.log.Error("Failed to reload the cluster certificates; keeping the old ones.",
 			"event", "cluster_certificate_reload_failed", "error", err.Error())
 	}
 	if err := s.node.TryRootKey(); err != nil {
-		s.log.Error("The root key file does not open this region: "+
-			"a node that is sealed stays so, and one that is not would be after a restart.",
+		s.log.Error("The root key file cannot unseal this region: a sealed node stays sealed, and an unsealed node "+
+			"would be sealed after a restart.",
 			"event", "root_key_wrong", "path", s.cfg.Seal.Path, "error", joinLines(err))
 	}
 	l, err := s.loadConfig()
 	if err != nil {
-		s.log.Error("The configuration was not reloaded; the old one stays.",
+		s.log.Error("Failed to reload the configuration; keeping the old one.",
 			"event", "config_reload_failed", "error", joinLines(err))
 		return
 	}
@@ -57,7 +57,7 @@ func (s *server) reload() {
 			"event", "config_needs_restart", "keys", needRestart)
 	}
 	if accessReloaded {
-		s.log.Info("The configuration is reloaded.", "event", "config_reloaded")
+		s.log.Info("Configuration reloaded.", "event", "config_reloaded")
 	}
 }
 
@@ -69,7 +69,7 @@ func (s *server) reloadRootAccessKeys(cfg *config.Config) bool {
 		err = s.identities.SetRoot(s.cfg.Region.Account, keys...)
 	}
 	if err != nil {
-		s.log.Error("The root's access key was not reloaded; the old one stays.",
+		s.log.Error("Failed to reload the root user's access key; keeping the old one.",
 			"event", "access_reload_failed", "error", joinLines(err))
 		return false
 	}
@@ -79,6 +79,6 @@ func (s *server) reloadRootAccessKeys(cfg *config.Config) bool {
 	for i, k := range keys {
 		ids[i] = k.ID
 	}
-	s.log.Info("The root's access keys are read.", "event", "access_reloaded", "access_keys", ids)
+	s.log.Info("Loaded the root user's access keys.", "event", "access_reloaded", "access_keys", ids)
 	return true
 }

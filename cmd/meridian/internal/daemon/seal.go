@@ -21,8 +21,8 @@ func openSeal(cfg config.Seal, log *slog.Logger) (seal.Provider, error) {
 	case err == nil:
 		return rootKeyFile(cfg.Path), p.Close()
 	case errors.Is(err, fs.ErrNotExist):
-		log.Error("The root key is missing: the node is sealed until it is there. Copy the region's root.key here; "+
-			"make one (meridian seal keygen) only on the first machine of a new region.",
+		log.Error("The root key is missing: the node stays sealed until the file exists. Copy the region's root.key "+
+			"here; generate one (meridian seal keygen) only on the first machine of a new region.",
 			"event", "seal_missing", "path", cfg.Path)
 		return rootKeyFile(cfg.Path), nil
 	}

@@ -76,7 +76,7 @@ func (n *systemdNotifier) notifyFailed(err error) {
 
 func failedStatus(err error) string {
 	if isPermanent(err) {
-		return "STATUS=refuses to start: " + joinLines(err)
+		return "STATUS=cannot start: " + joinLines(err)
 	}
 	return "STATUS=failed: " + joinLines(err)
 }
@@ -102,7 +102,7 @@ func sdNotify(text string) error {
 func (n *systemdNotifier) send(lines ...string) bool {
 	err := sdNotify(strings.Join(lines, "\n"))
 	if err != nil && !n.lastSendFailed {
-		n.log.Warn("The supervisor could not be told.", "event", "notify_failed", "error", err.Error())
+		n.log.Warn("Failed to notify systemd.", "event", "notify_failed", "error", err.Error())
 	}
 	n.lastSendFailed = err != nil
 	return err == nil

@@ -15,7 +15,9 @@ import (
 func NewConfigCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",
-		Short: "The server's configuration",
+		Short: "Check or show the server's configuration",
+		Example: `  meridian config check /etc/meridian/meridian.yaml
+  meridian config show --defaults`,
 	}
 	c.AddCommand(newConfigCheckCommand(), newConfigShowCommand())
 	return c
@@ -25,10 +27,10 @@ func newConfigCheckCommand() *cobra.Command {
 	var flags cli.ConfigFlags
 	c := &cobra.Command{
 		Use:   "check [FILE]",
-		Short: "Find every mistake in a configuration",
-		Long: `Reads a configuration as the server would, environment included, and the
-certificates, secrets and keys that it names, and prints every mistake with its
-place. Nothing is changed.`,
+		Short: "Check a configuration and report every error",
+		Long: `Load a configuration as the server would, including environment variables and
+the certificates, secrets and keys that it refers to, and print every error with
+its location. Nothing is changed.`,
 		Example: "  meridian config check /etc/meridian/meridian.yaml",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -36,7 +38,7 @@ place. Nothing is changed.`,
 				return err
 			}
 			if flags.File == "" {
-				return clierr.UsageError("which configuration? meridian config check FILE")
+				return clierr.UsageError("no configuration file given: run meridian config check FILE")
 			}
 			l, err := flags.Load()
 			if err != nil {
@@ -58,7 +60,7 @@ func newConfigShowCommand() *cobra.Command {
 	var defaults, origin bool
 	c := &cobra.Command{
 		Use:   "show [FILE]",
-		Short: "Print a configuration as the server sees it, or the defaults",
+		Short: "Print the effective configuration, or the defaults",
 		Example: `  meridian config show --defaults
   meridian config show --origin /etc/meridian/meridian.yaml`,
 		Args: cobra.MaximumNArgs(1),
@@ -68,12 +70,13 @@ func newConfigShowCommand() *cobra.Command {
 			}
 			if defaults {
 				if flags.File != "" || origin {
-					return clierr.UsageError("--defaults stands alone: it shows what holds without any file")
+					return clierr.UsageError("--defaults cannot be combined with a file or --origin: it shows the " +
+						"values that apply without a file")
 				}
 				return config.WriteDefaults(c.OutOrStdout())
 			}
 			if flags.File == "" {
-				return clierr.UsageError("which configuration? meridian config show FILE, or --defaults")
+				return clierr.UsageError("no configuration file given: run meridian config show FILE, or pass --defaults")
 			}
 			l, err := flags.Load()
 			if err != nil {
@@ -83,7 +86,7 @@ func newConfigShowCommand() *cobra.Command {
 		},
 	}
 	flags.AddTo(c)
-	c.Flags().BoolVar(&defaults, "defaults", false, "every key with its default and what it is for")
-	c.Flags().BoolVar(&origin, "origin", false, "beside each value, where it came from")
+	c.Flags().BoolVar(&defaults, "defaults", false, "print every setting with its default and description")
+	c.Flags().BoolVar(&origin, "origin", false, "show where each value came from")
 	return c
 }

@@ -22,21 +22,24 @@ func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "server [--config FILE]",
 		Short: "Run one node of a region",
-		Long: `Runs one node of a region until SIGTERM or SIGINT, which stop it cleanly. SIGHUP
-reads certificates, secrets, the root key and parts of the configuration again.
-Without --config it is the node that init or join has made on this host.
+		Long: `Run one node of a region. SIGTERM or SIGINT stops it cleanly. SIGHUP reloads
+certificates, secrets, the root key and parts of the configuration. Without
+--config, the server runs the node that init or join created on this host.
 
-Health, metrics and status are on listen.ops: /healthz, /readyz (true only while
-the node can decrypt), /metrics, /status.
+Health, metrics and status are served on listen.ops: /healthz, /readyz (succeeds
+only while the node can decrypt), /metrics and /status.
 
-A node takes part once the others have let it in. One whose disk has gone back to an
-earlier state waits for a leader or for all voters; --restored goes on with a majority.
+A node participates once the other nodes have admitted it. A node with a
+rolled-back disk waits for a leader or for all voters; with --restored, a quorum
+is enough.
 
-Under systemd it tells what it waits for (systemctl status), and ends with exit code 78
-when another start would end the same way.`,
+Under systemd, systemctl status shows what the node is waiting for. The server
+exits with code 78 if a restart would fail in the same way.`,
+		Example: `  meridian server
+  meridian server --config /etc/meridian/meridian.yaml`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && flags.File == "" {
-				return fmt.Errorf("the configuration is named by a flag: meridian server --config %s", args[0])
+				return fmt.Errorf("pass the configuration file with a flag: meridian server --config %s", args[0])
 			}
 			return cli.NoArgs(c, args)
 		},
@@ -45,7 +48,7 @@ when another start would end the same way.`,
 				var err error
 				flags.File, err = cli.HostConfig()
 				if errors.Is(err, fs.ErrNotExist) {
-					return clierr.UsageError("which configuration? meridian server --config FILE")
+					return clierr.UsageError("no configuration file found: run meridian server --config FILE")
 				} else if err != nil {
 					return err
 				}
@@ -56,7 +59,7 @@ when another start would end the same way.`,
 	}
 	flags.AddTo(c)
 	c.Flags().BoolVar(&restored, "restored", false,
-		"go on with an old disk without the voters that are away; what only they have is lost")
+		"start from a rolled-back disk without the unreachable voters; writes that only they have are lost")
 	return c
 }
 
