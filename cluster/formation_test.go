@@ -32,7 +32,7 @@ func TestFormingNodeSaysWhomItWaitsFor(t *testing.T) {
 		waitFor(t, func() bool {
 			mu.Lock()
 			defer mu.Unlock()
-			return slices.Contains(phases, "forming: waits for n3 (connection refused)")
+			return slices.Contains(phases, "forming: waiting for n3 (connection refused)")
 		})
 		must(t, r.Start(2))
 		r.WaitReady()

@@ -64,7 +64,7 @@ func TestNodeWaitsForAState(t *testing.T) {
 			}
 		}
 		waitFor(t, func() bool {
-			return *phase.Load() == "rebuilding: waits for the state from n2 (connection refused), n3 (connection refused)"
+			return *phase.Load() == "rebuilding: waiting for the state from n2 (connection refused), n3 (connection refused)"
 		})
 		for i := range 2 {
 			if err := r.Start(i + 1); err != nil {

@@ -47,7 +47,7 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 		t.Fatal("accepted")
 	}
 	for _, want := range []string{
-		`node id "-a"`, `region "no/region"`, "account is missing", "data folder is missing",
+		`node id "-a"`, `region "no/region"`, "account is missing", "data directory is missing",
 		`address "x"`, `voter "b" is listed twice`, "not among the voters", "no address", "no CA file", "longer than the heartbeat",
 	} {
 		if !strings.Contains(err.Error(), want) {
@@ -80,7 +80,7 @@ func TestWhyAReadWasNotAdmitted(t *testing.T) {
 		now:                         "this node has had no lease from a leader for 1ms",
 		now - 1500*time.Microsecond: "this node has had no lease from a leader for 2ms",
 		now - 3*time.Second:         "this node has had no lease from a leader for 3s",
-		now + time.Millisecond:      "this node's state is behind what its lease asks for",
+		now + time.Millisecond:      "this node's state is behind the index that its lease requires",
 	} {
 		if got := noLeaseReason(until, now); got != want {
 			t.Errorf("until %v: %q, want %q", until, got, want)

@@ -69,9 +69,9 @@ func TestAuthoritiesThatWillNotDo(t *testing.T) {
 	s.Region = "r1"
 	for want, edit := range map[string]func(*x509.Certificate){
 		"<nil>":                 func(c *x509.Certificate) { c.NotAfter = now.Add(30 * day) },
-		"for 30 days at least":  func(c *x509.Certificate) { c.NotAfter = now.Add(30*day - time.Second) },
+		"at least 30 more days": func(c *x509.Certificate) { c.NotAfter = now.Add(30*day - time.Second) },
 		"not valid yet":         func(c *x509.Certificate) { c.NotBefore = now.Add(time.Second) },
-		"is no authority":       func(c *x509.Certificate) { c.IsCA, c.MaxPathLenZero = false, false },
+		"is not a CA":           func(c *x509.Certificate) { c.IsCA, c.MaxPathLenZero = false, false },
 		"incompatible key usag": func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
 		"not permitted":         func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"other.example"} },
 	} {
@@ -90,7 +90,7 @@ func TestChainsGoUpToTheirRoot(t *testing.T) {
 	ca, other := must(intermediate(func(*x509.Certificate) {})), must(New("other", now))
 	for want, chain := range map[string][]byte{
 		"append the certificate of": Encode(ca.Certificate()),
-		"which has not signed it":   Encode(ca.Certificate(), ca.Root(), other.Root()),
+		"which did not sign it":     Encode(ca.Certificate(), ca.Root(), other.Root()),
 	} {
 		if err := must(Parse(chain, must(ca.Key()), nil)).CheckUsable(now); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)

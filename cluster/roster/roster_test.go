@@ -27,7 +27,7 @@ func regionOf(voters int, dead ...string) *Region {
 
 func (n *Node) setDead(dead bool) {
 	if n.Silent, n.Steady, n.Unfit = dead, !dead, ""; dead {
-		n.Unfit = "does not answer"
+		n.Unfit = "does not respond"
 	}
 }
 
@@ -93,7 +93,7 @@ func TestWhatFollowsAJoin(t *testing.T) {
 		{regionOf(1), Application{Name: "x"}, "[add x]"},
 		{regionOf(1), Application{Name: "x", Replaces: "n1"}, "[add x, promote x, hand over x, demote n1, remove n1]"},
 		{regionOf(3), Application{Name: "x", NonVoter: true}, "[add x]"},
-		{regionOf(3), Application{Name: "x", NonVoter: true, Replaces: "n2"}, "a non-voter can't replace"},
+		{regionOf(3), Application{Name: "x", NonVoter: true, Replaces: "n2"}, "cannot be replaced by a non-voter"},
 		{regionOf(3, "n3"), Application{Name: "x"}, "[add x, promote x]"},
 		{regionOf(3, "n3"), Application{Name: "x", Replaces: "n2"}, "[add x, promote x, demote n2, remove n2]"},
 		{regionOf(3, "n3"), Application{Name: "n3", AnyName: true, Former: "n3"}, "[demote n3, remove n3, add n3-2, promote n3-2]"},
@@ -102,7 +102,7 @@ func TestWhatFollowsAJoin(t *testing.T) {
 		{regionOf(MaxVoters), Application{Name: "x"}, "[add x]"},
 		{regionOf(MaxVoters), Application{Name: "x", Replaces: "n2"}, "[add x, promote x, demote n2, remove n2]"},
 		{regionOf(MaxMembers - 1), Application{Name: "x"}, "[add x]"},
-		{regionOf(MaxMembers), Application{Name: "x"}, "32 members, the most"},
+		{regionOf(MaxMembers), Application{Name: "x"}, "maximum of 32 members"},
 	} {
 		_, err := test.r.join(test.a)
 		wantIn(t, test.r.outcome(err), test.want)
@@ -117,12 +117,12 @@ func TestWhatOperatorsMayDo(t *testing.T) {
 		want string
 	}{
 		{"n9", Leaving, `no node "n9"; its members are n1, n2`},
-		{"n3", NonVoter, "2 of 4 voters would be up, and a majority is 3: n4 does not answer, n5 does not answer"},
+		{"n3", NonVoter, "2 of 4 voters would be up, and a quorum is 3: n4 does not respond, n5 does not respond"},
 		{"n5", NonVoter, "[demote n5]"},
-		{"n5", Voter, "would count against the majority"},
+		{"n5", Voter, "would count against the quorum"},
 		{"n4", Leaving, "[demote n4, remove n4]"},
 		{"n4", Leaving, "[]"},
-		{"n4", Voter, "never used again"},
+		{"n4", Voter, "cannot be reused"},
 		{"n1", NonVoter, "[hand over n2, demote n1]"},
 		{"n3", Leaving, "[demote n3, remove n3]"},
 		{"n2", Leaving, "n2 is the last voter"},
@@ -140,7 +140,7 @@ func TestWhatOperatorsMayDo(t *testing.T) {
 	r = regionOf(MaxVoters)
 	_, err = r.join(Application{Name: "x"})
 	wantIn(t, r.outcome(err), "[add x]")
-	wantIn(t, r.outcome(r.Assign("x", Voter)), "9 voters, the most")
+	wantIn(t, r.outcome(r.Assign("x", Voter)), "maximum of 9 voters")
 }
 
 func TestTokensAtTheirLimits(t *testing.T) {
@@ -157,16 +157,16 @@ func TestTokensAtTheirLimits(t *testing.T) {
 		wantIn(t, invite(i), "[]")
 	}
 	r.Now = r.Now.Add(TokenLifetime)
-	wantIn(t, invite(100), "the most there can be")
+	wantIn(t, invite(100), "tokens were created in the last 15 minutes")
 	wantIn(t, use(0, "key", "x"), "x<nil>")
 	wantIn(t, use(0, "key", "x"), "x<nil>")
 	wantIn(t, use(1, "key", "x"), "x<nil>")
-	wantIn(t, use(0, "key", "y"), "began to join as x")
-	wantIn(t, use(0, "another", "x"), "used up, by x")
+	wantIn(t, use(0, "key", "y"), "started joining as x")
+	wantIn(t, use(0, "another", "x"), "used up by x")
 	r.Now = r.Now.Add(time.Millisecond)
-	wantIn(t, use(0, "key", "x"), "has ended")
+	wantIn(t, use(0, "key", "x"), "has expired")
 	wantIn(t, invite(100), "[add x]")
-	wantIn(t, use(0, "key", "x"), "does not know this token")
+	wantIn(t, use(0, "key", "x"), "unknown token")
 }
 
 // Whatever is asked for and whoever fails meanwhile, no step costs the majority; and once all are back, all is done.

@@ -16,7 +16,7 @@ func TestWhyAVoterWasNotMet(t *testing.T) {
 		dial + `"error reading server preface: remote error: tls: bad certificate"`:                                                       "bad certificate",
 		dial + `"transport: Error while dialing: 10.0.1.13:9411: transport: peer refused: x509: certificate signed by unknown authority"`: "bad certificate: signed by another CA",
 		dial + `"transport: Error while dialing: 10.0.1.13:9411: transport: peer refused: node \"n2\" answers where \"n3\" was expected"`: `node "n2" answers where "n3" was expected`,
-		dial + `"transport: Error while dialing: 10.0.1.13:9411: tls: first record does not look like a TLS handshake"`:                   "the TLS handshake fails",
+		dial + `"transport: Error while dialing: 10.0.1.13:9411: tls: first record does not look like a TLS handshake"`:                   "TLS handshake failed",
 		`node "n4" is not among the voters of node "n1"`:                                                                                  `node "n4" is not among the voters of node "n1"`,
 	} {
 		err := errors.New(text)

@@ -37,7 +37,7 @@ func TestTheKeyThatTheRegionHasCountsAlone(t *testing.T) {
 	}
 	impostor := ca.config("b")
 	impostor.Key = cfg.Key
-	if _, err := Open(impostor); err == nil || !strings.Contains(err.Error(), "is not the key by which the region knows b") {
+	if _, err := Open(impostor); err == nil || !strings.Contains(err.Error(), "is not the key that the region has on record for b") {
 		t.Errorf("a node with another key starts: %v", err)
 	}
 }

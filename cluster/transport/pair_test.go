@@ -20,9 +20,9 @@ func TestLoadPair(t *testing.T) {
 	const traditional = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\nAAAA\n-----END RSA PRIVATE KEY-----\n"
 	for _, tt := range []struct{ name, cert, key, want string }{
 		{"as it should be", string(cert) + string(ca.CertPEM()), string(key), ""},
-		{"the authority first", string(ca.CertPEM()) + string(cert), string(key), "chain.pem begins with the certificate of an authority"},
+		{"the authority first", string(ca.CertPEM()) + string(cert), string(key), "chain.pem begins with a CA certificate"},
 		{"a key with a password", string(cert), "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n", "openssl pkey -in "},
-		{"one of the traditional form", string(cert), traditional, "has a password"},
+		{"one of the traditional form", string(cert), traditional, "is password-protected"},
 		{"another's key", string(ca.CertPEM()), string(key), "chain.pem and "},
 		{"no PEM", "x", string(key), "chain.pem and "},
 	} {

@@ -341,7 +341,7 @@ func TestOpenNamesWhatIsWrong(t *testing.T) {
 		"CA without cert":   {func(c Config) Config { c.CAFile = c.KeyFile; return c }, "no certificate"},
 		"other node's cert": {func(c Config) Config { c.NodeID = "z"; return c }, `names node "a"`},
 		"other region":      {func(c Config) Config { c.Region = "z"; return c }, `region "r1"`},
-		"other CA":          {func(c Config) Config { c.CAFile = other.CAFile; return c }, "not good with the CA"},
+		"other CA":          {func(c Config) Config { c.CAFile = other.CAFile; return c }, "cannot be verified with the CA"},
 		"key of another":    {func(c Config) Config { c.KeyFile = other.KeyFile; return c }, "cluster certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -70,10 +70,10 @@ func TestCopyThatWasLetInEnds(t *testing.T) {
 		r.kill(original)
 		r.start(twin)
 		defer r.kill(twin)
-		r.awaitNotReady(twin, protocol.NotReadyUnreachable, "does not reach it at "+original.address+" (connection refused)")
+		r.awaitNotReady(twin, protocol.NotReadyUnreachable, "cannot reach this node at "+original.address+" (connection refused)")
 		r.start(original)
 		r.awaitDuplicateExit(twin)
-		if strings.Contains(r.log(), "gone back") {
+		if strings.Contains(r.log(), "disk was rolled back") {
 			r.Error("the original is blamed for the run of its copy")
 		}
 	})
@@ -105,7 +105,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 
 		r.block(second, moved)
 		r.block(third, moved)
-		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "does not reach it at elsewhere:1")
+		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "cannot reach this node at elsewhere:1")
 	})
 }
 
@@ -202,7 +202,7 @@ func TestUnreachableLeaderHandsOverAndItsSuccessorDies(t *testing.T) {
 			r.Errorf("the hand-over took %v, more than a lease and five seconds", took)
 		}
 		r.write(successor)
-		r.awaitNotReady(deaf, protocol.NotReadyUnreachable, "does not reach it at "+deaf.address)
+		r.awaitNotReady(deaf, protocol.NotReadyUnreachable, "cannot reach this node at "+deaf.address)
 		if !strings.Contains(r.log(), "address="+deaf.address) {
 			r.Error("no log names the address")
 		}

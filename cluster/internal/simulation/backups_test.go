@@ -197,7 +197,7 @@ func TestOldNodesComeBackAfterARestore(t *testing.T) {
 		answered := n1.status().Applied
 		r.kill(n1, n2)
 		_, err := cluster.PlanRestore(r.Context(), r.newHost("new").config(), b.Checked, n1.key.Public(), nil)
-		r.checkRejected(err, "n3 still answers")
+		r.checkRejected(err, "n3 still responds")
 		r.kill(n3)
 
 		n, told := r.restoreOn("new", b)
@@ -312,6 +312,6 @@ func TestRestoreFindsNodesThatJoinedAfterTheBackup(t *testing.T) {
 		n1, _, _ := r.grownToThree()
 		r.kill(n1)
 		_, err := cluster.PlanRestore(r.Context(), r.newHost("new").config(), r.check(b.file, r.lists()).Checked, n1.key.Public(), nil)
-		r.checkRejected(err, "n2 still answers")
+		r.checkRejected(err, "n2 still responds")
 	})
 }

@@ -58,7 +58,7 @@ func TestAllHostsOffFor100Days(t *testing.T) {
 		r.start(r.nodes...)
 		r.awaitFresh(".crt", nodes)
 		r.awaitFresh("-api.crt", api)
-		if !strings.Contains(r.log(), "has run out") {
+		if !strings.Contains(r.log(), "has expired; the node is accepted") {
 			r.Error("nobody has warned")
 		}
 	})
@@ -107,9 +107,9 @@ func TestRegionFormedByHandGetsAnAuthority(t *testing.T) {
 		leader, second, third := r.leaderAndFollowers()
 		company := r.externalCA()
 		_, err := r.requestJoin(r.newHost("n4"), r.token(second))
-		r.checkRejected(err, "issues no certificates: give --node-cert")
+		r.checkRejected(err, "does not issue certificates: pass --node-cert")
 		r.kill(third)
-		r.checkRejected(r.importCA(second, company), "while all members serve, and "+third.id+" does not")
+		r.checkRejected(r.importCA(second, company), "all members to be serving, and "+third.id+" is not")
 		r.start(third)
 		r.awaitService(third)
 		r.await(second.id+" has reconnected to "+third.id, func() bool {

@@ -111,38 +111,38 @@ func TestJoinsThatAreRefused(t *testing.T) {
 			r.checkRejected(err, words)
 		}
 		for words, edit := range map[string]func(*join.Request){
-			"clock of this host is off by 5m1s":  func(q *join.Request) { q.Time = q.Time.Add(5*time.Minute + time.Second) },
-			"clock of this host is off by -5m1s": func(q *join.Request) { q.Time = q.Time.Add(-5*time.Minute - time.Second) },
-			"the name n1 is taken":               func(q *join.Request) { q.Name = "n1" },
-			"is not a node's id":                 func(q *join.Request) { q.Name = "../n2" },
-			"this build knows feature level 3":   func(q *join.Request) { q.Level = 3 },
-			"not the root key of":                func(q *join.Request) { q.RootKey = "another" },
-			`no node "n9"`:                       func(q *join.Request) { q.Replaces = "n9" },
-			`node "n1" answers there`:            func(q *join.Request) { q.Address = n1.address },
-			"can't make a certificate":           func(q *join.Request) { q.Hosts = []string{"bücher"} },
-			"has not answered":                   func(q *join.Request) { q.Former = strings.Repeat("x", 64<<10) },
+			"this host's clock differs by 5m1s":   func(q *join.Request) { q.Time = q.Time.Add(5*time.Minute + time.Second) },
+			"this host's clock differs by -5m1s":  func(q *join.Request) { q.Time = q.Time.Add(-5*time.Minute - time.Second) },
+			"the name n1 is taken":                func(q *join.Request) { q.Name = "n1" },
+			"is not a valid node id":              func(q *join.Request) { q.Name = "../n2" },
+			"this build supports feature level 3": func(q *join.Request) { q.Level = 3 },
+			"not the root key of":                 func(q *join.Request) { q.RootKey = "another" },
+			`no node "n9"`:                        func(q *join.Request) { q.Replaces = "n9" },
+			`node "n1" responds at that address`:  func(q *join.Request) { q.Address = n1.address },
+			"cannot issue a certificate":          func(q *join.Request) { q.Hosts = []string{"bücher"} },
+			"did not respond":                     func(q *join.Request) { q.Former = strings.Repeat("x", 64<<10) },
 		} {
 			refuses(n2, token, words, edit)
 		}
 		guessed, foreign := token, token
 		guessed.Secret[0]++
 		foreign.Authority[0]++
-		refuses(n2, guessed, "does not know this token")
-		refuses(n2, foreign, "of another region")
+		refuses(n2, guessed, "unknown token")
+		refuses(n2, foreign, "belongs to a different region")
 		r.block(n1, n2)
-		refuses(n2, token, "n1 does not reach it at n2:1")
+		refuses(n2, token, "n1 cannot reach this host at n2:1")
 		r.block(n2, n1)
-		refuses(n2, token, "does not reach the member at n1:1")
+		refuses(n2, token, "cannot reach the member at n1:1")
 		r.unblock(n1, n2)
 
 		// None of that has used the token.
 		r.joinAndStart(n2, token, func(q *join.Request) { q.Time = q.Time.Add(5 * time.Minute) })
-		refuses(r.newHost("n3"), token, "used up, by n2")
+		refuses(r.newHost("n3"), token, "used up by n2")
 
 		// A node that has taken part does not come again with an empty disk.
 		r.advance(time.Second)
 		r.kill(n2)
-		refuses(n2, token, "has used the token before")
+		refuses(n2, token, "has already used the token")
 		wiped := r.copyOf(n2)
 		wiped.dir = r.TempDir()
 		if r.start(wiped); !errors.Is(wiped.exitError(), cluster.ErrNoLog) {
@@ -180,7 +180,7 @@ func TestJoinerIsKilledAtEachStep(t *testing.T) {
 		}
 		r.awaitConfiguration(n1, "n1 (n2)")
 		_, err = r.requestJoin(lost, token)
-		r.checkRejected(err, "the token has ended")
+		r.checkRejected(err, "the token has expired")
 		r.start(lost)
 		r.awaitRemoval(lost)
 	})
@@ -191,11 +191,11 @@ func TestReplacements(t *testing.T) {
 		n1, n2, n3 := r.grownToThree()
 		r.write(n3)
 		r.forget(n3)
-		r.checkRejected(n2.members().Assign(r.Context(), n1.id, roster.Leaving, false), "1 of 2 voters would be up, and a majority is 2: n3 does not answer")
+		r.checkRejected(n2.members().Assign(r.Context(), n1.id, roster.Leaving, false), "1 of 2 voters would be up, and a quorum is 2: n3 does not respond")
 		n4, token := r.newHost("n4"), r.token(n2)
 		n4.address = n3.address
 		_, err := r.requestJoin(n4, token)
-		r.checkRejected(err, "add: --replace n3")
+		r.checkRejected(err, "pass --replace n3")
 		r.joinAndStart(n4, token, replacing(n3))
 		r.awaitConfiguration(n2, "n1 n2 n4")
 		r.checkLastSteps("demote n3, remove n3, add n4, promote n4")

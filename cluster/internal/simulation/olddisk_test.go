@@ -37,7 +37,7 @@ func (r *region) forgetAWrite() (witness, away, old *node) {
 func (r *region) checkRollbackReported(n *node) {
 	r.Helper()
 	r.awaitService(n)
-	if !strings.Contains(r.log(), n.address+" the disk of this node had gone back") {
+	if !strings.Contains(r.log(), n.address+" this node's disk was rolled back") {
 		r.Errorf("%s does not say that its disk had gone back", n.id)
 	}
 }
@@ -59,7 +59,7 @@ func TestWitnessAnswersLate(t *testing.T) {
 		r.cut(witness, away, old)
 		r.start(witness, away, old)
 		r.advance(severalElections)
-		r.awaitNotReady(witness, protocol.NotReadyWaiting, "too few voters answer")
+		r.awaitNotReady(witness, protocol.NotReadyWaiting, "too few voters respond")
 	})
 }
 

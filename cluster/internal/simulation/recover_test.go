@@ -61,7 +61,7 @@ func TestRecoverWhileTheOthersLiveBehindAPartition(t *testing.T) {
 			r.Errorf("the two regions disturb each other:\n%+v\n%+v", n3.status(), n1.status())
 		}
 		r.kill(n2, unknown)
-		r.checkRejected(r.tryRecover(n1, n2, n3, unknown), "If the region goes on there, join it")
+		r.checkRejected(r.tryRecover(n1, n2, n3, unknown), "If the region is still serving there, join it")
 		r.grow(n3, "n5", "n6")
 		r.awaitForeignNodes(n3)
 	})
@@ -74,11 +74,11 @@ func TestRecoverIsRefused(t *testing.T) {
 		r.checkRejected(r.tryRecover(older, lost...), "the region has a leader")
 		r.write(newest)
 		r.kill(lost[1:]...)
-		r.checkRejected(r.tryRecover(older, lost[1:]...), "3 of 5 voters are there")
+		r.checkRejected(r.tryRecover(older, lost[1:]...), "3 of 5 voters are available")
 		r.kill(lost[0])
-		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has more")
+		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has a newer log")
 		r.restart(newest) // it tells that also while it waits to be let in
-		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has more")
+		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has a newer log")
 		r.start(older)
 		r.checkRejected(r.tryRecover(newest, lost[1:]...), "may still be serving")
 		r.checkRejected(r.tryRecover(newest, others...), older.id+" is not lost")

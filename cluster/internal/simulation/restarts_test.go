@@ -12,7 +12,7 @@ import (
 
 func (r *region) checkNoRollbackReported() {
 	r.Helper()
-	if log := r.log(); strings.Contains(log, "gone back") || strings.Contains(log, "is not let in") {
+	if log := r.log(); strings.Contains(log, "disk was rolled back") || strings.Contains(log, "was denied admission") {
 		r.Error("a node was taken for an old disk or a copy")
 	}
 }

@@ -108,7 +108,7 @@ func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
 		defer net.Close()
 		for _, n := range r.nodes {
 			for _, ahead := range []time.Duration{8 * day, 2 * day, 15*time.Minute + time.Second} {
-				r.checkRejected(thief.lead(net, n, destroy, ahead), "confirms the stamp")
+				r.checkRejected(thief.lead(net, n, destroy, ahead), "confirms the timestamp")
 			}
 			if r.key(n, key) == nil || r.stampAhead(n) > 0 {
 				r.Fatalf("%s: key %v, the region's time is %v ahead", n.id, r.key(n, key), r.stampAhead(n))
@@ -181,7 +181,7 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		stream, errStream := thief.Raft().Dial(raft.ServerAddress(second.address), time.Second)
 		r.must(errors.Join(errCall, errStream))
 
-		r.checkRejected(robbed.members().Revoke(r.Context(), robbed.id, false, false), "ask another")
+		r.checkRejected(robbed.members().Revoke(r.Context(), robbed.id, false, false), "cannot revoke itself")
 		r.checkRejected(leader.members().Revoke(r.Context(), "spare", false, false), "has no node")
 		r.must(leader.members().Revoke(r.Context(), "spare", true, false))
 		r.must(leader.members().Revoke(r.Context(), robbed.id, false, false))
@@ -197,7 +197,7 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		}
 		r.awaitRemoval(robbed)
 		r.await("two are left", func() bool { return len(second.status().Peers) == 2 })
-		r.checkRejected(leader.members().Revoke(r.Context(), second.id, false, false), "no majority")
+		r.checkRejected(leader.members().Revoke(r.Context(), second.id, false, false), "not a quorum")
 		r.write(second)
 	})
 }
@@ -211,7 +211,7 @@ func TestRevokedLeaderComesBackWithANewKeyOnly(t *testing.T) {
 		r.awaitConfiguration(n2, "n2 n3")
 		again := r.newHost("n4")
 		_, err := r.requestJoin(again, earlier)
-		r.checkRejected(err, "does not know this token")
+		r.checkRejected(err, "unknown token")
 		again.key = robbed.key
 		_, err = r.requestJoin(again, r.token(n2))
 		r.checkRejected(err, "revoked")
@@ -234,6 +234,6 @@ func TestStolenCertificateMakesNoJoinToken(t *testing.T) {
 			r.Fatal("the roster was not written")
 		}
 		_, err = r.requestJoin(r.newHost("n2"), token)
-		r.checkRejected(err, "does not know this token")
+		r.checkRejected(err, "unknown token")
 	})
 }

@@ -59,7 +59,7 @@ func TestSnapshotFolderThatCannotBeReadIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	meta, err = n.snapshotCovering(t.Context(), 1)
-	if meta != nil || err == nil || !strings.Contains(err.Error(), "no snapshot to give") || !strings.Contains(err.Error(), folder+": not a directory") {
+	if meta != nil || err == nil || !strings.Contains(err.Error(), "no snapshot to send") || !strings.Contains(err.Error(), folder+": not a directory") {
 		t.Fatalf("snapshot %+v, error %v; want why none can be listed", meta, err)
 	}
 }

@@ -129,9 +129,9 @@ func TestMistakes(t *testing.T) {
 		{name: "unknown key in a list", old: "region: cn-shanghai-self", new: "region: cn-shanghai-self, regoin: x",
 			want: `meridian.yaml:17: unknown key "peers[0].regoin", did you mean "peers.region"?`},
 		{name: "key twice", old: "log: { level: warn }", new: "log: { level: warn }\nlog: { level: info }",
-			want: `meridian.yaml:19: "log" is given twice, first in line 18`},
+			want: `meridian.yaml:19: "log" is set twice, first on line 18`},
 		{name: "value for a section", old: "log: { level: warn }", new: "log: warn",
-			want: `meridian.yaml:18: "log" takes keys of its own, such as "level"`},
+			want: `meridian.yaml:18: "log" must contain nested keys, such as "level"`},
 		{name: "section for a value", old: "level: warn", new: "level: {a: b}",
 			want: `meridian.yaml:18: "log.level" takes one value`},
 		{name: "value for a list", old: "names: [kms.internal]", new: "names: kms.internal",
@@ -139,23 +139,23 @@ func TestMistakes(t *testing.T) {
 		{name: "no YAML", old: "log: { level: warn }", new: "log: { level: warn",
 			want: `meridian.yaml:17: not YAML: did not find expected ',' or '}'`},
 		{name: "a second document", old: "log: { level: warn }", new: "log: { level: warn }\n---\nacces: {}",
-			want: `meridian.yaml:19: a second document begins, behind a line of ---: put all into one`},
+			want: `meridian.yaml:19: a second YAML document begins after ---: merge the documents into one`},
 		{name: "secret for an anchor", old: "secret: file://root.secret", new: "secret: *hunter2-is-not-repeated",
 			want: `meridian.yaml:1: not YAML: unknown anchor … referenced`},
 		{name: "held too long", set: []string{"raft.hold=31s"},
 			want: `--set raft.hold: raft.hold is 31s; at most 30s`},
 		{name: "value for names", old: "dial: { hz-2: 127.0.0.1:7411 }", new: "dial: 127.0.0.1:7411",
-			want: `meridian.yaml:21: "cluster.dial" is a list of names with a text each`},
+			want: `meridian.yaml:21: "cluster.dial" must be a map of names to strings`},
 		{name: "name twice", old: "dial: { hz-2: 127.0.0.1:7411 }", new: "dial: { hz-2: a:1, hz-2: b:1 }",
 			want: `meridian.yaml:21: "cluster.dial" names "hz-2" twice`},
 		{name: "list for a name", old: "hz-2: 127.0.0.1:7411", new: "hz-2: [a]",
-			want: `meridian.yaml:21: "cluster.dial" takes one text for "hz-2"`},
+			want: `meridian.yaml:21: "cluster.dial" must have a single string for "hz-2"`},
 		{name: "dialled node", old: "hz-2: 127.0.0.1:7411", new: "hz-1: a:1, hz-2: b, hz/9: a:1",
 			want: `meridian.yaml:21: cluster.dial names this node itself, "hz-1"
-meridian.yaml:21: cluster.dial has "b" for hz-2; write host:port
-meridian.yaml:21: cluster.dial names "hz/9", which is not a node id`},
+meridian.yaml:21: cluster.dial has "b" for hz-2; must be host:port
+meridian.yaml:21: cluster.dial names "hz/9", which is not a valid node id`},
 		{name: "names in a setting", set: []string{"cluster.dial="},
-			want: `--set cluster.dial: "cluster.dial" is a list, written as in YAML: {NAME: TEXT}`},
+			want: `--set cluster.dial: "cluster.dial" must be written in YAML syntax: {NAME: TEXT}`},
 		{name: "number", old: "keys: 500", new: "keys: many",
 			want: `meridian.yaml:15: limits.keys: "many" is not a whole number`},
 		{name: "duration without unit", old: "grace: 1m30s", new: "grace: 90",
@@ -167,45 +167,45 @@ meridian.yaml:21: cluster.dial names "hz/9", which is not a node id`},
 		{name: "no size", old: "1GiB", new: "big",
 			want: `meridian.yaml:20: disk.min_free: "big" is not a size such as 64MiB`},
 		{name: "inline secret", old: "secret: file://root.secret", new: "secret: hunter2-is-not-repeated",
-			want: `meridian.yaml:13: access.root.secret: a secret is never written here; point to it with file://PATH or env://NAME`},
+			want: `meridian.yaml:13: access.root.secret: secrets cannot be written in the configuration; refer to the secret with file://PATH or env://NAME`},
 		{name: "missing", old: "node:   { id: hz-1, data: data }", new: "node: { id: hz-1 }",
-			want: `meridian.yaml: node.data is missing: a folder for the node's state`},
+			want: `meridian.yaml: node.data is missing: a directory for the node's state`},
 		{name: "plaintext too large", old: "plaintext: 6144", new: "plaintext: 6145",
-			want: `meridian.yaml:15: limits.plaintext is 6145; it is 1 to 6144`},
+			want: `meridian.yaml:15: limits.plaintext is 6145; must be between 1 and 6144`},
 		{name: "no voter is this node", old: "node:   { id: hz-1,", new: "node: { id: hz-9,",
 			want: `meridian.yaml:9: bootstrap.voters cannot form a region: this node, "hz-9", is not among the voters`},
 		{name: "voter twice", old: "{ id: hz-3,", new: "{ id: hz-2,",
 			want: `meridian.yaml:9: bootstrap.voters cannot form a region: voter "hz-2" is listed twice`},
 		{name: "advertises nothing", old: `advertise: "hz-1.internal:9411", `, new: "",
-			want: `meridian.yaml: listen.cluster.advertise is missing: other nodes cannot reach ":9411"; give the host:port under which they do`},
+			want: `meridian.yaml: listen.cluster.advertise is missing: other nodes cannot reach ":9411"; set the host:port at which they reach this node`},
 		{name: "no listener", old: `http:    { address: "127.0.0.1:9413" }`, new: `http: {address: ""}`, set: []string{"listen.api.address="},
 			want: `--set listen.api.address: listen.api.address is empty and so is listen.http.address: nothing would serve the API`},
 		{name: "bad address", old: `":9410"`, new: `"9410"`,
-			want: `meridian.yaml:4: listen.api.address is "9410"; write host:port, or :port for all addresses`},
+			want: `meridian.yaml:4: listen.api.address is "9410"; must be host:port, or :port for all addresses`},
 		{name: "no certificate", old: "tls: { cert: tls/api.crt, key: tls/api.key }", new: "tls: { key: tls/api.key }",
 			want: `meridian.yaml: listen.api.tls.cert is missing: a certificate for listen.api`},
 		{name: "previous signature", set: []string{"access.root.previous.min_signature=2"},
-			want: `--set access.root.previous.min_signature: access.root.previous.min_signature is "2"; it is v1 or v3`},
+			want: `--set access.root.previous.min_signature: access.root.previous.min_signature is "2"; must be v1 or v3`},
 		{name: "proxies", set: []string{"listen.api.proxies=10.0.0.7"},
-			want: `--set listen.api.proxies: listen.api.proxies [0] is "10.0.0.7"; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address`},
+			want: `--set listen.api.proxies: listen.api.proxies [0] is "10.0.0.7"; must be a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address`},
 		{name: "request memory", set: []string{"limits.request_memory=8191KiB"},
 			want: `--set limits.request_memory: limits.request_memory is 8191KiB; at least 8MiB, so that the largest request fits`},
 		{name: "signature", set: []string{"access.root.min_signature=V2"},
-			want: `--set access.root.min_signature: access.root.min_signature is "V2"; it is v1 or v3`},
+			want: `--set access.root.min_signature: access.root.min_signature is "V2"; must be v1 or v3`},
 		{name: "root key inside the data", old: "path: root.key", new: "path: data/root.key",
-			want: `meridian.yaml:14: seal.path lies inside node.data: whoever copies the data would have its key too`},
+			want: `meridian.yaml:14: seal.path is inside node.data: any copy of the data would include the root key`},
 		{name: "unknown seal", old: "seal:   { path: root.key }", new: "seal: { type: hope, path: root.key }",
-			want: `meridian.yaml:14: seal.type is "hope"; it is file`},
+			want: `meridian.yaml:14: seal.type is "hope"; must be file`},
 		{name: "peer is this region", old: "region: cn-shanghai-self", new: "region: cn-hangzhou-self",
 			want: `meridian.yaml:16: peers [0].region is this region itself`},
 		{name: "transport key", old: "region: cn-shanghai-self", new: "region: cn-shanghai-self, transport_key: sha256:ab12",
-			want: `meridian.yaml:16: peers [0].transport_key is "sha256:ab12"; write sha256: and the 64 hex digits of the public key's hash`},
+			want: `meridian.yaml:16: peers [0].transport_key is "sha256:ab12"; must be sha256: followed by the 64 hex digits of the public key's hash`},
 		{name: "export", set: []string{"export.allow=all"},
 			want: `--set export.allow: export.allow is "all"; it is pinned-peers or any`},
 		{name: "version interval", set: []string{"limits.version_interval=8785h"},
-			want: `--set limits.version_interval: limits.version_interval is 8785h0m0s; from 0s to 8784h`},
+			want: `--set limits.version_interval: limits.version_interval is 8785h0m0s; must be between 0s and 8784h`},
 		{name: "log level", old: "level: warn", new: "level: loud",
-			want: `meridian.yaml:18: log.level is "loud"; it is one of debug, info, warn, error`},
+			want: `meridian.yaml:18: log.level is "loud"; must be debug, info, warn or error`},
 		{name: "variable", env: []string{"MERIDIAN_SEAL__PAHT=x"},
 			want: `MERIDIAN_SEAL__PAHT: unknown key, did you mean "MERIDIAN_SEAL__PATH"?`},
 		{name: "variable of the wrong kind", env: []string{"MERIDIAN_LIMITS__KEYS=ten"},
@@ -213,14 +213,14 @@ meridian.yaml:21: cluster.dial names "hz/9", which is not a node id`},
 		{name: "setting", set: []string{"log.lvel=debug"},
 			want: `--set log.lvel: unknown key, did you mean "log.level"?`},
 		{name: "setting without value", set: []string{"log.level"},
-			want: `--set log.level: write PATH=VALUE, such as log.level=debug`},
+			want: `--set log.level: expected PATH=VALUE, such as log.level=debug`},
 		{name: "setting of a section", set: []string{"log=debug"},
-			want: `--set log: "log" takes keys of its own, such as "log.level"`},
+			want: `--set log: "log" must contain nested keys, such as "log.level"`},
 		{name: "two mistakes in one file, one in a setting",
 			old: "log: { level: warn }\nshutdown: { grace: 1m30s }", new: "log: { level: loud }\nshutdown: { grace: 5 }",
 			set: []string{"limits.keys=-1"},
 			want: `meridian.yaml:19: shutdown.grace: 5 needs a unit, such as 5s
-meridian.yaml:18: log.level is "loud"; it is one of debug, info, warn, error
+meridian.yaml:18: log.level is "loud"; must be debug, info, warn or error
 --set limits.keys: limits.keys is -1; it is 1 to 100000000`},
 	}
 	for _, tt := range tests {
@@ -282,7 +282,7 @@ func TestRootKeyInsideTheDataByLinks(t *testing.T) {
 			_, err := Load(Options{File: file, Set: []string{
 				"node.data=" + filepath.Join(dir, tt.data), "seal.path=" + filepath.Join(dir, tt.path),
 			}})
-			if refused := err != nil && strings.Contains(err.Error(), "lies inside node.data"); refused != tt.refused {
+			if refused := err != nil && strings.Contains(err.Error(), "is inside node.data"); refused != tt.refused {
 				t.Errorf("error is %v; refused should be %v", err, tt.refused)
 			}
 		})
@@ -305,7 +305,7 @@ func TestDefaultsReadBack(t *testing.T) {
 	r := newLayer("", func(int) string { return "defaults" })
 	r.readDocument(text.Bytes())
 	for _, p := range r.problems {
-		if !strings.Contains(p.Text, "a secret is never written here") { // it has no default
+		if !strings.Contains(p.Text, "secrets cannot be written in the configuration") { // it has no default
 			t.Errorf("%s\n%s", p, text.String())
 		}
 	}

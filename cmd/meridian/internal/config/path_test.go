@@ -52,7 +52,7 @@ func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
 	if _, err := load(original, released); err != nil {
 		t.Errorf("the original, with absolute paths: %v", err)
 	}
-	if _, err := load(copied, released); err == nil || !strings.Contains(err.Error(), "lies in a copy of "+original) {
+	if _, err := load(copied, released); err == nil || !strings.Contains(err.Error(), "is in a copy of "+original) {
 		t.Errorf("the copy, with absolute paths: %v", err)
 	}
 }

@@ -31,15 +31,15 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 	}{
 		{name: "all right", node: "n1", voters: nine, accessKey: root, secret: enough},
 		{name: "node id", node: ".n1", voters: ".n1=n1:9411", accessKey: root, secret: enough, path: "node.id", want: "a letter or digit first"},
-		{name: "voter's id", node: "n1", voters: "n1=n1:9411 n/2=n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n/2" is not a node id`},
-		{name: "voter without id", node: "n1", voters: "n1=n1:9411 =n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"" is not a node id`},
+		{name: "voter's id", node: "n1", voters: "n1=n1:9411 n/2=n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n/2" is not a valid node id`},
+		{name: "voter without id", node: "n1", voters: "n1=n1:9411 =n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"" is not a valid node id`},
 		{name: "voter without address", node: "n1", voters: "n1=n1:9411 n2=", accessKey: root, secret: enough, path: "bootstrap.voters", want: "not host:port"},
 		{name: "voter's port", node: "n1", voters: "n1=n1:9411 n2=n2:0", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n2:0" is not host:port`},
-		{name: "too many voters", node: "n1", voters: tooMany, accessKey: root, secret: enough, path: "bootstrap.voters", want: "10 voters, at most 9"},
+		{name: "too many voters", node: "n1", voters: tooMany, accessKey: root, secret: enough, path: "bootstrap.voters", want: "10 voters exceed the maximum of 9"},
 		{name: "voter twice", node: "n1", voters: "n1=n1:9411 n2=n2:9411 n2=n3:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n2" is listed twice`},
 		{name: "address twice", node: "n1", voters: "n1=n1:9411 n2=n2:9411 n3=n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n2:9411" is listed twice`},
 		{name: "not a voter", node: "n1", voters: "n2=n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: "not among the voters"},
-		{name: "access key id", node: "n1", voters: nine, accessKey: "a b", secret: enough, path: "access.root.id", want: "not an access key id"},
+		{name: "access key id", node: "n1", voters: nine, accessKey: "a b", secret: enough, path: "access.root.id", want: "not a valid access key id"},
 		{name: "short secret", node: "n1", voters: nine, accessKey: root, secret: enough[1:], path: "access.root.secret", want: "shorter than 16 bytes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
