@@ -49,7 +49,7 @@ func TestFormedRegionTurnsAStrangerAway(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{})
 		c := r.NonMemberConfig("n4")
 		_, err := cluster.Open(within(t, 30*time.Second), c)
-		if !errors.Is(err, cluster.ErrNotMember) || !strings.Contains(err.Error(), "already formed, n4 is not a member") {
+		if !errors.Is(err, cluster.ErrNotMember) || !strings.Contains(err.Error(), "already formed, and n4 is not a member") {
 			t.Fatalf("error %v, want ErrNotMember", err)
 		}
 	})

@@ -43,7 +43,7 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 			t.Errorf("%s: %v, want %v", outcome, counted[outcome], want)
 		}
 	}
-	if text := l.renewalError.Load(); text == nil || !strings.HasPrefix(*text, "b at b:1 does not answer") {
+	if text := l.renewalError.Load(); text == nil || !strings.HasPrefix(*text, "b at b:1 does not respond") {
 		t.Errorf("it says %v", text)
 	}
 	if got := strings.Count(lines.String(), "nobody there"); got != 2 {

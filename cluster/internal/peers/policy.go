@@ -87,7 +87,7 @@ func allowMember(p *Policy, sender string) error {
 // allowUnlessRemoved also allows unknown nodes, which may have joined while this node was down.
 func allowUnlessRemoved(p *Policy, sender string) error {
 	if p.Members.IsRemoved(sender) {
-		return status.Errorf(codes.PermissionDenied, "%s is no longer a member of region %s", sender, p.Region)
+		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, p.Region)
 	}
 	return nil
 }

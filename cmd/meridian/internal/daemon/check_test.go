@@ -30,7 +30,7 @@ func TestConfigCheckRefusesWhatTheServerDoes(t *testing.T) {
 		path, want        string // what config check names, empty: it takes all
 	}{
 		{name: "all right", node: "n1", voters: nine, accessKey: root, secret: enough},
-		{name: "node id", node: ".n1", voters: ".n1=n1:9411", accessKey: root, secret: enough, path: "node.id", want: "a letter or digit first"},
+		{name: "node id", node: ".n1", voters: ".n1=n1:9411", accessKey: root, secret: enough, path: "node.id", want: "starting with a letter or digit"},
 		{name: "voter's id", node: "n1", voters: "n1=n1:9411 n/2=n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"n/2" is not a valid node id`},
 		{name: "voter without id", node: "n1", voters: "n1=n1:9411 =n2:9411", accessKey: root, secret: enough, path: "bootstrap.voters", want: `"" is not a valid node id`},
 		{name: "voter without address", node: "n1", voters: "n1=n1:9411 n2=", accessKey: root, secret: enough, path: "bootstrap.voters", want: "not host:port"},
