@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/crypto"
 	"meridian/store/policy"
 	"meridian/store/storepb"
@@ -34,9 +34,9 @@ type Identity struct {
 	Active       bool
 	MinSignature protocol.Signature
 	Account      string
-	Principal    string      // ARN, acs:ram::ACCOUNT:root or acs:ram::ACCOUNT:user/NAME
-	Root         bool        // may do everything
-	Owner        share.Owner // the key under which its share of a node's resources is accounted
+	Principal    string          // ARN, acs:ram::ACCOUNT:root or acs:ram::ACCOUNT:user/NAME
+	Root         bool            // may do everything
+	Owner        fairshare.Owner // the key under which its share of a node's resources is accounted
 
 	// These fields are set only for a user.
 	UserID, UserName string
@@ -89,7 +89,7 @@ func (ids *RootIdentities) SetRoot(account string, keys ...RootKey) error {
 		default:
 			id := &Identity{
 				AccessKeyID: k.ID, Secret: k.Secret, Active: !k.Inactive, MinSignature: k.MinSignature,
-				Account: account, Principal: policy.RootARN(account), Root: true, Owner: share.Owner(k.ID),
+				Account: account, Principal: policy.RootARN(account), Root: true, Owner: fairshare.Owner(k.ID),
 			}
 			if current := byKey[k.ID]; current != nil {
 				current.Previous = id

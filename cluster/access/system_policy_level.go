@@ -3,14 +3,14 @@ package access
 import (
 	"sync"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/store"
 	"meridian/store/policy"
 )
 
 // SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy.
 func SystemPolicyLevel(name string) uint32 {
-	if catalog.IsLaterSystemPolicy(name) {
+	if policycatalog.IsLaterSystemPolicy(name) {
 		return store.PolicyLevel
 	}
 	return store.AccessLevel
@@ -20,7 +20,7 @@ func SystemPolicyLevel(name string) uint32 {
 // rebuilt after every change to any user.
 var compiledSystemPolicies = func() map[string]func() (*policy.Policy, error) {
 	all := map[string]func() (*policy.Policy, error){}
-	for _, p := range catalog.SystemPolicies {
+	for _, p := range policycatalog.SystemPolicies {
 		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) {
 			return policy.Parse(p.Name, p.Default().Document)
 		})

@@ -11,7 +11,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"
@@ -114,7 +114,7 @@ func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.Acce
 		Active:      !k.Inactive && !user.Disabled,
 		Account:     region.Account,
 		Principal:   policy.UserARN(region.Account, user.Name),
-		Owner:       share.Owner("user " + user.Name),
+		Owner:       fairshare.Owner("user " + user.Name),
 		UserID:      user.Id,
 		UserName:    user.Name,
 		Rates:       user.Rates,

@@ -8,7 +8,7 @@ import (
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 const (
@@ -27,12 +27,12 @@ type memoryAccount struct {
 	// These callbacks are allocated once and not for each request.
 	reserveBody           wire.ReserveFunc // reserves memory for the body as it arrives
 	stopReading, hangUp   func()           // evict the request while it is read, or while its response is written
-	claim, rejectionClaim share.Claim
+	claim, rejectionClaim fairshare.Claim
 	interrupted           atomic.Bool // stopReading was called
 
 	w               http.ResponseWriter
 	conn            *conns.Conn
-	owner           share.Owner
+	owner           fairshare.Owner
 	headerWireBytes int // size of the request line and headers as received
 	headerMemory    int // their size in memory, plus the request's base cost
 	keptBytes       int // size of the buffers kept from earlier requests
@@ -103,7 +103,7 @@ func (a *memoryAccount) reserve(bytes int, evict func()) *wire.Error {
 
 // chargeCaller moves the charge to the authenticated caller, and adds memory for a copy of the request and for the
 // response.
-func (a *memoryAccount) chargeCaller(caller share.Owner, x *wire.Request) *wire.Error {
+func (a *memoryAccount) chargeCaller(caller fairshare.Owner, x *wire.Request) *wire.Error {
 	a.owner = caller
 	a.authenticated = true
 	a.headerMemory -= x.HTTP.ProtoMajor / 2 * streamBytes

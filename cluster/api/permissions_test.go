@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
@@ -253,7 +253,7 @@ func TestSystemPolicies(t *testing.T) {
 		"AliyunRAMFullAccess":        "ListUsers",
 		"AliyunKMSCryptoUserAccess":  "Encrypt", "AliyunKMSReadOnlyAccess": "ListKeys", "AliyunRAMReadOnlyAccess": "ListUsers",
 	}
-	for _, p := range catalog.SystemPolicies {
+	for _, p := range policycatalog.SystemPolicies {
 		var d struct{ Statement []struct{ Action []string } }
 		if err := json.Unmarshal([]byte(p.Default().Document), &d); err != nil {
 			t.Fatal(err)

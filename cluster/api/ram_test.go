@@ -13,7 +13,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store/storepb"
@@ -206,7 +206,7 @@ func TestLimitsOfPolicies(t *testing.T) {
 	system := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"PolicyType": "System", "MaxItems": "2"})...)
 	custom := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"PolicyType": "Custom", "MaxItems": "1000"})...)
 	all := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"MaxItems": "500"})...)
-	if len(system) != len(catalog.SystemPolicies) || len(custom) != 1500 || !slices.Equal(all, append(system, custom...)) {
+	if len(system) != len(policycatalog.SystemPolicies) || len(custom) != 1500 || !slices.Equal(all, append(system, custom...)) {
 		t.Errorf("%d system and %d custom policies, %d in all", len(system), len(custom), len(all))
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit/usage"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // Server serves the API of one node of a region.
@@ -28,8 +28,8 @@ type Server struct {
 	service       *actions.Service
 	metrics       *metrics
 	exchanges     sync.Pool
-	memory        share.Pool     // for requests, from their first byte until the response is sent
-	rejections    share.Pool     // for responses to requests that did not fit into memory
+	memory        fairshare.Pool // for requests, from their first byte until the response is sent
+	rejections    fairshare.Pool // for responses to requests that did not fit into memory
 	memoryWarning rate.Sometimes // limits the warnings about exhausted request memory
 	region        []string       // header values that never change
 	node          []string
@@ -46,8 +46,8 @@ func New(cfg Config) (_ *Server, err error) {
 		region:        []string{cfg.RegionID},
 		node:          []string{cfg.NodeID},
 		memoryWarning: rate.Sometimes{Interval: time.Minute},
-		memory:        share.Pool{Size: l.RequestMemory, Grace: evictionGrace},
-		rejections:    share.Pool{Size: rejectionMemory, Grace: evictionGrace},
+		memory:        fairshare.Pool{Size: l.RequestMemory, Grace: evictionGrace},
+		rejections:    fairshare.Pool{Size: rejectionMemory, Grace: evictionGrace},
 	}
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)

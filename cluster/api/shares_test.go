@@ -20,7 +20,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // loadedServer is a server whose callers have any address, for they come through a proxy.
@@ -183,7 +183,7 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 		c.await("a body", func() bool { return c.memory.Used() >= before+20<<10 })
 	}
 	c.served(c.from("192.0.2.2"))
-	var large share.Claim
+	var large fairshare.Claim
 	c.await("room", func() bool { return c.memory.Acquire(&large, "another", 300<<10, nil) })
 	c.memory.Release(&large)
 	if body := c.hears(slow[0], http.StatusTooManyRequests); !strings.Contains(body, "limits.request_memory") {

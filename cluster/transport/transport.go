@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // Protocols of the listener, as ALPN values.
@@ -121,7 +121,7 @@ type Transport struct {
 	server      *grpc.Server
 	raft        *RaftLayer
 	rpc         *rpcListener
-	handshakes  share.Pool
+	handshakes  fairshare.Pool
 	logLimiter  *rate.Limiter
 
 	running context.Context // cancelled by Close
@@ -168,7 +168,7 @@ func newTransport(cfg Config) (*Transport, error) {
 	return &Transport{
 		cfg:         cfg,
 		credentials: creds,
-		handshakes:  share.Pool{Size: maxConcurrentHandshakes},
+		handshakes:  fairshare.Pool{Size: maxConcurrentHandshakes},
 		logLimiter:  rate.NewLimiter(rate.Every(time.Second), 5),
 		clients:     make(map[string]*grpc.ClientConn),
 	}, err
@@ -233,8 +233,8 @@ func (t *Transport) acceptLoop() {
 				continue
 			}
 		}
-		slot := new(share.Claim)
-		if !t.handshakes.Acquire(slot, share.OwnerOfAddress(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
+		slot := new(fairshare.Claim)
+		if !t.handshakes.Acquire(slot, fairshare.OwnerOfAddress(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
 			_ = conn.Close()
 			t.logWarning("too many connections are waiting to authenticate", "remote", conn.RemoteAddr())
 			continue

@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/store/storepb"
 )
 
@@ -44,7 +44,7 @@ func (s *Service) NewCall(response *wire.Response) *Call {
 }
 
 // Owner returns the user or access key to which the call's use of the node's resources is charged.
-func (c *Call) Owner() share.Owner { return c.Identity.Owner }
+func (c *Call) Owner() fairshare.Owner { return c.Identity.Owner }
 
 // Size returns the capacity of the scratch space in bytes.
 func (c *Call) Size() int { return cap(c.scratch) }

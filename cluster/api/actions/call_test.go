@@ -12,7 +12,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // The actions' responses are tested in package api, through a server.
@@ -22,7 +22,7 @@ func (s *Service) testCall(action, caller string) *Call {
 	declared, _ := protocol.LookupAction(protocol.KMSVersion, action)
 	c := s.NewCall(new(wire.Response))
 	c.Action = &Action{Name: action, Kind: declared.Kind}
-	c.Identity = &access.Identity{AccessKeyID: caller, Principal: caller, Owner: share.Owner(caller)}
+	c.Identity = &access.Identity{AccessKeyID: caller, Principal: caller, Owner: fairshare.Owner(caller)}
 	return c
 }
 
@@ -40,7 +40,7 @@ func TestPanicInTurn(t *testing.T) {
 		var log bytes.Buffer
 		counted := 0
 		s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Panicked: func() { counted++ }}}
-		one, c := &workQueue{Queue: share.Queue{Slots: 1, MaxWaiting: 1, MaxWait: time.Hour}}, s.testCall("AsymmetricSign", "root")
+		one, c := &workQueue{Queue: fairshare.Queue{Slots: 1, MaxWaiting: 1, MaxWait: time.Hour}}, s.testCall("AsymmetricSign", "root")
 		go one.Do(t.Context(), "other", func() { time.Sleep(time.Second) })
 		synctest.Wait()
 		err := c.runQueued(t.Context(), one, c.Owner(), func() error { panic("canary") })

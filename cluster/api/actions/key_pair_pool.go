@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/cluster/wait"
 	"meridian/crypto"
 )
@@ -30,7 +30,7 @@ type keyPairPool struct {
 
 func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *keyPairPool {
 	s := &keyPairPool{
-		workQueue: workQueue{share.Queue{Slots: 1, MaxWaiting: MaxQueuedPairs, MaxWait: MaxWait}, "requests for RSA keys"},
+		workQueue: workQueue{fairshare.Queue{Slots: 1, MaxWaiting: MaxQueuedPairs, MaxWait: MaxWait}, "requests for RSA keys"},
 		generate:  generate,
 		taken:     make(chan struct{}, 1),
 		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{

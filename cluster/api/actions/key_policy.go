@@ -3,7 +3,7 @@ package actions
 import (
 	"context"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -20,7 +20,7 @@ func (c *Call) ReadKeyPolicy(ctx context.Context, code string) (principals *stor
 		e.Code = code
 		return e
 	}
-	p, err := catalog.ParseKeyPolicy(c.Param(ParamPolicy))
+	p, err := policycatalog.ParseKeyPolicy(c.Param(ParamPolicy))
 	if err != nil {
 		return nil, reject(err.Error())
 	}

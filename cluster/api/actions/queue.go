@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // Limits of the work that waits and runs on a node.
@@ -26,7 +26,7 @@ const (
 
 // workQueue is a bounded queue that is fair among callers.
 type workQueue struct {
-	share.Queue
+	fairshare.Queue
 	workName string // names the work in throttling errors
 }
 
@@ -34,26 +34,26 @@ type workQueue struct {
 // faster.
 func newAsymmetricQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), MaxWaiting: MaxQueuedAsymmetric, MaxWait: MaxWait, MaxBatch: 8},
+		fairshare.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), MaxWaiting: MaxQueuedAsymmetric, MaxWait: MaxWait, MaxBatch: 8},
 		"asymmetric operations",
 	}
 }
 
 func newWriteQueue() *workQueue {
-	return &workQueue{share.Queue{Slots: MaxConcurrentWrites, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "writes"}
+	return &workQueue{fairshare.Queue{Slots: MaxConcurrentWrites, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "writes"}
 }
 
 // newSearchQueue returns a separate queue for audit searches, which wait for other nodes and must not delay other work.
 func newSearchQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: MaxConcurrentSearches, MaxWaiting: MaxQueuedSearches, MaxWait: MaxWait},
+		fairshare.Queue{Slots: MaxConcurrentSearches, MaxWaiting: MaxQueuedSearches, MaxWait: MaxWait},
 		"audit log searches",
 	}
 }
 
 // runQueued waits for a slot of the queue on behalf of owner, and runs work, possibly in another goroutine. A panic in
 // work becomes InternalFailure, and an overloaded queue a throttling error.
-func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, work func() error) (failed error) {
+func (c *Call) runQueued(ctx context.Context, t *workQueue, owner fairshare.Owner, work func() error) (failed error) {
 	err := t.Do(ctx, owner, func() {
 		defer func() {
 			if p := recover(); p != nil {
@@ -62,7 +62,7 @@ func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, w
 		}()
 		failed = work()
 	})
-	if errors.Is(err, share.ErrBusy) {
+	if errors.Is(err, fairshare.ErrBusy) {
 		return wire.Throttled(t.workName+" from "+string(c.Owner())+" are arriving faster than this node can process them", time.Second)
 	}
 	return cmp.Or(err, failed)
@@ -70,7 +70,7 @@ func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, w
 
 // RunAsymmetric runs CPU-heavy work, such as a private key operation, in a slot of the asymmetric queue. The slot is
 // charged to owner, which is normally c.Owner().
-func (c *Call) RunAsymmetric(ctx context.Context, owner share.Owner, work func() error) error {
+func (c *Call) RunAsymmetric(ctx context.Context, owner fairshare.Owner, work func() error) error {
 	return c.runQueued(ctx, c.service.asymmetric, owner, work)
 }
 
@@ -85,13 +85,13 @@ func (c *Call) RunUserChange(ctx context.Context, work func() error) error {
 }
 
 // BackupSlots returns the pool that limits this node to MaxConcurrentBackups.
-func (c *Call) BackupSlots() *share.Pool { return &c.service.backups }
+func (c *Call) BackupSlots() *fairshare.Pool { return &c.service.backups }
 
 // MaxConcurrentBackups is how many backups a node sends concurrently.
 const MaxConcurrentBackups = 2
 
 func newChangeQueue() *workQueue {
 	return &workQueue{
-		share.Queue{Slots: 1, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "changes to users and policies",
+		fairshare.Queue{Slots: 1, MaxWaiting: MaxQueuedWrites, MaxWait: MaxWait}, "changes to users and policies",
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/crypto"
 )
 
@@ -56,7 +56,7 @@ type Service struct {
 	limiters                    sync.Map // limiterKey to *rate.Limiter
 	permissions                 map[protocol.Resource][]string
 	pairs                       *keyPairPool
-	backups                     share.Pool // one slot for each backup that is being sent
+	backups                     fairshare.Pool // one slot for each backup that is being sent
 }
 
 // NewService creates a Service and starts generating key pairs in the background. Drain stops that.
@@ -67,7 +67,7 @@ func NewService(cfg Config, peers Peers) *Service {
 		writes:     newWriteQueue(),
 		changes:    newChangeQueue(),
 		pairs:      newKeyPairPool(cfg.GenerateKey),
-		backups:    share.Pool{Size: MaxConcurrentBackups},
+		backups:    fairshare.Pool{Size: MaxConcurrentBackups},
 	}
 	s.searches = newSearchQueue()
 	s.permissions = permissionsByForm()

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // Nonces is a node's replay cache. It remembers the nonces that each access key has used until their requests'
@@ -128,7 +128,7 @@ func (g *Nonces) record(owner, accessKeyID, nonce string, timestamp, now time.Ti
 	}
 	ownerCount := g.countFor(owner)
 	switch held := ownerCount.live(nowSeconds); {
-	case !share.Admits(g.Total, g.total.live(nowSeconds), held, 1):
+	case !fairshare.Admits(g.Total, g.total.live(nowSeconds), held, 1):
 		return nonceNodeFull
 	case held >= g.PerKey:
 		return nonceOwnerFull

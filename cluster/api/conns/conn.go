@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // Request headers use memory before a handler can account for it: net/http reveals them only when they are complete,
@@ -44,13 +44,13 @@ type Conn struct {
 	cancel        context.CancelFunc
 
 	mu                      sync.Mutex
-	owner                   share.Owner // the client's address
-	signer                  share.Owner // the caller of the last authenticated request
-	payer                   share.Owner // pays for the next request until that is authenticated
-	slot, spareSlot, memory share.Claim // claims on the guard's pools open, spare and memory
-	charged                 int         // the size of the memory claim
-	served                  bool        // the connection holds a regular slot
-	active                  bool        // a request is in flight
+	owner                   fairshare.Owner // the client's address
+	signer                  fairshare.Owner // the caller of the last authenticated request
+	payer                   fairshare.Owner // pays for the next request until that is authenticated
+	slot, spareSlot, memory fairshare.Claim // claims on the guard's pools open, spare and memory
+	charged                 int             // the size of the memory claim
+	served                  bool            // the connection holds a regular slot
+	active                  bool            // a request is in flight
 	closed                  bool
 	multiplexed             bool // the connection uses HTTP/2
 }
@@ -61,7 +61,7 @@ func (c *Conn) admit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.guard.wakeListener() // a proxied connection has now released or reassigned its spare slot
-	c.owner = share.OwnerOfAddress(c.remoteAddr)
+	c.owner = fairshare.OwnerOfAddress(c.remoteAddr)
 	c.payer = c.owner
 	admitted := c.acquireSlot() || !c.closed && c.guard.spare.Acquire(&c.spareSlot, c.owner, 1, c.abort)
 	if !admitted {
@@ -155,7 +155,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 // BeginRequest is called when a handler receives r. It returns the owner that pays for the request until it is
 // authenticated, and an error if the connection is over the connection limit.
-func (c *Conn) BeginRequest(r *http.Request) (share.Owner, error) {
+func (c *Conn) BeginRequest(r *http.Request) (fairshare.Owner, error) {
 	if c == nil {
 		return "", nil
 	}
@@ -176,7 +176,7 @@ func (c *Conn) BeginRequest(r *http.Request) (share.Owner, error) {
 // MarkAuthenticated records that signer has authenticated a request, and releases the connection's memory charge,
 // because the handler now charges signer. Later requests on the connection are accounted separately from
 // unauthenticated clients and from other signers at the same address.
-func (c *Conn) MarkAuthenticated(signer share.Owner) {
+func (c *Conn) MarkAuthenticated(signer fairshare.Owner) {
 	if c == nil {
 		return
 	}

@@ -11,13 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 	for _, asked := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			g := NewGuard(8, 8, &share.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
+			g := NewGuard(8, 8, &fairshare.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
 			for range g.unauthenticated.Slots {
 				go g.unauthenticated.Do(t.Context(), "others", func() { time.Sleep(3 * HeaderTimeout) })
 			}

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 // HeaderTimeout is the time allowed for a PROXY header, for a TLS handshake, and for the headers of a request. An idle
@@ -29,11 +29,11 @@ const HeaderTimeout = 5 * time.Second
 
 // Guard enforces shared limits on the connections of one or more listeners.
 type Guard struct {
-	open            share.Pool    // slots of the connections that are served
-	spare           share.Pool    // slots of connections that await a PROXY header or a "too many" error
-	spareFreed      chan struct{} // wakes a listener that is waiting for a spare slot
-	memory          *share.Pool
-	unauthenticated share.Queue // CPU slots for connections without an authenticated request
+	open            fairshare.Pool // slots of the connections that are served
+	spare           fairshare.Pool // slots of connections that await a PROXY header or a "too many" error
+	spareFreed      chan struct{}  // wakes a listener that is waiting for a spare slot
+	memory          *fairshare.Pool
+	unauthenticated fairshare.Queue // CPU slots for connections without an authenticated request
 	log             *slog.Logger
 	logLimiter      rate.Sometimes
 	rejected        atomic.Int64
@@ -41,11 +41,11 @@ type Guard struct {
 
 // NewGuard returns a guard that serves up to total connections, and up to perAddress from one address. It keeps up to a
 // quarter more open in spare slots.
-func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guard {
+func NewGuard(total, perAddress int, memory *fairshare.Pool, log *slog.Logger) *Guard {
 	return &Guard{
-		open:            share.Pool{Size: total, MaxPerOwner: perAddress, Grace: HeaderTimeout},
-		spare:           share.Pool{Size: max(1, total/4), Grace: HeaderTimeout},
-		unauthenticated: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), MaxWaiting: 2 * total, MaxWait: time.Minute},
+		open:            fairshare.Pool{Size: total, MaxPerOwner: perAddress, Grace: HeaderTimeout},
+		spare:           fairshare.Pool{Size: max(1, total/4), Grace: HeaderTimeout},
+		unauthenticated: fairshare.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), MaxWaiting: 2 * total, MaxWait: time.Minute},
 		spareFreed:      make(chan struct{}, 1),
 		memory:          memory,
 		log:             log,

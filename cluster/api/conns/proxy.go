@@ -10,7 +10,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/cluster/wait"
 )
 
@@ -25,7 +25,7 @@ func isProxy(from net.Addr, proxies []netip.Prefix) bool {
 // not known yet, so rejecting the connection could hit any client. The connections ahead of it have HeaderTimeout to
 // send their PROXY headers.
 func (c *Conn) awaitSpare() {
-	c.owner = share.OwnerOfAddress(c.remoteAddr)
+	c.owner = fairshare.OwnerOfAddress(c.remoteAddr)
 	for !c.guard.spare.Acquire(&c.spareSlot, c.owner, 1, nil) {
 		<-c.guard.spareFreed
 	}

@@ -8,7 +8,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 )
 
 var saveBackupAction = actions.Action{
@@ -46,8 +46,8 @@ func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {
 // backupStream is a backup that is being sent. It holds one of the node's backup slots until it is closed.
 type backupStream struct {
 	io.ReadCloser
-	slots *share.Pool
-	slot  share.Claim
+	slots *fairshare.Pool
+	slot  fairshare.Claim
 }
 
 func (b *backupStream) Close() error {

@@ -7,7 +7,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
@@ -105,7 +105,7 @@ func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
 	if d.Policy == "" {
 		authErr = c.AuthorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
 	} else {
-		authErr = c.Authorize(v, "ram:GetPolicy", c.PolicyARN(d.Policy, catalog.SystemPolicy(d.Policy) != nil))
+		authErr = c.Authorize(v, "ram:GetPolicy", c.PolicyARN(d.Policy, policycatalog.SystemPolicy(d.Policy) != nil))
 	}
 	allowed, err := c.DenialAsFalse(authErr)
 	if !allowed {

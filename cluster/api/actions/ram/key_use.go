@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
 	"meridian/crypto"
@@ -243,7 +243,7 @@ func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
 	if err := cmp.Or(errCustom, errHeld); err != nil {
 		return nil, err
 	}
-	for _, named := range slices.Concat(custom, catalog.SystemPolicies) {
+	for _, named := range slices.Concat(custom, policycatalog.SystemPolicies) {
 		// A policy that the caller may not read is reported as withheld whether or not it applies to the key.
 		allowed, err := u.isAllowed("ram:GetPolicy", u.PolicyARN(named.Name, isSystem(named)))
 		if err != nil {

@@ -11,14 +11,14 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
-func isSystem(p *storepb.NamedPolicy) bool { return slices.Contains(catalog.SystemPolicies, p) }
+func isSystem(p *storepb.NamedPolicy) bool { return slices.Contains(policycatalog.SystemPolicies, p) }
 
 func policyType(system bool) string {
 	if system {
@@ -29,7 +29,7 @@ func policyType(system bool) string {
 
 // loadPolicy returns a system or custom policy, or EntityNotExist.Policy.
 func loadPolicy(v *store.View, name string, system bool) (p *storepb.NamedPolicy, err error) {
-	p = catalog.SystemPolicy(name)
+	p = policycatalog.SystemPolicy(name)
 	if !system {
 		p, err = v.NamedPolicy(name)
 	}
@@ -116,7 +116,7 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 		if err := addPolicyVersion(c, v, p, c.Param(actions.ParamPolicyDocument), false); err != nil {
 			return nil, err
 		}
-		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || catalog.IsReservedPolicyName(p.Name) {
+		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || policycatalog.IsReservedPolicyName(p.Name) {
 			return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityAlreadyExistsPolicy, p.Name))
 		}
 		c.Response.Object("Policy")
@@ -133,7 +133,7 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 // addPolicyVersion validates document and appends it to p as a new version. At the limit of versions, it deletes the
 // oldest non-default version if rotate is set, and fails otherwise.
 func addPolicyVersion(c *actions.Call, v *store.View, p *storepb.NamedPolicy, document string, rotate bool) error {
-	parsed, err := catalog.ParsePolicy(p.Name, document)
+	parsed, err := policycatalog.ParsePolicy(p.Name, document)
 	if err == nil {
 		err = actions.CheckPolicyFeatureLevel(v, parsed)
 	}
@@ -389,7 +389,7 @@ func listPolicies(c *actions.Call, v *store.View) (err error) {
 	var system, custom []*storepb.NamedPolicy
 	from, amongCustom := strings.CutPrefix(c.Param(paramMarker), actions.PolicyTypeCustom+"/")
 	if !amongCustom {
-		system = slices.DeleteFunc(slices.Clone(catalog.SystemPolicies), func(p *storepb.NamedPolicy) bool {
+		system = slices.DeleteFunc(slices.Clone(policycatalog.SystemPolicies), func(p *storepb.NamedPolicy) bool {
 			return qualifiedName(p) < from || c.Param(actions.ParamPolicyType) == actions.PolicyTypeCustom
 		})
 		from = ""

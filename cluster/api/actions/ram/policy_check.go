@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -238,7 +238,7 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	}
 	principals, err := pc.ReadKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err == nil {
-		pc.keyPolicy, err = catalog.ParseKeyPolicy(pc.Param(actions.ParamPolicy))
+		pc.keyPolicy, err = policycatalog.ParseKeyPolicy(pc.Param(actions.ParamPolicy))
 	}
 	if err == nil {
 		pc.keyPolicy.Bind(pc.Config().Account, principals.IDs())
@@ -320,7 +320,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	if pc.change == changeDocument {
 		document = pc.Param(actions.ParamPolicyDocument)
 	}
-	next, err := catalog.ParsePolicy(named.Name, document)
+	next, err := policycatalog.ParsePolicy(named.Name, document)
 	if err != nil {
 		return nil, nil, wire.NewError(protocol.CodeMalformedPolicyDocument, err)
 	}
@@ -354,7 +354,7 @@ func (pc *policyCheck) listPolicies(v *store.View, at listCursor) error {
 	arn := func(p *storepb.NamedPolicy) string { return pc.PolicyARN(p.Name, isSystem(p)) }
 	addListed(pc, protocol.ResourcePolicy, policies, arn)
 	if !pc.more {
-		addListed(pc, protocol.ResourcePolicy, catalog.SystemPolicies, arn)
+		addListed(pc, protocol.ResourcePolicy, policycatalog.SystemPolicies, arn)
 	}
 	return err
 }

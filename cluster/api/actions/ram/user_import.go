@@ -15,7 +15,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -164,7 +164,7 @@ func isValidBundle(p *storepb.Parcel) bool {
 	u := p.GetUser()
 	ok := fits(userParam, u.GetName()) && fits(userParam, u.OriginalID()) &&
 		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxExpiringAccessKeys &&
-		len(u.Policies) <= protocol.MaxUserPolicies+len(catalog.SystemPolicies)
+		len(u.Policies) <= protocol.MaxUserPolicies+len(policycatalog.SystemPolicies)
 	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
 		ok = ok && fits(userProfileParams("")[0], text)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -88,7 +88,7 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 			imp.storePolicy(p, exported)
 		}
 		return nil
-	case p == nil && !catalog.IsReservedPolicyName(exported.Name):
+	case p == nil && !policycatalog.IsReservedPolicyName(exported.Name):
 		p = &storepb.NamedPolicy{Name: exported.Name, Description: exported.Description, CreatedMs: now}
 		imp.addChange("policy %s is created", p.Name)
 	case imported && exported.Revision < p.ImportedRevision:
@@ -161,11 +161,11 @@ func (imp *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
 
 // lint notes the linter's findings in a policy as this region gets it.
 func (imp *importPlan) lint(name, document string) (failure error) {
-	p, err := catalog.ParsePolicy(name, document)
+	p, err := policycatalog.ParsePolicy(name, document)
 	if err != nil {
 		return wire.NewError(protocol.CodeMalformedPolicyDocument, name+": "+err.Error())
 	}
-	catalog := catalog.PolicyCatalog()
+	catalog := policycatalog.PolicyCatalog()
 	catalog.Region = imp.Config().RegionID
 	catalog.Account = imp.Config().Account
 	catalog.Now = imp.Arrived

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -92,7 +92,7 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 			return found[name]
 		}
 	}
-	catalog := catalog.PolicyCatalog()
+	catalog := policycatalog.PolicyCatalog()
 	catalog.Now = time.Now()
 	catalog.Account, catalog.Region, incomplete = s.Account(ctx)
 	if incomplete == nil {

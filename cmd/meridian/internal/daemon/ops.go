@@ -19,7 +19,7 @@ import (
 
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/share"
+	"meridian/cluster/fairshare"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
@@ -57,7 +57,7 @@ func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger)
 		if err != nil {
 			return nil, err
 		}
-		memory := &share.Pool{Size: maxOpsMemory}
+		memory := &fairshare.Pool{Size: maxOpsMemory}
 		guard := conns.NewGuard(maxOpsConnections, maxOpsConnections, memory, log.With("listener", "ops"))
 		o.start(guard.Listener(l, nil), limitConnections(o.handler(metrics)), log)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -31,7 +31,7 @@ func readDocument(s *cli.Session, path string) (string, error) {
 	if err != nil {
 		return "", clierr.UsageError("%w", err)
 	}
-	if _, err := catalog.ParsePolicy("", string(text)); err != nil {
+	if _, err := policycatalog.ParsePolicy("", string(text)); err != nil {
 		return "", clierr.UsageError("the policy is not valid: %w", err)
 	}
 	text = bytes.TrimSpace(text)

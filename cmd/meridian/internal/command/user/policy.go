@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -56,9 +56,9 @@ type policyRef struct {
 // added under the same name.
 func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef, error) {
 	switch {
-	case catalog.SystemPolicy(name) == nil:
+	case policycatalog.SystemPolicy(name) == nil:
 		return policyRef{name, policyTypeCustom}, nil
-	case catalog.IsReservedPolicyName(name), s.Explain:
+	case policycatalog.IsReservedPolicyName(name), s.Explain:
 		return policyRef{name, policyTypeSystem}, nil
 	}
 	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})

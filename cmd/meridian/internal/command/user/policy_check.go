@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -171,7 +171,7 @@ func (f *checkFlags) changeParams(
 func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	text, err := readPolicyFile(s, *f.in)
 	if err == nil {
-		_, err = catalog.ParseKeyPolicy(string(text))
+		_, err = policycatalog.ParseKeyPolicy(string(text))
 	}
 	if err != nil {
 		return nil, clierr.UsageError("the policy: %w", err)

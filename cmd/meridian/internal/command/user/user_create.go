@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/policycatalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -138,7 +138,7 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 // the name of the user's own policy is free.
 func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error {
 	uc.policies = slices.Compact(slices.Sorted(slices.Values(uc.policies)))
-	isSystem := func(name string) bool { return name == "" || catalog.SystemPolicy(name) != nil }
+	isSystem := func(name string) bool { return name == "" || policycatalog.SystemPolicy(name) != nil }
 	count := len(slices.DeleteFunc(append(slices.Clone(uc.policies), uc.ownPolicyName()), isSystem))
 	if count > protocol.MaxUserPolicies {
 		return clierr.UsageError(

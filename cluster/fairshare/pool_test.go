@@ -1,4 +1,4 @@
-package share
+package fairshare
 
 import (
 	"math/rand/v2"

@@ -1,6 +1,6 @@
-// Package catalog describes the permissions of the API to the policy linter, validates policies against them, and
+// Package policycatalog describes the permissions of the API to the policy linter, validates policies against them, and
 // holds the system policies. The server and the command line share it, so it must not depend on the server.
-package catalog
+package policycatalog
 
 import (
 	"slices"

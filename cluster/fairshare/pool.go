@@ -1,7 +1,7 @@
-// Package share implements fair sharing of a node's resources among clients. A [Pool] shares an amount, such as memory
+// Package fairshare implements fair sharing of a node's resources among clients. A [Pool] shares an amount, such as memory
 // or connections, and a [Queue] shares processing time. No [Owner] has a fixed quota: when a resource runs short, the
 // owner that uses the most is limited or evicted first.
-package share
+package fairshare
 
 import (
 	"net"
