@@ -161,8 +161,7 @@ func apiErrorText(e *client.Error, node, keySource string, now time.Time) string
 		}
 		if isCiphertextRejected(e) {
 			return "CiphertextBlob does not open: it is corrupt, the encryption context does not match, " +
-				"or it is not a " +
-				"Meridian ciphertext"
+				"or it is not a Meridian ciphertext"
 		}
 	case protocol.CodeInvalidParameterWrongRegion:
 		return PlainMessage(e) + migrationHint(e)

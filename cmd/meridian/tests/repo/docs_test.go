@@ -59,11 +59,11 @@ func TestConfigurationPageIsComplete(t *testing.T) {
 	checkGenerated(t, path, before+"```yaml\n"+defaults.String()+"```\n"+after)
 }
 
-// eachCommand visits a command and then its visible subcommands.
+// eachCommand visits a command and then its visible subcommands, except for the help commands that cobra adds.
 func eachCommand(c *cobra.Command, visit func(*cobra.Command)) {
 	visit(c)
 	for _, sub := range c.Commands() {
-		if !sub.Hidden {
+		if !sub.Hidden && sub.Name() != "help" {
 			eachCommand(sub, visit)
 		}
 	}
