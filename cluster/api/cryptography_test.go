@@ -443,7 +443,7 @@ func TestSealedAndUnavailable(t *testing.T) {
 	}
 	h.sealed = false
 	h.readErr = store.ErrCorrupt
-	if r := h.fails(t, protocol.CodeInternalFailure, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "damaged") {
+	if r := h.fails(t, protocol.CodeInternalFailure, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, store.ErrCorrupt.Error()) {
 		t.Errorf("a fault of ours is told: %s", r.raw)
 	}
 }

@@ -61,7 +61,7 @@ func TestCommandOfAHigherLevel(t *testing.T) {
 	key := h.newKey(t)
 	h.proposeErr = &cluster.LevelError{Needed: 3, Levels: cluster.Levels{Region: 2, Silent: []string{"hz-3"}}}
 	r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
-	if r.status != http.StatusBadRequest || !strings.Contains(r.message(), "needs feature level 3, the region has 2; without an answer: hz-3") {
+	if r.status != http.StatusBadRequest || !strings.Contains(r.message(), "needs feature level 3, the region has 2; no response from: hz-3") {
 		t.Errorf("answered %d %s", r.status, r.raw)
 	}
 }

@@ -206,7 +206,7 @@ func TestSignatureVectors(t *testing.T) {
 
 func commonParameter(message string) bool {
 	for _, name := range []string{"Action", "Version", "AccessKeyId", "SignatureMethod", "SignatureVersion", "SignatureNonce", "x-acs-"} {
-		if strings.Contains(message, "Parameter "+name) {
+		if strings.Contains(message, "Required parameter "+name) {
 			return true
 		}
 	}

@@ -91,7 +91,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 		if r.write(second); moved.isAdmitted() {
 			r.Fatal("a node takes part at an address that nobody calls")
 		}
-		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
+		r.awaitNotReady(moved, protocol.NotReadyUnreachable, "advertises elsewhere:1, but is unreachable both there and at its previous address "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
 			r.Errorf("%s has turned away %v", third.id, s)
 		}
