@@ -32,7 +32,7 @@ func (r *run) startCopy(of *node, folder string) (address string) {
 	r.region.start(twin)
 	defer twin.proc.kill()
 	eventually(patience, func() bool { return !twin.proc.running() || twin.logged(letIn) > 0 })
-	if twin.proc.running() || twin.logged("this node runs twice") == 0 {
+	if twin.proc.running() || twin.logged("another process is running as this node") == 0 {
 		r.Fatalf("the copy of %s is not refused%s", of.id, twin.logTail())
 	}
 	return address
@@ -44,7 +44,7 @@ func startCopies(r *run) {
 		others, folder := r.region.without(original), r.save(original).dir
 		r.broken("copy", nil, func() {
 			address := r.startCopy(original, folder)
-			r.statusSays(original, "a copy of it was started as "+address)
+			r.statusSays(original, "a copy of it started as "+address)
 			r.metricSays(others[0], "meridian_cluster_copies")
 			r.probeWrites(r.region.nodes)
 		})
@@ -68,7 +68,7 @@ func moveNode(r *run) {
 		moved.args = append(moved.args, "--set", "listen.cluster.advertise="+address, "--set", "listen.cluster.address="+freePorts(r, 1)[0])
 		r.region.start(moved)
 		for _, at := range []*node{moved, second} {
-			r.statusSays(at, fmt.Sprintf("%s announces %s, but is reached neither there nor at %s", moved.id, address, moved.cluster))
+			r.statusSays(at, fmt.Sprintf("%s advertises %s, but is unreachable both there and at its previous address %s", moved.id, address, moved.cluster))
 		}
 		r.probeWrites([]*node{second, third})
 		r.region.kill(moved)
@@ -91,7 +91,7 @@ func deafenLeader(r *run) {
 			successor := r.region.leader(deaf)
 			r.region.waitReady(r.region.without(deaf)...)
 			took = append(took, time.Since(began))
-			r.statusSays(deaf, "does not reach it at "+deaf.cluster)
+			r.statusSays(deaf, "cannot reach this node at "+deaf.cluster)
 			r.metricSays(deaf, fmt.Sprintf("meridian_cluster_unheard_total{address=%q}", deaf.cluster))
 			r.region.kill(successor)
 			r.must(r.region.links.lead(deaf, deaf.cluster))

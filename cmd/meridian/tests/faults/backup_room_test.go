@@ -51,7 +51,7 @@ func fillForBackups(r *run) {
 func (r *run) fillScheduled(n *node, leave uint64) {
 	statusNames := func(want bool) error {
 		said, _ := meridian(r.environment(n), "status", "--ops", "http://"+n.ops) // a problem is an exit code
-		return same("the volume is named in "+said, strings.Contains(said, n.id+" fails at its backups: "+n.backups()), want)
+		return same("the volume is named in "+said, strings.Contains(said, n.id+" has a backup failure: "+n.backups()), want)
 	}
 	r.fill(n.backups(), leave)
 	r.until(func() error { return statusNames(true) })
@@ -77,7 +77,7 @@ func (r *run) withMoreAndMoreRoom(name string, c command, refused func()) {
 			r.number("levels that refused "+name, "%d", failures)
 			return
 		}
-		r.wantOneLine(host, "no space left|no room")
+		r.wantOneLine(host, "no space left|not enough (free )?space")
 		refused()
 		if leave == smallVolume {
 			r.Fatalf("%s fails on an empty volume", name)

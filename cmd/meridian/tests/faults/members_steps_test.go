@@ -125,7 +125,7 @@ func (r *run) beginJoin(n, at *node) (finish func(victim *node)) {
 
 // watchFor returns what waits for the next line in which a leader announces a step.
 func (r *run) watchFor(s step) func() (leader, concerned *node) {
-	line := regexp.MustCompile(`the members change.*step\W+` + s.name + `\W+member\W+(\w+)\W`)
+	line := regexp.MustCompile(`changing the membership.*step\W+` + s.name + `\W+member\W+(\w+)\W`)
 	read := func(n *node) []byte {
 		text, err := os.ReadFile(n.log)
 		r.must(err)

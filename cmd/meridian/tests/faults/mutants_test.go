@@ -30,8 +30,8 @@ func TestMutants(t *testing.T) {
 	for _, c := range []struct{ scenario, mistake, failure string }{
 		{"old-disk", "no memory", "elect a leader that lacks"},
 		{"old-disk-of-a-leader", "any log gets a vote", "elect a leader that lacks"},
-		{"many-restarts", "old runs object", "is not ready: .*gone back"},
-		{"overwritten-entries", "the log is remembered", "is not ready: .*gone back"},
+		{"many-restarts", "old runs object", "is not ready: .*rolled back"},
+		{"overwritten-entries", "the log is remembered", "is not ready: .*rolled back"},
 		{"copied-folder", "copies are let in", "is not refused"},
 		{"moved-node", "any address is let in", "does not say"},
 		{"unreachable-leader", "an unheard leader stays", "no node leads"},

@@ -20,7 +20,7 @@ import (
 	"meridian/cluster/clustertest"
 )
 
-const letIn = "the node is let in"
+const letIn = "the node was admitted"
 
 // three returns the leader and the followers.
 func (r *run) three() (leader, second, third *node) {
@@ -120,7 +120,7 @@ func restoreOldDisk(r *run) {
 			}
 			r.region.start(away, old)
 			r.mustNotElect(away, old, time.Now())
-			r.statusSays(away, old.id+" may not take part: its disk has gone back")
+			r.statusSays(away, old.id+" is not admitted: this node's disk was rolled back")
 			r.statusSays(old, "Start "+witness.id+" at "+witness.cluster)
 			r.metricSays(old, `meridian_node_refuses{reason="old_disk"}`)
 			if r.region.links.heal(); !late {
@@ -198,7 +198,7 @@ func restoreLeader(r *run) {
 
 func (r *run) nobodyIsBlamed() {
 	for _, n := range r.region.nodes {
-		if n.logged("gone back") > 0 {
+		if n.logged("rolled back") > 0 {
 			r.Errorf("the disk of %s was taken for an old one", n.id)
 		}
 	}

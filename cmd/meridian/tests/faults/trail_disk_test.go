@@ -55,7 +55,7 @@ func (r *run) failTrail(n *node, kind auditlog.Kind, action string, params map[s
 			t = r.trace(n, callWrite, []string{path}, "-e", "inject="+callWrite+":error=EIO")
 			r.until(func() error {
 				_, why := n.ready()
-				failing = strings.Contains(why, "audit trail") && strings.Contains(why, "input/output error")
+				failing = strings.Contains(why, "audit log") && strings.Contains(why, "input/output error")
 				return same("/readyz says why: "+why, failing || last() != path, true)
 			})
 			if !failing { // the file was full

@@ -79,7 +79,8 @@ func (t *trails) countFailures() int {
 
 // unrecorded reports whether the answer was that the trail can't be written. The line of the request may be written later.
 func (o *op) unrecorded() bool {
-	return o.Outcome == unavailable && strings.Contains(o.Error, "audit trail")
+	// Release 2e24710, which the upgrade test runs, says "audit trail".
+	return o.Outcome == unavailable && (strings.Contains(o.Error, "audit log") || strings.Contains(o.Error, "audit trail"))
 }
 
 // mayLackLine is true of those too that may have been refused before their caller was known.

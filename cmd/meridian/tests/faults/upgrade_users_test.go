@@ -48,7 +48,7 @@ func (u *upgrade) tryUser(user *caller, promised string) {
 	}
 	judge("nothing was changed")
 	u.encryptEverywhere(user, "a key whose policy is from before", promised, "Forbidden.NoPermission")
-	judge("1 key policy judged", "--yes", "--reason", "upgraded")
+	judge("1 key policy activated", "--yes", "--reason", "upgraded")
 	u.encryptEverywhere(user, "a key whose policy is judged", promised, "")
 }
 
