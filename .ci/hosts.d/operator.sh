@@ -38,7 +38,7 @@ follow() {
 # typed PAGE NAME [HOST] types each line of a block on the host that its comment names; or only the lines of one host. TOKEN is the
 # last one that was printed.
 typed() {
-  local block line name said count=0 where='# on ([a-z]+-[0-9])(; it stays)?$' printed='meridian join ([^[:space:]]{40,})'
+  local block line name said count=0 where='# on ([a-z]+-[0-9])(; keeps running)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
   block=$("$ci/blocks" "$root/$1" "$2")
   while read -r line; do

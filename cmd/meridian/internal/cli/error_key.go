@@ -42,7 +42,8 @@ func keyErrorText(e *client.Error) (string, bool) {
 			text += ". Once all nodes of the region run this build, run meridian cluster upgrade"
 		}
 		if e.Details.Reason == protocol.ReasonVersionTooRecent {
-			text += "; the region's limits.version_interval sets the minimum age"
+			text += "; the region's limits.version_interval sets the minimum age. " +
+				"To rotate sooner, lower that setting on every node and restart the nodes"
 		}
 	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument,
 		protocol.CodeRejectedStateModifiedFailed:

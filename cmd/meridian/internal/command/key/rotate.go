@@ -55,6 +55,9 @@ from then on, and can still decrypt ciphertexts of older versions. For an
 asymmetric key, the new version becomes the default for "meridian sign" and for
 exporting the public key.
 
+The newest version must be at least 7 days old, even if it is the first one.
+The setting limits.version_interval changes that minimum.
+
 --every and --off change the automatic rotation schedule and do not create a
 version.`,
 		Example: `  meridian key rotate alias/payments

@@ -89,6 +89,6 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	case h.Options[journal.OptionContext] != options[journal.OptionContext]:
 		return undoFile, clierr.UsageError("the run used a different --context")
 	}
-	f.movedBefore = history.Last().Counts.Moved
+	f.recorded = history.Last().Counts
 	return undo.FileOf(f.journal, h, history), nil
 }

@@ -224,6 +224,9 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 				"nothing to do: the run that started at %s is complete; use --restart to start over\n",
 				started,
 			)
+			if h.Last().Counts.Failed > 0 {
+				fmt.Fprintln(p.Err, "the failures are from that run; fix their cause, then retry with --restart")
+			}
 		}
 	}
 	bar := startProgressBar(p, input, &cfg)

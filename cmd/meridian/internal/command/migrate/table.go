@@ -284,7 +284,7 @@ func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), er
 	if err != nil {
 		return nil, nil, err
 	}
-	f.movedBefore = history.Last().Counts.Moved
+	f.recorded = history.Last().Counts
 	t, err := f.table.openFromHeader(ctx, header)
 	if err != nil {
 		return nil, nil, err

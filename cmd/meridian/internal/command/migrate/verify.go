@@ -31,7 +31,7 @@ type verifyFlags struct {
 	all      bool
 	open     bool
 
-	movedBefore int64 // rows moved according to the journal; 0 if there is none
+	recorded journal.Counts // the counts in the run's journal; zero if there is none
 }
 
 func newVerifyCommand() *cobra.Command {
@@ -183,7 +183,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 	case err != nil:
 		return journalError(f.journalPath(), err)
 	}
-	f.movedBefore = history.Last().Counts.Moved
+	f.recorded = history.Last().Counts
 	if f.shard == "" {
 		f.shard = header.Options[journal.OptionShard]
 	}
@@ -301,17 +301,22 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, uncompar
 		)
 		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	})
+	if f.recorded.Failed > 0 {
+		p.WarnAlways(
+			"Warning: %s failed in the run. Only moved rows are verified; failed rows still need the source region.",
+			cliout.FormatCount(uint64(f.recorded.Failed), "row", "rows"),
+		)
+	}
 	if err == nil && v.Equal != v.Checked {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"%d of %d data keys could not be verified as unchanged", v.Checked-v.Equal, v.Checked,
 		))
 	}
-	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
+	if found := v.Moved + uncompared; err == nil && found < f.recorded.Moved {
 		err = clierr.Fail(clierr.ExitVerification, fmt.Errorf(
 			"the journal records %s moved rows, but only %s of them were found: the data is not as the run left it",
-			cliout.FormatNumber(uint64(f.movedBefore)), cliout.FormatNumber(uint64(found)),
+			cliout.FormatNumber(uint64(f.recorded.Moved)), cliout.FormatNumber(uint64(found)),
 		))
-
 	}
 	return err
 }
