@@ -38,7 +38,7 @@ func TestDemoInterrupted(t *testing.T) {
 	if code := demo.ProcessState.ExitCode(); code != clierr.ExitInterrupted {
 		t.Errorf("exit code %d, want %d", code, clierr.ExitInterrupted)
 	}
-	if strings.Contains(out.String(), "steps are right") {
+	if strings.Contains(out.String(), "steps passed") {
 		t.Error("the demo ran to its end")
 	}
 	if left := harness.ProcessesWith(temp); len(left) > 0 {

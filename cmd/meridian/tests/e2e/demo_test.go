@@ -21,7 +21,7 @@ func TestDemo(t *testing.T) {
 	if err := demo.Run(); err != nil {
 		t.Fatalf("demo: %v\n%s%s", err, out.String(), errOut.String())
 	}
-	for _, want := range []string{"kill -9", "it is of cn-local-1", "the data is decrypted with it, here, and is the same", "steps are right"} {
+	for _, want := range []string{"kill -9", "the cn-local-1 ciphertext is rejected", "Decrypt the data locally: it matches the original", "steps passed"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the story has no %q:\n%s", want, out.String())
 		}

@@ -29,8 +29,8 @@ func TestDevNamesTheDeadAndBringsThemBack(t *testing.T) {
 	if err := syscall.Kill(victim.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	d.says("node " + victim.ID + " died (signal: killed); the other 2 go on")
-	d.says("node " + victim.ID + " is started again")
+	d.says("node " + victim.ID + " died (signal: killed); the other 2 servers are still running")
+	d.says("node " + victim.ID + " restarted")
 	if !clitest.Eventually(func() bool { return d.ready().Regions[0].Nodes[1].PID != victim.PID }) {
 		t.Error("the ready file still has the dead process")
 	}
@@ -81,7 +81,7 @@ func TestDevServerStartedByHand(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	d.says("no server is left; the data stays until Ctrl-C")
+	d.says("no server is running; the data is kept until Ctrl-C")
 	if !d.running() {
 		t.Fatal("dev ended with its last server")
 	}

@@ -51,10 +51,10 @@ var quotingForms = map[string]rowsForm{
 	"inches and lines in TSV":  {place: "k.tsv", text: sampleTSV + "3\t<key>\t5\" disk" + tsvMoved + "4\t<key>\t\"a\nb\"" + tsvMoved},
 	"quotes and lines in CSV":  {place: "k.csv", text: sampleCSV + `"3","<key>","a, ""b""` + "\nc\"" + csvMoved},
 	"a quotation over rows of TSV": {
-		place: "k.tsv", text: sampleTSV + "3\tAAAA\t\"a\n4\t<key>\tb\"" + tsvMoved, failed: 1, reason: "a quote is opened and not closed",
+		place: "k.tsv", text: sampleTSV + "3\tAAAA\t\"a\n4\t<key>\tb\"" + tsvMoved, failed: 1, reason: "a quoted value has no closing quote",
 	},
 	"an open quote in CSV": {
-		place: "k.csv", text: sampleCSV + "3,AAAA,\"a\n4,<key>,b" + csvMoved, failed: 1, reason: "a quote is opened and not closed",
+		place: "k.csv", text: sampleCSV + "3,AAAA,\"a\n4,<key>,b" + csvMoved, failed: 1, reason: "a quoted value has no closing quote",
 	},
 }
 
@@ -73,7 +73,7 @@ var nameForms = map[string]rowsForm{
 		place: "k.jsonl --col-context aad",
 		text:  sampleJSON + "‹" + strings.Repeat("\n", 200_000) + `›{"ciphertext":"<pay>","aad":{"app":"pay"}` + jsonMoved,
 	},
-	"that no row has": {place: "k.jsonl", text: `{"dek":"AAAA"«,"from":"","status":"failed"»}` + "\n", failed: 1, reason: "it has no"},
+	"that no row has": {place: "k.jsonl", text: `{"dek":"AAAA"«,"from":"","status":"failed"»}` + "\n", failed: 1, reason: "the row has no"},
 }
 
 var ownColumnForms = map[string]rowsForm{
@@ -201,10 +201,10 @@ var refusedFiles = map[string]refusedFile{
 	"an array further down": {"k.json", withMark("\n[]\n"), "jq -c '.[]'"},
 	"indented JSON":         {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c . "},
 	"returns alone":         {"k.csv", "id,ciphertext\r1,AAAA\r", "carriage return"},
-	"no ciphertexts":        {"k.csv", "id,dek\n1,AAAA\n", "there are id, dek"},
-	"an ambiguous name":     {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" is there twice`},
-	"a flag of no column":   {"k.tsv --col-to target", "ciphertext\tkey\nAAAA\ta\n", "there are ciphertext, key"},
-	"a flag of no member":   {"k.jsonl --col-to target", withMark(`{"ciphertext":"AAAA","key":"a"}`), "there are ciphertext, key"},
+	"no ciphertexts":        {"k.csv", "id,dek\n1,AAAA\n", "found id, dek"},
+	"an ambiguous name":     {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" appears twice`},
+	"a flag of no column":   {"k.tsv --col-to target", "ciphertext\tkey\nAAAA\ta\n", "found ciphertext, key"},
+	"a flag of no member":   {"k.jsonl --col-to target", withMark(`{"ciphertext":"AAAA","key":"a"}`), "found ciphertext, key"},
 }
 
 func (u user) isRefused(f refusedFile) {

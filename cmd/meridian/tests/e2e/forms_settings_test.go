@@ -84,9 +84,9 @@ func (u user) signsIn(end string) {
 type badYAML struct{ text, says string }
 
 var refusedYAML = map[string]badYAML{
-	"two documents": {"log: {}\n---\nregions: []\n", "2: a second document"},
-	"joined by cat": {"---\nlog: {}\n---\nregions: []\n", "3: a second document"},
-	"a tab":         {"log:\n\tlevel: warn\n", "2: not YAML"},
+	"two documents": {"log: {}\n---\nregions: []\n", "2: a second YAML document"},
+	"joined by cat": {"---\nlog: {}\n---\nregions: []\n", "3: a second YAML document"},
+	"a tab":         {"log:\n\tlevel: warn\n", "2: invalid YAML"},
 }
 
 func (u user) isToldTheLine(f badYAML) {
@@ -109,10 +109,10 @@ type badTLSFile struct {
 }
 
 var badTLSFiles = map[string]badTLSFile{
-	"the authority first": {".crt", func(good, authority string) string { return authority + good }, " begins with the certificate of an authority"},
+	"the authority first": {".crt", func(good, authority string) string { return authority + good }, " begins with a CA certificate"},
 	"a password": {".key", func(string, string) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte{0}}))
-	}, " has a password"},
+	}, " is password-protected"},
 }
 
 // isToldTheFile spoils the file of each listener in turn.

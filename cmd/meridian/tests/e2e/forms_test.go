@@ -219,9 +219,9 @@ func (u user) counts(place string, want outcome, reason string) {
 	if !strings.HasPrefix(place, "--dir") {
 		place = "--census " + place
 	}
-	refusal := fmt.Sprintf("still seals %d of %d rows", want.Moved, census.Rows)
+	refusal := fmt.Sprintf("is still needed by %d of %d rows", want.Moved, census.Rows)
 	if want.Moved == 0 {
-		refusal = "nobody knows"
+		refusal = "they might still need"
 	}
 	u.types(retireDemo+place, 6, refusal)
 }
@@ -234,7 +234,7 @@ const (
 // rollsBack wants the files of keysFolder as they were, byte for byte.
 func (u user) rollsBack(files map[string]string) {
 	u.Helper()
-	u.types("migrate rollback --journal keys.journal", 0, fmt.Sprintf("put back %d,", len(files)))
+	u.types("migrate rollback --journal keys.journal", 0, fmt.Sprintf("restored %d,", len(files)))
 	for name, was := range files {
 		if is := u.read(name); is != was {
 			u.Errorf("%s is %q after the rollback, and was %q", name, is, was)

@@ -73,7 +73,7 @@ func TestEveryBadRow(t *testing.T) {
 	damaged[len(damaged)-1] ^= 1
 	ofDestroyed[4+len(ready.Regions[0].ID)+3] ^= 1
 	bad := []badRow{
-		{id: "none", blob: "AAAA", code: rowfile.CodeNoBlob, says: "no ciphertext blob"},
+		{id: "none", blob: "AAAA", code: rowfile.CodeNoBlob, says: "not a Meridian ciphertext"},
 		{id: "text", blob: "no Base64", code: rowfile.CodeNoBlob, says: "neither Base64 nor hexadecimal"},
 		{id: "damaged", blob: base64.StdEncoding.EncodeToString(damaged), context: `{"a":"b"}`, code: "InvalidParameter"},
 		{id: "region", blob: seal(third, "alias/demo", "", 32), code: rowfile.CodeRegion, says: ready.Regions[2].ID},

@@ -74,7 +74,7 @@ func TestProgramOfTheDocs(t *testing.T) {
 	}
 	list("before")
 	for range 2 { // the second does nothing
-		if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, "rows 5: moved 5, kept 0, failed 0, in the plaintext way; done\n") {
+		if out, err := run("run", "--journal", journal); err != nil || !strings.Contains(out, "rows 5: moved 5, kept 0, failed 0, with the plaintext method; done\n") {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
@@ -94,10 +94,10 @@ func TestProgramOfTheDocs(t *testing.T) {
 	}
 	// A row with the id of another one fails.
 	must(os.WriteFile(filepath.Join(rows, "twice.json"), fmt.Appendf(nil, `{"id":"row-3","ciphertext":"%s"}`+"\n", wants["row-3"]), 0o600))
-	if out, err := run("run", "--journal", journal+"3", "--compare-ids", "5"); err == nil || !strings.Contains(out, "row-3 DuplicateID: ") || strings.Contains(out, "not compared") {
+	if out, err := run("run", "--journal", journal+"3", "--compare-ids", "5"); err == nil || !strings.Contains(out, "row-3 DuplicateID: ") || strings.Contains(out, "not checked against") {
 		t.Errorf("an id twice: %v: %s", err, out)
 	}
-	if out, err := run("run", "--journal", journal+"4", "--compare-ids", "2"); err == nil || !strings.Contains(out, "4 ids were not compared with each other") {
+	if out, err := run("run", "--journal", journal+"4", "--compare-ids", "2"); err == nil || !strings.Contains(out, "4 ids were not checked against each other for duplicates") {
 		t.Errorf("ids that are not compared: %v: %s", err, out)
 	}
 	must(os.Remove(filepath.Join(rows, "twice.json")))

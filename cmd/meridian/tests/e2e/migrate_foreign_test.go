@@ -141,7 +141,7 @@ func TestMigrateAnotherService(t *testing.T) {
 			if err := os.WriteFile(input, []byte(rows.String()), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if plan := meridian(7, "plan", input); !strings.Contains(plan, "to move 20, kept 0, would fail 1; the standard way") && !strings.Contains(plan, "to move 21, kept 0, would fail 0; the standard way") {
+			if plan := meridian(7, "plan", input); !strings.Contains(plan, "to move 20, kept 0, would fail 1; standard method") && !strings.Contains(plan, "to move 21, kept 0, would fail 0; standard method") {
 				t.Errorf("the plan says\n%s", plan)
 			}
 			if out := meridian(7, "run", input, "--out", output); !strings.Contains(out, "rows 21: moved 20, kept 0, failed 1; done") {
@@ -156,7 +156,7 @@ func TestMigrateAnotherService(t *testing.T) {
 			}
 			c := exec.Command(harness.Binary, "migrate", "report", output+".journal")
 			page, err := c.CombinedOutput()
-			if err != nil || !strings.Contains(string(page), keys[0]) || !strings.Contains(string(page), keys[1]) || !strings.Contains(string(page), "yes in verify --open, which had them in clear in its memory: begun 1 times") {
+			if err != nil || !strings.Contains(string(page), keys[0]) || !strings.Contains(string(page), keys[1]) || !strings.Contains(string(page), "yes during verify --open, which held them in plaintext in its memory: started 1 times") {
 				t.Errorf("the report lacks the keys, or that they were opened: %v\n%s", err, page)
 			}
 		})

@@ -66,7 +66,7 @@ func TestTablesAreMoved(t *testing.T) {
 			if *movedWay == "standard" {
 				verify = append(verify, "--open")
 			}
-			if said := says(t, clierr.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run had --column "wrapped"`) {
+			if said := says(t, clierr.ExitUsage, append(verify, "--column", "id")...); !strings.Contains(said, `the run used --column "wrapped"`) {
 				t.Errorf("verify of another column: %s", said)
 			}
 			t.Logf("verify: %s", strings.TrimSpace(says(t, clierr.ExitOK, verify...)))

@@ -20,12 +20,12 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 	r := startReleased(t, filepath.Join("../../../../testdata", "be14486"))
 	region := r.Layout.Regions[0]
 	n, rootKey := region.Nodes[0], filepath.Join(region.Dir, "root.key")
-	r.says("is saved", "backup", "save", "one", "--regions", r.file, "--region", region.ID)
+	r.says("was saved", "backup", "save", "one", "--regions", r.file, "--region", region.ID)
 	if level := r.featureLevel(n); level != store.FirstFeatureLevel {
 		t.Fatalf("the backup is of feature level %d", level)
 	}
 	r.Stop(n)
-	r.says("is whole and opens", "backup", "check", "one", "--root-key", rootKey)
+	r.says("is intact and can be decrypted", "backup", "check", "one", "--root-key", rootKey)
 	r.says("passed the drill", "backup", "drill", "one", "--root-key", rootKey)
 
 	// The fixture is a region of one, which has no majority to lose.
@@ -50,7 +50,7 @@ func (r *releasedRegions) restore(backup string, flags ...string) {
 		"--set", "listen.api.address=" + n.API, "--set", "listen.ops.address=" + n.Ops,
 		"--set", "listen.cluster.address=" + n.Cluster, "--set", "listen.cluster.advertise=" + n.Cluster,
 	}
-	r.says("Refused from now on: "+n.ID, append(args, flags...)...)
+	r.says("These nodes are now excluded: "+n.ID, append(args, flags...)...)
 	n.ConfigFile = filepath.Join(dir, "new.yaml")
 	region.CAFile = filepath.Join(dir, "ca.crt")
 	r.file = r.RegionsFile()

@@ -282,7 +282,7 @@ func (r *releasedRegions) goOnMigrating() {
 		{"status moved.jsonl.journal", nil, "rows 20: moved 20, kept 0, failed 0; done"},
 		{"verify rows.jsonl --out moved.jsonl", between, "compared 20, equal 20"},
 		{"verify --dir keys --glob *.dek", between, "compared 3, equal 3"},
-		{"rollback --journal keys.journal", nil, "changes 3: put back 3"},
+		{"rollback --journal keys.journal", nil, "changes 3: restored 3"},
 	} {
 		args := append([]string{"migrate"}, strings.Fields(step.verb)...)
 		if code, out, said := r.run(append(args, step.more...)...); code != 0 || !strings.Contains(out, step.says) {

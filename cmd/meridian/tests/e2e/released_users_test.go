@@ -51,7 +51,7 @@ func TestReleasedBackup(t *testing.T) {
 		backup := filepath.Join("backups", region.ID+".backup")
 		list := filepath.Join("backups", region.ID+".destroyed")
 		r.Stop(region.Nodes...)
-		r.says("is whole and opens", "backup", "check", backup, "--destroyed", list, "--root-key", filepath.Join(region.Dir, "root.key"))
+		r.says("is intact and can be decrypted", "backup", "check", backup, "--destroyed", list, "--root-key", filepath.Join(region.Dir, "root.key"))
 		r.restore(backup, "--destroyed", list)
 		r.compareAnswers("decrypt", "verify", "policy", "alias")
 		r.checkPermissions()

@@ -29,7 +29,7 @@ func TestFormingServer(t *testing.T) {
 	region := layout.Regions[0]
 	first, second := region.Nodes[0], region.Nodes[1]
 	r.Start(first)
-	want := "forming: waits for " + second.ID + " (connection refused), " + region.Nodes[2].ID + " (connection refused)"
+	want := "forming: waiting for " + second.ID + " (connection refused), " + region.Nodes[2].ID + " (connection refused)"
 	var last string
 	if !clitest.Eventually(func() bool {
 		status, body := harness.TryGet(first.OpsURL() + "/readyz")
@@ -50,7 +50,7 @@ func TestFormingServer(t *testing.T) {
 		return string(out), err
 	}
 	out, err := status(second.OpsURL(), first.OpsURL())
-	for _, part := range []string{want, "! forming", second.OpsURL(), "still being formed"} {
+	for _, part := range []string{want, "! forming", second.OpsURL(), "still bootstrapping"} {
 		if !strings.Contains(out, part) {
 			t.Errorf("status lacks %q", part)
 		}

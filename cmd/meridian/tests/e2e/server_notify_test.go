@@ -111,7 +111,7 @@ func TestNodesStartedInARow(t *testing.T) {
 
 	began := time.Now()
 	first := startUnder(r, t, nodes[0])
-	first.wait(t, "STATUS=not ready: forming: waits for "+nodes[1].ID+" (connection refused), "+nodes[2].ID+" (connection refused)")
+	first.wait(t, "STATUS=not ready: forming: waiting for "+nodes[1].ID+" (connection refused), "+nodes[2].ID+" (connection refused)")
 	r.Running[nodes[0]].Signal(syscall.SIGHUP) // `systemctl reload`, which must not end it
 	first.wait(t, "READY=1")
 	if took := time.Since(began); took < startPatience {

@@ -56,7 +56,7 @@ func TestRefusalsThatLast(t *testing.T) {
 	defer taken.Close()
 
 	// While the node runs: what passes once it, or whoever has the port, is gone.
-	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "another process uses this data folder", other("log.level=info")...)
+	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "another process is using this data directory", other("log.level=info")...)
 	expectEnding(t, node, clierr.ExitFailed, clierr.ExitFailed, "address already in use", other("listen.ops.address="+taken.Addr().String())...)
 
 	expectEnding(t, node, exitRefused, clierr.ExitUsage, "limits.plaintext is 9000", "--set", "limits.plaintext=9000")
@@ -68,10 +68,10 @@ func TestRefusalsThatLast(t *testing.T) {
 	if err := os.Chmod(file("open.key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	expectEnding(t, node, exitRefused, clierr.ExitFailed, "others than its owner may use it", other("seal.path="+file("open.key"))...)
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "accessible to users other than its owner", other("seal.path="+file("open.key"))...)
 
 	r.Stop(node)
-	expectEnding(t, node, exitRefused, clierr.ExitFailed, "the data folder belongs elsewhere", "--set", "region.account=2")
+	expectEnding(t, node, exitRefused, clierr.ExitFailed, "the data directory belongs to another node or region", "--set", "region.account=2")
 	log := filepath.Join(node.DataDir, "raft.db")
 	appendNewerCommand(t, log)
 	expectEnding(t, node, exitRefused, clierr.ExitFailed, "needs a newer version of Meridian")
@@ -133,7 +133,7 @@ func expectEnding(t *testing.T, n *devregion.Node, supervised, byHand int, reaso
 	}
 	beginning := "STATUS=failed: "
 	if supervised == exitRefused {
-		beginning = "STATUS=refuses to start: "
+		beginning = "STATUS=cannot start: "
 	}
 	lines := s.wait(t, beginning)
 	if last := lines[len(lines)-1]; !strings.Contains(last, reason) {

@@ -86,20 +86,20 @@ func TestStatusOfNodesThatAreLost(t *testing.T) {
 
 	// One that hangs takes connections and answers nothing.
 	r.Running[rest[1]].Signal(syscall.SIGSTOP)
-	checked(r, leader, 1, "reduced ", "on 2 of 3 nodes, writes ok, no more node may fail. "+rest[1].ID+" does not answer")
-	if out, code := status(r, "--check", "--ops", rest[1].OpsURL()); code != 5 || !strings.Contains(out, "refused (unknown): no node that was asked answers") {
+	checked(r, leader, 1, "reduced ", "on 2 of 3 nodes, writes ok, no more nodes may fail. "+rest[1].ID+" is not responding")
+	if out, code := status(r, "--check", "--ops", rest[1].OpsURL()); code != 5 || !strings.Contains(out, "refused (unknown): none of the queried nodes responded") {
 		t.Errorf("only a node that hangs is asked: %d %s", code, out)
 	}
 	r.Running[rest[1]].Signal(syscall.SIGCONT)
 	checked(r, leader, 0)
 
 	r.Kill(leader)
-	checked(r, rest[0], 1, "no more node may fail. "+leader.ID+" does not answer (connection refused)")
-	shown(r, rest[0], 0, "reads and crypto ok on 2 of 3 nodes   writes ok   no more node may fail\n")
+	checked(r, rest[0], 1, "no more nodes may fail. "+leader.ID+" is not responding (connection refused)")
+	shown(r, rest[0], 0, "reads and crypto ok on 2 of 3 nodes   writes ok   no more nodes may fail\n")
 
 	r.Kill(rest[1])
-	checked(r, rest[0], 5, "refused ", "writes REFUSED", "no quorum: 1 of 3 voters answers (need 2)")
-	shown(r, rest[0], 5, "reads or crypto REFUSED   writes REFUSED\n")
+	checked(r, rest[0], 5, "refused ", "writes REJECTED", "no quorum: 1 of 3 voters responding (need 2)")
+	shown(r, rest[0], 5, "reads or crypto REJECTED   writes REJECTED\n")
 	if _, err := r.Client(region, rest[0]).Call(t.Context(), "ListKeys", nil, nil); !refused(err) {
 		t.Errorf("a node without a majority answers: %v", err)
 	}
@@ -123,13 +123,13 @@ func TestStatusOfDisksWithoutRoom(t *testing.T) {
 	}
 	rest := harness.Others(region, leader)
 	fill(rest[0])
-	checked(r, leader, 1, "reads and crypto ok, writes ok, no more node may fail before writes stop, 1 before reads do. "+rest[0].ID+" has a disk that is nearly full")
+	checked(r, leader, 1, "reads and crypto ok, writes ok, no more nodes may fail before writes stop, 1 before reads do. "+rest[0].ID+" has a nearly full disk")
 	if !clitest.Eventually(func() bool { _, err := c.Call(t.Context(), "CreateKey", nil, nil); return err == nil }) {
 		t.Error("no key is made where a majority has room")
 	}
 
 	fill(rest[1])
-	checked(r, leader, 5, "reads and crypto ok, writes REFUSED, 1 more node may fail before reads stop. writes are refused: ")
+	checked(r, leader, 5, "reads and crypto ok, writes REJECTED, 1 more node may fail before reads stop. writes are rejected: ")
 	if _, err := c.Call(t.Context(), "CreateKey", nil, nil); !refused(err) {
 		t.Errorf("a key is made where no majority has room: %v", err)
 	}
@@ -156,7 +156,7 @@ func TestStatusOfSealedNodes(t *testing.T) {
 
 	r.Stop(rest[1], leader)
 	r.Start(rest[1], leader)
-	shown(r, leader, 5, "reads or crypto REFUSED   writes ok but for new keys", "unsealed on 0 of 3")
+	shown(r, leader, 5, "reads or crypto REJECTED   writes ok except for new keys", "unsealed on 0 of 3")
 	if _, err := r.Client(region).Call(t.Context(), "Encrypt", map[string]string{"KeyId": key, "Plaintext": "aGVsbG8="}, nil); !refused(err) {
 		t.Error("a sealed region encrypts")
 	}
@@ -191,12 +191,12 @@ func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Start(node)
-	why := "the region cannot be made: wrapping the keyring under the root key: root key file " + rootKey + ": does not exist"
-	shown(r, node, 5, "writes REFUSED", node.ID+" is forming: "+why)
+	why := "cannot create the region: wrapping the keyring under the root key: root key file " + rootKey + ": does not exist"
+	shown(r, node, 5, "writes REJECTED", node.ID+" is forming: "+why)
 	if code, text := r.Get(node, "/readyz"); code != 503 || !strings.Contains(text, why) {
 		t.Errorf("/readyz answers %d %s", code, text)
 	}
-	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been made yet") {
+	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been created yet") {
 		t.Errorf("through the API, with code %d: %s", code, out)
 	}
 	if err := os.Rename(rootKey+".away", rootKey); err != nil {

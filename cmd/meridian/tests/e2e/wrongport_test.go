@@ -26,15 +26,15 @@ func TestWrongPorts(t *testing.T) {
 	n := region.Nodes[0]
 	home := t.TempDir()
 	for _, tc := range []struct{ name, endpoint, says string }{
-		{"plain HTTP to TLS", "http://" + n.API, "write https://" + n.API},
-		{"TLS to plain HTTP", "https://" + n.HTTP, "https://" + n.HTTP + " does not speak TLS. The API does on listen.api, port 9410 unless configured; if plain HTTP is meant (listen.http), write http://" + n.HTTP},
-		{"no scheme", n.HTTP, "does not speak TLS"},
-		{"cluster listener", "https://" + n.Cluster, "https://" + n.Cluster + " is the cluster listener of node " + n.ID + " (listen.cluster), for other nodes alone. The API is on its listen.api"},
-		{"cluster listener without TLS", "http://" + n.Cluster, "speaks TLS. If it is the API (listen.api, port 9410"},
+		{"plain HTTP to TLS", "http://" + n.API, "use https://" + n.API},
+		{"TLS to plain HTTP", "https://" + n.HTTP, "https://" + n.HTTP + " does not use TLS. The API serves TLS on listen.api, port 9410 by default; for plain HTTP (listen.http), use http://" + n.HTTP},
+		{"no scheme", n.HTTP, "does not use TLS"},
+		{"cluster listener", "https://" + n.Cluster, "https://" + n.Cluster + " is the cluster listener of node " + n.ID + " (listen.cluster), which only serves other nodes. The API is on listen.api"},
+		{"cluster listener without TLS", "http://" + n.Cluster, "uses TLS. If it is the API (listen.api, port 9410"},
 		{"health listener", "http://" + n.Ops, "This is the health listener of a Meridian node (listen.ops)"},
-		{"health listener with TLS", "https://" + n.Ops, "does not speak TLS. The API does on listen.api"},
-		{"a page", n.Endpoint() + "/console", "and nothing behind"},
-		{"half a scheme", "https:/" + n.API, `endpoint "https:/` + n.API + `": want https://HOST:PORT`},
+		{"health listener with TLS", "https://" + n.Ops, "does not use TLS. The API serves TLS on listen.api"},
+		{"a page", n.Endpoint() + "/console", "with nothing after the port"},
+		{"half a scheme", "https:/" + n.API, `endpoint "https:/` + n.API + `": expected https://HOST:PORT`},
 	} {
 		verb := exec.CommandContext(t.Context(), harness.Binary, "key", "create", "--endpoint", tc.endpoint)
 		verb.Env = append(os.Environ(), "HOME="+home, "XDG_RUNTIME_DIR="+home, "MERIDIAN_CA_FILE="+region.CAFile,

@@ -45,7 +45,7 @@ func BenchmarkMillionBackup(b *testing.B) {
 	r.Start(node)
 	r.WaitReady(node)
 	stop = watchMemory(b, "node-scheduled", r.Running[node].PID())
-	compareCalls(r, b, key, "scheduled", func() []span { return awaitLogged(b, node, rounds, "a backup begins", "a backup is made") })
+	compareCalls(r, b, key, "scheduled", func() []span { return awaitLogged(b, node, rounds, "starting a backup", "backup created") })
 	stop()
 	r.Stop(node)
 
