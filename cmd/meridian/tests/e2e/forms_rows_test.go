@@ -199,7 +199,7 @@ var refusedFiles = map[string]refusedFile{
 	"a zip named CSV":       {"k.csv", "PK\x03\x04\x14\x00", "zip archive"},
 	"a JSON array":          {"k.json", `[{"ciphertext":"AAAA"}]`, "jq -c '.[]'"},
 	"an array further down": {"k.json", withMark("\n[]\n"), "jq -c '.[]'"},
-	"indented JSON":         {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c . "},
+	"indented JSON":         {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c .\n"},
 	"returns alone":         {"k.csv", "id,ciphertext\r1,AAAA\r", "carriage return"},
 	"no ciphertexts":        {"k.csv", "id,dek\n1,AAAA\n", "found id, dek"},
 	"an ambiguous name":     {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" appears twice`},

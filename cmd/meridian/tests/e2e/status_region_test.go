@@ -196,7 +196,7 @@ func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
 	if code, text := r.Get(node, "/readyz"); code != 503 || !strings.Contains(text, why) {
 		t.Errorf("/readyz answers %d %s", code, text)
 	}
-	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been created yet") {
+	if out, code := status(r, "--regions", r.RegionsFile()); code != 5 || !strings.Contains(out, "has not been initialized yet") {
 		t.Errorf("through the API, with code %d: %s", code, out)
 	}
 	if err := os.Rename(rootKey+".away", rootKey); err != nil {
