@@ -29,7 +29,8 @@ func newExchange(s *Server) *exchange {
 	return x
 }
 
-// ServeHTTP serves one request. Every failure is sent as an API error response.
+// ServeHTTP serves one request. Every failure is sent as an API error response, except that a backup which fails midway
+// aborts the response.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	s.metrics.inFlight.Inc()
@@ -97,7 +98,7 @@ func (x *exchange) isWrite() bool {
 
 // rememberRejection keeps a rejected request of a known access key, or the first denied row of its batch, for
 // ExplainRefusal. It skips dry runs that would have succeeded, server errors, and throttled requests, a flood of which
-// would evict the useful entries.
+// would evict the useful entries. It must run before the call is wiped.
 func (x *exchange) rememberRejection(failure *wire.Error) {
 	c := x.call
 	code := protocol.CodeForbiddenNoPermission
@@ -131,8 +132,9 @@ type requestResult struct {
 	unread          bool // part of the request body was not read
 }
 
-// finish wipes the request, reserves memory for the response and completes the audit record. If the record cannot be
-// written, it replaces the response with an error.
+// finish wipes the request and the call, reserves memory for the response and completes the audit record. The response
+// becomes an error if failure is set or the record cannot be written. A lack of memory replaces the response too,
+// unless the request is a write or the response is a stream.
 func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error) requestResult {
 	c := x.call
 	format := x.request.Format

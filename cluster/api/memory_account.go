@@ -55,7 +55,8 @@ func (a *memoryAccount) init(s *Server) {
 	}
 }
 
-// begin starts the accounting for a request. kept is the size of the buffers that it inherits.
+// begin starts the accounting for a request, but reserves nothing yet. kept is the size of the buffers that the request
+// inherits. If the connection rejects the request, begin stores the error in a.rejection.
 func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) {
 	a.w = w
 	a.conn = conns.FromRequest(r)
@@ -83,8 +84,9 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 	}
 }
 
-// reserve sets the request's reservation to bytes plus its headers, or returns a throttling error. evict, if not nil,
-// is called if the memory is needed for another request.
+// reserve sets the request's reservation to bytes plus its headers, or returns a throttling error. Once the request has
+// been rejected, every later call returns that same error. evict, if not nil, is called if the memory is needed for
+// another request.
 func (a *memoryAccount) reserve(bytes int, evict func()) *wire.Error {
 	s := a.server
 	if a.rejection == nil && !s.memory.Acquire(&a.claim, a.owner, a.headerMemory+bytes, evict) {
@@ -116,7 +118,8 @@ func (a *memoryAccount) reportRequestSize(body int) {
 	a.conn.RequestRead(a.headerWireBytes+body, a.authenticated)
 }
 
-// reserveResponse reserves memory for writing the response, and reports whether that succeeded.
+// reserveResponse reserves memory for writing the response, and reports whether that succeeded. It always fails if
+// a.rejection is already set. An eviction closes the connection from then on.
 func (a *memoryAccount) reserveResponse(bytes int) bool { return a.reserve(bytes, a.hangUp) == nil }
 
 // reserveRejection reserves memory for a response that reserveResponse had none for, from a separate pool. If that pool

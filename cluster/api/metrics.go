@@ -38,6 +38,7 @@ type actionMetrics struct {
 	duration prometheus.Observer
 }
 
+// newMetrics creates the metrics, and registers them if s.cfg.Metrics is set.
 func newMetrics(s *Server) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{

@@ -35,7 +35,8 @@ type Server struct {
 	node          []string
 }
 
-// New validates cfg and returns a Server. The caller must call Close.
+// New validates cfg and returns a Server. It starts background work and registers handlers for peer queries with
+// cfg.Backend. The caller must call Close.
 func New(cfg Config) (_ *Server, err error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -110,8 +111,8 @@ func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 // Drain prepares the server for shutdown; see [actions.Service.Drain].
 func (s *Server) Drain() { s.service.Drain() }
 
-// Ready returns the reason why the server would reject a request that is dated now, or nil. If the reason is that the
-// server has just started, it ends within a second.
+// Ready returns an error if a request that is dated now could be rejected as a replay, or if the audit log has failed.
+// It does not check the backend. If the reason is that the server has just started, it ends within a second.
 func (s *Server) Ready() error {
 	now := s.cfg.Now()
 	if since := s.nonces.Since(now); now.Before(since) {
@@ -122,8 +123,8 @@ func (s *Server) Ready() error {
 	return s.cfg.Audit.Err()
 }
 
-// Close stops generating key pairs, and saves the nonces for the next start. A request in flight is rejected unless its
-// nonce has already been checked.
+// Close stops generating key pairs, and saves the nonces and the usage data for the next start. It closes no listener
+// or connection. A request in flight is rejected unless its nonce has already been checked.
 func (s *Server) Close() { s.close(s.cfg.Now(), false) }
 
 // CloseForOlder is like Close, but also allows a downgrade to the first release, which reads another nonce file. It

@@ -13,8 +13,8 @@ import (
 // streamWriteTimeout bounds each write of a streamed response. It replaces the timeout for the whole response.
 const streamWriteTimeout = time.Minute
 
-// streamBackup streams a backup as the response. If that fails midway, it aborts the response, so that the client
-// cannot mistake a partial backup for a complete one.
+// streamBackup streams a backup as the response, and closes the backup. If the copy fails, it panics with
+// http.ErrAbortHandler, so that the client cannot mistake a partial backup for a complete one.
 func (s *Server) streamBackup(w http.ResponseWriter, requestID string, backup io.ReadCloser) {
 	defer backup.Close()
 	h := w.Header()

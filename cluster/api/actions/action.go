@@ -49,7 +49,8 @@ type StateRule struct {
 	Disabled, PendingDeletion, PendingImport, Enabled string
 }
 
-// errorCode returns the error code for a key in state s, or "" if the state is allowed.
+// errorCode returns the error code for a key in state s, or "" if the state is allowed. A state that the rule has no
+// field for gives InternalFailure.
 func (r StateRule) errorCode(s store.KeyState) string {
 	switch s {
 	case store.Enabled:
@@ -68,7 +69,8 @@ func (r StateRule) errorCode(s store.KeyState) string {
 type ParamType uint8
 
 const (
-	// TypeString is UTF-8 text without control characters other than tab, CR and LF; Min and Max count characters.
+	// TypeString is UTF-8 text without control characters other than tab, CR and LF. Max counts characters, and Min is
+	// not checked.
 	TypeString ParamType = iota
 	// TypeInteger is decimal digits, at most 32 bits; Min and Max bound the value.
 	TypeInteger

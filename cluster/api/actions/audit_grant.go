@@ -53,6 +53,7 @@ func appendPolicyDigest(m auditlog.Fields, document string) auditlog.Fields {
 	return m.Text("PolicySHA256", hex.EncodeToString(sum[:]))
 }
 
+// appendKeyPolicy appends a key policy's digest and principals. It appends nothing if the document does not parse.
 func appendKeyPolicy(m auditlog.Fields, document string) auditlog.Fields {
 	p, err := policy.ParseKey(document)
 	if err != nil { // the key has no policy
@@ -66,7 +67,8 @@ func appendKeyPolicy(m auditlog.Fields, document string) auditlog.Fields {
 	return appendList(appendPolicyDigest(m, document), "Principals", slices.Compact(principals))
 }
 
-// appendNamedPolicy records the document of the request, or else the one that is in force afterwards.
+// appendNamedPolicy appends the digest of the request's policy document, or else of the document that is in force
+// afterwards. For an import it also appends the policy's name.
 func (c *Call) appendNamedPolicy(m auditlog.Fields, set *storepb.SetNamedPolicy) auditlog.Fields {
 	if c.Action.TakesRows {
 		m = m.Text(ParamPolicyName, set.Name)

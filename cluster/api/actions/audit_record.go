@@ -57,7 +57,7 @@ func (c *Call) recordAlias(alias string) {
 }
 
 // RecordCaller adds the access key and the action to the audit record, as far as they are known. The principal and the
-// reason are added only if the request is authentic.
+// reason are added only if authentic is set, which requires that c.Identity is not nil.
 func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	r := c.Record
 	if c.Identity != nil {
@@ -77,8 +77,9 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	}
 }
 
-// IsMinor reports whether a user's request did nothing that needs a permission. Even a user without any can send such
-// requests, so the audit trail samples them.
+// IsMinor reports whether a user's request failed, needs no permission, or is a batch in which no row succeeded. Even a
+// user without any permission can send such requests, so the audit trail samples them. IsMinor is false for the root
+// user and for an unknown caller.
 func (c *Call) IsMinor(failure *wire.Error) bool {
 	switch {
 	case c.Identity == nil || c.Identity.Root:

@@ -20,7 +20,8 @@ import (
 // A user is authorized against one view, which supplies its access key, its policies, and the key's tags and policy.
 // The root user is always allowed and needs no view. The package documentation says where these checks run.
 
-// WithAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view.
+// WithAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view. For other
+// users f may run more than once, and c.Denial is cleared before each run.
 func (c *Call) WithAuthView(ctx context.Context, f func(*store.View) error) error {
 	if c.Identity.Root {
 		return f(nil)
@@ -31,8 +32,8 @@ func (c *Call) WithAuthView(ctx context.Context, f func(*store.View) error) erro
 	})
 }
 
-// RefreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write it
-// also records the preconditions under which the command may be applied.
+// RefreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write, the
+// first call also records the preconditions that Propose requires. For the root user it does nothing.
 func (c *Call) RefreshCaller(v *store.View) error {
 	if c.Identity.Root {
 		return nil
@@ -99,7 +100,8 @@ func (c *Call) PolicyARN(name string, system bool) string {
 	return "acs:ram:*:" + c.Config().Account + ":policy/" + name
 }
 
-// Authorize checks a permission on a resource other than a specific key, so no key policy applies.
+// Authorize checks a permission on a resource other than a specific key, so no key policy applies. It calls
+// RefreshCaller first, and keeps the call's first denial in c.Denial. The root user is always allowed.
 func (c *Call) Authorize(v *store.View, action, resource string) error {
 	return c.AuthorizeTagged(v, action, resource, nil)
 }
@@ -117,7 +119,8 @@ func (c *Call) AuthorizeTagged(v *store.View, action, resource string, tags map[
 }
 
 // AuthorizeKey checks a permission on a key, whether or not the key exists. If the caller named the key by an alias,
-// the error names the alias and not the key's ID.
+// the error names the alias and not the key's ID. Like Authorize, it refreshes the caller and records a denial. For a
+// user's write it also adds the key to the preconditions.
 func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias string) error {
 	if c.Identity.Root {
 		return nil
@@ -140,14 +143,15 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	return c.errDenied(action, r.Resource)
 }
 
-// IsAllowedOnKey is like AuthorizeKey, but reports a denial as false. It is for parts of a response that are omitted if
-// the caller may not see them.
+// IsAllowedOnKey is like AuthorizeKey, but reports a denial as false, within the limits of DenialAsFalse. It is for
+// parts of a response that are omitted if the caller may not see them.
 func (c *Call) IsAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bool, error) {
 	return c.DenialAsFalse(c.AuthorizeKey(v, action, id, ""))
 }
 
-// DenialAsFalse converts the result of an authorization check: a denial becomes false without an error, and is not
-// recorded in the call.
+// DenialAsFalse converts the result of an authorization check: a denial becomes false without an error. In a dry run or
+// a RAM action, a denial has another code and stays an error. DenialAsFalse always clears c.Denial, even if an earlier
+// check set it.
 func (c *Call) DenialAsFalse(authErr error) (allowed bool, _ error) {
 	c.Denial = nil
 	if errors.Is(authErr, &wire.Error{Code: protocol.CodeForbiddenNoPermission}) {
@@ -182,7 +186,8 @@ func (c *Call) policyRequest(action, resource string, tags map[string]string) po
 // names that ARN never matches a use of the key.
 func keyBehind(alias string) string { return "the key behind " + alias }
 
-// recordDenial records why a permission was denied, for ExplainRefusal. In a batch, only the first denial is kept.
+// recordDenial records in c.Denial why a permission was denied, for ExplainRefusal. It does nothing if c.Denial is
+// already set, so a batch keeps its first denial.
 func (c *Call) recordDenial(r *policy.Request, key crypto.KeyID, keyPolicy *policy.Policy) {
 	if c.Denial == nil {
 		c.Denial = &access.Denial{
@@ -222,7 +227,8 @@ func (c *Call) errDenied(action, resource string) error {
 	return e
 }
 
-// PermissionsOn returns the sorted names of the permissions that a policy can grant on resources of a form.
+// PermissionsOn returns the sorted names of the permissions that a policy can grant on resources of a form. The caller
+// must not modify the slice.
 func (c *Call) PermissionsOn(form protocol.Resource) []string { return c.service.permissions[form] }
 
 // permissionsByForm returns the permissions that policies can grant, grouped by the form of their resource.

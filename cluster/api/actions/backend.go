@@ -11,7 +11,8 @@ import (
 
 // Backend gives actions access to the region's state and key material through one node. *cluster.Node implements it.
 type Backend interface {
-	// ReadWith runs f on an up-to-date view of the state. f may run twice, and must change nothing but the response.
+	// ReadWith runs f on an up-to-date view of the state. f may run several times, and must change nothing but the
+	// response. The view is valid only while f runs.
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
 	// Applied returns the log index of the state that reads see, or zero if there is no state yet.
 	Applied() uint64

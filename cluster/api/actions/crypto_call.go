@@ -35,7 +35,8 @@ func newCryptoCall(c *Call) *CryptoCall {
 	return cc
 }
 
-// RunOnView runs work on a view of the state. It runs work again, with an empty response, if the view was stale.
+// RunOnView runs work on a view of the state, and again on a newer one if that view was stale. Before each run it
+// clears the response, the denial and the audit record's keys. Unlike Read, it checks no permission itself.
 func (cc *CryptoCall) RunOnView(ctx context.Context, work func(*CryptoCall, *store.View) error) error {
 	cc.work = work
 	return cc.Config().Backend.ReadWith(ctx, cc.ReadOptions, cc.onView)

@@ -16,7 +16,7 @@ func (c *Call) IsDryRun() bool { return wantsDryRun(c.Action, c.Params) }
 func wantsDryRun(a *Action, p wire.Params) bool { return a.DryRun && p.Value(paramDryRun) == "true" }
 
 // AsDryRunError turns a parameter error into ValidationError if the request is a dry run. All other errors keep their
-// codes.
+// codes. err must not be nil.
 func AsDryRunError(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	if !wantsDryRun(a, p) {
 		return err

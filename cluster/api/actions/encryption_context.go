@@ -25,8 +25,8 @@ type RequestContext struct {
 	Legacy *crypto.Context
 }
 
-// ForEncryption returns the context to bind a new ciphertext to. It is the legacy form until every node understands the
-// current one.
+// ForEncryption returns the context to bind a new ciphertext to. That is g.Legacy, if it is set, until every node
+// understands the current form.
 func (g RequestContext) ForEncryption(v *store.View) crypto.Context {
 	if g.Legacy != nil && !SupportsNewForms(v) {
 		return *g.Legacy

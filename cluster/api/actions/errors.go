@@ -68,8 +68,9 @@ func (c *Call) actionName() string {
 	return c.Action.Name
 }
 
-// ToAPIError converts any error of an action to an API error. An unknown error becomes InternalFailure, and its text is
-// never sent to the caller.
+// ToAPIError converts any error of an action to an API error. A *wire.Error is returned itself, not as a copy. An
+// unknown error becomes InternalFailure, and its text is neither logged nor sent to the caller. If a write's outcome is
+// unknown, which includes a context error, ToAPIError also marks that in the audit record.
 func ToAPIError(c *Call, err error) *wire.Error {
 	if known, ok := errors.AsType[*wire.Error](err); ok {
 		return known

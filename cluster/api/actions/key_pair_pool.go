@@ -28,6 +28,7 @@ type keyPairPool struct {
 	callers atomic.Int32  // the number of callers that found no pair ready
 }
 
+// newKeyPairPool creates a pool and starts the goroutine that fills it until stop is called.
 func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *keyPairPool {
 	s := &keyPairPool{
 		workQueue: workQueue{fairshare.Queue{Slots: 1, MaxWaiting: MaxQueuedPairs, MaxWait: MaxWait}, "requests for RSA keys"},
@@ -60,7 +61,8 @@ func (s *keyPairPool) fill() {
 	}
 }
 
-// NewKeyPair returns a new key pair that no other call gets. An RSA pair comes from the pool if one is ready.
+// NewKeyPair returns a new key pair that no other call gets. An RSA pair comes from the pool if one is ready. Otherwise
+// the call queues to generate the RSA pair, and may fail because of throttling or Drain.
 func (c *Call) NewKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto.PrivateKey, err error) {
 	s := c.service.pairs
 	if s.ready[a] == nil {

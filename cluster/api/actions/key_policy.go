@@ -9,8 +9,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// ReadKeyPolicy validates the request's key policy and returns the users that it names. An invalid policy is rejected
-// with the given code.
+// ReadKeyPolicy validates the request's key policy and returns the existing users that it names. An invalid policy is
+// rejected with the given code, as is a Deny that names an unknown user. It may call Read, which clears the response.
 //
 // A nil result means that the policy is stored without being enforced. That happens only to a plain policy (no Deny,
 // Condition, NotAction or NotResource), if it names no user or if the region's feature level has no users yet.

@@ -41,7 +41,8 @@ const (
 	refOtherAccount                // an ARN of another account
 )
 
-// ParseKeyRef parses a key ID, key ARN, alias or alias ARN, relative to the given region and account.
+// ParseKeyRef parses a key ID, key ARN, alias or alias ARN, relative to the given region and account. Invalid text, or
+// an ARN of another account, gives a Kind that is none of the exported ones.
 func ParseKeyRef(text, region, account string) KeyRef {
 	name := KeyRef{Text: text}
 	rest := text
@@ -108,9 +109,9 @@ func (c *Call) KeyRefParam(param string) KeyRef {
 	return ParseKeyRef(c.Params.Value(param), c.Config().RegionID, c.Config().Account)
 }
 
-// FindKey finds the key that a parameter refers to, and checks the permission on it. The alias and the key are read
-// from the same view. If there is no such key, the permission is checked on the name as sent, so that only an
-// authorized caller learns that the key does not exist.
+// FindKey finds the key that a parameter refers to, adds it to the audit record, and checks the permission on it but
+// not its state. The alias and the key are read from the same view. If there is no such key, the permission is checked
+// on the name as sent, so that only an authorized caller learns that the key does not exist.
 func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	name := c.KeyRefParam(param)
 	switch name.Kind {
@@ -130,7 +131,8 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 	return nil, c.errUnresolvableRef(v, name, param, permission.Action)
 }
 
-// FindKeyByID checks the permission on a key, whether or not it exists, and then reads the key.
+// FindKeyByID adds a key to the audit record and checks the permission on it, whether or not it exists. It then reads
+// the key, in whatever state it is.
 func (c *Call) FindKeyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
 	c.Record.AddKey(id)
 	if err := c.AuthorizeKey(v, action, id, ""); err != nil {
@@ -148,8 +150,9 @@ func (c *Call) LoadKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
 	return k, err
 }
 
-// ResolveAlias returns the ID of the key behind an alias. If the alias does not exist, it checks the permission on the
-// alias's ARN before it reports that.
+// ResolveAlias returns the ID of the key behind an alias, and adds a valid alias to the audit record. If the alias
+// exists, no permission is checked. If it does not, ResolveAlias checks the permission on the alias's ARN before it
+// reports that.
 func (c *Call) ResolveAlias(v *store.View, alias, action string) (crypto.KeyID, error) {
 	err := store.ErrAliasNotFound
 	var id crypto.KeyID
@@ -214,7 +217,8 @@ func (c *Call) errUnresolvableRef(v *store.View, name KeyRef, param, action stri
 
 var plainName = regexp.MustCompile(`^[\w.-]{1,64}$`)
 
-// Quoted prepares untrusted text for a message. It adds quotes unless the text is a simple name such as cn-hangzhou.
+// Quoted prepares untrusted text for a message. It adds quotes unless the text is a simple name such as cn-hangzhou. It
+// neither escapes nor shortens the text.
 func Quoted(text string) string {
 	if plainName.MatchString(text) {
 		return text

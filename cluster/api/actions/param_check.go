@@ -61,8 +61,9 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 	return nil
 }
 
-// ValueProblem returns why a value does not satisfy spec, or "" if it does. The reason never quotes the value, which
-// may be a secret.
+// ValueProblem returns why a value does not satisfy spec, or "" if it does. If spec has an Enum, only that is checked.
+// Base64 and JSON values are checked at most for their length, and blobs not at all. The reason never quotes the value,
+// which may be a secret.
 func ValueProblem(spec *ParamSpec, value string) string {
 	if len(spec.Enum) > 0 {
 		if slices.Contains(spec.Enum, value) {

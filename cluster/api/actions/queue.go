@@ -68,8 +68,9 @@ func (c *Call) runQueued(ctx context.Context, t *workQueue, owner fairshare.Owne
 	return cmp.Or(err, failed)
 }
 
-// RunAsymmetric runs CPU-heavy work, such as a private key operation, in a slot of the asymmetric queue. The slot is
-// charged to owner, which is normally c.Owner().
+// RunAsymmetric runs CPU-heavy work, such as a private key operation, in a slot of the asymmetric queue, and waits for
+// it. The slot is charged to owner, which is normally c.Owner(). If the queue is overloaded, work does not run and the
+// result is a throttling error.
 func (c *Call) RunAsymmetric(ctx context.Context, owner fairshare.Owner, work func() error) error {
 	return c.runQueued(ctx, c.service.asymmetric, owner, work)
 }

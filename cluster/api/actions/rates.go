@@ -33,7 +33,7 @@ func (c *Call) rateClass() (kind string, perSecond uint32) {
 	return "", 0
 }
 
-// checkRate applies the caller's rate limits.
+// checkRate counts the call against the caller's rate limits, and returns a throttling error if it exceeds one.
 func (c *Call) checkRate() *wire.Error {
 	if c.Identity.Rates == nil {
 		return nil
@@ -46,7 +46,8 @@ func (c *Call) checkRate() *wire.Error {
 	return c.checkLimit(c.rateClass())
 }
 
-// checkLimit counts the call against one limit, which allows a burst of one second's calls.
+// checkLimit counts the call against one limit, which allows a burst of one second's calls. A perSecond of zero means
+// no limit.
 func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	if perSecond == 0 {
 		return nil

@@ -79,12 +79,13 @@ func NewService(cfg Config, peers Peers) *Service {
 // caller must not modify peers afterwards.
 func (s *Service) SetPeers(peers Peers) { s.peers.Store(&peers) }
 
-// Drain prepares for shutdown. Requests that wait for a key pair fail with 503 immediately instead of timing out. All
-// other requests are served as before.
+// Drain prepares for shutdown, and stops generating key pairs in advance. From then on, requests that would wait for a
+// key pair fail with 503 immediately instead of timing out. All other requests are served as before.
 func (s *Service) Drain() { s.pairs.stop() }
 
 // Run validates, authorizes and handles an authenticated request. It leaves the finished response in c.Response, or
-// returns the error to respond with.
+// returns the error to respond with. The caller must have set c.Caller and c.Action; Run reports a nil action as
+// unknown.
 func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if x.Format == wire.UnknownFormat {
 		return wire.NewError(protocol.CodeInvalidParameterFormat)

@@ -58,7 +58,7 @@ func completeAction(a Action, declared protocol.Action) Action {
 	return a
 }
 
-// All returns a copy of all entries, in the order in which package protocol declares them.
+// All returns a shallow copy of all entries, in the order in which package protocol declares them.
 func (t *Table) All() []Action { return slices.Clone(t.all) }
 
 // OfVersion is like All for the entries of one API version.

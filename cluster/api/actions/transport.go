@@ -24,8 +24,9 @@ func ErrMalformedRows() *wire.Error { return wire.Malformed("the body is truncat
 // TransportVersion returns the value of the parameter TransportKeyVersion.
 func (c *Call) TransportVersion() uint32 { return uint32(c.IntParam(ParamTransportVersion)) }
 
-// DecryptMessage reads the next message from r and decrypts it with this region's transport key. The message must be
-// bound to the region in From, to this region, and to purpose.
+// DecryptMessage reads the next message from r and decrypts it with the version of this region's transport key that the
+// request names. The message must be bound to the region in From, to this region, and to purpose. The caller must wipe
+// the result.
 func (c *Call) DecryptMessage(v *store.View, r *batch.Reader, purpose crypto.TransferPurpose) (crypto.Secret, error) {
 	message := r.Message()
 	if r.Err() != nil {

@@ -29,11 +29,13 @@ type WriteSubject struct {
 type ResultErrors map[storepb.Code]error
 
 // ErrConflict means that the state from which a command was built, or under which it was authorized, has changed. If a
-// handler returns it, the call is authorized and handled again.
+// handler returns it unwrapped, the call is authorized and handled again, until MaxWait has passed since the request
+// arrived.
 var ErrConflict = errors.New("api: a write conflicted with a concurrent change")
 
-// Propose replicates the request's command, and converts a rejection by the state machine into an error. The command
-// carries the request's nonce, so the region applies the write once even if the request is replayed.
+// Propose replicates the request's command, and converts a rejection by the state machine into an error, which may be
+// ErrConflict. It writes the request's nonce, origin and preconditions into command. The nonce makes the region apply
+// the write once even if the request is replayed. Propose fails if a user's call has not been authorized on a view yet.
 func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
 	if c.preconditions == nil && !c.Identity.Root {
 		return nil, errors.New("api: a write was not authorized before it was proposed")
@@ -47,7 +49,8 @@ func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject Wr
 }
 
 // ProposeWithoutNonce is like Propose for an additional command of the same request, before or after the one that
-// carries the nonce.
+// carries the nonce. It does not require that the call was authorized. ErrConflict clears the preconditions, so a retry
+// is unguarded unless the caller authorizes again.
 func (c *Call) ProposeWithoutNonce(
 	ctx context.Context, command *storepb.Command, subject WriteSubject,
 ) (*storepb.Result, error) {
@@ -85,8 +88,9 @@ func (c *Call) DropPreconditions() { c.preconditions = nil }
 // lowDiskWriteRate is how many writes a user may make per second on a nearly full disk.
 const lowDiskWriteRate = 2
 
-// checkSpace reserves the last free disk space for writes that revoke access, and rate-limits those so that one user
-// cannot use the space up. It runs before the audit record is written, which takes space too.
+// checkSpace reserves the last free disk space for writes that revoke access. On a nearly full disk it also rate-limits
+// a user's writes, so that one user cannot use the space up. The root user and a request's later commands are not
+// rate-limited. It runs before the audit record is written, which takes space too.
 func (c *Call) checkSpace(command *storepb.Command) error {
 	low, err := c.Config().Backend.CheckSpace(command)
 	if err != nil || !low || c.Identity.Root || c.Record.HasCommand() {
@@ -98,7 +102,8 @@ func (c *Call) checkSpace(command *storepb.Command) error {
 	return nil
 }
 
-// resultError converts a command's result to an error, or to nil if the command succeeded.
+// resultError converts a command's result to an error, or to nil if the command succeeded. subject.Errors takes
+// precedence. When it returns ErrConflict for an overtaken command, it also clears the call's preconditions.
 func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject WriteSubject) error {
 	if subject.Key == (crypto.KeyID{}) && len(result.KeyId) == len(subject.Key) {
 		subject.Key = crypto.KeyID(result.KeyId)

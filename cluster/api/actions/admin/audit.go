@@ -185,8 +185,9 @@ func timeParam(c *actions.Call, param string) (time.Time, error) {
 	return t, nil
 }
 
-// parseSearchFilter adds the request's conditions to f. The values of an encryption context are replaced by digests, so
-// they are not sent to other nodes.
+// parseSearchFilter adds the request's conditions, except for the key and the times, to f. The values of an encryption
+// context are replaced by digests, so they are not sent to other nodes. A sealed node cannot compute those digests, and
+// fails.
 func parseSearchFilter(c *actions.Call, r *audit.Recorder, f *audit.Filter) error {
 	names, err := auditsearch.ParseActions(c.Param("ActionName"))
 	if err != nil {
@@ -251,7 +252,8 @@ func writeSearchWarnings(ctx context.Context, c *actions.Call, since time.Time) 
 	}
 }
 
-// isCaller reports whether a name, ARN or access key ID belongs to a current caller of the region.
+// isCaller reports whether a name, ARN or access key ID belongs to a current caller of the region. It recognizes a root
+// access key only if that key signed this request.
 func isCaller(c *actions.Call, v *store.View, who string) (bool, error) {
 	account := c.Config().Account
 	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
@@ -264,7 +266,8 @@ func isCaller(c *actions.Call, v *store.View, who string) (bool, error) {
 }
 
 // filterByKey restricts f to the key that KeyId names, and returns that key's ID. For an alias, f matches both the
-// alias and its current key, because Decrypt records no alias and the alias may have named another key earlier.
+// alias and its current key, because Decrypt records no alias and the alias may have named another key earlier. The ID
+// is empty if KeyId is absent or the alias does not exist.
 func filterByKey(ctx context.Context, c *actions.Call, f *audit.Filter) (id string, err error) {
 	name := c.KeyRefParam(actions.ParamKeyID)
 	switch {

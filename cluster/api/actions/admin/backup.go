@@ -29,6 +29,8 @@ var saveBackupAction = actions.Action{
 	Handle: handleSaveBackup,
 }
 
+// handleSaveBackup only opens a backup and stores it in c.Stream. The stream holds a backup slot until the server has
+// sent and closed it.
 func handleSaveBackup(ctx context.Context, c *actions.Call) (err error) {
 	b := &backupStream{slots: c.BackupSlots()}
 	if !b.slots.Acquire(&b.slot, c.Owner(), 1, nil) {

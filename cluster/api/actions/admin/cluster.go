@@ -105,7 +105,7 @@ func writeCertificates(c *actions.Call, id string, node, api time.Time, problem 
 
 // membershipHandler builds the handler of an action that changes the membership. The change may take any number of
 // commands, so a separate command uses up the request's nonce first. Otherwise a request that is replayed to another
-// node could obtain a join token.
+// node could obtain a join token. A dry run skips that command but still calls do, which must then change nothing.
 func membershipHandler(
 	do func(context.Context, *actions.Call, *cluster.Membership) error,
 ) func(context.Context, *actions.Call) error {

@@ -39,6 +39,8 @@ var raiseFeatureLevelAction = actions.Action{
 	Handle:         handleRaiseFeatureLevel,
 }
 
+// handleRaiseFeatureLevel raises the region to the highest level that the nodes have in common. If that is no higher
+// than the current level, it proposes nothing, and fails only if some node supports a higher one.
 func handleRaiseFeatureLevel(ctx context.Context, c *actions.Call) error {
 	levels, err := queryLevels(ctx, c)
 	if err != nil {

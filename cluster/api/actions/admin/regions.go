@@ -29,6 +29,8 @@ var describeRegionsAction = actions.Action{
 	Handle:         handleDescribeRegions,
 }
 
+// handleDescribeRegions works without a leader only for the root user, and only if the request has no consistency
+// header. It then omits the trusted regions.
 func handleDescribeRegions(ctx context.Context, c *actions.Call) error {
 	var trusted []*storepb.TrustedRegion
 	err := c.Read(ctx, func(v *store.View) (err error) {

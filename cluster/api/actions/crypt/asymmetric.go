@@ -88,7 +88,8 @@ func runWithPair(
 	})
 }
 
-// recheckKey checks the permission on the key and its state again, on a later view.
+// recheckKey checks the permission on the key and its state again, on a later view. It also adds the key version to the
+// audit record.
 func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) error {
 	k, err := p.FindKeyByID(v, p.key.ID, permission.Action)
 	if err != nil {
@@ -173,8 +174,8 @@ func errNotDecrypted() *wire.Error {
 	return e
 }
 
-// checkCiphertext checks the scheme s, which came from param, and rejects a ciphertext whose length is impossible for
-// the key pair. A dry run therefore detects a wrong length too.
+// checkCiphertext checks the scheme s, which came from param, and rejects a ciphertext that is too short for the key
+// pair or, for RSA, too long. A dry run therefore detects such a length too.
 func (p *pairCall) checkCiphertext(param string, s crypto.EncryptionScheme, ciphertext []byte) error {
 	algorithm := p.pair.Algorithm()
 	if err := checkScheme(param, s, algorithm.EncryptionSchemes()); err != nil {
@@ -188,7 +189,8 @@ func (p *pairCall) checkCiphertext(param string, s crypto.EncryptionScheme, ciph
 	return nil
 }
 
-// decrypt decrypts a ciphertext with the private key, and turns a decryption failure into an API error.
+// decrypt decrypts a ciphertext with the private key, and turns a decryption failure into an API error. The caller must
+// wipe the result.
 func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto.Secret, error) {
 	plaintext, err := p.pair.Decrypt(s, ciphertext)
 	if errors.Is(err, crypto.ErrDecrypt) {

@@ -67,7 +67,8 @@ type cachedCipher struct {
 	err    *wire.Error
 }
 
-// runBatch runs a batch action on one view, in a slot of the asymmetric queue.
+// runBatch runs a batch action on one view, in a slot of the asymmetric queue. If the view was stale, work runs again
+// from the start. The row counts replace the keys in the audit record, and b.tags is wiped after each run.
 func runBatch(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
 	return c.RunLargeRead(ctx, func() error { return runBatchOnView(ctx, c, work) })
 }
@@ -103,8 +104,8 @@ func (b *batchCall) rowError(err error) (*wire.Error, error) {
 	return e, nil
 }
 
-// authorizeRow checks the permission for one row. The result cannot be cached by key, because each row has its own
-// encryption context.
+// authorizeRow makes encContext the call's encryption context, and checks the permission for one row. The result cannot
+// be cached by key, because each row has its own encryption context.
 func (b *batchCall) authorizeRow(id crypto.KeyID, encContext crypto.Context) error {
 	b.Context.Context = encContext
 	return b.AuthorizeKey(b.view, b.Action.Permissions[0].Action, id, "")
@@ -158,6 +159,8 @@ func (b *batchCall) encryptionCipher(id crypto.KeyID, encContext crypto.Context)
 	return found, nil
 }
 
+// findEncryptionCipher returns a symmetric key and the cipher of its primary version. It checks the key's state, but no
+// permission.
 func (b *batchCall) findEncryptionCipher(id crypto.KeyID) (found cachedCipher, err error) {
 	found.key, err = b.LoadKey(b.view, id)
 	if err != nil {
@@ -170,7 +173,8 @@ func (b *batchCall) findEncryptionCipher(id crypto.KeyID) (found cachedCipher, e
 	return found, err
 }
 
-// readBlobRow reads a row that consists of a blob and its encryption context.
+// readBlobRow reads a row that consists of a blob and its encryption context. The caller must check r.Err, which alone
+// tells a truncated body from an invalid row.
 func readBlobRow(r *batch.Reader) (blob crypto.Blob, encContext crypto.Context, rejection *wire.Error) {
 	raw := r.Bytes()
 	canonical := r.Bytes()
@@ -182,7 +186,8 @@ func readBlobRow(r *batch.Reader) (blob crypto.Blob, encContext crypto.Context, 
 	return blob, encContext, actions.ContextParamError("EncryptionContext", err)
 }
 
-// decryptRow decrypts a row's blob into b.buffer. A dry run stops before decrypting.
+// decryptRow authorizes a row and decrypts its blob into b.buffer, so the result is valid only until the next row. A
+// dry run stops before decrypting.
 func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]byte, *wire.Error, error) {
 	cipher, rejection, err := b.decryptionCipher(blob, encContext)
 	if rejection != nil || err != nil || b.IsDryRun() {
@@ -195,8 +200,9 @@ func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]
 	return plaintext, nil, nil
 }
 
-// decryptRows decrypts each row and calls work with the data key or the row's error. If the plaintexts are exported, a
-// blob that holds text is rejected. A dry run does not call work, and fails the whole call with the first row error.
+// decryptRows decrypts each row and calls work with the data key or the row's error. The data key is valid only during
+// that call. If exported is set, a blob that holds text is rejected. A dry run does not call work, and returns the
+// first row error or else ErrDryRun.
 func (b *batchCall) decryptRows(
 	r *batch.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error),
 ) error {
@@ -232,7 +238,7 @@ func (b *batchCall) decryptRows(
 	return b.finish(r)
 }
 
-// finish checks that the body was well formed. A dry run that gets this far would have succeeded.
+// finish checks that the body was well formed. For a dry run it then returns ErrDryRun.
 func (b *batchCall) finish(r *batch.Reader) error {
 	switch {
 	case r.Err() != nil:

@@ -49,8 +49,9 @@ func handleImportDataKeys(ctx context.Context, c *actions.Call) error {
 	})
 }
 
-// importRows pairs each row of r with the next data key of the message, and encrypts the data key under the row's key
-// and encryption context.
+// importRows pairs each row of r with the next data key of the message, encrypts the data key under the row's key and
+// encryption context, and writes the row's outcome. It fails if the numbers of rows and data keys differ. A dry run
+// returns the first row error or else ErrDryRun.
 func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
 	for index := 0; r.More(); {
 		at := index
@@ -86,7 +87,8 @@ func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
 }
 
 // importRow encrypts one data key, decrypts the new blob again, and writes the blob with the tag of the decrypted
-// value. The first result rejects this row; the second fails the whole call.
+// value. The first result rejects this row, and the caller must write and count that rejection. The second fails the
+// whole call. A dry run stops before encrypting.
 func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []byte) (*wire.Error, error) {
 	encContext, err := crypto.ParseCanonicalContext(canonical)
 	if rejection := actions.ContextParamError("EncryptionContext", err); rejection != nil {

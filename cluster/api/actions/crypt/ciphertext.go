@@ -36,7 +36,8 @@ func errMissingVersion(blob *crypto.Blob) *wire.Error {
 		"is older than the version")
 }
 
-// readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
+// readBlob decodes and parses CiphertextBlob, and rejects a blob of another region. The result points into the call's
+// scratch space.
 func readBlob(c *actions.Call) (crypto.Blob, error) {
 	text := c.Params.Value(paramBlob)
 	n := actions.DecodedLen(text)
@@ -80,7 +81,8 @@ func checkBlobRegion(c *actions.Call, blob *crypto.Blob) error {
 }
 
 // findDecryptionKey finds the key that cc.Blob names, checks the permission and the key's state, and returns the cipher
-// of the blob's version. The stored version decides the algorithm, never the blob's header.
+// of the blob's version. It rejects a blob whose header names another algorithm than the stored version has. It adds
+// the version to the audit record.
 func findDecryptionKey(
 	cc *actions.CryptoCall, v *store.View, permission protocol.Permission,
 ) (*store.Key, crypto.Cipher, error) {

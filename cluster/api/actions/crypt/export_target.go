@@ -64,7 +64,8 @@ func parseExportTarget(c *actions.Call) (*exportTarget, error) {
 	return t, nil
 }
 
-// checkExportAllowed rejects a public key that is not pinned, unless the node allows exports to any key.
+// checkExportAllowed rejects a public key that neither the configuration nor a trusted region pins, unless the node
+// allows exports to any key.
 func checkExportAllowed(c *actions.Call, v *store.View, t *exportTarget) error {
 	return checkExportAllowedTo(c, v, sha256.Sum256(t.public.DER()))
 }

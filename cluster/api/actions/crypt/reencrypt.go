@@ -101,7 +101,8 @@ func reEncrypt(cc *actions.CryptoCall, v *store.View) error {
 	return encryptAndRespond(cc, v, destination)
 }
 
-// checkSource checks that SourceKeyId, if it was sent, names the key in the blob's header.
+// checkSource checks that SourceKeyId, if it was sent, names the key in the blob's header. It first checks the
+// permission on the key that SourceKeyId names.
 func checkSource(cc *actions.CryptoCall, v *store.View, source *store.Key, permission protocol.Permission) error {
 	if cc.Params.Value(paramSourceKey) == "" {
 		return nil

@@ -34,7 +34,8 @@ func findSymmetricKey(
 }
 
 // encryptAndRespond encrypts cc.Plaintext under the key's primary version, with that version's stored algorithm, and
-// writes the response. A dry run stops before encrypting.
+// writes the response. The caller must have checked the permission and the key's state. A dry run returns ErrDryRun
+// before encrypting.
 func encryptAndRespond(cc *actions.CryptoCall, v *store.View, k *store.Key) error {
 	version, err := v.Version(k.ID, k.PrimaryVersion)
 	if err != nil {

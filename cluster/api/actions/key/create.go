@@ -164,7 +164,8 @@ func checkNewKey(body *storepb.CreateKey) error {
 }
 
 // checkLimitsForPair fails early if this node's state shows that an asymmetric key would exceed the region's limits, so
-// that no key pair is generated in vain. The limits are enforced when the command is applied.
+// that no key pair is generated in vain. It checks nothing for a symmetric key. The limits are enforced when the
+// command is applied.
 func checkLimitsForPair(ctx context.Context, c *actions.Call, body *storepb.CreateKey) error {
 	if actions.AlgorithmOf(body.Spec).Symmetric() {
 		return nil

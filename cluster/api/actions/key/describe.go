@@ -108,7 +108,7 @@ func writeKeyMetadata(c *actions.Call, k *store.Key) {
 	resp.End()
 }
 
-// primaryVersion returns the ID of the key's primary version, or "" if the key has no material.
+// primaryVersion returns the ID of the key's primary version, or "" if the key has none or is PendingImport.
 func primaryVersion(c *actions.Call, k *store.Key) string {
 	if k.PrimaryVersion.IsZero() || c.KeyState(k) == store.PendingImport {
 		return ""

@@ -90,8 +90,9 @@ func decryptAndImport(ctx context.Context, c *actions.Call, im *materialImport, 
 	return importMaterial(ctx, c, im, material, expires)
 }
 
-// errTokenConsumed adds to the error of a failed import that its token is used up. It replaces the codes that clients
-// retry automatically, because a retry with the same token cannot succeed.
+// errTokenConsumed adds to the error of a failed import that its token is used up, and may modify err to do so. It
+// replaces the codes that clients retry automatically, because a retry with the same token cannot succeed. An internal
+// failure is returned unchanged.
 func errTokenConsumed(c *actions.Call, err error) error {
 	e := actions.ToAPIError(c, err)
 	switch e.Code {
@@ -180,7 +181,8 @@ func materialExpiry(c *actions.Call) (int64, error) {
 	return seconds * 1000, nil
 }
 
-// findImport finds the request's key and import token. A token of another key is treated as unknown.
+// findImport finds and authorizes the request's key, and finds its import token. It rejects an expired token, and
+// treats a token of another key as unknown.
 func findImport(ctx context.Context, c *actions.Call) (*materialImport, error) {
 	raw, err := c.ReadBase64(paramImportToken)
 	if err != nil {
@@ -204,7 +206,8 @@ func findImport(ctx context.Context, c *actions.Call) (*materialImport, error) {
 	return im, err
 }
 
-// decryptImport decrypts the material with the private key of the token.
+// decryptImport decrypts the material with the private key of the token, in a slot of the asymmetric queue. The caller
+// must wipe the result.
 func decryptImport(ctx context.Context, c *actions.Call, im *materialImport, encrypted []byte) (crypto.Secret, error) {
 	binding := importBinding(c, im.key.ID, im.hash, im.scheme())
 	private, err := c.Config().Backend.Unwrap(binding, im.token.Wrapped)

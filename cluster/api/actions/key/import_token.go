@@ -122,8 +122,8 @@ func errTooManyTokens() *wire.Error {
 	return wire.Throttled("the region has too many unused import tokens that have not expired yet", time.Minute)
 }
 
-// findKeyForToken finds the request's key, and fails early if the region has reached its limit of tokens, so that no
-// key pair is generated in vain.
+// findKeyForToken finds the request's key like findExternalKey. It fails early if the region has reached its limit of
+// tokens and the key has none to replace, so that no key pair is generated in vain.
 func findKeyForToken(ctx context.Context, c *actions.Call) (found *store.Key, err error) {
 	err = c.Read(ctx, func(v *store.View) error {
 		found, err = findExternalKey(c, v)

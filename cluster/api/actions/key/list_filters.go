@@ -94,7 +94,8 @@ func (fs keyFilters) storeFilter(now time.Time) *store.KeyFilter {
 		ProtectionLevels: fs.allowedValues("ProtectionLevel")}
 }
 
-// allowedValues returns the intersection of all filters on a property, or nil if there is no such filter.
+// allowedValues returns the intersection of all filters on a property, or nil if there is no such filter. An empty
+// intersection is not nil, and matches no key.
 func (fs keyFilters) allowedValues(property string) (values []string) {
 	for _, f := range fs {
 		if f.property != property {

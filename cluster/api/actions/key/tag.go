@@ -136,7 +136,8 @@ func untagKeys(ctx context.Context, c *actions.Call, ids []crypto.KeyID, tagKeys
 	return proposeForKeys(ctx, c, &storepb.Command{Body: &storepb.Command_UntagKeys{UntagKeys: body}})
 }
 
-// proposeForKeys proposes a command on several keys. If it fails, its result names the key that caused the failure.
+// proposeForKeys proposes a command on several keys. The error for a missing key names the key that the command's
+// result reports.
 func proposeForKeys(ctx context.Context, c *actions.Call, command *storepb.Command) error {
 	_, err := c.Propose(ctx, command, actions.WriteSubject{})
 	return err
@@ -149,7 +150,7 @@ func keyIDsToBytes(ids []crypto.KeyID) (all [][]byte) {
 	return all
 }
 
-// parseTagKeys parses a JSON list of tag keys, such as ["k"].
+// parseTagKeys parses a JSON list of tag keys, such as ["k"]. It rejects an empty list.
 func parseTagKeys(text string) ([]string, error) {
 	const name = "TagKeys"
 	var keys []*string

@@ -129,7 +129,7 @@ func authorizeTagQuery(c *actions.Call, v *store.View, named []crypto.KeyID) err
 	return c.Authorize(v, action, c.ARN(actions.KeyPrefix, "*"))
 }
 
-// parseTagQuery builds the store's query from the parameters.
+// parseTagQuery builds the store's query from the parameters. A tag with an empty value matches any value.
 func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
 	if err := checkResourceType(c); err != nil {
 		return q, err
@@ -157,7 +157,8 @@ func parseTagQuery(c *actions.Call) (q store.TagQuery, err error) {
 }
 
 // parseListedKeys returns the keys that ResourceId.N names, or nil, meaning all keys, if the parameter is absent. An
-// entry that is not the ID or ARN of a key in this region is skipped.
+// entry that is not the ID or ARN of a key in this region is skipped. If all are skipped, the result is empty but not
+// nil.
 func parseListedKeys(c *actions.Call) ([]crypto.KeyID, error) {
 	texts, err := parseNumberedList(c.Params, "ResourceId", maxTaggedKeys)
 	if err != nil || len(texts) == 0 {

@@ -50,7 +50,8 @@ const (
 // reservedTagPrefixes lists the tag key prefixes that Alibaba Cloud reserves.
 var reservedTagPrefixes = []string{"aliyun", "acs:"}
 
-// parseTags parses a JSON list such as [{"TagKey":"k","TagValue":"v"}].
+// parseTags parses and validates a JSON list such as [{"TagKey":"k","TagValue":"v"}]. An empty text means no tags, and
+// a repeated key is an error.
 func parseTags(text string) ([]*storepb.Tag, error) {
 	const name = "Tags"
 	if text == "" {
@@ -131,7 +132,8 @@ func parseNumberedList(p wire.Params, name string, maxEntries int64) ([]string, 
 	return values, nil
 }
 
-// parseNumberedTags parses Tag.1.Key, Tag.1.Value and so on. It rejects gaps and other fields.
+// parseNumberedTags parses and validates Tag.1.Key, Tag.1.Value and so on. It rejects gaps, repeated keys and other
+// fields. A missing value is empty.
 func parseNumberedTags(c *actions.Call) ([]*storepb.Tag, error) {
 	const name = "Tag"
 	var tags []*storepb.Tag

@@ -105,7 +105,8 @@ func checkRegionVersionLimit(c *actions.Call, v *store.View) error {
 	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions of the region")
 }
 
-// checkRotationLimit also rejects a rotation that would use one of the versions that are reserved for new keys.
+// checkRotationLimit fails early if the region has reached its limit of key versions, or if the remaining versions are
+// reserved for new keys.
 func checkRotationLimit(c *actions.Call, v *store.View) error {
 	limits := c.Config().Limits
 	limit := keys.RotationLimit(limits.KeyVersions, limits.Keys, v.Totals())
@@ -145,7 +146,8 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 
 // switchPrimary tests the version once more as it is stored, and makes it primary. The caller's AddKeyVersion must have
 // been acknowledged, so that every serving node has the version. If this node stops before the switch, the leader
-// completes it.
+// completes it. switchPrimary drops the call's preconditions. It also succeeds if the primary version has changed
+// meanwhile, as long as this version still exists.
 func switchPrimary(ctx context.Context, c *actions.Call, id crypto.KeyID, version crypto.VersionID) error {
 	var wrapped []byte
 	var binding crypto.Binding

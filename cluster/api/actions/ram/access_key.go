@@ -36,6 +36,8 @@ var createAccessKeyAction = actions.Action{
 	Handle: userWriteHandler(createAccessKey),
 }
 
+// createAccessKey adds a new access key to the command, and writes it with its secret to the response. A caller whose
+// own access key expires cannot create one that outlasts it.
 func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err error) {
 	id, secret := access.NewAccessKey()
 	defer secret.Wipe()
@@ -62,7 +64,8 @@ func createAccessKey(c *actions.Call, _ *store.View, set *storepb.SetUser) (err 
 	return err
 }
 
-// addAccessKey adds k to the user. Expiring and permanent access keys have separate limits.
+// addAccessKey adds k to the user, or fails if the user is at the limit. Expiring and permanent access keys have
+// separate limits.
 func addAccessKey(u *storepb.User, k *storepb.AccessKey) error {
 	limit := protocol.MaxAccessKeys
 	if k.ExpiresMs != 0 {
@@ -158,6 +161,7 @@ func listAccessKeys(c *actions.Call, _ *store.View, u *storepb.User) error {
 	return nil
 }
 
+// writeAccessKeyFields writes an access key's fields, including its transfers but not its secret.
 func writeAccessKeyFields(c *actions.Call, k *storepb.AccessKey) {
 	signature := protocol.SignatureV1
 	ends := time.Time{}

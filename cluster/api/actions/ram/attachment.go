@@ -23,6 +23,8 @@ var attachPolicyToUserAction = actions.Action{
 	Handle: userWriteHandler(attachPolicy),
 }
 
+// attachPolicy attaches the request's policy, and forgets any earlier detachment of it. Only custom policies count
+// toward the user's limit.
 func attachPolicy(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	p, err := findPolicy(c, v)
 	if err != nil {
@@ -129,6 +131,7 @@ func listEntitiesForPolicy(c *actions.Call, v *store.View, p *storepb.NamedPolic
 	return err
 }
 
+// writeAttachDate writes when p was attached to u. p must be attached to u.
 func writeAttachDate(c *actions.Call, u *storepb.User, p *storepb.NamedPolicy) {
 	c.Response.Time("AttachDate", time.UnixMilli(u.Attachment(p.Name, isSystem(p)).AttachedMs))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
-// nodes that did not respond.
+// nodes that failed to give a valid response.
 func queryNodes(
 	ctx context.Context, c *actions.Call, q access.ActivityQuery,
 ) (responses map[string]access.ActivityResponse, unreachable []string) {
@@ -114,6 +114,8 @@ func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
 	return err
 }
 
+// writeDenial writes the object Permission. It first removes the statement's text from d if the caller may not read
+// that policy.
 func writeDenial(ctx context.Context, c *actions.Call, d *access.Denial) error {
 	if err := c.WithAuthView(ctx, func(v *store.View) error { return hideStatement(c, v, d) }); err != nil {
 		return err

@@ -11,8 +11,9 @@ import (
 )
 
 // readModifyWrite runs a read-modify-write of a user or policy: plan builds a command from a view, and the command is
-// proposed. limitErr is returned if the region has reached its limit of such records. A node runs these changes one at
-// a time, because concurrent changes to one record would conflict.
+// proposed. plan may run more than once. limitErr is returned if the region has reached its limit of such records; it
+// may be nil if the command adds none. A node runs these changes one at a time, because concurrent changes to one
+// record would conflict.
 func readModifyWrite(
 	ctx context.Context, c *actions.Call, limitErr error, plan func(*store.View) (*storepb.Command, error),
 ) error {
@@ -34,7 +35,8 @@ func readModifyWrite(
 	})
 }
 
-// scanHandler builds the handler of a read that may scan all users or policies.
+// scanHandler builds the handler of a read that may scan all users or policies. The read takes a slot of the asymmetric
+// queue.
 func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		return c.RunLargeRead(ctx, func() error {
@@ -45,7 +47,8 @@ func scanHandler(respond func(*actions.Call, *store.View) error) func(context.Co
 
 func maxItems(c *actions.Call) int { return int(c.IntParam("MaxItems")) }
 
-// writeMarkerPage writes up to MaxItems items and, if more remain, the marker of the next one.
+// writeMarkerPage writes up to MaxItems items, then IsTruncated and, if more items remain, the marker of the next one.
+// To continue a listing, items must hold more than MaxItems.
 func writeMarkerPage[T any](c *actions.Call, outer, inner string, items []T, marker func(T) string, fields func(T)) {
 	n := min(len(items), maxItems(c))
 	actions.WriteList(c, outer, inner, items[:n], fields)

@@ -163,6 +163,7 @@ func (u *keyUsageWriter) isAllowed(action, resource string) (allowed bool, err e
 	return allowed, err
 }
 
+// writeCallers writes who used the key. The list is empty if the caller lacks ram:ListUsers.
 func (u *keyUsageWriter) writeCallers() error {
 	uses := u.report.Uses
 	allowed, err := u.isAllowed("ram:ListUsers", u.ResourceARN(protocol.ResourceUsers))
@@ -181,6 +182,8 @@ func writeUse(c *actions.Call, use usage.KeyUsage) {
 	c.Response.Time("LastUsedDate", time.Unix(use.Last, 0))
 }
 
+// writeVersions writes the last use of the newest usage.MaxRows versions. The list is empty if the caller lacks
+// kms:ListKeyVersions.
 func (u *keyUsageWriter) writeVersions() error {
 	var versions []store.ListedVersion
 	allowed, err := u.isAllowed("kms:ListKeyVersions", "")
@@ -198,6 +201,8 @@ func (u *keyUsageWriter) writeVersions() error {
 	return err
 }
 
+// writeKeyPolicyUsers writes the users that the key's policy names. The list is empty without WithPolicies, or if the
+// caller lacks kms:GetKeyPolicy.
 func (u *keyUsageWriter) writeKeyPolicyUsers() (err error) {
 	var names []string
 	defer func() { u.WriteStrings("KeyPolicyUsers", actions.ParamUserName, names) }()
@@ -220,6 +225,7 @@ type matchingPolicy struct {
 	byPattern bool // the policy matches the key only through a wildcard
 }
 
+// writePolicies writes the result of findPolicies. The list is empty without WithPolicies.
 func (u *keyUsageWriter) writePolicies() (err error) {
 	var found []matchingPolicy
 	if actions.IsTrue(u.Param(paramWithPolicies)) {
@@ -233,7 +239,8 @@ func (u *keyUsageWriter) writePolicies() (err error) {
 }
 
 // findPolicies returns the policies that name the key or one of its aliases, and the attached policies that match the
-// key through a wildcard.
+// key through a wildcard. It omits the policies that the caller may not list or read, and adds the missing permission
+// to u.withheld.
 func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
 	if allowed, err := u.isAllowed("ram:ListPolicies", u.ResourceARN(protocol.ResourcePolicies)); !allowed {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"meridian/store/storepb"
 )
 
+// isSystem reports whether p is one of the system policies. It compares pointers, so it is false for a copy.
 func isSystem(p *storepb.NamedPolicy) bool { return slices.Contains(policycatalog.SystemPolicies, p) }
 
 func policyType(system bool) string {
@@ -70,7 +71,8 @@ func policyReadHandler(
 	})
 }
 
-// policyWriteHandler is like userWriteHandler, for a custom policy.
+// policyWriteHandler is like userWriteHandler, for a custom policy. It sets the policy's update time before it calls
+// edit.
 func policyWriteHandler(
 	edit func(*actions.Call, *store.View, *storepb.SetNamedPolicy) error,
 ) func(context.Context, *actions.Call) error {
@@ -130,8 +132,8 @@ func handleCreatePolicy(ctx context.Context, c *actions.Call) error {
 	})
 }
 
-// addPolicyVersion validates document and appends it to p as a new version. At the limit of versions, it deletes the
-// oldest non-default version if rotate is set, and fails otherwise.
+// addPolicyVersion validates document and appends it to p as a new version, without making it the default. At the limit
+// of versions, it deletes the oldest non-default version if rotate is set, and fails otherwise.
 func addPolicyVersion(c *actions.Call, v *store.View, p *storepb.NamedPolicy, document string, rotate bool) error {
 	parsed, err := policycatalog.ParsePolicy(p.Name, document)
 	if err == nil {

@@ -210,7 +210,9 @@ func (pc *policyCheck) nextCursor(at listCursor) listCursor {
 	return next
 }
 
-// lists returns a function for each list of resources that the change may affect.
+// lists returns a function for each list of resources that the change may affect. Each function adds one page to the
+// current step and sets pc.more. There are none if the change is to one key's policy, or if no user is affected and the
+// change is not Judge.
 func (pc *policyCheck) lists() []func(*store.View, listCursor) error {
 	switch {
 	case pc.changesKeyPolicies() && pc.Param(actions.ParamKeyID) != "", len(pc.users) == 0 && pc.change != changeJudge:
@@ -263,7 +265,8 @@ func (pc *policyCheck) readChange(v *store.View) error {
 	return nil
 }
 
-// readAffectedUsers finds the users whose permissions may change, with their policies before and after the change.
+// readAffectedUsers replaces pc.users with the users whose permissions may change, with their policies before and after
+// the change. It also resets the comparer.
 func (pc *policyCheck) readAffectedUsers(v *store.View) error {
 	users, err := pc.readUsers(v)
 	if err != nil {
@@ -359,7 +362,7 @@ func (pc *policyCheck) listPolicies(v *store.View, at listCursor) error {
 	return err
 }
 
-// addListed adds one page of items to the resources of the current step.
+// addListed adds one page of items to the resources of the current step, and sets pc.more to whether the page is full.
 func addListed[T any](pc *policyCheck, form protocol.Resource, items []T, arn func(T) string) {
 	for _, item := range items {
 		pc.named = append(pc.named, namedResource{form, arn(item)})
@@ -367,7 +370,8 @@ func addListed[T any](pc *policyCheck, form protocol.Resource, items []T, arn fu
 	pc.more = len(items) == resourcesPerStep
 }
 
-// readKey adds a key, with its policy before and after the change, to the current step.
+// readKey adds a key, with its policy before and after the change, to the current step. For Judge, it skips a key that
+// has no policy to start enforcing.
 func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
 	terms, err := v.KeyAttributes(id)
 	if err != nil {

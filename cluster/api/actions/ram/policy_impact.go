@@ -86,7 +86,8 @@ func newPolicyImpact(c *actions.Call) policyImpact {
 	}
 }
 
-// compareKeys adds each user's changed permissions on the keys to the result. It stops once the result is truncated.
+// compareKeys adds each user's changed permissions on the keys to the result, and adds the keys' bound policies to
+// im.toEnforce. It stops once the result is truncated.
 func (im *policyImpact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
 		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxPolicyDifferences
@@ -183,7 +184,8 @@ func (im *policyImpact) compareFuture(user *affectedUser, form protocol.Resource
 	}
 }
 
-// changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
+// changedRows returns the rows for the changes of a user's permissions on the comparer's current resource. It adds the
+// rows that are missing, and omits those for which the result has no room.
 func (im *policyImpact) changedRows(user *affectedUser, form protocol.Resource) []*impactRow {
 	sums, changed := im.comparer.Sums(user.statements)
 	if !changed {
@@ -228,7 +230,7 @@ func (im *policyImpact) differences(user *affectedUser, key comparison) []policy
 	return differences
 }
 
-// row finds or adds a row. It returns nil if the result is full.
+// row finds or adds a row. If a new row does not fit, it marks the result as truncated and returns nil.
 func (im *policyImpact) row(name impactRowKey) *impactRow {
 	if im.rows[name] == nil {
 		if len(im.rows) == protocol.MaxPolicyDifferences {
@@ -240,6 +242,7 @@ func (im *policyImpact) row(name impactRowKey) *impactRow {
 	return im.rows[name]
 }
 
+// addResource counts a resource, and keeps it only if it is among the first maxExamples.
 func (row *impactRow) addResource(resource string) {
 	row.count++
 	if len(row.resources) < maxExamples {

@@ -53,7 +53,8 @@ func userReadHandler(
 }
 
 // userWriteHandler builds the handler of a write to a user. edit receives a command that holds the user's current
-// record; it modifies the command and writes the response.
+// record; it modifies the command and writes the response. edit may run more than once. The record lacks the expired
+// access keys, so the write also deletes those.
 func userWriteHandler(
 	edit func(*actions.Call, *store.View, *storepb.SetUser) error,
 ) func(context.Context, *actions.Call) error {

@@ -93,8 +93,9 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	return err
 }
 
-// pinnedTransportKey parses the request's public transport key, and requires that it is pinned. Users' secrets go only
-// to pinned keys, regardless of the setting export.allow.
+// pinnedTransportKey parses the request's public transport key. It requires that the key is the one trusted for the
+// region in To, or that the configuration lists that region and pins the key. Users' secrets go only to pinned keys,
+// regardless of the setting export.allow.
 func pinnedTransportKey(c *actions.Call, v *store.View) (*crypto.TransportPublic, error) {
 	b, err := c.ReadBase64(paramTransportKey)
 	if err != nil {
@@ -116,8 +117,8 @@ func pinnedTransportKey(c *actions.Call, v *store.View) (*crypto.TransportPublic
 	return public, err
 }
 
-// exportAccessKeys adds the secrets of the user's access keys to the bundle, if they are requested, and records the
-// destination in u.
+// exportAccessKeys adds the secrets of the user's access keys to the bundle, and records the destination in u. If
+// access keys are not requested, it removes them from the bundle instead.
 func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err error) {
 	if !p.WithAccessKeys {
 		p.User.AccessKeys = nil
@@ -137,6 +138,7 @@ func exportAccessKeys(c *actions.Call, p *storepb.Parcel, u *storepb.User) (err 
 	return nil
 }
 
+// wipeBundle zeroes the access keys' secrets in a bundle.
 func wipeBundle(p *storepb.Parcel) {
 	for _, secret := range p.Secrets {
 		clear(secret)
@@ -144,7 +146,7 @@ func wipeBundle(p *storepb.Parcel) {
 }
 
 // exportPolicies adds the default version of each of the user's custom policies, and the aliases of the keys that they
-// name.
+// name. It also calls listKeyPolicies.
 func exportPolicies(v *store.View, p *storepb.Parcel) error {
 	p.Aliases = map[string]*storepb.Aliases{}
 	for _, a := range p.User.Policies {

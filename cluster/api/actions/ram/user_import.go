@@ -62,7 +62,8 @@ var importUserAction = actions.Action{
 	Handle: handleImportUser,
 }
 
-// handleImportUser writes the policies first and the user last, so that repeating an interrupted import completes it.
+// handleImportUser only reports the changes, unless Apply is set. It writes the policies first and the user last, in
+// separate commands, so that repeating an interrupted import completes it.
 func handleImportUser(ctx context.Context, c *actions.Call) error {
 	if !actions.IsTrue(c.Param(actions.ParamApply)) {
 		_, err := planImport(ctx, c)
@@ -228,7 +229,8 @@ func (imp *importPlan) plan() error {
 }
 
 // planUser sets imp.user and returns the existing user, or nil if there is none. It rejects a different user of the
-// same name, who must not get the imported access keys or lend them its permissions.
+// same name, who must not get the imported access keys or lend them its permissions. An existing user keeps its profile
+// and rates, and loses its expired access keys. The export can disable a user, but never enables one.
 func (imp *importPlan) planUser() (*storepb.User, error) {
 	exported := imp.bundle.User
 	now := imp.Arrived.UnixMilli()
@@ -265,8 +267,9 @@ func (imp *importPlan) planUser() (*storepb.User, error) {
 	return before, nil
 }
 
-// planRevision rejects an export that is older than one that was imported before. Every export is a write to the user's
-// record in its region, so the record's revision orders the exports without a clock.
+// planRevision rejects an export that is older than one that was imported before from the same region, and records this
+// export's revision in imp.user. Every export is a write to the user's record in its region, so the record's revision
+// orders the exports without a clock. Below store.PolicyLevel it only adds a warning.
 func (imp *importPlan) planRevision() error {
 	if !actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
 		imp.addLeftOut(
@@ -300,8 +303,8 @@ func errImportConflict(code, format string, args ...any) error {
 	return e
 }
 
-// planAccessKeys adds the exported access keys, and disables those that were revoked in the source region. It never
-// undoes a revocation made in this region.
+// planAccessKeys adds the exported access keys that have not expired, and disables those that were revoked in the
+// source region. It never undoes a revocation made in this region.
 func (imp *importPlan) planAccessKeys() error {
 	for _, k := range imp.user.AccessKeys {
 		exported := imp.bundle.User.AccessKey(k.Id)
@@ -337,6 +340,7 @@ func (imp *importPlan) planAccessKeys() error {
 }
 
 // planAccessKey adds an exported access key that the user does not have yet, with its secret wrapped for this region.
+// It leaves the key out if it was deleted here or the user is at the limit, and fails if another user has it.
 func (imp *importPlan) planAccessKey(exported *storepb.AccessKey) error {
 	k := &storepb.AccessKey{
 		Id:           exported.Id,

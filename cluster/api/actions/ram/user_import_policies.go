@@ -16,9 +16,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// planPolicies attaches the exported policies, except those that were detached in this region. It fails if a policy
-// cannot be imported, because omitting one with a Deny would widen the user's access. Policies attached in this region
-// stay.
+// planPolicies attaches the exported policies to imp.user, except those that were detached in this region. It detaches
+// the policies that came from the source region and are no longer attached there; other attachments stay. It fails if a
+// policy cannot be imported, because omitting one with a Deny would widen the user's access.
 func (imp *importPlan) planPolicies() error {
 	u := imp.user
 	for _, at := range slices.Clone(u.Policies) {
@@ -66,8 +66,11 @@ func (imp *importPlan) planPolicies() error {
 	return nil
 }
 
-// planPolicy creates or updates a custom policy. It replaces only a version that was imported from the same region, and
-// never with an older revision. Users share policies, so even a user's first export can hold an outdated one.
+// planPolicy queues the command that creates a custom policy or gives it a new default version; it writes nothing
+// itself. An identical document gets no new version. planPolicy replaces only a default version that is the newest and
+// was imported from the same region. Any other policy of that name is skipped if the user already has it attached, and
+// is a conflict otherwise. An update is also skipped if its revision is older, or is the same and would lift a Deny on
+// a key. Users share policies, so even a user's first export can hold an outdated one.
 func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	document, mapped, err := imp.rewrite(exported)
 	if err != nil {
@@ -132,7 +135,8 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	return nil
 }
 
-// liftedRestrictions returns the keys of this region that one document restricts and the next does not.
+// liftedRestrictions returns the resources that name an existing key of this region, and that the document before
+// restricts but the document after does not.
 func (imp *importPlan) liftedRestrictions(before, after string) []string {
 	restricted := func(document string) (keys []string) {
 		_, _ = policy.Rewrite(document, func(resource string, restricts bool) string { // both have been parsed before
@@ -151,6 +155,8 @@ func (imp *importPlan) liftedRestrictions(before, after string) []string {
 	return slices.DeleteFunc(restricted(before), func(resource string) bool { return slices.Contains(kept, resource) })
 }
 
+// storePolicy only queues the command that stores p. From store.PolicyLevel on, it also records the exported revision
+// in p.
 func (imp *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
 	if actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
 		p.ImportedRevision = exported.Revision
@@ -159,7 +165,8 @@ func (imp *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
 	imp.commands = append(imp.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
 }
 
-// lint notes the linter's findings in a policy as this region gets it.
+// lint adds the linter's findings in a policy, as this region gets it, to imp.findings. Findings are not errors, but a
+// document that does not parse is.
 func (imp *importPlan) lint(name, document string) (failure error) {
 	p, err := policycatalog.ParsePolicy(name, document)
 	if err != nil {

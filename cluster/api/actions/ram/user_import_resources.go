@@ -28,7 +28,8 @@ var (
 	regionIndependent = regexp.MustCompile(`(^|:)(\*|key(/?\*)?|(alias|user|policy|secret)([/*][^:]*)?)$`)
 )
 
-// cutKeyID splits a resource around the complete key ID in it. named is false if there is none.
+// cutKeyID splits a resource around the first complete key ID in it. named is false if there is none, or if the ID is
+// part of the name of an alias, user, policy or secret.
 func cutKeyID(resource string) (before string, id crypto.KeyID, after string, named bool) {
 	at := wholeKeyID.FindStringIndex(resource)
 	if at == nil || regionIndependent.MatchString(resource) && !strings.HasSuffix(resource, ":*") {
@@ -39,7 +40,8 @@ func cutKeyID(resource string) (before string, id crypto.KeyID, after string, na
 }
 
 // mapResource replaces the source's region and account in a resource with this region's, and then maps the key. It
-// matches the colon-separated parts by value and not by position, because a * may span several parts.
+// matches the colon-separated parts by value and not by position, because a * may span several parts. A resource that
+// explicitly names a region other than the source gives the zero mapping.
 func (imp *importPlan) mapResource(resource string) (resourceMapping, error) {
 	parts := strings.Split(resource, ":")
 	cfg := imp.Config()
@@ -61,8 +63,9 @@ func (imp *importPlan) mapResource(resource string) (resourceMapping, error) {
 	return imp.mapKey(strings.Join(parts, ":"))
 }
 
-// mapKey replaces the ID of a source region's key with the ID of the local key that has the same alias. It fails if the
-// key's aliases lead to several local keys, or to none.
+// mapKey replaces the ID of a source region's key with the ID of the local key that has the same alias. An ID that
+// exists in this region stays. If the key's aliases lead to several local keys or to none, the mapping has a problem;
+// the error is only for a failed read.
 func (imp *importPlan) mapKey(resource string) (resourceMapping, error) {
 	before, id, after, named := cutKeyID(resource)
 	switch {
