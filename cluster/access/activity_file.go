@@ -28,8 +28,9 @@ type lastUsedFile struct {
 	Used  map[string]int64 `json:"used"` // Unix seconds by access key
 }
 
-// Persist loads the last uses from path, and starts a goroutine that saves them every minute if they have changed. stop
-// saves them once more and waits for the goroutine. Call Persist before any other method.
+// Persist loads the last uses from path, and starts a goroutine that saves them every minute if they have changed. The
+// goroutine also forgets users' access keys that were deleted. Errors in loading and saving are only logged. stop saves
+// once more and waits for the goroutine. Call Persist before any other method.
 func (m *Activity) Persist(path string, state State, log *slog.Logger) (stop func()) {
 	logError := func(err error) {
 		log.Warn("the last-used times of access keys may be lost",

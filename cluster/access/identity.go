@@ -105,7 +105,7 @@ func (ids *RootIdentities) SetRoot(account string, keys ...RootKey) error {
 	return nil
 }
 
-// Lookup finds the identity of an access key.
+// Lookup finds the identity of one of the root's access keys, even if the key is inactive.
 func (ids *RootIdentities) Lookup(accessKeyID string) (*Identity, bool) {
 	id, ok := (*ids.byKey.Load())[accessKeyID]
 	return id, ok

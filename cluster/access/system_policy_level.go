@@ -8,7 +8,8 @@ import (
 	"meridian/store/policy"
 )
 
-// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy.
+// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy. It does not check
+// that the policy exists.
 func SystemPolicyLevel(name string) uint32 {
 	if policycatalog.IsLaterSystemPolicy(name) {
 		return store.PolicyLevel

@@ -58,7 +58,8 @@ func (u *Users) FindStale(ctx context.Context, accessKeyID string) (*Identity, e
 	return u.read(ctx, cluster.ReadOptions{Stale: true}, accessKeyID)
 }
 
-// Find returns the current identity of an access key, or nil. It fails immediately if the node has no lease.
+// Find returns the current identity of an access key, or nil if no user has it. An inactive or expired key has an
+// identity too, so the caller must check Active and Expires. Find fails immediately if the node has no lease.
 func (u *Users) Find(ctx context.Context, accessKeyID string) (*Identity, error) {
 	return u.read(ctx, cluster.ReadOptions{AtOnce: true}, accessKeyID)
 }
@@ -71,7 +72,8 @@ func (u *Users) read(ctx context.Context, o cluster.ReadOptions, accessKeyID str
 	return id, err
 }
 
-// Refresh returns a user's identity as of the view v, or nil if the access key no longer exists.
+// Refresh returns a user's identity as of the view v, or nil if the access key no longer exists. id must not be nil or
+// an identity of the root.
 func (u *Users) Refresh(v *store.View, id *Identity) (*Identity, error) {
 	if id.accessIndex == v.AccessIndex() {
 		return id, nil

@@ -54,8 +54,8 @@ func decodeSignResponse(response []byte) (held []memberCheckpoint, err error) {
 }
 
 // Checkpoints makes every member sign its latest records, and returns the latest checkpoint of each stream that the
-// members store. For an unreachable member, it returns the checkpoints that the others have of that member's newest
-// chain.
+// members store. A member that is sealed, or whose audit log is failing, counts as unreachable. For an unreachable
+// member, Checkpoints returns the checkpoints that the others have of that member's newest chain.
 func (r *Recorder) Checkpoints(ctx context.Context) (all []auditlog.Checkpoint, unreachable []string) {
 	held, unreachable := queryMembers(ctx, r.node, r.node.MemberIDs(), topicSign, nil, decodeSignResponse)
 	newest := map[string]string{} // chains, by node

@@ -22,8 +22,9 @@ type commandID struct {
 	change string // type name of the command's body, such as DisableKey
 }
 
-// BeginCommand writes the "begun" record for a command that a request is about to propose. If it returns an error, the
-// command must not be proposed: no change may happen without a record.
+// BeginCommand adds the command's keys to record, and writes the "begun" record for a command that a request is about
+// to propose. If it returns an error, the command must not be proposed: no change may happen without a record. c must
+// have a body and a UUID as its id.
 func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error {
 	if r == nil {
 		return nil
@@ -38,7 +39,8 @@ func (r *Recorder) BeginCommand(record *PendingRecord, c *storepb.Command) error
 }
 
 // writeBegun writes a "begun" record and makes command the request's current command. After an error, the previous
-// command stays current.
+// command stays current. If the request's first "begun" record could only be queued, writeBegun also queues an "ended"
+// record with OutcomeNotSent.
 func (r *Recorder) writeBegun(record *PendingRecord, command commandID) error {
 	previous := record.command
 	record.command = command
@@ -114,7 +116,7 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 }
 
 // Steps implements [cluster.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
-// function that writes the "ended" record.
+// function that writes the "ended" record. That function records any error as OutcomeUnknown.
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 	record := &PendingRecord{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
 	start := time.Now()

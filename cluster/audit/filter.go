@@ -17,13 +17,13 @@ import (
 // which are digests.
 type Filter struct {
 	Members  [][]string // encoded JSON fields; a record must contain one field from each list
-	Outcome  string     // compared without regard to case; empty matches any
+	Outcome  string     // ignores case; empty matches any; see also auditsearch.OutcomeRejected
 	Requests bool       // match only requests and commands, not the log's own events
 	Until    time.Time  // exclusive upper bound; zero means none
 }
 
 // RequireAny restricts f to the records that contain at least one of the encoded fields. It ignores empty strings, and
-// does nothing if no field is left.
+// does nothing if no field is left. It modifies and retains the slice oneOf.
 func (f *Filter) RequireAny(oneOf ...string) {
 	oneOf = slices.DeleteFunc(oneOf, func(m string) bool { return m == "" })
 	if len(oneOf) > 0 {
@@ -33,6 +33,7 @@ func (f *Filter) RequireAny(oneOf ...string) {
 
 func (f *Filter) isPastWindow(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
+// matches reports whether rec passes every condition of f. If Outcome is set, only a request's final record can match.
 func (f *Filter) matches(rec auditlog.Record) bool {
 	isFinal := rec.Body.IsEvent(auditsearch.EventRequest) || rec.Body.IsEvent(auditsearch.EventEnded) || rec.Body.IsEvent(auditsearch.EventSettled)
 	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.IsEvent(auditsearch.EventBegun) {
@@ -46,8 +47,10 @@ func (f *Filter) matches(rec auditlog.Record) bool {
 	return f.Outcome == "" || isFinal && hasOutcome(rec.Body, f.Outcome)
 }
 
-// hasOutcome reports whether a record's outcome matches want. It uses the last "outcome" field, because an encryption
-// context, which comes earlier, may contain that name too.
+// hasOutcome reports whether a record's outcome equals want, ignoring case. OutcomeRejected is special: it matches
+// every outcome except OK and unknown, and also an OK batch with rejected rows.
+//
+// It uses the last "outcome" field, because an encryption context, which comes earlier, may contain that name too.
 func hasOutcome(body []byte, want string) bool {
 	const prefix = `,"outcome":"`
 	at := bytes.LastIndex(body, []byte(prefix))

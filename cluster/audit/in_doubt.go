@@ -37,7 +37,8 @@ func (d *inDoubtWrites) takeAll() (writes []unresolvedWrite) {
 	return writes
 }
 
-// trackInDoubt queues a request for resolveInDoubt. The record must be encoded, and must not have its outcome yet.
+// trackInDoubt queues a request for resolveInDoubt, or drops it if maxInDoubtWrites are already queued. The record must
+// be encoded, and must not have its outcome yet.
 func (r *Recorder) trackInDoubt(record *PendingRecord) {
 	r.inDoubt.add(unresolvedWrite{
 		Action:  record.Action,
@@ -49,7 +50,7 @@ func (r *Recorder) trackInDoubt(record *PendingRecord) {
 }
 
 // resolveInDoubt writes a "settled" record for each in-doubt write whose result the region now has. The other writes
-// stay queued until they reach maxResultLookups.
+// stay queued, and are dropped without a record after maxResultLookups lookups.
 func (r *Recorder) resolveInDoubt(ctx context.Context) {
 	writes := r.inDoubt.takeAll()
 	if len(writes) == 0 {

@@ -86,8 +86,8 @@ func (r *Recorder) addCheckpoints(file []byte) error {
 	return r.log.AddCheckpoints(all)
 }
 
-// handleCheckpoints serves a checkpointOffer. On first contact it responds with the checkpoints that it had before the
-// offer, which lets the sender detect that its own disk was rolled back.
+// handleCheckpoints adds the checkpoints of a checkpointOffer to the log. On first contact it responds with the
+// checkpoints that it had before the offer, which lets the sender detect that its own disk was rolled back.
 func (r *Recorder) handleCheckpoints(_ context.Context, request []byte) (response []byte, err error) {
 	var o checkpointOffer
 	if err := json.Unmarshal(request, &o); err != nil {

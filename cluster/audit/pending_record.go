@@ -83,8 +83,8 @@ func (r *PendingRecord) AddKeyVersion(key crypto.KeyID, version crypto.VersionID
 	r.Keys = append(r.Keys, KeyUse{Key: key, Version: version})
 }
 
-// AddParam adds a request parameter. The value must not be a secret or user data. If a name is added twice, the first
-// value is kept.
+// AddParam adds a request parameter, unless value is empty. The value must not be a secret or user data. The name is
+// not escaped, so it must not come from a user. If a name is added twice, the first value is kept.
 func (r *PendingRecord) AddParam(name, value string) {
 	if len(r.params) == 0 || !bytes.Contains(r.params, auditlog.Fields{}.Name(name)) {
 		r.params = r.params.Text(name, value)
@@ -173,7 +173,8 @@ func (r *PendingRecord) appendContext(
 // HasCommand reports whether a command may have been proposed for the request.
 func (r *PendingRecord) HasCommand() bool { return r.command.change != "" }
 
-// appendOutcome completes the encoded record with the outcome and the duration, and returns it.
+// appendOutcome completes the encoded record with the outcome and the duration, and returns it. If r.OutcomeUnknown is
+// set, it records "unknown" instead of outcome.
 func (r *PendingRecord) appendOutcome(outcome string, elapsed time.Duration) auditlog.Fields {
 	if r.OutcomeUnknown {
 		outcome = auditsearch.OutcomeUnknown
@@ -187,7 +188,8 @@ func (r *PendingRecord) isSampled() bool { return r.Minor && !r.HasCommand() }
 
 const ellipsis = "…"
 
-// Truncate cuts text to at most limit bytes and appends an ellipsis. Text within the limit is returned unchanged.
+// Truncate cuts text to at most limit bytes and then appends an ellipsis, so the result can exceed limit by three
+// bytes. Text within the limit is returned unchanged.
 func Truncate(text string, limit int) string {
 	if len(text) <= limit {
 		return text

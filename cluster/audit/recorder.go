@@ -191,6 +191,7 @@ func (r *Recorder) checkpointLoop(ctx context.Context) {
 	}
 }
 
+// checkpoint writes the counts of the requests that got no record, and then syncs and signs the log.
 func (r *Recorder) checkpoint() error { return errors.Join(r.writeSampledCounts(), r.log.Checkpoint()) }
 
 // maintenanceLoop maintains and trims the log until ctx is done. It has its own goroutine, so that compression and
@@ -211,7 +212,8 @@ func (r *Recorder) maintenanceLoop(ctx context.Context) {
 }
 
 // retentionTime returns the time against which retention is measured: the earlier of the local clock and the timestamp
-// of the region's last write. This keeps one clock that jumps ahead from deleting years of changes.
+// of the region's last write. This keeps one clock that jumps ahead from deleting years of changes. It returns the zero
+// time if the node has no lease.
 func (r *Recorder) retentionTime(ctx context.Context) (agreed time.Time) {
 	// If the node has no lease, the time stays zero, and nothing expires.
 	_ = r.node.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
@@ -232,7 +234,8 @@ func (r *Recorder) Err() error {
 	return r.log.Err()
 }
 
-// Publish signs checkpoints for the new records and sends them to the other members.
+// Publish signs checkpoints for the new records and sends them to the other members, waiting up to peerTimeout for
+// them. While the node is sealed, it only syncs. Errors are only logged.
 func (r *Recorder) Publish(ctx context.Context) {
 	if r != nil {
 		r.logError(r.checkpoint())

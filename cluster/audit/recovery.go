@@ -76,6 +76,7 @@ func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 	return writes, nil
 }
 
+// requestIDOf returns the "request" field of a record's body, or "" if there is none.
 func requestIDOf(body auditlog.Fields) string {
 	_, rest, _ := bytes.Cut(body, []byte(`"request":"`))
 	id, _, _ := bytes.Cut(rest, []byte(`"`))
@@ -87,8 +88,8 @@ func fieldsAfterEvent(body auditlog.Fields, event string) auditlog.Fields {
 	return slices.Clone(body[len(auditlog.Fields{}.Event(event)):])
 }
 
-// recoverUnfinished writes an "ended" record for each write that a crash interrupted. It retries until the region has a
-// leader or ctx is done.
+// recoverUnfinished writes an "ended" record for each write that a crash interrupted, with OutcomeUnknown if the region
+// has no result for it. It retries until the node is unsealed and the region has a leader, or until ctx is done.
 func (r *Recorder) recoverUnfinished(ctx context.Context, writes []unresolvedWrite) {
 	retry := wait.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for len(writes) > 0 && retry.Wait(ctx) {
@@ -105,7 +106,7 @@ func (r *Recorder) recoverUnfinished(ctx context.Context, writes []unresolvedWri
 }
 
 // lookUpResults returns the stored result of each write's command, or nil where the region has none. The read is
-// linearizable, so it sees every committed command.
+// linearizable, so it sees every committed command. It returns [auditlog.ErrSealed] while the node is sealed.
 func (r *Recorder) lookUpResults(ctx context.Context, writes []unresolvedWrite) ([]*storepb.Result, error) {
 	if r.keys() == nil {
 		return nil, auditlog.ErrSealed

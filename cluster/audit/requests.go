@@ -7,7 +7,8 @@ import (
 	"meridian/cluster/audit/auditsearch"
 )
 
-// Encode copies the request's details into the record's own buffer. After that, the request may be wiped.
+// Encode copies the request's details into the record's own buffer. After that, the request may be wiped, and details
+// that are added later do not appear in the record.
 func (r *Recorder) Encode(record *PendingRecord) {
 	if r == nil {
 		return
@@ -19,9 +20,12 @@ func (r *Recorder) Encode(record *PendingRecord) {
 	record.encode(event, r.digestKey())
 }
 
-// Finish adds the outcome to an encoded record and writes it. Changes go to the Changes stream, and everything else to
-// Uses. Unauthenticated and minor requests are sampled, and may only be counted. If Finish returns an error, the
-// response must not be sent.
+// Finish adds the outcome to an encoded record and writes it. If Finish returns an error, the response must not be
+// sent.
+//
+// A request goes to the Changes stream if it has a command, or if it succeeded and IsChange is set. All others go to
+// Uses, where unauthenticated and minor requests are sampled and may only be counted. Finish never fails for an
+// unauthenticated request. If a command's outcome is unknown, Finish also queues it to be looked up later.
 func (r *Recorder) Finish(record *PendingRecord, outcome string, elapsed time.Duration) error {
 	switch {
 	case r == nil:

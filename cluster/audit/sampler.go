@@ -41,7 +41,8 @@ func newSampler(unauthenticated *rate.Limiter, userBurst int) *sampler {
 	}
 }
 
-// allow reports whether the caller's request gets a record of its own.
+// allow reports whether the caller's request gets a record of its own and, if so, charges it to the caller's rate
+// limit.
 func (s *sampler) allow(who string, now time.Time) bool {
 	if who == "" {
 		return s.unauthenticated.AllowN(now, 1)
@@ -74,7 +75,8 @@ func (s *sampler) takeCounts(now time.Time) map[string]map[string]uint64 {
 	return counts
 }
 
-// writeSampledCounts writes one record for each caller that has requests which were only counted.
+// writeSampledCounts writes one record for each caller that has requests which were only counted. It resets the counts
+// even if a write fails.
 func (r *Recorder) writeSampledCounts() (err error) {
 	counts := r.sampler.takeCounts(r.now())
 	for _, who := range slices.Sorted(maps.Keys(counts)) {

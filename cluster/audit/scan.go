@@ -324,7 +324,7 @@ func (s *scan) readFile(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
 }
 
 // scanFile adds the file's matching records, up to number last, to the result. It reports missing and corrupt records
-// as gaps, and sets More when the result is full.
+// as gaps, and sets More when the result is full. A record longer than maxScanResultBytes counts as corrupt.
 func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) error {
 	text, err := s.readFile(scanned.Stream.Kind, f)
 	if errors.Is(err, fs.ErrNotExist) {

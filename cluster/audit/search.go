@@ -59,7 +59,7 @@ type Gap struct {
 var ErrNotMember = errors.New("not a member of the region")
 
 // Search sends q to the members and merges their results into one page. A member that does not respond is listed in the
-// page, and is not an error.
+// page, and is not an error. If ctx is done, Search returns ctx's error together with the page.
 func (r *Recorder) Search(ctx context.Context, q Query) (*SearchPage, error) {
 	members := r.node.MemberIDs()
 	targets := members
@@ -148,8 +148,9 @@ func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map
 	return gaps
 }
 
-// markGone marks the cursor's chains that no member has any more, and reports their unread records as gaps, once for
-// each chain.
+// markGone marks the chains in p.Start that no member has any more, and adds their unread records to p.Gaps, once for
+// each chain. It leaves a chain unmarked if an unreachable or new member may have it. It then forgets the oldest gone
+// chains beyond auditsearch.MaxGoneChains.
 func (r *Recorder) markGone(ctx context.Context, p *SearchPage, members []string, foundChains map[string]bool) {
 	reported := maps.Clone(p.Start.Gone)
 	defer p.Start.TrimGone()

@@ -48,7 +48,8 @@ func New(name string, now time.Time) (*CA, error) {
 	return ca, err
 }
 
-// Parse loads a CA from the PEM that Chain, Key and Bridge return. For an external CA, bridge is empty.
+// Parse loads a CA from the PEM that Chain, Key and Bridge return. For an external CA, bridge is empty. Parse checks
+// neither the dates nor the order of the chain; CheckUsable does.
 func Parse(chain, key, bridge []byte) (*CA, error) {
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
@@ -91,8 +92,9 @@ func (ca *CA) NotAfter() time.Time {
 	return first.NotAfter
 }
 
-// Issue signs a certificate for s and returns it, followed by the intermediates to present with it. It fails unless the
-// chain verifies against Root.
+// Issue signs a certificate for s and returns it, followed by the intermediates to present with it. The certificate
+// expires after lifetime, or with the CA if that is earlier. Issue fails if the CA has expired or the chain does not
+// verify against Root.
 func (ca *CA) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*x509.Certificate, error) {
 	template, err := s.template()
 	if err != nil {
@@ -111,7 +113,8 @@ func (ca *CA) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*x509.C
 	return chain, Verify(chain, ca.Root())
 }
 
-// sign signs template for key. It shortens the validity so that the certificate does not outlive the CA.
+// sign signs template for key. It shortens template.NotAfter, in place, so that the certificate does not outlive the
+// CA.
 func (ca *CA) sign(template *x509.Certificate, key crypto.PublicKey) (*x509.Certificate, error) {
 	if template.NotAfter.After(ca.NotAfter()) {
 		template.NotAfter = ca.NotAfter()
@@ -137,9 +140,10 @@ func isRoot(c *x509.Certificate) bool {
 		(c.AuthorityKeyId == nil || bytes.Equal(c.AuthorityKeyId, c.SubjectKeyId))
 }
 
-// CrossSignWith has the previous CA cross-sign this CA's root, so that clients that trust only the old root keep
-// working after a rotation. It reports whether such clients accept a certificate for s. They do not if the old CA has
-// expired or may not sign other CAs, and then no cross-certificate is kept.
+// CrossSignWith has the previous CA cross-sign this CA's root and makes the result ca's bridge, so that clients that
+// trust only the old root keep working after a rotation. If both have the same root, ca takes over the old bridge. It
+// reports whether such clients accept a certificate for s. They do not if the old CA has expired or may not sign other
+// CAs, and then no cross-certificate is kept.
 func (ca *CA) CrossSignWith(old *CA, s Subject, now time.Time) (bool, error) {
 	ca.bridge = old.bridge
 	if !ca.Root().Equal(old.Root()) {
@@ -162,7 +166,7 @@ func (ca *CA) CrossSignWith(old *CA, s Subject, now time.Time) (bool, error) {
 }
 
 // Verify checks that the leaf of chain is valid under root for server authentication, and also for client
-// authentication if the leaf lists that usage. It ignores validity dates.
+// authentication if the leaf lists that usage. It ignores validity dates. chain must not be empty.
 func Verify(chain []*x509.Certificate, root *x509.Certificate) error {
 	var undated []*x509.Certificate
 	for _, cert := range append([]*x509.Certificate{root}, chain...) {

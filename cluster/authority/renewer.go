@@ -78,7 +78,8 @@ func (r *Renewer) readRecord() (last renewalRecord, err error) {
 	return last, err
 }
 
-// CheckWritable returns an error if the process could not replace the certificate file or the CA file.
+// CheckWritable returns an error if the process cannot write to the directory of the certificate file or of the CA
+// file.
 func (r *Renewer) CheckWritable() error {
 	for _, file := range []string{r.CertFile, r.CAFile} {
 		if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil && file != "" {
@@ -99,8 +100,12 @@ const (
 	Foreign                // the operator has installed an API certificate from another CA, and must renew it
 )
 
-// Renew issues a new certificate if the current one expires soon, names the wrong hosts or comes from an earlier CA, or
-// if force is set. It also writes trusted to CAFile.
+// Renew issues a new certificate if the current one expires soon, lacks a configured host, has a host that is no longer
+// configured, or comes from an earlier CA, or if force is set. Hosts that the operator added to the certificate are
+// kept. Renew also writes trusted to CAFile, if that is set.
+//
+// If the operator has installed an API certificate from another CA since ca last issued one, Renew changes nothing and
+// returns Foreign, even if force is set.
 func (r *Renewer) Renew(ca *CA, trusted []byte, now time.Time, force bool) (Outcome, error) {
 	old, errOld := ReadFile(r.CertFile)
 	last, errLast := r.readRecord()

@@ -78,7 +78,8 @@ func (c *Changes) addRevocationEffect(k *store.Key, later *Revocations) {
 	}
 }
 
-// ChangesOf returns the changes that the revocations make to a node's state. For a backup, [Check] computes them.
+// ChangesOf returns the changes that the revocations make to a node's state. For a backup, [Check] computes them. later
+// must not be nil. The Due dates stay zero until [Changes.At] sets them.
 func ChangesOf(v *store.View, later *Revocations) (c Changes, err error) {
 	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
 	users, errUsers := v.Users("", math.MaxInt)

@@ -36,7 +36,8 @@ type Checked struct {
 }
 
 // Check reads and decodes every record of a backup, tries to unwrap every secret in it, and authenticates the trailer.
-// lists may be nil. The caller must close the result.
+// A secret that does not unwrap does not fail the check; [Checked.UnwrapError] reports it. lists may be nil. The caller
+// must close the result.
 func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *RevocationFile) (*Checked, error) {
 	r, err := NewReader(ctx, from)
 	if err != nil {
@@ -141,7 +142,8 @@ func (c *Checked) UnwrapError() error {
 		c.unwrapFailures[0], len(c.unwrapFailures)))
 }
 
-// Load reads the backup a second time, into an empty store. It fails if the content differs from what was checked.
+// Load reads the backup a second time, into an empty store. It fails if the content differs from what was checked. It
+// may notice that only after it has filled the store, so the caller must discard the store after an error.
 func (c *Checked) Load(ctx context.Context, from io.Reader, into *store.Store) error {
 	r, err := NewReader(ctx, from)
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// Item is one object in a state, with a short value that changes whenever the object does.
+// Item is one object in a state, or one property of an object, with a short value by which two states are compared.
 type Item struct {
 	Kind  string `json:"kind"`
 	Name  string `json:"name"`
@@ -163,7 +163,8 @@ func keySettings(k *store.Key) string {
 // digest returns a short hash of text. It only has to show a person that two values differ.
 func digest(text string) string { return fmt.Sprintf("sha256:%.6x", sha256.Sum256([]byte(text))) }
 
-// compareItems returns the items whose values differ: keys, versions and aliases first, then by kind and name.
+// compareItems returns the items whose values differ: keys, versions and aliases first, then by kind and name. It omits
+// an item whose Parent is on only one side.
 func compareItems(backup, region []Item) []Difference {
 	values := func(items []Item) map[string]string {
 		byID := make(map[string]string, len(items))

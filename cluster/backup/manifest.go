@@ -84,7 +84,7 @@ func ManifestOf(v *store.View, now time.Time) *Manifest {
 }
 
 // SetSettings wraps and stores the settings that are not in the state, but that clients depend on after a restore. The
-// most important is the root's access key.
+// most important is the root's access key. It stores all of s, so the caller must leave s.RootKey empty.
 func (m *Manifest) SetSettings(ring keys.Ring, s join.Settings) error {
 	plain, err := json.Marshal(s)
 	defer clear(plain)

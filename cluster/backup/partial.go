@@ -27,7 +27,8 @@ type PartialFile struct {
 	committed  bool
 }
 
-// CreatePartial creates and locks the partial file for path. The caller must close it.
+// CreatePartial creates and locks the partial file for path, and empties one that was left behind. It fails if another
+// writer holds the lock. The caller must close the result.
 func CreatePartial(path string) (*PartialFile, error) {
 	tempPath := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".partial")
 	f, err := os.OpenFile(tempPath, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
@@ -57,7 +58,8 @@ func (p *PartialFile) Write(b []byte) (int, error) {
 	return p.file.Write(b)
 }
 
-// Commit syncs the file and renames it to path, which must be in the same directory.
+// Commit syncs the file and renames it to path, which must be in the same directory. It replaces any file at path. The
+// caller must still call Close.
 func (p *PartialFile) Commit(path string) error {
 	if err := durable.Sync(p.file); err != nil {
 		return err

@@ -16,8 +16,11 @@ const rollbackSuffix = ".before-rollback"
 var errRolledBack = errors.New("the region's data was rolled back")
 
 // checkRollback detects that the region's data was rolled back: the list in dir is of a later state than the region
-// has. That list is then the only record of the keys that were disabled or destroyed since, and must not be
-// overwritten. The check runs before every write of the list, because the directory may have been mounted late.
+// has. That list is then the only record of the keys that were disabled or destroyed since, so checkRollback calls
+// preserveList, which reports the rollback and renames the list. A nil result thus means that the list may be written,
+// and not that there was no rollback.
+//
+// The check runs before every write of the list, because the directory may have been mounted late.
 func (s *Scheduler) checkRollback(ctx context.Context, dir Dir, state Origin) error {
 	path := dir.ListPath(state.Region)
 	old, err := ReadRevocationFile(path)

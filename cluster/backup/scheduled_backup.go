@@ -12,7 +12,8 @@ import (
 )
 
 // createBackup writes a backup to a partial file, verifies it by reading it back, and only then gives it its final
-// name. It then prunes old backups.
+// name. It then prunes old backups. If pruning fails or a secret did not unwrap, it keeps the backup but returns an
+// error.
 func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region string) (err error) {
 	dir := Dir(schedule.To)
 	s.cfg.Logger.Info("starting a backup", "event", "backup_begins", "folder", schedule.To)
@@ -63,6 +64,7 @@ func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
 }
 
 // verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.
+// The result must not be closed.
 func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile) (*Checked, error) {
 	throttled := wait.Throttle(ctx, progressWriter{s}, ThrottleBytes, func() bool { return false })
 	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), throttled))

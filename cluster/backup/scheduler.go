@@ -170,8 +170,11 @@ func (s *Scheduler) listLoop(ctx context.Context) {
 	}
 }
 
-// writeList writes the revocation list, and returns the delay until the next write. An unchanged list is rewritten too,
-// because its time says until when it is known to be correct.
+// writeList writes the revocation list, stores any write error in errList, and returns the delay until the next write.
+// After a successful write it sleeps for up to 10 seconds. It writes nothing if there is no directory or the node is
+// not serving.
+//
+// An unchanged list is rewritten too, because its time says until when it is known to be correct.
 func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	const refresh = 15 * time.Minute
 	dir := Dir(s.currentSchedule().To)
@@ -254,7 +257,8 @@ func (s *Scheduler) countUnbacked() {
 // stalled.
 func (s *Scheduler) markProgress() { s.withLock(func() { s.status.Busy = s.cfg.Now() }) }
 
-// loadNewest finds the newest backup that is already in dir, for example from an earlier process.
+// loadNewest puts the newest backup that is already in dir, for example from an earlier process, into the status. It
+// stores any error in errBackup, and leaves the node marked as busy.
 func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 	s.markProgress()
 	all, err := dir.Backups(origin)
@@ -265,7 +269,8 @@ func (s *Scheduler) loadNewest(ctx context.Context, dir Dir, origin Origin) {
 }
 
 // claimBackup reports whether this node should take a backup now. It checks whose turn it is, marks itself busy, and
-// checks again. If two nodes do that concurrently, at least one of them sees that the other is busy.
+// checks again. If two nodes do that concurrently, at least one of them sees that the other is busy. The caller must
+// clear status.Busy afterwards, whatever the result. claimBackup also updates status.Newest from the other members.
 func (s *Scheduler) claimBackup(ctx context.Context) bool {
 	local := s.Status()
 	local.Busy = time.Time{}

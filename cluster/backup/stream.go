@@ -107,7 +107,8 @@ func (s *hashingReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// NewReader reads the start of a backup, up to and including the manifest.
+// NewReader reads the start of a backup, up to and including the manifest. It rejects a backup whose feature level is
+// too new for this build. The Reader verifies checksums only; [Check] also authenticates the backup.
 func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 	r := &Reader{in: &hashingReader{ctx: ctx, from: bufio.NewReaderSize(from, bufferBytes), sum: sha256.New()}}
 	r.dump.From = r.in

@@ -19,7 +19,7 @@ import (
 // ErrNoWrites means that a write to the data directory failed or timed out.
 var ErrNoWrites = errors.New("cluster: the disk is not accepting writes")
 
-// Limits are the thresholds for the data directory's volume. A zero size or duration selects the default.
+// Limits are the thresholds for the data directory's volume. SetDefaults replaces zero fields with the defaults.
 type Limits struct {
 	StallLimit   time.Duration // a storage call that takes longer ends the process. Default: 10 s
 	MinFree      uint64        // with fewer free bytes, writes are rejected before they are proposed. Default: 256 MiB
@@ -60,8 +60,9 @@ type Dir struct {
 	lowChecks      atomic.Int64 // consecutive checks that found space low
 }
 
-// Open creates the directory if necessary and checks that it accepts writes. While Run is running, onStall is called if
-// a storage call hangs.
+// Open creates the directory if necessary, checks that it accepts writes, and calls CheckSpace. It does not apply
+// defaults, so call limits.SetDefaults first. While Run is running, onStall is called for the first storage call that
+// hangs.
 func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onStall func(error)) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)

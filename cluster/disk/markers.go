@@ -14,7 +14,7 @@ import (
 
 // Marker files tell the next start how the last run ended. Only their existence or their length matters.
 
-// CreateMarker durably creates an empty marker file.
+// CreateMarker durably creates an empty marker file. An existing marker keeps its content.
 func (d *Dir) CreateMarker(name string) error {
 	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

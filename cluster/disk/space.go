@@ -22,7 +22,7 @@ const (
 // FreeSpace returns the free bytes at the last check, and the threshold below which writes are rejected.
 func (d *Dir) FreeSpace() (free, minFree uint64) { return d.free.Load(), d.limits.MinFree }
 
-// Low reports whether free space is below the threshold, so that writes must be rejected.
+// Low reports whether the last check found free space below the threshold, so that writes must be rejected.
 func (d *Dir) Low() bool { return d.low.Load() }
 
 // StaysLow reports whether both of the last two checks found space low.
@@ -43,7 +43,7 @@ func (d *Dir) watchSpace(ctx context.Context) {
 }
 
 // CheckSpace measures the free space and updates Low. It deletes the reserve file when the volume is almost full, and
-// creates it when there is enough space.
+// creates it when there is enough space. If it cannot measure, it logs the error and keeps the previous values.
 func (d *Dir) CheckSpace() {
 	free, err := d.limits.Free(d.path)
 	if err != nil {

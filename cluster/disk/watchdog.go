@@ -31,7 +31,8 @@ type Call struct {
 	since uint64 // the tick at which the call began
 }
 
-// NewWatchdog returns a Watchdog that calls onStall for the first storage call that takes longer than limit.
+// NewWatchdog returns a Watchdog that calls onStall for the first storage call that takes longer than limit. It reports
+// nothing unless watchCalls is running, which [Dir.Run] does for the Dir's own Watchdog.
 func NewWatchdog(limit time.Duration, onStall func(error)) *Watchdog {
 	return &Watchdog{limit: limit, onStall: onStall, calls: make(map[*Call]struct{})}
 }

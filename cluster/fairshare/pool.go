@@ -63,11 +63,12 @@ type Claim struct {
 	prev, next *Claim
 }
 
-// Acquire sets c to hold amount, which must be positive, for owner. It replaces any amount that c held before. If the
-// amount is not admitted, or c was evicted and has not been released since, it returns false and c holds nothing.
+// Acquire sets c to hold amount, which must be positive, for owner. It replaces any amount that c held before, and may
+// evict other claims to make room. If the amount is not admitted, or c was evicted and has not been released since, it
+// returns false and c holds nothing.
 //
-// If onEvict is not nil, the claim is evictable and the pool calls onEvict when it evicts it. onEvict must neither
-// block nor use the pool.
+// If onEvict is not nil, the claim is evictable, counts as new again, and the pool calls onEvict when it evicts it.
+// onEvict must neither block nor use the pool.
 func (p *Pool) Acquire(c *Claim, owner Owner, amount int, onEvict func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,7 +152,8 @@ func (p *Pool) resetClaim(c *Claim) {
 	*c = Claim{}
 }
 
-// evictFor evicts claims until owner may take more units, and reports whether that succeeded.
+// evictFor evicts claims until owner may take more units, and reports whether that succeeded. The evictions stand even
+// if it fails. The caller holds mu.
 func (p *Pool) evictFor(owner Owner, more int) bool {
 	for {
 		held := 0

@@ -41,7 +41,8 @@ type queuedTask struct {
 }
 
 // Do runs work once a slot is free, possibly in another goroutine, and waits for it to finish. If it returns an error,
-// which is ErrBusy or the cause of ctx, work was not started. work must not panic.
+// which is ErrBusy or the cause of ctx, work was not started. ctx only ends the wait for a slot: if a slot is free,
+// work runs even if ctx is already done. work must not panic.
 func (q *Queue) Do(ctx context.Context, owner Owner, work func()) error {
 	b, task, err := q.enqueue(owner, work)
 	if err != nil {
@@ -113,7 +114,8 @@ func (q *Queue) withdraw(b *backlog, task *queuedTask, force bool) bool {
 	return true
 }
 
-// releaseSlot hands the caller's slot to the next waiting task, or frees it if none is waiting.
+// releaseSlot hands the caller's slot to the next waiting task, which it runs in a new goroutine. If no task is
+// waiting, it frees the slot.
 func (q *Queue) releaseSlot() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -139,7 +141,8 @@ func (q *Queue) dequeue() (*backlog, *queuedTask) {
 }
 
 // runBatch runs task, and then further tasks of the same backlog while no other owner is waiting and enough tasks
-// remain to keep all slots busy afterwards. It wakes their callers only at the end.
+// remain to keep all slots busy afterwards, within MaxBatch and maxBatchTime. Only at the end does it wake their
+// callers and release the slot.
 func (q *Queue) runBatch(b *backlog, task *queuedTask) {
 	// This runs last, so that the next batch stays on this processor and the woken callers move to another.
 	defer q.releaseSlot()

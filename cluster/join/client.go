@@ -44,9 +44,10 @@ type TemporaryError struct{ error }
 
 var errOtherRegion = errors.New("different CA")
 
-// Send sends a join request to the member named in the token and returns its response. Meanwhile it accepts the
-// member's callback on h.Listener. Each error is one line that tells the operator what to do, and a TemporaryError may
-// be retried.
+// Send sends a join request, with the token's secret, to the member named in the token and returns its response. A
+// rejection by the member is returned as an error. Meanwhile Send accepts the member's callback on h.Listener, which it
+// always closes, so a retry needs a new listener. Each error is one line that tells the operator what to do, and a
+// TemporaryError may be retried.
 func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, ResponseTimeout+2*connectTimeout)
 	var callbacks sync.WaitGroup

@@ -21,7 +21,8 @@ type Material struct {
 // Sealed reports whether the node is without the region's keyring.
 func (m *Material) Sealed() bool { return m.ring.Load() == nil }
 
-// Has reports whether any version of a key is in the cache.
+// Has reports whether any version of a key is in the cache. The lookup counts as a use, and so delays the key's
+// eviction.
 func (m *Material) Has(key crypto.KeyID) bool {
 	_, ok := m.ciphers.cache.GetIfPresent(key)
 	return ok

@@ -64,7 +64,7 @@ func (u *Unsealer) Close() {
 // Unsealed returns a channel that is signaled each time a keyring has been unwrapped.
 func (u *Unsealer) Unsealed() <-chan struct{} { return u.unsealed }
 
-// CheckRegion makes Run reread the region's record, which may have been created or changed.
+// CheckRegion signals Run to reread the region's record, which may have been created or changed. It does not block.
 func (u *Unsealer) CheckRegion() { wait.Signal(u.regionChanged) }
 
 // Invalidate evicts the cached material of keys that a command has changed. Without ids, as after the state was
@@ -140,7 +140,8 @@ func (u *Unsealer) Check(region store.Region) error {
 }
 
 // TryRootKey tests whether the root key, which may have been replaced, unwraps the region's keyring. On success it
-// makes a sealed node retry immediately. A failure does not seal a node that is unsealed.
+// makes a sealed node retry immediately. A failure does not seal a node that is unsealed. If the region does not exist
+// yet, TryRootKey tests nothing and returns nil.
 func (u *Unsealer) TryRootKey(ctx context.Context) error {
 	region, ok, err := u.cfg.State().Region()
 	if err != nil || !ok {

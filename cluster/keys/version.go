@@ -16,7 +16,7 @@ import (
 // NewVersion describes a key version to add, whose material has passed SelfCheck. A zero limit means no limit.
 type NewVersion struct {
 	Place    crypto.Binding
-	Wrapped  []byte           // the material, wrapped for Binding
+	Wrapped  []byte           // the material, wrapped for Place
 	Replaces crypto.VersionID // a pending version that failed its self-check; zero if none
 
 	KeyLimit    int           // maximum number of versions of the key

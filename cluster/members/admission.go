@@ -27,7 +27,8 @@ const (
 )
 
 // WaitForAdmission handshakes with the members until this node is admitted, and then prepares the stable store so that
-// Raft can start. While it waits, it calls onWait with the reason each time the reason changes.
+// Raft can start. Once it has waited for one heartbeat timeout, it calls onWait, which must not be nil, with each new
+// reason.
 //
 // It returns ErrDuplicateNode, ErrRemoved, a context error or a storage error.
 func (a *Admitter) WaitForAdmission(ctx context.Context, onWait func(why string)) error {
@@ -203,7 +204,9 @@ func (a *Admitter) fatalError(r handshakeReply) error {
 }
 
 // prepareForRaft does what must precede the start of Raft once the node is admitted: it gives up the vote in the
-// highest known term, sets the vote floor, and records the run.
+// highest known term, sets the vote floor unless the leader admitted the node, and records the run. A restarted sole
+// member, or a node that only a majority admitted, first skips a random number of terms; the latter not if a member
+// runs an older build.
 func (a *Admitter) prepareForRaft(attempt *admissionAttempt, basis admissionBasis) error {
 	term := attempt.term
 	// An older build does not report its leader, and a jump in the term would depose that leader.
@@ -268,7 +271,8 @@ func (a *Admitter) preferLog(end protocol.LogPosition) {
 	a.voteFloor.Store(&voteFloor{end: end, until: time.Now().Add(preferNewestHeartbeats * a.cfg.Heartbeat)})
 }
 
-// Electable reports whether this node may vote for a log whose last entry has the given term and index.
+// Electable reports whether this node may vote for a log whose last entry has the given term and index: the log is not
+// older than the vote floor, or the floor has expired. That applies to the node's own log too.
 func (a *Admitter) Electable(term, index uint64) bool {
 	f := a.voteFloor.Load()
 	lapsed := !f.until.IsZero() && time.Now().After(f.until)

@@ -75,7 +75,8 @@ func (b admissionBasis) String() string {
 const majorityWaitHeartbeats = 2
 
 // addReply stores a reply and updates the highest term and the newest log. It concludes that the local disk was rolled
-// back if the member remembers a run or an applied index of this node that the disk does not have.
+// back if the member remembers a run or an applied index of this node that the disk does not have. It adds such a run
+// to the history.
 func (a *admissionAttempt) addReply(r handshakeReply) {
 	a.replies[r.from] = r
 	a.term = max(a.term, r.GetTerm())
@@ -112,7 +113,8 @@ func (a *admissionAttempt) findReply(matches func(handshakeReply) bool) (handsha
 	return handshakeReply{}, false
 }
 
-// decide returns the basis on which the node is admitted at time now, or notAdmitted and the reason.
+// decide returns the basis on which the node is admitted at time now, or notAdmitted and the reason. It updates
+// majoritySince, so admission by a majority takes repeated calls.
 func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *NotReady) {
 	// A leader that runs an older build cannot admit a node explicitly, so it counts as having done so.
 	_, leaderAdmits := a.findReply(func(r handshakeReply) bool {

@@ -23,8 +23,10 @@ func (a *Admitter) Identify() *clusterpb.Run { return a.run.Load().toProto() }
 // HandleHandshake serves the Enter RPC, the handshake that the node sender makes at start-up and repeats later.
 //
 // It merges the sender's peer list and calls the sender back to detect a duplicate process or a changed address. If the
-// sender still waits for admission and this node is the leader, it commits a barrier and admits the sender. A node that
-// was removed, or that belongs to another region, receives only a minimal rejection.
+// sender still waits for admission and this node is the leader, it commits a barrier and admits the sender.
+//
+// A sender that is not a known member gets a response, but no callback and no admission. A node that was removed, or
+// that belongs to another region, receives only a minimal rejection. A rejection is a response, not an error.
 func (a *Admitter) HandleHandshake(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
 	if transport.IsForeign(ctx) {
 		a.ReportForeignNode(sender, r.Address)
@@ -148,8 +150,8 @@ func (a *Admitter) acceptNewAddress(m protocol.Peer, senderRun processRun, resp 
 }
 
 // callBack checks whether the process that responds as member m is the expected run. It sets Copy if another process
-// responds, and Unreached if none does. With an empty m.Address, it calls the address at which the member is normally
-// dialed.
+// responds, including an older build without the handshake, and Unreached if none does. With an empty m.Address, it
+// calls the address at which the member is normally dialed.
 func (a *Admitter) callBack(ctx context.Context, m protocol.Peer, expected processRun) *clusterpb.EnterResponse {
 	resp := &clusterpb.EnterResponse{Called: m.Address}
 	found, err := a.identifyAt(ctx, m.ID, m.Address)

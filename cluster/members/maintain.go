@@ -14,13 +14,13 @@ import (
 // handshakeIntervalHeartbeats is the time between the handshakes of an admitted node, in heartbeat timeouts.
 const handshakeIntervalHeartbeats = 4
 
-// Maintain keeps handshaking after WaitForAdmission has succeeded, until ctx is cancelled. It contacts:
+// Maintain keeps handshaking after WaitForAdmission has succeeded, and keeps NotReady up to date. It contacts:
 //
 //   - the members that have not recorded this run;
 //   - all members while no leader is known, because they may be calling another process or another address;
 //   - on the leader, the members that renew no lease, because their disks may not know this node.
 //
-// It returns ErrDuplicateNode or ErrRemoved if the node must exit.
+// It returns nil when ctx is cancelled, and ErrDuplicateNode or ErrRemoved if the node must exit.
 func (a *Admitter) Maintain(ctx context.Context) error {
 	for leaderless := false; ; leaderless = a.cfg.Leader().ID == "" {
 		canSkip := func(m protocol.Peer) bool {

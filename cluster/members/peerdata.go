@@ -108,6 +108,8 @@ func (p *peerData) forkedFrom(other *peerData) bool {
 	})
 }
 
+// merge adds remote's configuration, removals and nodes to p. It overwrites p's Identity and Restored with remote's, so
+// the caller must have compared the identities.
 func (p *peerData) merge(remote *peerData) {
 	p.Identity = remote.Identity
 	p.Restored = remote.Restored

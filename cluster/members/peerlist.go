@@ -84,7 +84,7 @@ func ParsePeerList(encoded []byte) (*PeerList, error) {
 }
 
 // update applies edit to a copy of the list. If that changed anything, it persists the copy, then publishes it, and
-// then signals Changed and runs the callbacks.
+// then signals Changed and runs the callbacks. The callbacks run under writeMu, so they must not modify the list.
 func (l *PeerList) update(edit func(*peerData)) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -120,8 +120,8 @@ func (l *PeerList) Apply(index uint64, configuration []byte) error {
 }
 
 // ApplyDesiredMembership records the addresses, keys and removals in the desired membership that the FSM has applied.
-// It also records the region's identity (cluster id and data epoch) and the time of the restore that began the epoch,
-// if any.
+// It never replaces an address or key that is already recorded for a node. It also records the region's identity
+// (cluster id and data epoch) and the time of the restore that began the epoch, if any.
 func (l *PeerList) ApplyDesiredMembership(identity []byte, restored time.Time, desired *storepb.Roster) error {
 	return l.update(func(p *peerData) {
 		p.Identity = identity
@@ -152,7 +152,8 @@ func (l *PeerList) Marshal() []byte { return l.current.Load().marshal() }
 var errForeign = errors.New("it belongs to another region of this name")
 
 // Merge adds the contents of another node's encoded list. It returns errForeign if the two lists have different
-// identities or have forked. It ignores empty input, which older builds send.
+// identities or have forked. It ignores empty input, which older builds send, and any input while either list lacks an
+// identity. A list that has no members yet skips these comparisons and accepts any list.
 func (l *PeerList) Merge(encoded []byte) error {
 	if len(encoded) == 0 {
 		return nil
@@ -174,6 +175,7 @@ func (l *PeerList) Merge(encoded []byte) error {
 }
 
 // Applied returns the configuration that the local FSM has applied, and the time at which this process first saw it.
+// Before the first Apply, it returns an empty configuration and the time at which the list was opened.
 func (l *PeerList) Applied() (lease.Members, lease.Instant) {
 	applied := l.applied.Load()
 	return applied.members, applied.since
@@ -189,7 +191,7 @@ func (l *PeerList) RestoredAt() time.Time { return l.current.Load().Restored }
 // Index returns the log index of the configuration that the members come from, or 0 before the first one.
 func (l *PeerList) Index() uint64 { return l.current.Load().Index }
 
-// Has reports whether a node is a member.
+// Has reports whether a node is a member. A revoked node stays a member until it has left the Raft configuration.
 func (l *PeerList) Has(id string) bool { return l.current.Load().find(id).ID != "" }
 
 // IsVoter reports whether a node is a voting member.

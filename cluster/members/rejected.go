@@ -69,7 +69,8 @@ func (s *rejectedNodes) add(node protocol.DuplicateNode) bool {
 	return isNew
 }
 
-// clearMoved unlists a member whose address has now been accepted. An entry for a duplicate stays.
+// clearMoved unlists a member whose address has now been accepted, and a foreign node with the same id. An entry for a
+// duplicate stays.
 func (s *rejectedNodes) clearMoved(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

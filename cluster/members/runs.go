@@ -27,8 +27,10 @@ type processRun struct {
 	Token []byte `json:"token"` // random
 }
 
-func runFromProto(r *clusterpb.Run) processRun   { return processRun{r.GetStart(), r.GetToken()} }
-func (r processRun) toProto() *clusterpb.Run     { return &clusterpb.Run{Start: r.Start, Token: r.Token} }
+func runFromProto(r *clusterpb.Run) processRun { return processRun{r.GetStart(), r.GetToken()} }
+func (r processRun) toProto() *clusterpb.Run   { return &clusterpb.Run{Start: r.Start, Token: r.Token} }
+
+// equal compares only the tokens, because a run gets its number only when the node is admitted.
 func (r processRun) equal(other processRun) bool { return bytes.Equal(r.Token, other.Token) }
 
 // runHistory is a node's persistent record of its own runs.

@@ -87,7 +87,8 @@ func boltOptions(path string) raftboltdb.Options {
 	}
 }
 
-// Create creates the log of a node that has never started. initialize sets its first stable values.
+// Create creates the log of a node that has never started. initialize sets its first stable values. Create replaces an
+// existing log without checking for one.
 func Create(dir string, initialize func(raft.StableStore) error) error {
 	return createFile(filepath.Join(dir, File), initialize)
 }

@@ -63,7 +63,8 @@ type Options struct {
 }
 
 // Open opens the log and the snapshots in dir. If there is no log, it creates one and calls initialize to set the first
-// stable values. It returns ErrInUse, ErrNoLog or an I/O error.
+// stable values. o.Watch and o.Fail must be set, and o.Limits must have its defaults filled in. Open returns ErrInUse,
+// ErrNoLog or an I/O error.
 func Open(dir string, initialize func(raft.StableStore) error, o Options) (*Log, error) {
 	db, err := openFile(dir, initialize)
 	if err != nil {
@@ -154,6 +155,8 @@ func (l *Log) LastIndex() (index uint64, err error) {
 	return index, err
 }
 
+// GetLog reads an entry. If the log begins right after a snapshot, GetLog returns a synthetic no-op for the snapshot's
+// last entry; see fillFromSnapshot.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	err := l.callStorage("raft log: read", func() error { return l.backend.GetLog(index, entry) })
 	if err != nil && IsMissing(err) && l.fillFromSnapshot(index, entry) {

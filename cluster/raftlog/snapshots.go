@@ -38,7 +38,8 @@ type Snapshots struct {
 	reading  sync.RWMutex // held for reading while a snapshot is open
 }
 
-// OpenSnapshots opens the snapshot store in a data directory and deletes incomplete snapshots.
+// OpenSnapshots opens the snapshot store in a data directory and deletes incomplete snapshots. limits.Free must be set.
+// Snapshots are aborted when less than half of limits.MinFree is free.
 func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots, error) {
 	// Let Raft retain one more than removeOld does, so that Raft never deletes a large file in one step.
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots+1, log)
@@ -155,7 +156,8 @@ func (s *Snapshots) termAt(index uint64) (term uint64, ok bool) {
 	return 0, false
 }
 
-// Create implements [raft.SnapshotStore].
+// Create implements [raft.SnapshotStore]. It fails if the disk is short of space. Closing the sink removes old
+// snapshots.
 func (s *Snapshots) Create(
 	version raft.SnapshotVersion,
 	index, term uint64,

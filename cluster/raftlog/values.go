@@ -69,9 +69,9 @@ func (v Values) Save(key string, value any) error {
 // Term returns Raft's current term.
 func (v Values) Term() (uint64, error) { return v.Uint64(keyTerm) }
 
-// Abstain ensures that the node cannot vote in term or any earlier term. It records a vote for a nonexistent candidate
-// and raises the current term. Call it before Raft starts. The writes are ordered so that a crash between two of them
-// grants no vote.
+// Abstain ensures that the node casts no new vote in term or any earlier term. It records a vote for a nonexistent
+// candidate, unless the node has already voted in that term or a later one, and raises the current term. Call it before
+// Raft starts. The writes are ordered so that a crash between two of them grants no vote.
 func (v Values) Abstain(term uint64) error {
 	voted, err := v.Uint64(keyVoteTerm)
 	if err != nil {

@@ -8,7 +8,9 @@ import (
 )
 
 // Assign sets a node's desired role to Voter, NonVoter or Leaving on behalf of an operator. It is idempotent. It
-// rejects the promotion of an unhealthy node, and a demotion or removal that would leave no healthy quorum.
+// rejects an unknown node, any role but Leaving for a node that is leaving or removed, the promotion of an unhealthy
+// node or beyond MaxVoters, and a demotion or removal that would leave no healthy quorum. Assigning Leaving to a
+// removed node drops its address from FormerAddresses.
 func (r *Region) Assign(id string, role Role) error {
 	if err := r.CheckKnown(id); err != nil {
 		return err
@@ -66,8 +68,9 @@ func (r *Region) Reached(id string) bool {
 	return false
 }
 
-// PickNextLeader returns the target of a leadership transfer: wanted if it is a healthy voter or, if wanted is empty,
-// any healthy voter other than the leader.
+// PickNextLeader returns the target of a leadership transfer: wanted if it is a healthy voter, even if it is already
+// the leader. If wanted is empty, it picks any healthy voter other than the leader. A voter that is about to be demoted
+// or removed never qualifies.
 func (r *Region) PickNextLeader(wanted string) (string, error) {
 	if wanted == "" {
 		healthy := r.filterMembers(func(n Node) bool { return r.staysVoter(n) && n.Unfit == "" && n.ID != r.Leader })

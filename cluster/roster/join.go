@@ -24,7 +24,8 @@ type Application struct {
 }
 
 // Admit adds the host with the given key fingerprint to the desired membership, records the use of its token, and
-// returns its node id. It is idempotent until the node has caught up, so an interrupted join can be repeated.
+// returns its node id. Until the node has caught up, an interrupted join can be repeated with the same name and
+// address, which returns the same id and renews the deadline.
 func (r *Region) Admit(a Application, key []byte) (string, error) {
 	token, err := r.Token(a.Secret, key)
 	if err != nil {
@@ -62,7 +63,8 @@ func (r *Region) findUnfinishedJoin(key []byte) *storepb.Seat {
 	return nil
 }
 
-// addSpec validates an application and appends a spec for it. The replacement of a non-voter is a non-voter too.
+// addSpec validates an application and appends a spec for it. If the application replaces no member, it replaces
+// a.Former if that member is unresponsive. The replacement of a non-voter is a non-voter too.
 func (r *Region) addSpec(a Application, key []byte) (*storepb.Seat, error) {
 	if a.Replaces == "" && r.Member(a.Former).Silent {
 		a.Replaces = a.Former
@@ -102,7 +104,7 @@ func (r *Region) checkReplaceable(a Application) error {
 }
 
 // FreeName returns an unused node id for an applicant: the requested name or, if that is taken and AnyName is set, the
-// name with a numeric suffix.
+// name with a numeric suffix. Without AnyName, a taken name is an error.
 func (r *Region) FreeName(a Application) (string, error) {
 	if r.isIDTaken(a.Name) && !a.AnyName {
 		return "", Reject("the name %s is taken by a current or former node, and ids cannot be reused. Choose another "+

@@ -28,9 +28,9 @@ func (r *Region) Settled() bool {
 	})
 }
 
-// Update advances the desired membership to reflect progress. It completes removals and promotions, clears the deadline
-// of a joining node that has caught up, removes one that is unresponsive past its deadline, and starts the removal of
-// replaced nodes.
+// Update advances the desired membership to reflect progress. It completes removals and promotions, and clears the
+// deadline of a joining node that has caught up. It starts the removal of replaced nodes, and of a joining node that is
+// unresponsive past its deadline.
 func (r *Region) Update() {
 	for _, s := range r.Seats {
 		n := r.Member(s.Id)
@@ -58,11 +58,13 @@ func (r *Region) Update() {
 	}
 }
 
-// Next returns the next reconciliation step and the node that it applies to. Call Update first. Removals and demotions
-// come before additions, and promotions come last.
+// Next returns the next reconciliation step and the node that it applies to, or Wait if no step is possible now. For
+// HandOver, the node is the next leader. Call Update first. Removals and demotions come before additions, and
+// promotions come last.
 //
-// A voter is demoted before it is removed. While demoted it still responds, which a member needs that restarts without
-// having applied either change. Also, a node that has the removal in its log knows that the demotion is committed.
+// A voter is demoted before it is removed. A demoted node still responds, and a member that restarts without having
+// applied either change needs that response. Also, a node that has the removal in its log knows that the demotion is
+// committed.
 func (r *Region) Next() (Step, string) {
 	for _, n := range r.Members {
 		switch {

@@ -73,8 +73,8 @@ func (r *Region) findSpec(id string) *storepb.Seat {
 	return nil
 }
 
-// EnsureSpec returns a node's spec for modification, and adds one if there is none. A bootstrap voter has no spec until
-// something about it changes.
+// EnsureSpec returns a node's spec for modification, and adds one with the role Voter if there is none. A bootstrap
+// voter has no spec until something about it changes.
 func (r *Region) EnsureSpec(id string) *storepb.Seat {
 	if r.findSpec(id) == nil {
 		r.Seats = append(r.Seats, &storepb.Seat{Id: id})
@@ -82,7 +82,7 @@ func (r *Region) EnsureSpec(id string) *storepb.Seat {
 	return r.findSpec(id)
 }
 
-// Role returns a node's desired role. A node without a spec is a Voter.
+// Role returns a node's desired role. It returns Voter for any id without a spec, even if no such node exists.
 func (r *Region) Role(id string) Role { return r.findSpec(id).GetRole() }
 
 // isLeaving reports whether a node is being removed or has been removed.

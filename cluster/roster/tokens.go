@@ -21,7 +21,8 @@ const (
 	newTokenAdvice = "create a new token on a member: meridian cluster token"
 )
 
-// AddToken stores the hash of a join token that is valid for the given number of joins, and returns its expiry.
+// AddToken stores the hash of a join token that is valid for the given number of joins, and returns its expiry. If
+// MaxTokens are stored, it drops an expired token, or fails if none has expired.
 func (r *Region) AddToken(secret []byte, uses int) (time.Time, error) {
 	if len(r.Tokens) >= MaxTokens {
 		i := slices.IndexFunc(r.Tokens, r.isExpired)
@@ -49,7 +50,7 @@ func (r *Region) isExpired(t *storepb.JoinToken) bool {
 }
 
 // Token returns the token with the given secret if the host with the given key may use it: the token has not expired,
-// and either has uses left or was already used by that key.
+// and either has uses left or was already used by that key. It does not record a use; Admit does.
 func (r *Region) Token(secret, key []byte) (*storepb.JoinToken, error) {
 	hash := sha256.Sum256(secret)
 	i := slices.IndexFunc(r.Tokens, func(t *storepb.JoinToken) bool {

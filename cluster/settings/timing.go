@@ -52,6 +52,7 @@ func DefaultTiming() (t Timing) {
 	return t
 }
 
+// SetDefaults replaces zero fields with their defaults, some of which follow from Heartbeat and Lease.
 func (t *Timing) SetDefaults() {
 	t.Heartbeat = cmp.Or(t.Heartbeat, 500*time.Millisecond)
 	t.LeaderLease = cmp.Or(t.LeaderLease, t.Heartbeat/2)

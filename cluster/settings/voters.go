@@ -15,7 +15,7 @@ type Voter struct {
 }
 
 // CheckVoters returns all mistakes in a list of initial voters. node is the id of the node that is configured with the
-// list, and must be in it unless it is empty.
+// list, and must be among the voters. An empty list is valid.
 func CheckVoters(node string, voters []Voter) []error {
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

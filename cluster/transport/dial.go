@@ -119,8 +119,9 @@ func (t *Transport) VerifyJoinerAddress(ctx context.Context, address string, key
 	return err
 }
 
-// Disconnect closes the outbound connections to a node that has moved or was removed. Connections to an address that
-// has disappeared would otherwise stay open.
+// Disconnect closes the outbound Raft streams and the shared Client connection to a node that has moved or was removed.
+// Connections to an address that has disappeared would otherwise stay open. It leaves those from Connect to their
+// callers.
 func (t *Transport) Disconnect(nodeID string) {
 	t.raft.disconnect(nodeID)
 	t.mu.Lock()

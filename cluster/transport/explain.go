@@ -30,8 +30,8 @@ var knownFailures = []struct{ text, reason, repair string }{
 
 const sameVotersAdvice = "make bootstrap.voters the same on every node"
 
-// Explain turns the error of an internode call into a short reason, which is stable for a given cause, and a remedy
-// that applies while a region is being bootstrapped.
+// Explain turns the error of an internode call into a reason and a remedy that applies while a region is being
+// bootstrapped. For a known cause the reason is short and always the same; otherwise it is the error's text.
 func Explain(err error) (reason, repair string) {
 	text := status.Convert(err).Message()
 	// This is our own ErrPeer message, which already says it all: the peer's certificate names another node.

@@ -95,7 +95,8 @@ func (t *Transport) nodeVerifier(nodeID string) func([]*x509.Certificate) error 
 	}
 }
 
-// Identify authenticates a certificate chain and returns the id of its node, which must belong to this region.
+// Identify authenticates a certificate chain, which must not be empty, and returns the id of its node. The node must
+// belong to this region, but need not be a member.
 //
 // If the region has pinned a key for the node, only that key is checked, and neither the issuer nor the dates. A node
 // that was down while its certificate expired or the CA was rotated must be able to connect in order to renew it.

@@ -36,8 +36,8 @@ func newServer(t *Transport) *grpc.Server {
 	)
 }
 
-// Client returns the shared gRPC connection to a node. It connects on first use, reconnects after a failure, and is
-// closed by Close.
+// Client returns the shared gRPC connection to a node, which the caller must not close. It connects on first use,
+// reconnects after a failure, and is closed by Disconnect and Close. Config.Locate must be set.
 func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +97,7 @@ func TrackSend(ctx context.Context) (context.Context, *SendTracker) {
 	return context.WithValue(ctx, sendTrackerKey{}, s), s
 }
 
-// MaybeSent reports whether any part of the RPC may have reached the network.
+// Left reports whether any part of the RPC may have reached the network.
 func (s *SendTracker) Left() bool { return s.sent.Load() }
 
 // sendWatcher is a gRPC stats handler that sets an RPC's SendTracker when its header is handed to the connection, which

@@ -28,7 +28,7 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Expel breaks every connection to and from a node. Call it after Config.NodeConfig has become false for that node.
+// Expel breaks every connection to and from a node. Call it after Config.Member has become false for that node.
 func (t *Transport) Expel(nodeID string) {
 	for key := range t.tracked.Range {
 		if c := key.(*trackedConn); c.nodeID == nodeID {
@@ -37,7 +37,7 @@ func (t *Transport) Expel(nodeID string) {
 	}
 }
 
-// checkMember returns an error that wraps ErrPeer if Config.NodeConfig rejects the node.
+// checkMember returns an error that wraps ErrPeer if Config.Member rejects the node.
 func (t *Transport) checkMember(nodeID string) error {
 	if isMember := t.cfg.Member; isMember != nil && !isMember(nodeID) {
 		return fmt.Errorf("%w: node %q is not a member", ErrPeer, nodeID)

@@ -190,7 +190,7 @@ func (t *Transport) Raft() *RaftLayer { return t.raft }
 // Addr returns the address that the node listens on.
 func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
-// Start accepts connections until Close.
+// Start starts goroutines that accept connections until Close, and returns immediately.
 func (t *Transport) Start() {
 	t.wg.Go(func() { _ = t.server.Serve(t.rpc) })
 	t.wg.Go(t.acceptLoop)
@@ -287,6 +287,7 @@ func (t *Transport) authenticate(raw net.Conn) error {
 	return err
 }
 
+// deliver hands an authenticated connection to Raft or to the gRPC server. It rejects a foreign node's Raft stream.
 func (t *Transport) deliver(peer *peerConn, protocol string) error {
 	switch protocol {
 	case ProtocolRaft:

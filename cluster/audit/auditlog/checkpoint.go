@@ -68,7 +68,7 @@ type SigningKey struct {
 	private ed25519.PrivateKey
 }
 
-// NewSigningKey derives a region's signing key from a secret seed of 32 bytes.
+// NewSigningKey derives a region's signing key from a secret seed. It panics unless the seed has 32 bytes.
 func NewSigningKey(region string, seed []byte) (*SigningKey, error) {
 	k := &SigningKey{private: ed25519.NewKeyFromSeed(seed)}
 	var err error
@@ -187,7 +187,8 @@ func FormatCheckpoints(all []Checkpoint) []byte {
 	return []byte(strings.Join(notes, "\n"))
 }
 
-// SignedNote returns the note of the checkpoint or removal that a record body carries. ok is false for other events.
+// SignedNote returns the note of the checkpoint or removal that a record body carries, without verifying it. ok is
+// false for other events.
 func (f Fields) SignedNote() (signed string, ok bool) {
 	if !f.IsEvent(EventCheckpoint) && !f.IsEvent(EventFollows) && !f.IsEvent(EventRemoved) {
 		return "", false

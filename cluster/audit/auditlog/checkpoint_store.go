@@ -50,8 +50,8 @@ func (l *Log) saveCheckpoints() error {
 	return err
 }
 
-// Checkpoint syncs both streams and signs a checkpoint for each one that has new records. While the node is sealed, it
-// syncs without signing.
+// Checkpoint syncs both streams and signs a checkpoint for each one that has new records. It saves the checkpoints in
+// CHECKPOINTS, and logs those that cover new substantive records. While the node is sealed, it syncs without signing.
 func (l *Log) Checkpoint() (err error) {
 	var streams [len(Kinds)]Stream
 	var ends [len(Kinds)]streamPosition
@@ -112,7 +112,8 @@ func (l *Log) logCheckpoint(c Checkpoint) {
 	}
 }
 
-// hasEnded reports whether a chain is an earlier chain of this node, or belongs to a node that is not a member.
+// hasEnded reports whether a chain is an earlier chain of this node, or belongs to a node that is not a member. The
+// caller holds mu.
 func (l *Log) hasEnded(chain string) bool {
 	node := NodeOf(chain)
 	return chain != l.chain && (node == l.cfg.Node || !slices.Contains(l.cfg.Members(), node))
@@ -136,8 +137,11 @@ func (l *Log) latestCheckpointsLocked() (all []Checkpoint) {
 	return all
 }
 
-// AddCheckpoints stores and logs checkpoints that another node has sent. It rejects removals and checkpoints of another
-// key. If a checkpoint of this node's current chain does not match the local files, a new chain starts.
+// AddCheckpoints stores and logs checkpoints that another node has sent. It does not verify their signatures, so they
+// must come from [ParseCheckpoint] or [ParseCheckpoints]. It stops with an error at a removal or a checkpoint of
+// another key, and returns [ErrSealed] while the node is sealed.
+//
+// If a checkpoint of this node's current chain does not match the local files, a new chain starts.
 func (l *Log) AddCheckpoints(all []Checkpoint) error {
 	key := l.cfg.Key()
 	if key == nil {

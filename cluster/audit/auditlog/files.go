@@ -42,7 +42,7 @@ func NodeOf(chain string) string {
 	return node
 }
 
-// ChainStart returns the start time that is encoded in a chain's name.
+// ChainStart returns the start time that is encoded in a chain's name, or the Unix epoch if the name is invalid.
 func ChainStart(chain string) time.Time {
 	_, _, ms := parseChainName(chain)
 	return time.UnixMilli(ms)

@@ -128,9 +128,9 @@ func (l *Log) writer(kind Kind) *writer {
 	return l.uses
 }
 
-// Write appends a record and returns when it has been written to the file. After an error, the caller must not perform
-// or respond to the request that the record describes. If the error wraps [ErrQueued], the record will still be written
-// once the disk recovers.
+// Write appends a record and returns when it has been written to the file. Unless SyncAlways is set, the record is not
+// synced yet. After an error, the caller must not perform or respond to the request that the record describes. If the
+// error wraps [ErrQueued], the record will still be written once the disk recovers.
 func (l *Log) Write(kind Kind, body Fields) error { return l.writer(kind).write(body, modeReject) }
 
 // WriteOrQueue is like Write, but for an event that has already happened. While the disk is failing, it still returns
@@ -144,8 +144,8 @@ func (l *Log) writeInternal(kind Kind, body Fields, mode writeMode) {
 	_ = l.writer(kind).write(body, mode)
 }
 
-// Err returns the failure because of which all requests must be rejected, or nil. A lack of space for changes is not
-// such a failure: it only rejects writes, as a full disk would without an audit log.
+// Err returns the failure because of which all requests must be rejected, or nil. A closed log reports [ErrClosed]. A
+// lack of space for changes is not such a failure: it only rejects writes, as a full disk would without an audit log.
 func (l *Log) Err() error {
 	if f := l.uses.failure.Load(); f != nil {
 		return f
@@ -197,7 +197,8 @@ func (l *Log) Stats(kind Kind) Stats {
 	return s
 }
 
-// Close logs the "stopped" event, signs checkpoints that cover every record, and closes the log.
+// Close logs the "stopped" event, signs checkpoints that cover every record unless the node is sealed, and closes the
+// log. If logging or signing fails, the log is closed anyway, and the next Open sees a crash.
 func (l *Log) Close() error {
 	err := l.WriteOrQueue(Changes, Fields{}.Event(EventStopped))
 	for range 2 { // the second round covers the records that log the first round's checkpoints

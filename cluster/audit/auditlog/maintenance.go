@@ -20,7 +20,8 @@ import (
 func (l *Log) MaintenanceDue() <-chan struct{} { return l.maintenanceDue }
 
 // Maintain retries failed writes, compresses full files, preallocates the next files, and starts a new chain if an open
-// file was lost. If the disk is full, it evicts the oldest files of uses.
+// file was lost. If the disk is full, it evicts the oldest files of uses, which fails with [ErrSealed] while the node
+// is sealed.
 func (l *Log) Maintain() error {
 	l.maintenanceMu.Lock()
 	defer l.maintenanceMu.Unlock()
@@ -31,6 +32,7 @@ func (l *Log) Maintain() error {
 	return errors.Join(append(errs, l.recoverFromLostFiles())...)
 }
 
+// preallocate ensures that a kind has a spare file, and evicts old files of uses if the disk is full.
 func (l *Log) preallocate(kind Kind) error {
 	return l.retryWithEviction(kind, func() error { return l.prealloc.ensure(kind) })
 }
@@ -166,9 +168,9 @@ func sizeWithoutZeros(f *os.File) (int64, error) {
 	return 0, nil
 }
 
-// Trim applies retention: it removes the changes that are older than KeepChanges and the uses that exceed KeepUses. now
-// must be a time that the region agrees on, not just the local clock. Trim does nothing while the node is sealed,
-// because a removal has to be signed.
+// Trim applies retention to whole files: it removes the changes that are older than KeepChanges, and the uses that
+// exceed KeepUses or leave less than MinFree bytes free. now must be a time that the region agrees on, not just the
+// local clock. Trim does nothing while the node is sealed, because a removal has to be signed.
 func (l *Log) Trim(now time.Time) error {
 	l.maintenanceMu.Lock()
 	defer l.maintenanceMu.Unlock()

@@ -244,8 +244,8 @@ func (w *writer) retireFile() {
 	}
 }
 
-// fail puts the writer into the failed state and returns the failure, unless err is nil. Only the first failure is
-// logged and kept. The caller holds writeMu.
+// fail puts the writer into the failed state and returns err as a writeFailure. If err is nil, it does nothing and
+// returns nil. Only the first failure is logged and kept. The caller holds writeMu.
 func (w *writer) fail(err error) error {
 	if err == nil {
 		return nil

@@ -11,7 +11,8 @@ import (
 )
 
 // sync flushes the written records to disk and returns the position that they reach. It also checks that the open files
-// are still in place, and closes retired files. Writes continue during the fsync.
+// are still in place, and closes retired files. Writes continue during the fsync. A failed fsync puts the writer into
+// the failed state, and in that state sync returns the failure without flushing.
 func (w *writer) sync() (Stream, streamPosition, error) {
 	w.syncMu.Lock()
 	defer w.syncMu.Unlock()
@@ -133,7 +134,8 @@ func (w *writer) flushAll() error {
 	return w.writeGroup()
 }
 
-// beginChain flushes the current stream, switches to another chain, and writes first as record 1.
+// beginChain flushes the current stream, switches to another chain, and writes first as record 1. If the disk is too
+// full for that record, beginChain still succeeds, and leaves the writer failed with the record queued.
 func (w *writer) beginChain(chain string, first Fields) error {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()

@@ -34,7 +34,7 @@ var ErrInvalidCursor = errors.New("not a valid audit log cursor")
 
 const sincePrefix, GoneSuffix = "since=", ":gone"
 
-// maxGoneChains is the maximum number of gone chains that a cursor remembers.
+// MaxGoneChains is the maximum number of gone chains that a cursor remembers.
 const MaxGoneChains = 8
 
 // String encodes the cursor for [ParseCursor].
@@ -100,7 +100,8 @@ func (c Cursor) Clone() Cursor {
 	return clone
 }
 
-// TrimGone drops the oldest gone chains and their positions until at most maxGoneChains are left.
+// TrimGone drops the oldest gone chains and their positions until at most MaxGoneChains are left. It modifies c's maps
+// in place.
 func (c Cursor) TrimGone() {
 	maps.DeleteFunc(c.Gone, func(_ string, gone bool) bool { return !gone })
 	gone := slices.SortedFunc(maps.Keys(c.Gone), func(a, b string) int {

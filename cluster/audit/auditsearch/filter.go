@@ -18,7 +18,8 @@ import (
 // SplitList splits a list at commas and white space.
 func SplitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
-// ParseActions translates a list of actions or permissions, in any case, to the names that audit records have.
+// ParseActions translates a list of actions or permissions, in any case, to the sorted names that audit records have. A
+// permission stands for every action that needs it. An unknown entry is an error, and the empty string yields nil.
 func ParseActions(list string) (found []string, _ error) {
 	names := InternalActions()
 	for _, a := range protocol.Actions() {
@@ -51,7 +52,8 @@ func ParseActions(list string) (found []string, _ error) {
 	return slices.Compact(found), nil
 }
 
-// ParseOutcome translates an outcome to the spelling that a search takes.
+// ParseOutcome translates an outcome, in any case, to the spelling that a search takes. It accepts synonyms such as
+// "success" and "denied". Blank text yields "", which matches any outcome.
 func ParseOutcome(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	switch strings.ToLower(text) {

@@ -28,7 +28,8 @@ const (
 	OutcomeUnknown = "unknown"
 	// OutcomeNotSent is the outcome of a command that did not reach the Raft log.
 	OutcomeNotSent = "NOT_SENT"
-	// OutcomeRejected occurs only in filters. It matches every request that failed, and every batch with rejected rows.
+	// OutcomeRejected occurs only in filters. It matches every outcome except OK and unknown, and every batch with
+	// rejected rows.
 	OutcomeRejected = "refused"
 )
 

@@ -51,6 +51,7 @@ type useStats struct {
 	last  int64
 }
 
+// plus adds the calls and keeps the later time.
 func (t useStats) plus(u useStats) useStats { return useStats{t.calls + u.calls, max(t.last, u.last)} }
 
 type statsByCounter map[counterKey]useStats
@@ -89,7 +90,8 @@ type Counter struct {
 	stop      func()
 }
 
-// Open loads the file, if it is usable, and starts saving in the background. The caller must call Close.
+// Open loads the file, if it is usable, and starts saving in the background. A corrupt file is deleted, and errors are
+// only logged. If cfg.Path is empty, nothing is loaded or saved. The caller must call Close.
 func Open(cfg Config) *Counter {
 	c := &Counter{
 		cfg:       cfg,
@@ -133,7 +135,7 @@ func Open(cfg Config) *Counter {
 func (c *Counter) Close() { c.stop() }
 
 // Count records successful calls, or successful rows of a batch. It retains who, so that string must not alias a
-// request's buffer.
+// request's buffer. If MaxUnsaved counters are already waiting, a new one is dropped, and later reports show a gap.
 func (c *Counter) Count(key crypto.KeyID, version crypto.VersionID, who string, calls int, at time.Time) {
 	s := counterKey{key, version, who, dayOf(at)}
 	c.mu.Lock()
@@ -179,8 +181,8 @@ func (c *Counter) logError(err error) {
 	}
 }
 
-// maintain deletes expired entries and saves the counts. If the node has no lease, it cannot read the state, and only
-// saves.
+// maintain deletes the expired entries of one sweepBatch and saves the counts. If the node has no lease, it cannot read
+// the state, and only saves.
 func (c *Counter) maintain(ctx context.Context) error {
 	return c.runExclusive(ctx, func() error {
 		var expired expiredEntries

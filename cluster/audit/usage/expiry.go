@@ -28,8 +28,8 @@ type expiredEntries struct {
 	day      []byte
 }
 
-// nextSweepBatch returns the oldest day and the next versions after sweepCursor. After the last version, it starts
-// over.
+// nextSweepBatch returns the oldest day and the next versions from sweepCursor on, and advances sweepCursor. After the
+// last version, it starts over.
 func (c *Counter) nextSweepBatch() (s sweepBatch, err error) {
 	err = c.view(func(tx *bbolt.Tx) error {
 		oldest, _ := tx.Bucket(daysBucket).Cursor().First()

@@ -159,7 +159,8 @@ func (c *Counter) load() error {
 	return err
 }
 
-// view runs f in a read-only transaction. It does nothing if there is no file.
+// view runs f in a read-only transaction. It does nothing if there is no file. As with transact, an error that is not
+// transient deletes the file, even if f returned it.
 func (c *Counter) view(f func(*bbolt.Tx) error) error {
 	if c.savedMeta == nil {
 		return nil

@@ -39,12 +39,14 @@ func (r *Report) LastUse(version crypto.VersionID) time.Time {
 	return time.Time{}
 }
 
-// IsCompleteSince reports whether the report has every use on every node since the given time.
+// IsCompleteSince reports whether the counts of every node cover all the time since created. It ignores Truncated, so
+// Uses may still omit some pairs.
 func (r *Report) IsCompleteSince(created time.Time) bool {
 	return len(r.Unreachable) == 0 && !r.Since.After(created)
 }
 
-// Gather queries all members and merges their counts.
+// Gather queries all members and merges their counts. A member that does not respond is listed in Unreachable, and is
+// not an error. Gather fails only if it cannot read the local state.
 func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
 	replies := region.QueryPeers(ctx, Topic, request)

@@ -91,7 +91,8 @@ func (s *aggregator) sortedUses() (all []KeyUsage) {
 	return all
 }
 
-// HandleQuery serves a JSON [Query] from this node's saved and unsaved counts.
+// HandleQuery serves a JSON [Query] from this node's saved and unsaved counts, with at most MaxRows versions and
+// MaxRows pairs. It fails if the node cannot read the replicated state.
 func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, error) {
 	var q Query
 	if err := json.Unmarshal(request, &q); err != nil {

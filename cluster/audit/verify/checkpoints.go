@@ -193,8 +193,10 @@ func (s *checkpointIndex) dropOtherKeys(key string) (findings []Finding) {
 	return slices.SortedFunc(maps.Keys(distinct), func(a, b Finding) int { return cmp.Compare(a.String(), b.String()) })
 }
 
-// collectCheckpoints is the first pass over a chain: it indexes the checkpoints in the records and in CHECKPOINTS. It
-// reads the records first. A node saves a checkpoint before logging it, so in that order the file is never behind.
+// collectCheckpoints is the first pass over a chain: it indexes the checkpoints in the records and in CHECKPOINTS. An
+// invalid checkpoint or file becomes a finding, not an error.
+//
+// It reads the records first. A node saves a checkpoint before logging it, so in that order the file is never behind.
 func (v *verifier) collectCheckpoints(ctx context.Context, c *chainDir) error {
 	files, err := allFiles(c.dir)
 	if err != nil {

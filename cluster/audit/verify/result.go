@@ -138,7 +138,8 @@ func (f Finding) String() string {
 func (f *Finding) covers(number uint64) bool { return f.First <= number && number <= f.Last }
 
 // add counts the findings and inserts them by importance: faults, then notes about removals, then other notes. The
-// least important are dropped beyond MaxFindings.
+// least important are dropped beyond MaxFindings. It also escapes their texts, and sets Trimmed if changes were
+// removed.
 func (r *Result) add(findings ...Finding) {
 	for _, f := range findings {
 		f.Text = printable(f.Text)

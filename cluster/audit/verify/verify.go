@@ -27,7 +27,8 @@ var (
 )
 
 // Dirs verifies the audit logs of one region. Each directory may be a chain's directory or any ancestor of it. Problems
-// with the logs are returned as findings in the result, not as an error.
+// with the logs are returned as findings in the result, not as an error. A directory without a chain, and a chain that
+// is found twice, are errors. Dirs does not verify the signatures of o.Checkpoints: parsing them has done that.
 func Dirs(ctx context.Context, dirs []string, o Options) (*Result, error) {
 	chains, err := findChains(dirs)
 	if err != nil {
