@@ -33,7 +33,7 @@ func AccessKeyFileFor(home, other string) AccessKeyFile {
 	return AccessKeyFile(filepath.Join(dir, url.PathEscape(home+"_to_"+other)+".access-key"))
 }
 
-// Write stores an access key atomically, with mode 0600.
+// Write stores an access key atomically, with mode 0600. It creates the directory if necessary.
 func (k AccessKeyFile) Write(key AccessKey) error {
 	text, err := json.Marshal(key)
 	if err != nil {

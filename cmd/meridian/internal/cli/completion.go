@@ -11,8 +11,8 @@ import (
 // completionTimeout limits how long shell completion waits for the region.
 const completionTimeout = 2 * time.Second
 
-// CompleteKeys completes a command's only argument with the region's aliases and key ids. If the request fails, it
-// offers nothing, because a shell cannot show an error.
+// CompleteKeys completes a command's first argument with the region's aliases and key ids, and offers nothing for later
+// arguments. If a request fails, it offers what it has found so far, because a shell cannot show an error.
 func (v *APICommand) CompleteKeys(
 	c *cobra.Command, args []string, toComplete string,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -109,8 +109,8 @@ func (v *APICommand) runCompletion(
 // maxCompletions limits the number of completions to what a shell can reasonably show.
 const maxCompletions = 200
 
-// keyCompletions returns the aliases and, if withIDs is set, the key ids that start with toComplete. It scans at most
-// 20 pages of keys.
+// keyCompletions returns the aliases and, if withIDs is set, the key ids that start with toComplete. It stops at about
+// maxCompletions results, and scans at most 20 pages of keys.
 func (s *Session) keyCompletions(ctx context.Context, toComplete string, withIDs bool) ([]cobra.Completion, error) {
 	var found []cobra.Completion
 	err := s.EachAlias(ctx, func(a Alias) bool {

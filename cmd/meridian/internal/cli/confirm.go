@@ -35,7 +35,8 @@ func AddDryRun(c *cobra.Command, to *bool) {
 	c.Flags().BoolVar(to, "dry-run", false, "show what would be done without doing it")
 }
 
-// Params adds --reason to a request's parameters and returns them. The reason is signed and goes into the audit log.
+// Params writes --reason, if it is set, into a request's parameters p and returns p, which must not be nil. The reason
+// is signed and goes into the audit log.
 func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 	if f.Reason != "" {
 		p["Reason"] = f.Reason
@@ -43,8 +44,8 @@ func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 	return p
 }
 
-// Check returns a usage error if the change could never be confirmed: --yes lacks --reason, or there is neither --yes
-// nor a terminal. Call it before sending any request.
+// Check returns a usage error if --yes lacks --reason, or if the change could never be confirmed because there is
+// neither --yes nor a terminal. A dry run and --explain-api need no terminal. Call Check before sending any request.
 func (f *ConfirmFlags) Check(s *Session) error {
 	switch {
 	case f.Yes && f.Reason == "":
@@ -56,8 +57,8 @@ func (f *ConfirmFlags) Check(s *Session) error {
 	return nil
 }
 
-// CheckOptional is like Check for a change that scripts may make without confirmation. The user is prompted only if
-// stdin is a terminal.
+// CheckOptional is like Check for a change that scripts may make without confirmation. If stdin is not a terminal, it
+// turns off the prompt of later calls to Confirm and Prompt.
 func (f *ConfirmFlags) CheckOptional(s *Session) error {
 	f.skipPrompt = !f.Yes && !cliout.IsTerminal(s.In)
 	if f.skipPrompt {
@@ -80,9 +81,10 @@ func (f *ConfirmFlags) NeedsPreview(s *Session) bool {
 	return f.showsPreview(s) || f.DryRun || s.Explain
 }
 
-// Confirm previews a change to a key and makes the user type name, unless --yes or --dry-run is given. The preview
-// shows the key, its usage, and lines, which are label and value pairs. action completes the prompt, as in "disable
-// it". Confirm stores the aliases and usage that it fetches in k.
+// Confirm previews a change to a key and makes the user type name. It does not ask under --yes, --dry-run or
+// --explain-api, or after CheckOptional found no terminal. It returns nil in a dry run too, so the caller must still
+// skip the change. The preview shows the key, its usage, and lines, which are label and value pairs. action completes
+// the prompt, as in "disable it". Confirm stores any aliases and usage that it fetches in k.
 func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, action string, lines ...string) error {
 	if err := f.LoadPreview(ctx, s, k); err != nil {
 		return err
@@ -102,7 +104,8 @@ func (f *ConfirmFlags) LoadPreview(ctx context.Context, s *Session, k *Key) (err
 	return err
 }
 
-// Prompt is like Confirm for a change to something other than a key. preview writes the preview.
+// Prompt is like Confirm, but preview writes the preview. Prompt calls preview only if showsPreview is true, and never
+// under --explain-api.
 func (f *ConfirmFlags) Prompt(s *Session, name, action string, preview func(io.Writer)) error {
 	if s.Explain {
 		return nil
@@ -129,7 +132,8 @@ func (s *Session) ConfirmByTyping(name, action string) error {
 	return nil
 }
 
-// ReadLine reads one line of user input, without surrounding white space.
+// ReadLine reads one line of user input, without surrounding white space. It returns "" at the end of the input, and
+// may consume input beyond the line.
 func ReadLine(in io.Reader) (string, error) {
 	lines := bufio.NewScanner(in) // limits the length of the line
 	lines.Scan()

@@ -16,7 +16,9 @@ import (
 	"meridian/store/textfile"
 )
 
-// findCredentials sets the target's CA and access key. This host's node supplies those that no other source does.
+// findCredentials sets the target's CA and access key, and may read the secret from in. This host's node supplies those
+// that no other source does, unless the target is a region from a file. The error is ErrNoAccessKey if no source has a
+// key.
 func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 	if err := t.readCA(); err != nil {
 		return err

@@ -14,9 +14,10 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// preferExplicitKey replaces a dev instance's root access key with the access key from the environment or a profile, if
-// the instance knows that key. This lets people try out policies. The environment often holds an access key for another
-// service instead, in which case the command signs as root and prints a warning.
+// preferExplicitKey replaces a dev instance's root access key in t with the access key from the environment or a
+// profile, if the instance knows that key, which it sends a request to find out. This lets people try out policies. The
+// environment often holds an access key for another service instead, in which case the command signs as root and prints
+// a warning. Other targets are left unchanged.
 func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Reader) {
 	isDev := t.File != nil && t.File.isDev
 	usesDevRootKey := isDev && t.KeySource != keySourceFlags && t.AccessKeyID == t.Known.AccessKeyID

@@ -9,7 +9,8 @@ import (
 	"meridian/crypto"
 )
 
-// AddContext validates an encryption context given as NAME=VALUE pairs, and stores it as JSON in params[name].
+// AddContext validates an encryption context given as NAME=VALUE pairs, and stores it as JSON in params[name]. It does
+// nothing if pairs is empty.
 func AddContext(params map[string]string, name string, pairs []string) error {
 	if len(pairs) == 0 {
 		return nil

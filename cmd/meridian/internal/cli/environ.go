@@ -20,7 +20,8 @@ const (
 )
 
 // Environ returns the environment variables with which clients reach a region: meridian, Alibaba Cloud's CLI and SDKs,
-// Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C and Node.js.
+// Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C and Node.js. They include the access key's
+// secret. r.Endpoints must not be empty.
 func Environ(r *ReadyRegion) []string {
 	endpoint := strings.TrimPrefix(strings.TrimPrefix(r.Endpoints[0], "https://"), "http://")
 	environ := []string{
@@ -77,7 +78,9 @@ func (s *Session) Account(ctx context.Context) (account, region string, err erro
 	return caller.AccountId, resp.Region, err
 }
 
-// ConnectionInfo returns what another host needs in order to call the session's region, except for an access key.
+// ConnectionInfo returns what another host needs in order to call the session's region, except for an access key. The
+// endpoints are the target's own. For this host's node they also include the other members, if the caller may list
+// them.
 func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	account, region, err := s.Account(ctx)
 	if err != nil {

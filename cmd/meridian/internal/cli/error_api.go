@@ -18,7 +18,8 @@ import (
 
 // CallError converts the error of an API call into an error with an exit code and a one-line message that says what
 // failed, why, and what to do. node names the node that responded, and keySource says where the access key came from.
-// Other errors, and errors that already have an exit code, are returned unchanged.
+// Other errors, and errors that already have an exit code, are returned unchanged. To explain a broken HTTP connection,
+// CallError may probe the endpoint for TLS.
 func CallError(err error, node, keySource string, now time.Time) error {
 	if err == nil || clierr.HasExitCode(err) {
 		return err

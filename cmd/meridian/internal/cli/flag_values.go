@@ -11,8 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// checkFlagValues applies the rules that all flags of a kind share. The kind is the placeholder in the flag's help, so
-// a new flag gets the rules without further code.
+// checkFlagValues applies the rules that all flags of a kind share to the flags that were given. The kind is the
+// placeholder in the flag's help, so a new flag gets the rules without further code. It also checks the path in
+// MERIDIAN_DIR.
 func checkFlagValues(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) { err = cmp.Or(err, checkFlagValue(f)) })
 	if pathErr := config.CheckPath(firstEnv(DirVariable)); pathErr != nil {

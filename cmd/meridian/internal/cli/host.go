@@ -98,7 +98,8 @@ func hostError(err error) error {
 }
 
 // findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR, then the dev
-// instance, then a node in a default directory. On success, exactly one of the results is not nil.
+// instance, then, unless MERIDIAN_DIR is set, a node in a default directory. A dev file whose process has died ends the
+// search with an error. On success, exactly one of the results is not nil.
 func findLocal() (*hostNode, *ReadyFile, error) {
 	dir := firstEnv(DirVariable)
 	if dir != "" {

@@ -111,7 +111,8 @@ func (k Key) protectionText() string {
 	return "protected"
 }
 
-// formatInterval converts an interval such as "604800s" to "7d". It returns any other value than whole days unchanged.
+// formatInterval converts an interval such as "604800s" to "7d". It returns the interval unchanged unless it is a whole
+// number of days.
 func formatInterval(interval string) string {
 	const day = 24 * 60 * 60
 	seconds, err := strconv.ParseInt(strings.TrimSuffix(interval, "s"), 10, 64)

@@ -30,8 +30,9 @@ func isIDPrefix(ref string) bool {
 	return len(ref) >= minIDPrefixLen && len(ref) < 36 && strings.Trim(strings.ToLower(ref), "0123456789abcdef-") == ""
 }
 
-// KeyRef converts a key argument to a reference that the API accepts. It returns an alias, id or ARN unchanged. On a
-// terminal, it also expands a unique prefix of a key id.
+// KeyRef converts a key argument to a reference that the API accepts. It returns an alias, id or ARN unchanged, without
+// checking that it exists. On a terminal, it also expands a unique prefix of a key id. Anything else is a usage error,
+// for which KeyRef may call the region to suggest an alias.
 func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	switch {
 	case IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
@@ -48,7 +49,8 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	return "", clierr.UsageError("%s", text)
 }
 
-// KeyID is like KeyRef for actions that do not accept aliases: it resolves an alias to its key's id.
+// KeyID is like KeyRef for actions that do not accept aliases: it resolves an alias to its key's id, which needs the
+// permission to describe the key. It returns a key's ARN unchanged.
 func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 	ref, err := s.KeyRef(ctx, ref)
 	if err != nil || !IsAliasRef(ref) {
@@ -58,8 +60,8 @@ func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 	return k.ID, err
 }
 
-// Describe fetches a key's metadata. Under --explain-api, the result has only an ID, which is a placeholder if ref is
-// an alias.
+// Describe fetches a key's metadata, without its aliases and usage. Under --explain-api, the result has only an ID,
+// which is a placeholder if ref is an alias.
 func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
 	var body struct{ KeyMetadata KeyMetadata }
 	resp, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": ref}, &body)
@@ -82,7 +84,8 @@ func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err
 	return ref, k, err
 }
 
-// findByIDPrefix returns the only key id that starts with prefix. No match or several matches are an error.
+// findByIDPrefix returns the only key id that starts with prefix. No match or several matches are an error. Under
+// --explain-api it returns a placeholder.
 func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, error) {
 	prefix = strings.ToLower(prefix)
 	var found []string

@@ -104,8 +104,8 @@ type VersionUsage struct {
 	LastUse
 }
 
-// KeyUsage fetches a key's usage, which the region collects from all of its nodes. A failed request is reported in the
-// result's Unknown field. The error is non-nil only if ctx is done.
+// KeyUsage fetches a key's usage, which the region collects from all of its nodes. A request that fails or exceeds
+// PreviewTimeout is reported in the result's Unknown field. The error is non-nil only if ctx is done.
 func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyUsage, error) {
 	var resp struct {
 		LastUsedDate string

@@ -47,7 +47,7 @@ func (f *LintFlags) AddTo(c *cobra.Command) {
 	c.Flags().BoolVar(&f.Strict, "strict", false, "fail with exit code 6 if any part of a policy can never match")
 }
 
-// Check lints policies and prints the findings as warnings. With --strict, a finding is an error.
+// Check lints policies and prints the findings as warnings. With --strict, a finding or a failed lookup is an error.
 func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDocument) error {
 	findings, incomplete := s.Lint(ctx, documents)
 	for _, finding := range findings {
@@ -73,7 +73,8 @@ func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) erro
 }
 
 // Lint checks policies against the session's region. If a lookup fails, it returns the findings that do not depend on
-// that lookup together with the error. It skips a document that does not parse: the region rejects that.
+// that lookup together with the error. It skips a document that does not parse: the region rejects that. Under
+// --explain-api it checks nothing.
 func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (findings []PolicyFinding, incomplete error) {
 	if s.Explain || len(documents) == 0 {
 		return nil, nil
@@ -128,7 +129,7 @@ func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
 	return catalog.Lint(p)
 }
 
-// KeyPolicy fetches the policy of a key.
+// KeyPolicy fetches the policy of a key. Under --explain-api it returns ErrExplained.
 func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, ResponseInfo, error) {
 	var response struct{ Policy string }
 	resp, err := s.Call(ctx, protocol.ActionGetKeyPolicy, map[string]string{"KeyId": id}, &response)

@@ -67,7 +67,7 @@ type KeyVersion struct {
 	Primary bool   `json:"primary,omitempty"` // the version of a symmetric key that encrypts new data
 }
 
-// Versions lists the versions of a key, newest first.
+// Versions lists the versions of a key, newest first. It does not set Primary.
 func (s *Session) Versions(ctx context.Context, key string) ([]KeyVersion, error) {
 	found := []KeyVersion{}
 	for page := 1; ; page++ {
@@ -82,7 +82,7 @@ func (s *Session) Versions(ctx context.Context, key string) ([]KeyVersion, error
 	}
 }
 
-// VersionPage returns one page of a key's versions and the total number of versions.
+// VersionPage returns one page of a key's versions, newest first, and the total number of versions. Pages count from 1.
 func (s *Session) VersionPage(ctx context.Context, key string, page, size int) ([]KeyVersion, int, error) {
 	var body struct {
 		KeyVersions struct {
@@ -124,7 +124,8 @@ func (s *Session) EachKey(ctx context.Context, f func(id, arn string) bool) erro
 	}
 }
 
-// DescribeKeys returns the metadata of all keys, in the API's order, with one request per page.
+// DescribeKeys returns the metadata of all keys, without aliases, in the API's order. It uses an action that only
+// Meridian has, with one request per page.
 func (s *Session) DescribeKeys(ctx context.Context) ([]Key, error) {
 	keys := []Key{}
 	for page := 1; ; page++ {

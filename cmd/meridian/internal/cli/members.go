@@ -39,7 +39,7 @@ func (m *Members) Find(id string) Member {
 	return Member{}
 }
 
-// Members fetches the members of the session's region.
+// Members fetches the members of the session's region. The result is not nil even after an error.
 func (s *Session) Members(ctx context.Context) (*Members, error) {
 	var cluster client.DescribeClusterResponse
 	resp, err := s.CallMeridian(ctx, protocol.ActionDescribeCluster, nil, &cluster)
@@ -62,7 +62,7 @@ func (s *Session) Members(ctx context.Context) (*Members, error) {
 	return all, err
 }
 
-// WithEndpoints returns a copy of s that calls other endpoints of the same region.
+// WithEndpoints returns a copy of s that calls other endpoints of the same region. The caller closes the copy's client.
 func (s *Session) WithEndpoints(endpoints ...string) (*Session, error) {
 	t := *s.Target
 	t.Endpoints = endpoints

@@ -127,7 +127,8 @@ func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, chan
 }
 
 // MayReduceAccess reports whether some user loses a permission or keeps it under different conditions. It also returns
-// true for a truncated diff, because such a change may be in the missing part.
+// true for a truncated diff, because such a change may be in the missing part. It returns false for an unknown diff, so
+// the caller must check Unknown.
 func (r *PermissionDiff) MayReduceAccess() bool {
 	isNotGain := func(d PermissionChange) bool { return d.Effect != "gains" }
 	return r.Truncated || slices.ContainsFunc(r.Differences, isNotGain)
@@ -156,7 +157,7 @@ func (r *PermissionDiff) Preview(w io.Writer) {
 	}
 }
 
-// Write prints all differences for people.
+// Write prints all listed differences for people. Unlike Preview, it does not say if the diff is unknown or truncated.
 func (r *PermissionDiff) Write(w io.Writer) {
 	counted := false
 	for _, d := range r.Differences {

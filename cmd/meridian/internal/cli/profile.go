@@ -26,7 +26,8 @@ type cliProfile struct {
 var profileVariables = []string{"ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE"}
 
 // readProfile returns the profile that the flags or the environment select, or the file's current profile. Unless a
-// flag asks for a profile, it returns nil if the file is missing or ALIBABA_CLOUD_IGNORE_PROFILE is true.
+// flag asks for a profile, it returns nil if the file is missing or ALIBABA_CLOUD_IGNORE_PROFILE is true. Without a
+// home directory, it returns nil unless --config names the file.
 func (f *ClientFlags) readProfile() (*cliProfile, error) {
 	explicit := f.profile != "" || f.profileFile != ""
 	if !explicit && strings.EqualFold(os.Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
@@ -54,7 +55,8 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 	return parseProfiles(text, path, name)
 }
 
-// parseProfiles returns the named profile of a profile file, or its current profile if name is empty.
+// parseProfiles returns the named profile of a profile file, or its current profile if name is empty. It fails unless
+// that profile exists and holds an access key.
 func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 	var file struct {
 		Current  string       `json:"current"`

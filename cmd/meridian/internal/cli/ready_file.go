@@ -83,9 +83,9 @@ func SharedDevFile() string {
 	return filepath.Join(os.TempDir(), "meridian-"+strconv.Itoa(os.Getuid()), "dev.json")
 }
 
-// ReadDevFile reads the dev file of the running dev instance. The error matches fs.ErrNotExist if there is none. A file
-// or directory that another user could have written is rejected, because it could direct signed requests to an
-// attacker.
+// ReadDevFile reads the dev file of the running dev instance. The error matches fs.ErrNotExist if there is no file, and
+// is errDevDied if the file's process has exited. A file or directory that another user could have written is rejected,
+// because it could direct signed requests to an attacker.
 func ReadDevFile() (*ReadyFile, error) {
 	f, err := ReadPrivateFile(devFile())
 	if err != nil {
@@ -98,7 +98,8 @@ func ReadDevFile() (*ReadyFile, error) {
 	return f, nil
 }
 
-// ReadPrivateFile reads a ready file after checking that only this user can have written it.
+// ReadPrivateFile reads a ready file after checking that the file and its directory are accessible only to this user. A
+// file without regions is an error.
 func ReadPrivateFile(path string) (*ReadyFile, error) {
 	for _, p := range []string{filepath.Dir(path), path} {
 		if err := checkPrivate(p); err != nil {

@@ -22,7 +22,8 @@ type RegionDescriptor struct {
 	AccessKey
 }
 
-// Descriptor returns the region's descriptor, as far as the file has the information.
+// Descriptor returns the region's descriptor, as far as the file has the information, including any access key. It
+// reads the region's CA file.
 func (r *ReadyRegion) Descriptor() (*RegionDescriptor, error) {
 	var t Target
 	t.useRegion(r, "")
@@ -31,6 +32,7 @@ func (r *ReadyRegion) Descriptor() (*RegionDescriptor, error) {
 }
 
 // RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
+// Its CA is the one that this session trusts; the region does not report it.
 func (s *Session) RegionDescriptor(ctx context.Context) (*RegionDescriptor, error) {
 	var key client.GetTransportKeyResponse
 	if _, err := s.CallMeridian(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
@@ -66,8 +68,8 @@ func (t Target) caPEM() (string, error) {
 }
 
 // currentEndpoints returns the endpoint that responded last, which may be a load balancer, followed by the TLS
-// endpoints of the region's members. It drops the target's other endpoints as obsolete, unless some member's endpoint
-// is unknown.
+// endpoints of the region's members. If some member's endpoint is unknown, the list starts with all of the target's
+// endpoints instead.
 func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	members, err := s.Members(ctx)
 	if err != nil {
@@ -85,7 +87,8 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	return endpoints, nil
 }
 
-// ForRegion returns a target for the region that d describes, with the same client settings as t.
+// ForRegion returns a target for the region that d describes, with the same client settings as t except for MinIndex,
+// which it clears. The result signs with d's access key, trusts only d's CA if there is one, and has t as its home.
 func (t *Target) ForRegion(d *RegionDescriptor, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
 	other.Endpoints = d.Endpoints

@@ -14,7 +14,8 @@ import (
 )
 
 // ReadRegionsFile reads the file that --regions names. It is YAML or JSON, and a ready file is valid. Relative paths in
-// it are relative to its directory. The error covers every invalid region.
+// it are relative to its directory, and a secret given as file://PATH or env://NAME is read at once. The error covers
+// every invalid region.
 func ReadRegionsFile(path string) (*ReadyFile, error) {
 	file, err := os.Open(path)
 	if err != nil {

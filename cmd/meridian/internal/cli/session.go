@@ -31,8 +31,9 @@ func (v *APICommand) AddTo(c *cobra.Command) {
 		"print the signed requests instead of sending them")
 }
 
-// Session is the state of one run of a command that calls the API. Its request methods retry while the region throttles
-// them, and convert errors with CallError. Under --explain-api, they print each request instead of sending it.
+// Session is the state of one run of a command that calls the API. Its request methods make up to maxThrottledAttempts
+// attempts while the region throttles them, and convert errors with CallError. Under --explain-api, they print each
+// request instead of sending it.
 type Session struct {
 	*cliout.Printer
 	In              io.Reader
@@ -49,8 +50,8 @@ var ErrExplained = errors.New("explained")
 // of CreateKey}". Nothing is sent, so the real value does not exist.
 func Placeholder(field, source string) string { return "{" + field + " of " + source + "}" }
 
-// Run adapts do to cobra's RunE. It opens a session and cancels the context on Ctrl-C. An error after an interrupt gets
-// the exit code ExitInterrupted.
+// Run adapts do to cobra's RunE. It opens a session, closes it when do returns, and cancels the context on Ctrl-C or
+// SIGTERM. ErrExplained counts as success. An error after an interrupt gets the exit code ExitInterrupted.
 func (v *APICommand) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := process.Interruptible(c.Context())
@@ -105,8 +106,8 @@ func (s *Session) Call(ctx context.Context, action string, params map[string]str
 	return resp, err
 }
 
-// Send calls a KMS action and decodes the response into out. Under --explain-api, it prints the request, leaves out
-// unchanged and returns no error.
+// Send calls a KMS action and decodes the response into out, which may be nil. It wipes the Body of the response that
+// it returns. Under --explain-api, it prints the request, does not change out, and returns no error.
 func (s *Session) Send(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
 	if s.Explain {
 		return client.Response{}, s.printRequest(s.Client.Explain(action, params))
@@ -136,7 +137,7 @@ func (s *Session) CallError(err error, node string) error {
 	return CallError(err, node, s.Target.KeySource, time.Now())
 }
 
-// WithTarget returns a copy of s with a new client for t.
+// WithTarget returns a copy of s with a new client for t. The caller closes that client.
 func (s *Session) WithTarget(t *Target) (*Session, error) {
 	cl, err := client.New(t.Config)
 	if err != nil {

@@ -39,7 +39,7 @@ func UnknownCommand(c *cobra.Command, word string) error {
 }
 
 // Suggestions returns the paths of the subcommands of c that resemble word. If there are none, it returns the commands
-// anywhere in the tree that have exactly that name.
+// anywhere in the tree that have that name, ignoring case.
 func Suggestions(c *cobra.Command, word string) []string {
 	c.SuggestionsMinimumDistance = suggestionDistance
 	var likely []string

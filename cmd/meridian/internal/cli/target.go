@@ -109,7 +109,8 @@ func (f *ClientFlags) locate() (*Target, error) {
 }
 
 // resolveTarget finds the endpoints and credentials for a command. It may read the secret from in, with a prompt if
-// that is a terminal.
+// that is a terminal. It may also send requests, to look up a trusted region or to test an access key on the dev
+// instance.
 func (v *APICommand) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
 	f := &v.Flags
 	t, err := f.locate()
@@ -227,7 +228,8 @@ func redactEndpoint(u *url.URL, typed string) string {
 	return typed
 }
 
-// InRegion returns a copy of s that calls r, which is a region from a ready file or regions file.
+// InRegion returns a copy of s that calls r, which is a region from a ready file or regions file. If r has no access
+// key, the copy signs with that of s. The caller closes the copy's client.
 func (v *APICommand) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
 	t := *s.Target
 	if t.IsHostNode() && r.ID == t.Known.ID {
@@ -276,7 +278,8 @@ func (t *Target) useRegionOfFile(file *ReadyFile, id, source string) error {
 	return err
 }
 
-// useRegion takes the endpoints, the CA and any access key of r. It prefers the TLS endpoints.
+// useRegion takes the endpoints, the CA and any access key of r. It prefers the TLS endpoints. It only records r's CA
+// file, and only if t has none; readCA loads the file.
 func (t *Target) useRegion(r *ReadyRegion, source string) {
 	t.Known = r
 	t.CA = []byte(r.CA)
@@ -307,8 +310,8 @@ func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 		"%s has no region %q; available regions: %s", source, id, strings.Join(ids, ", ")))
 }
 
-// matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and CA
-// file.
+// matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and, if
+// the target has none, its CA file.
 func (t *Target) matchRegion(file *ReadyFile) {
 	for i := range file.Regions {
 		r := &file.Regions[i]

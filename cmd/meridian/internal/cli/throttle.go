@@ -14,8 +14,8 @@ import (
 // maxThrottledAttempts limits the attempts of a throttled call. They are one second apart, as nodes normally request.
 const maxThrottledAttempts = 10
 
-// retryThrottled repeats a call while it fails with status 429. That is safe even for a write, because a throttled
-// request has no effect.
+// retryThrottled repeats a call while it fails with status 429, for at most maxThrottledAttempts attempts. That is safe
+// even for a write, because a throttled request has no effect.
 func retryThrottled(ctx context.Context, call func() (client.Response, error)) (client.Response, error) {
 	return backoff.Retry(ctx, func() (client.Response, error) {
 		resp, err := call()

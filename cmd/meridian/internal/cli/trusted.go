@@ -56,7 +56,8 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 const TrustCommand = "ssh HOST meridian region describe --with-access-key | meridian region trust - --both"
 
 // resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home
-// itself, or that of a region that home trusts.
+// itself, or that of a region that home trusts. If home is this host's node and another region has no access key file,
+// home signs as root unless the flags named its key.
 func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
 	// The environment holds only one access key. If another region has no access key file, the environment's key must
 	// be meant for that region, so use the host's own key for the home region.
@@ -141,6 +142,7 @@ var errExplainTrusted = clierr.UsageError(
 
 // ResolveRegions returns a target for each id. Each must name the home region or a region that it trusts; "" stands for
 // the home region. The home region is the one through which the session's target was found, or else that target itself.
+// ResolveRegions calls the home region, so it fails under --explain-api.
 func (s *Session) ResolveRegions(ctx context.Context, ids ...string) ([]*Target, error) {
 	if s.Explain {
 		return nil, errExplainTrusted
@@ -149,7 +151,7 @@ func (s *Session) ResolveRegions(ctx context.Context, ids ...string) ([]*Target,
 }
 
 // OtherRegion returns a copy of s that calls the region with this id. It looks in the file that the session's target
-// came from or, without such a file, uses ResolveRegions.
+// came from or, without such a file, uses ResolveRegions. The caller closes the copy's client.
 func (v *APICommand) OtherRegion(ctx context.Context, s *Session, id string) (*Session, error) {
 	if file := s.Target.File; file != nil {
 		r, err := PickRegion(file, id, "the regions file")

@@ -22,7 +22,8 @@ func ReportError(w io.Writer, err error) int {
 	return clierr.ExitCode(err)
 }
 
-// MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error.
+// MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error. It also
+// installs checkFlagValues and the suggestions for misspelled subcommands. Call it after all commands have been added.
 func MarkUsageErrors(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if words := c.Flags().Args(); len(words) > 0 && isGroup(c) {

@@ -75,8 +75,9 @@ func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error
 	return b, nil
 }
 
-// hostRootKeyPath returns the path of the root key of this host's node. If the host has no usable node configuration,
-// it reads the backup's header to return an error that says which root key is needed.
+// hostRootKeyPath returns the path of the root key of this host's node, without checking that the key fits the backup.
+// If the host has no usable node configuration, it reads the backup's header to return an error that says which root
+// key is needed.
 func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
 	if path, err := cli.HostConfig(); err == nil {
 		if l, err := config.Load(config.Options{File: path}); err == nil {
@@ -98,8 +99,8 @@ func (b *Backup) Close() {
 	_ = b.RootKey.Close()
 }
 
-// Check reads and verifies the whole backup. destroyed is the optional path from --destroyed. The caller must close the
-// result.
+// Check reads and verifies the whole backup from the file's current position, so a second read needs Rewind. destroyed
+// is the optional path from --destroyed. The caller must close the result.
 func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked, err error) {
 	var list *backup.RevocationFile
 	if destroyed != "" {
@@ -119,8 +120,8 @@ func (b *Backup) Rewind() error {
 	return nil
 }
 
-// BackupError adds the exit code to an error from reading a backup, and the file's name if the backup is corrupt. It
-// returns nil if err is nil.
+// BackupError adds an exit code to the error for a corrupt backup, a missing file or a canceled context, and the file's
+// name if the backup is corrupt. It returns nil and any other error unchanged.
 func BackupError(name string, err error) error {
 	switch {
 	case errors.As(err, new(backup.InvalidFileError)):

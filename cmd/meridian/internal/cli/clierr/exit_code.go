@@ -45,7 +45,7 @@ func UsageError(format string, args ...any) error {
 // HasExitCode reports whether err, or an error that it wraps, has an exit code.
 func HasExitCode(err error) bool { return errors.As(err, new(*exitError)) }
 
-// ExitCode returns the exit code of err, or ExitFailed if it has none.
+// ExitCode returns the outermost exit code in err, or ExitFailed if it has none. That includes a nil err.
 func ExitCode(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		return exit.code
@@ -53,8 +53,8 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
-// Wrap prefixes err with a formatted message, such as what was already done, and keeps its exit code. The format must
-// end with its own separator.
+// Wrap prefixes err, which must not be nil, with a formatted message, such as what was already done, and keeps its exit
+// code. The format must end with its own separator.
 func Wrap(err error, format string, args ...any) error {
 	return Fail(ExitCode(err), fmt.Errorf(format+"%w", append(args, err)...))
 }

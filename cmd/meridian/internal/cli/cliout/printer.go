@@ -97,8 +97,8 @@ func (p *Printer) WarnAlways(format string, args ...any) {
 	fmt.Fprintln(p.Err, Printable("Warning: "+fmt.Sprintf(format, args...)))
 }
 
-// Value prints one result. It encodes v for json, jsonl and yaml, and calls table for the table format. It wipes its
-// buffer afterwards, because a result may contain a plaintext.
+// Value prints one result. It encodes v for json, jsonl and yaml, and calls table for the table format; table may be
+// nil for the other formats. It wipes its buffer afterwards, because a result may contain a plaintext.
 func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	var b bytes.Buffer
 	switch p.Format {
@@ -154,7 +154,8 @@ func Rows[T any](p *Printer, all any, items []T, header []string, row func(T) []
 	return nil
 }
 
-// Table writes a header and rows in aligned columns. With --quiet, it writes only the first cell of each row.
+// Table writes a header and rows in aligned columns. With --quiet, it writes only the first cell of each row. Unlike
+// Fields, it does not apply Printable.
 func (p *Printer) Table(w io.Writer, header []string, cells [][]string) {
 	if p.Quiet {
 		for _, row := range cells {
@@ -170,7 +171,8 @@ func (p *Printer) Table(w io.Writer, header []string, cells [][]string) {
 	}
 }
 
-// Fields writes label and value pairs in two aligned columns, and omits pairs whose value is empty.
+// Fields writes label and value pairs in two aligned columns, and omits pairs whose value is empty. It applies
+// Printable to the values.
 func Fields(w io.Writer, pairs ...string) {
 	var rows [][]string
 	for i := 0; i+1 < len(pairs); i += 2 {

@@ -7,7 +7,8 @@ import (
 )
 
 // Isolate gives a test its own home, runtime and node directories, and clears the environment variables that select an
-// endpoint or access key. It returns the home directory.
+// endpoint or access key, except MERIDIAN_DEV_FILE and ALIBABACLOUD_PROFILE. It returns the home directory. It uses
+// t.Setenv, so the test cannot be parallel.
 func Isolate(t *testing.T) (home string) {
 	t.Helper()
 	home = t.TempDir()

@@ -31,6 +31,8 @@ type checkpointView struct {
 	Note string `json:"note"` // the signed text
 }
 
+// newCheckpointCommand returns `meridian audit checkpoint`, which has each node sign its audit log and prints the
+// checkpoints.
 func newCheckpointCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{

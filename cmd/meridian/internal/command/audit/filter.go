@@ -61,7 +61,8 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
 
-// params validates the flags and returns them as parameters of SearchAuditTrail.
+// params validates the flags and returns them as parameters of SearchAuditTrail. It may call the region to resolve
+// --key.
 func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
 		return nil, clierr.UsageError("--file %q: expected changes or uses", f.file)

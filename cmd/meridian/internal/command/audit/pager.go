@@ -40,8 +40,8 @@ func newSearchPager(s *cli.Session, params map[string]string) *searchPager {
 	return &searchPager{s, maps.Clone(params)}
 }
 
-// next fetches the next page. After an error the cursor is unchanged, so next can be retried. Under --explain-api it
-// returns cli.ErrExplained.
+// next fetches the next page. After an error the cursor is unchanged, so next can be retried. It fails if the search
+// lists several users or actions and the node is too old for that. Under --explain-api it returns cli.ErrExplained.
 func (pager *searchPager) next(ctx context.Context) (*searchPage, error) {
 	p := new(searchPage)
 	resp, err := pager.s.CallMeridian(ctx, protocol.ActionSearchAuditTrail, pager.params, p)

@@ -63,6 +63,7 @@ func parseLogLine(text string) (auditlog.Record, error) {
 	return l, nil
 }
 
+// parseRecord decodes a line for display. Unlike parseLogLine, it checks only that the line is JSON of the right form.
 func parseRecord(text string) (auditRecord, error) {
 	l := auditRecord{raw: text}
 	if err := json.Unmarshal([]byte(text), &l); err != nil {

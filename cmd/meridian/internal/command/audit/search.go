@@ -162,8 +162,8 @@ func (s *searchRun) streamRecords(texts []string) error {
 	return err
 }
 
-// collectRecords adds records to the result. For table output, a later record of a write replaces the write's "begun"
-// record but keeps its time, so that each request has one row.
+// collectRecords adds the records that are within the limit to the result. For table output, a later record of a write
+// replaces the write's "begun" record but keeps its time, so that each request has one row.
 func (s *searchRun) collectRecords(texts []string) error {
 	for _, text := range texts {
 		l, err := parseRecord(text)
@@ -185,7 +185,8 @@ func (s *searchRun) collectRecords(texts []string) error {
 	return nil
 }
 
-// finish prints the collected records and any warnings, and returns an error if the result is incomplete.
+// finish prints the collected records and any warnings. It returns an error if nodes were unreachable or records are
+// corrupt, but not if --limit cut the result short. fetchAll must have succeeded.
 func (s *searchRun) finish() error {
 	if s.Format != "jsonl" {
 		if err := s.Value(s.view, func(w io.Writer) { writeTable(s.Printer, w, s.view.Lines) }); err != nil {
@@ -201,7 +202,8 @@ func (s *searchRun) finish() error {
 	return incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps))
 }
 
-// warnAboutMissingRecords names every reason why a request that happened may be missing from the result.
+// warnAboutMissingRecords warns about gaps, sampled callers, a restore and unknown callers, which can explain why a
+// request is missing from the result. --quiet hides all but the gaps.
 func (s *searchRun) warnAboutMissingRecords() {
 	for _, g := range s.view.Gaps {
 		s.WarnAlways("%s", g)

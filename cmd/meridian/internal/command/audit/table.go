@@ -7,8 +7,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// writeTable writes records as a table. Under --quiet only the first column is printed, so it holds the request id or
-// the record id instead of the time.
+// writeTable writes records as a table, or nothing if there are none. Under --quiet only the first column is printed,
+// so it holds the request id or the record id instead of the time.
 func writeTable(p *cliout.Printer, w io.Writer, lines []auditRecord) {
 	var rows [][]string
 	for _, l := range lines {

@@ -185,7 +185,8 @@ func (t *tailRun) catchUp(ctx context.Context, pager *searchPager) (sawActivity 
 	}
 }
 
-// reportChanges warns about the page's gaps, and about changes in reachability since the previous page.
+// reportChanges warns about the page's gaps and, under --follow, about changes in reachability since the previous page.
+// It also updates t.failing, t.unreachable and t.sawCorruption.
 func (t *tailRun) reportChanges(p *searchPage) {
 	if t.failing {
 		t.Warn("The region is responding again.")
@@ -205,9 +206,10 @@ func (t *tailRun) reportChanges(p *searchPage) {
 	}
 }
 
-// printPage prints the page's records, each with an added field "cursor" from which --after can resume. Each record is
-// a separate write, so that a killed process is unlikely to leave half a line. It reports whether the page has any
-// request other than an audit search.
+// printPage prints the page's records, each with an added field "cursor" from which --after can resume. Of the first
+// page it prints only the last firstPageLimit records, if that is set. Each record is a separate write, so that a
+// killed process is unlikely to leave half a line. printPage reports whether the page has any request other than an
+// audit search.
 func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
 	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {

@@ -36,6 +36,8 @@ type reportView struct {
 	Recorded bool   `json:"recorded"`
 }
 
+// newVerifyCommand returns `meridian audit verify`, which verifies copies of audit logs and looks for the records of
+// migration reports. It calls the region only if no directory is given.
 func newVerifyCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	checkpointFiles := []string{}
@@ -142,7 +144,7 @@ func reportDigest(path string) (string, error) {
 }
 
 // verifyDirs verifies the audit logs in dirs against the checkpoints in checkpointFiles, looks for the records of
-// v.Reports, and stores the outcome in v.Result.
+// v.Reports, and stores the outcome in v.Result. Faults in the logs are not an error here; finish makes them one.
 func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []string) error {
 	o := verify.Options{Now: time.Now()}
 	for _, path := range checkpointFiles {

@@ -56,7 +56,8 @@ func (u asymmetricUsage) addAlgorithmFlag(c *cobra.Command, name string, to *str
 }
 
 // resolveAsymmetricKey resolves a KEY argument and chooses the algorithm to use with it. If algorithm is empty, it
-// describes the key and returns the default algorithm of the key's spec.
+// describes the key and returns the default algorithm of the key's spec. A given algorithm is not checked against the
+// key, and key may then still be an alias.
 func resolveAsymmetricKey(
 	ctx context.Context,
 	s *cli.Session,

@@ -68,7 +68,8 @@ func describeAndCheckState(
 	return k, err
 }
 
-// applyChange calls a write action and, if the call succeeds, prints result or message with printChange.
+// applyChange calls a write action and, if the call succeeds, prints result or message with printChange. Under
+// --explain-api it prints only the request and returns cli.ErrExplained.
 func applyChange(
 	ctx context.Context,
 	s *cli.Session,
@@ -154,6 +155,8 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	return c
 }
 
+// newKeyDeleteCommand returns `meridian key delete`, which makes a key unusable at once but deletes it only after a
+// waiting period.
 func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
 	days := cli.DefaultDeletionDays

@@ -167,8 +167,9 @@ func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	return checkRotationInterval("--rotate-every", f.rotation)
 }
 
-// create creates the key and then, if the flags ask for them, creates its alias and enables deletion protection. If the
-// alias cannot be created, undoCreate decides what happens to the key.
+// create creates the key and then, if the flags ask for them, creates its alias and enables deletion protection. The
+// key may exist despite an error: a failed alias is left to undoCreate, and a failed protection leaves the key
+// unprotected.
 func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[string]string) (cli.Key, error) {
 	var body struct{ KeyMetadata cli.KeyMetadata }
 	resp, err := s.Send(ctx, protocol.ActionCreateKey, params, &body)
@@ -203,7 +204,8 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 	return k, nil
 }
 
-// printKey prints all fields of a key, or only its id under --quiet.
+// printKey prints all fields of a key, or only its id in table format under --quiet. Under --explain-api it prints
+// nothing and returns cli.ErrExplained.
 func printKey(s *cli.Session, k cli.Key) error {
 	if s.Explain {
 		return cli.ErrExplained

@@ -195,8 +195,8 @@ newest first.`,
 	return c
 }
 
-// confirmTerminalOutput asks the user before a plaintext is written to a terminal, and fails if the user declines. It
-// does not ask if the output goes elsewhere or --yes is given.
+// confirmTerminalOutput asks the user before a plaintext is written to a terminal, and fails if the user declines or
+// cannot be asked. It does not ask if stdout is not a terminal, or with --yes, --explain-api or any --out, even "-".
 func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
 	if f.out != "" || !cliout.IsTerminal(s.Out) || yes || s.Explain {
 		return nil
@@ -210,7 +210,7 @@ func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
 }
 
 // callCrypto calls a cryptographic action. If dryRun is set, it only asks the server whether the call would succeed and
-// returns an empty result.
+// returns an empty result. Under --explain-api it returns cli.ErrExplained. The caller wipes the result's Plaintext.
 func callCrypto(
 	ctx context.Context,
 	s *cli.Session,
@@ -233,8 +233,8 @@ func printCryptoDryRun(s *cli.Session, operation string) error {
 	})
 }
 
-// sendDryRun sends a cryptographic call with DryRun=true and returns nil if the call would succeed. The API responds to
-// every dry run with an error; the code DryRunOperationError means success.
+// sendDryRun sends a cryptographic call with DryRun=true and returns nil if the call would succeed, which the API
+// reports as DryRunOperationError. It does not retry a throttled call. Under --explain-api it returns cli.ErrExplained.
 func sendDryRun(ctx context.Context, s *cli.Session, action string, params map[string]string) error {
 	params = maps.Clone(params)
 	params["DryRun"] = "true"
@@ -258,7 +258,7 @@ func addRawFlag(c *cobra.Command, raw *bool) {
 }
 
 // askTerminal asks a yes-or-no question and reports whether the user typed "y" or "yes". If stdin is not a terminal, it
-// may carry the command's data, so the reply is read from /dev/tty.
+// may carry the command's data, so the reply is read from /dev/tty. Without any terminal, the answer is no.
 func askTerminal(s *cli.Session, question string) (bool, error) {
 	in := s.In
 	if !cliout.IsTerminal(in) {

@@ -15,6 +15,7 @@ import (
 // asymmetricFlags select the key, algorithm and key version for asymmetric encryption or decryption.
 type asymmetricFlags struct{ key, algorithm, version string }
 
+// addTo declares --algorithm and --version. addKeyFlag declares --key.
 func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.APICommand, defaultVersionHelp string) {
 	encryptUsage.addAlgorithmFlag(c, "algorithm", &f.algorithm)
 	addVersionFlag(c, v, &f.version, defaultVersionHelp)
@@ -73,7 +74,7 @@ func (f *asymmetricFlags) retryEncrypt(
 }
 
 // encryptWithKey calls AsymmetricEncrypt with the plaintext in params, using the key version of --version or else the
-// newest one.
+// newest one. It fails if params has an encryption context.
 func (f *asymmetricFlags) encryptWithKey(
 	ctx context.Context,
 	s *cli.Session,
@@ -97,7 +98,8 @@ func (f *asymmetricFlags) encryptWithKey(
 	return callCrypto(ctx, s, protocol.ActionAsymmetricEncrypt, params, dryRun)
 }
 
-// decrypt takes the parameters of a Decrypt request and decrypts their ciphertext with AsymmetricDecrypt.
+// decrypt takes the parameters of a Decrypt request and decrypts their ciphertext with AsymmetricDecrypt, trying key
+// versions with tryVersions. It fails if params has an encryption context.
 func (f *asymmetricFlags) decrypt(
 	ctx context.Context,
 	s *cli.Session,

@@ -58,7 +58,8 @@ func (f *dataFlags) read(s *cli.Session, arg []string, label string, limit int) 
 	return data, err
 }
 
-// open returns a reader for arg[0] if there is an argument, and otherwise for --in or stdin.
+// open returns a reader for arg[0] if there is an argument, and otherwise for --in or stdin. An argument together with
+// --in is a usage error.
 func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadCloser, error) {
 	switch {
 	case len(arg) == 0:
@@ -69,7 +70,7 @@ func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadClo
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
 
-// readInput reads at most limit bytes from the file at path, or from stdin if path is empty or "-".
+// readInput reads the file at path, or stdin if path is empty or "-". Input longer than limit bytes is a usage error.
 func readInput(s *cli.Session, path, label string, limit int) ([]byte, error) {
 	return readInputWith(bounded.Read, s, path, label, limit)
 }
@@ -233,7 +234,8 @@ func isTextBlob(blob []byte) bool {
 	return err == nil && parsed.Text
 }
 
-// decodePlaintext returns the bytes of a response's Plaintext field, which is Base64 unless verbatim is set.
+// decodePlaintext returns the bytes of a response's Plaintext field, which is Base64 unless verbatim is set. A verbatim
+// result shares its memory with plaintext.
 func decodePlaintext(plaintext client.Plaintext, verbatim bool) ([]byte, error) {
 	if verbatim {
 		return plaintext, nil
@@ -241,8 +243,9 @@ func decodePlaintext(plaintext client.Plaintext, verbatim bool) ([]byte, error) 
 	return plaintext.Decode()
 }
 
-// writePlaintext writes the plaintext of v as bytes, or all of v if the output format is structured. text says that the
-// plaintext is verbatim text and not Base64.
+// writePlaintext writes the plaintext of v as bytes, or all of v if the output format is structured. On a terminal it
+// adds a missing final newline. text says that the plaintext is verbatim text and not Base64; writing it as bytes then
+// wipes v.Plaintext.
 func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) error {
 	if !s.IsHuman() {
 		return f.writeResult(s, v, nil)

@@ -87,6 +87,8 @@ func parsePublicKeyFile(text []byte) ([]byte, error) {
 		"contains a %s; expected only the public key, as written by meridian key export-public", block.Type)
 }
 
+// newDatakeyExportCommand returns `meridian datakey export`, which has the server re-encrypt an existing ciphertext
+// under a public key.
 func newDatakeyExportCommand(v *cli.APICommand) *cobra.Command {
 	var data dataFlags
 	var export exportFlags

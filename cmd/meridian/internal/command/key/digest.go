@@ -35,7 +35,8 @@ func (f *messageFlags) readsStdin() bool {
 	return f.digest == "" && f.digestFile == "" && (f.in == "" || f.in == "-")
 }
 
-// explicitDigest returns the digest from --digest or --digest-file, or nil if neither flag is set.
+// explicitDigest returns the digest from --digest or --digest-file, or nil if neither flag is set. It reads the file on
+// every call, and fails if more than one of --in, --digest and --digest-file is set.
 func (f *messageFlags) explicitDigest() ([]byte, error) {
 	switch {
 	case f.in != "" && (f.digest != "" || f.digestFile != ""), f.digest != "" && f.digestFile != "":
@@ -98,8 +99,9 @@ func (f *messageFlags) hashMessage(s *cli.Session, hashes ...hash.Hash) error {
 	return err
 }
 
-// digests returns the digest to sign or verify for each of the key versions, in the same order. The digests are all
-// equal unless the scheme is SM2DSA, which hashes the version's public key together with the message.
+// digests returns the digest to sign or verify for each of the key versions, in the same order. A digest from --digest
+// or --digest-file is repeated for every version. Otherwise digests reads and hashes the message. For SM2DSA it also
+// fetches and hashes each version's public key, so those digests differ, and are nil under --explain-api.
 func (f *messageFlags) digests(
 	ctx context.Context,
 	s *cli.Session,

@@ -150,7 +150,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 }
 
 // importMaterial reads plaintext key material, fetches a wrapping key from the server, wraps the material locally and
-// imports it.
+// imports it. A dry run stops after it has checked the key and the material.
 func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
@@ -183,7 +183,8 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), p.ImportToken, r)
 }
 
-// importWrapped imports material that another tool has wrapped, using the files of --wrapped and --import-token.
+// importWrapped imports material that another tool has wrapped, using the files of --wrapped and --import-token. A dry
+// run checks only the key and the form of the files.
 func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	wrapped, err := readWrapped(f.wrappedFile)
 	if err != nil {
@@ -203,7 +204,8 @@ func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref str
 	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), token, r)
 }
 
-// findImportableKey describes a key and fails unless its origin is EXTERNAL and it is not pending deletion.
+// findImportableKey describes a key and fails unless its origin is EXTERNAL and it is not pending deletion. Under
+// --explain-api it checks neither.
 func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.Key, error) {
 	_, k, err := s.Find(ctx, keyArg)
 	if err != nil || s.Explain {

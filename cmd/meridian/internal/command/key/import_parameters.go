@@ -101,7 +101,8 @@ func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
 }
 
 // writeParameters implements --parameters-only: it writes a wrapping key and its import token into a directory, and
-// prints the commands that complete the import.
+// prints the commands that complete the import. It creates the directory and replaces earlier files. A dry run only
+// checks the key.
 func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
 	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {

@@ -74,8 +74,8 @@ func newKeyListCommand(v *cli.APICommand) *cobra.Command {
 	return c
 }
 
-// listKeys prints the keys with their aliases. If states is not empty, it prints only keys in one of those states. A
-// missing permission to list aliases or to describe a key causes a warning, not an error.
+// listKeys prints the keys with their aliases. If states is not empty, it prints only keys that are known to be in one
+// of those states. A missing permission to list aliases or to describe a key causes a warning, not an error.
 func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	for _, state := range states {
 		if !slices.Contains([]string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}, state) {

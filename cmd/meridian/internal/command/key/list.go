@@ -13,8 +13,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
-// describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys and
-// falls back to one call per key if the server rejects that action.
+// describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys. If
+// the server rejects that action, it falls back to describeKeysOneByOne, whose result may have zero or partial entries.
 func describeAllKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 	keys, err := s.DescribeKeys(ctx)
 	// Older nodes and other services use various error codes for an unknown action or API version, so every 4xx status

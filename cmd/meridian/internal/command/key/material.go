@@ -79,7 +79,8 @@ func isHexDigits(text []byte) bool {
 	return !bytes.ContainsFunc(text, func(r rune) bool { return !strings.ContainsRune("0123456789abcdefABCDEF", r) })
 }
 
-// readText reads the material without decoding it. On a terminal it prompts and turns echo off.
+// readText reads the material without decoding it. On a terminal it prompts with echo off, and rejects --format raw.
+// The caller wipes the result.
 func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 	switch typed := cliout.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
 	case typed && f.format == "raw":

@@ -106,8 +106,8 @@ each user gains or loses, and asks for confirmation.`,
 	return c
 }
 
-// putKeyPolicy lints a policy and stores it as the policy of a key. If a preview is wanted, it first shows the effects
-// and asks for confirmation.
+// putKeyPolicy lints a policy and stores it as the policy of a key. It first shows the effects if a preview is wanted,
+// and asks for confirmation only on a terminal and without --yes. A dry run stops after the preview.
 func putKeyPolicy(
 	ctx context.Context,
 	s *cli.Session,

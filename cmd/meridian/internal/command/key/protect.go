@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
+// newKeyProtectCommand returns `meridian key protect`, which turns deletion protection on or, with --off, off.
 func newKeyProtectCommand(v *cli.APICommand) *cobra.Command {
 	var description string
 	var off, dryRun bool

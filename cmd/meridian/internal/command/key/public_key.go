@@ -67,7 +67,8 @@ func NewPublicKeyCommand() *cobra.Command {
 	return c
 }
 
-// fetchPublicKey returns the public key of a key version, with its SHA-256 fingerprint.
+// fetchPublicKey returns the public key of a key version, with its SHA-256 fingerprint. Under --explain-api the result
+// is empty.
 func fetchPublicKey(ctx context.Context, s *cli.Session, key, version string) (publicKeyView, error) {
 	var body struct{ KeyId, KeyVersionId, PublicKey string }
 	params := map[string]string{"KeyId": key, "KeyVersionId": version}

@@ -140,7 +140,8 @@ func (f *reencryptFlags) reencryptInRegion(ctx context.Context, s *cli.Session, 
 	return f.data.writeBlob(s, result, f.raw)
 }
 
-// reencryptFromAsymmetric calls ReEncrypt for a ciphertext of an asymmetric key, trying the key's versions in turn.
+// reencryptFromAsymmetric calls ReEncrypt for a ciphertext of an asymmetric key, trying the key's versions in turn. It
+// writes the source key, version and algorithm into params.
 func (f *reencryptFlags) reencryptFromAsymmetric(
 	ctx context.Context,
 	s *cli.Session,
@@ -155,7 +156,8 @@ func (f *reencryptFlags) reencryptFromAsymmetric(
 }
 
 // reencryptAcrossRegions decrypts blob in the source region, encrypts the plaintext under the key ref in --to-region,
-// and writes the new ciphertext. The plaintext passes through this process's memory.
+// and writes the new ciphertext. The plaintext passes through this process's memory. A dry run only asks both regions
+// whether their call would succeed.
 func (f *reencryptFlags) reencryptAcrossRegions(
 	ctx context.Context,
 	v *cli.APICommand,

@@ -45,6 +45,8 @@ type rotateFlags struct {
 	off, dryRun bool
 }
 
+// newKeyRotateCommand returns `meridian key rotate`. With --every or --off, the command changes only the rotation
+// schedule and creates no version.
 func newKeyRotateCommand(v *cli.APICommand) *cobra.Command {
 	var f rotateFlags
 	c := &cobra.Command{
@@ -85,7 +87,7 @@ version.`,
 	return c
 }
 
-// rotate creates a new version of the key now.
+// rotate creates a new version of the key now and prints the result. A dry run only checks the key's state and origin.
 func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string) error {
 	ref, err := s.KeyRef(ctx, keyArg)
 	if err != nil {
@@ -115,7 +117,8 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 	return printChange(s, result, fmt.Sprintf("rotated key %s to version %s", version.KeyId, version.KeyVersionId))
 }
 
-// setPolicy turns automatic rotation on or off.
+// setPolicy turns automatic rotation on if --every is set, and otherwise off, and prints the result. A dry run only
+// checks the key's state, origin and spec.
 func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg string) error {
 	id, err := s.KeyID(ctx, keyArg)
 	if err != nil {

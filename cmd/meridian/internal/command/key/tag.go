@@ -59,6 +59,7 @@ func tagsParam(tags []tagView) string {
 	return jsonParam(all)
 }
 
+// newKeyTagCommand returns `meridian key tag`, which sets and removes tags, or lists them if it is given only a key.
 func newKeyTagCommand(v *cli.APICommand) *cobra.Command {
 	var remove []string
 	var dryRun bool
@@ -117,6 +118,7 @@ func fetchTags(ctx context.Context, s *cli.Session, id string) ([]tagView, error
 	return tags, err
 }
 
+// listTags prints the tags of a key.
 func listTags(ctx context.Context, s *cli.Session, id string) error {
 	tags, err := fetchTags(ctx, s, id)
 	if err != nil {
@@ -157,7 +159,8 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 	return printDryRunOutcome(s, "tagged", id)
 }
 
-// changeTags removes and sets tags in two calls. It removes first, so that the new tags fit within the limit.
+// changeTags removes and sets tags in up to two calls, and prints the result. It removes first, so that the new tags
+// fit within the limit. A failure to set tags does not undo the removal.
 func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
 	result := changeResult{Done: "tagged", Key: id}
 	if len(remove) > 0 {

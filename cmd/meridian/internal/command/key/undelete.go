@@ -26,6 +26,7 @@ type deletedKey struct {
 	Until       string `json:"until"`
 }
 
+// newKeyDeletedCommand returns `meridian key deleted`, which lists the soft-deleted keys that can still be restored.
 func newKeyDeletedCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "deleted",
@@ -74,6 +75,8 @@ func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []
 	return keys, body.Next, err
 }
 
+// newKeyUndeleteCommand returns `meridian key undelete`, which cancels a scheduled deletion or, if the key is already
+// deleted, restores it from the soft-deleted keys.
 func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{

@@ -11,6 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
+// newKeyUpdateCommand returns `meridian key update`, which changes only a key's description.
 func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 	var description string
 	var dryRun bool

@@ -130,7 +130,7 @@ type verifyRequest struct {
 }
 
 // verifySignature calls AsymmetricVerify for each version until one accepts the signature, and prints the result. If no
-// version accepts it, the error carries the exit code for a failed verification.
+// version accepts it, the error carries the exit code for a failed verification. A failed call ends the search at once.
 func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error {
 	result := verifyView{KeyID: v.key, Algorithm: v.scheme}
 	for i, version := range v.versions {

@@ -52,7 +52,8 @@ func newKeyVersionsCommand(v *cli.APICommand) *cobra.Command {
 	return c
 }
 
-// resolveVersion returns flagValue if it is set, and otherwise the id of the key's newest version.
+// resolveVersion returns flagValue, unchecked, if it is set, and otherwise the id of the key's newest version. A key
+// without versions is an error. Under --explain-api the newest id is a placeholder.
 func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) (string, error) {
 	if flagValue != "" {
 		return flagValue, nil
@@ -72,6 +73,7 @@ func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) 
 }
 
 // versionsToTry returns only flagValue if it is set, and otherwise the ids of all the key's versions, newest first.
+// Under --explain-api one placeholder stands for those ids.
 func versionsToTry(ctx context.Context, s *cli.Session, key, flagValue string) (ids []string, err error) {
 	if flagValue != "" {
 		return []string{flagValue}, nil

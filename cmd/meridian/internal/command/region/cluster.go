@@ -86,6 +86,8 @@ type featureLevelView struct {
 	cli.ResponseInfo
 }
 
+// newClusterUpgradeCommand returns `meridian cluster upgrade`, which raises the region's feature level. It installs no
+// software.
 func newClusterUpgradeCommand(v *cli.APICommand) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{

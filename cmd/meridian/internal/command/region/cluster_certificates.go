@@ -35,7 +35,8 @@ type nodeCertificates struct {
 }
 
 // reissue calls an action that gives the members new certificates, and prints their expiry dates. If any member did not
-// get its certificates, it returns an error that ends with failureHint.
+// get its certificates, it returns an error that ends with failureHint. If view.DryRun is set, it only checks the call
+// and prints dryRunText.
 func (view *certificatesView) reissue(
 	ctx context.Context,
 	s *cli.Session,
@@ -69,6 +70,7 @@ func (view *certificatesView) reissue(
 	return err
 }
 
+// newRenewCommand returns `meridian cluster renew`, which renews the certificates of one node or all nodes.
 func newRenewCommand(v *cli.APICommand) *cobra.Command {
 	var view certificatesView
 	c := &cobra.Command{

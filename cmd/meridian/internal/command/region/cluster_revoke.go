@@ -13,6 +13,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
+// newRevokeCommand returns `meridian cluster revoke`, which revokes a node's certificates and disconnects it without
+// waiting for it to leave.
 func newRevokeCommand(v *cli.APICommand) *cobra.Command {
 	var flags cli.ConfirmFlags
 	var neverJoined bool

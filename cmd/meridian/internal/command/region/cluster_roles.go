@@ -131,8 +131,8 @@ func prepareRemoval(
 	return s.WithEndpoints(endpoints...)
 }
 
-// awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter, and
-// a node that is not listed as removed. It gives up after roleChangeTimeout.
+// awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter. A
+// node that is not listed counts as removed. awaitRole retries failed requests, and gives up after roleChangeTimeout.
 func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Members, error) {
 	deadline := time.Now().Add(roleChangeTimeout)
 	for {
@@ -152,6 +152,7 @@ func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Membe
 	}
 }
 
+// newTransferCommand returns `meridian cluster transfer-leader`.
 func newTransferCommand(v *cli.APICommand) *cobra.Command {
 	view := roleView{Role: "leader"}
 	c := &cobra.Command{

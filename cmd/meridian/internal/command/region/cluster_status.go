@@ -42,7 +42,7 @@ serving requests, and if not why, use "meridian status".`,
 }
 
 // certificateExpiryText says when the first of a member's certificates expires, and whether the operator has to renew
-// it by hand.
+// it by hand. It returns a dash if the member reports no expiry for its node certificate.
 func certificateExpiryText(m cli.Member) string {
 	expiry := cliout.FormatDate(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
 	switch {

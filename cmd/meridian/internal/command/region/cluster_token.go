@@ -21,6 +21,7 @@ type tokenView struct {
 	cli.ResponseInfo
 }
 
+// newTokenCommand returns `meridian cluster token`, which creates a token with which hosts join the region.
 func newTokenCommand(v *cli.APICommand) *cobra.Command {
 	var view tokenView
 	c := &cobra.Command{

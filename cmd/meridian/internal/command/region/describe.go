@@ -13,6 +13,8 @@ type descriptionView struct {
 	Regions []cli.RegionDescriptor `json:"regions"`
 }
 
+// newRegionDescribeCommand returns `meridian region describe`, which prints what another region needs in order to trust
+// this one. With --with-access-key, that includes the caller's secret.
 func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 	withKey := false
 	c := &cobra.Command{

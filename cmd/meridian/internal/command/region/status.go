@@ -70,7 +70,8 @@ election in progress, but not for a node that hangs.`,
 	return c
 }
 
-// printStatus fetches the status of all regions concurrently and prints it, on one line if check is set.
+// printStatus fetches the status of all regions concurrently and prints it, on one line if check is set. It returns an
+// error if a region rejects reads or writes or, if check is set, is degraded. regions must not be empty.
 func printStatus(ctx context.Context, p *cliout.Printer, regions []statusTarget, check bool) error {
 	view := statusView{Regions: make([]regionStatus, len(regions))}
 	var wg sync.WaitGroup
@@ -95,7 +96,8 @@ type statusTarget struct {
 }
 
 // statusTargets returns the region that the session calls. If that region comes from the dev instance or --regions and
-// no flag chose it, it returns all regions of that source.
+// no flag chose it, it returns all regions of that source. It may open a new session for each region, and does not
+// close them.
 func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []statusTarget {
 	known := s.Target.Known
 	if known == nil {

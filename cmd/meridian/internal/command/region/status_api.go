@@ -177,8 +177,9 @@ func networkCause(err error) error {
 	return errors.Unwrap(errors.Unwrap(err))
 }
 
-// unavailableReason returns why a call found the node unavailable: no response, or status 503. It returns "" for
-// success and for any other API error, such as a denial or an unknown action, which says nothing against the node.
+// unavailableReason returns why a call found the node unavailable: the message of a 503 response, or "timed out" for
+// any error that is not a response. It returns "" for success and for any other API error, such as a denial or an
+// unknown action, which says nothing against the node.
 func unavailableReason(err error) string {
 	var apiErr *client.Error
 	switch {

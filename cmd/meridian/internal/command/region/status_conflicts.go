@@ -8,7 +8,7 @@ import (
 
 // addConflicts marks a region as degraded if it serves requests but is inconsistent: a second region has the same name,
 // its data was rolled back, or its nodes accept different secrets for root. Only the last case adds a problem here; the
-// others are reported with the duplicate nodes and the backups.
+// others are reported with the duplicate nodes and the backups. r.State must already be set.
 func (r *regionStatus) addConflicts(members []*member) {
 	conflict := false
 	byRootKeys := map[string][]string{}

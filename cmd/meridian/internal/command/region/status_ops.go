@@ -25,7 +25,7 @@ const (
 )
 
 // fetchOpsStatuses queries all ops listeners concurrently. It returns the statuses that it got, and one message for
-// each listener that failed.
+// each listener that failed or reported no node status.
 func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsStatus, failed []string) {
 	all := make([]*cli.OpsStatus, len(urls))
 	errs := make([]error, len(urls))
@@ -105,7 +105,7 @@ type member struct {
 	notReady string // why it failed that check
 }
 
-// mergeMembers merges the statuses of several nodes into one member list. The list comes from base, the node that
+// mergeMembers merges the statuses of one or more nodes into one member list. The list comes from base, the node that
 // reached the most members, so that a partitioned node is used only as a last resort. A node's report on itself
 // overrides what others report about it. nonMembers are the nodes that responded but are not in base's region or list.
 func mergeMembers(statuses []*cli.OpsStatus) (base *cli.OpsStatus, members []*member, nonMembers []*cli.OpsStatus) {

@@ -92,7 +92,8 @@ func (m *member) notServingProblem(hasLeader bool) string {
 	return ""
 }
 
-// hasMovedTo reports whether duplicate is the only running process with the member's id.
+// hasMovedTo reports whether duplicate claims the member's id and is not marked as a copy, which makes it the only
+// running process with that id.
 func (m *member) hasMovedTo(duplicate protocol.DuplicateNode) bool {
 	return duplicate.ID == m.ID && !duplicate.Copy
 }

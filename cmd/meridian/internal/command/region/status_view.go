@@ -126,6 +126,7 @@ func (r *regionStatus) name() string {
 	return r.ID
 }
 
+// worstProblem returns the first problem, or the region's state if there is none.
 func (r *regionStatus) worstProblem() string {
 	if len(r.Problems) == 0 {
 		return r.State

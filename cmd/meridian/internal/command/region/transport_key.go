@@ -19,6 +19,8 @@ type transportKeyView struct {
 	cli.ResponseInfo
 }
 
+// newRegionTransportKeyCommand returns `meridian region transport-key`, which shows the transport key and, with
+// --rotate, replaces it first.
 func newRegionTransportKeyCommand(v *cli.APICommand) *cobra.Command {
 	rotate := false
 	dryRun := false

@@ -38,6 +38,8 @@ type trustFlags struct {
 	both, dryRun bool
 }
 
+// newRegionTrustCommand returns `meridian region trust`, which pins another region's transport key, endpoints and CA,
+// so that data keys may be exported to it.
 func newRegionTrustCommand(v *cli.APICommand) *cobra.Command {
 	var f trustFlags
 	c := &cobra.Command{
@@ -129,7 +131,8 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 }
 
 // commit sets the pins, stores the other region's access key on this host if there is one, and prints the result. It
-// first checks all pins with a dry run, so that none is set if a region would reject its pin.
+// first checks all pins with a dry run, so that none is set if a region would reject its pin. Under --dry-run it only
+// checks and prints. pins[0] must be this region's pin.
 func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, key cli.AccessKey) error {
 	view := trustView{Pins: pins, DryRun: f.dryRun}
 	if key.AccessKeyID != "" {

@@ -25,6 +25,7 @@ type knownRegion struct {
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
 }
 
+// newRegionListCommand returns `meridian region list`, which lists the trusted regions and the configured peers.
 func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",

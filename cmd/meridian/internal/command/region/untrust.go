@@ -44,7 +44,9 @@ the other region's trust in this one, or exports that the configuration allows
 	return c
 }
 
-// untrust removes the trust in region id, deletes its stored access key from this host, and prints the result.
+// untrust removes the trust in region id, deletes its stored access key from this host, and prints the result. If the
+// region was not trusted and has no stored access key, untrust still sends the request and then returns a not-found
+// error.
 func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
 	trust, err := s.Trust(ctx)
 	if err != nil {

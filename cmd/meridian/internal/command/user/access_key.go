@@ -79,7 +79,8 @@ func (k accessKey) lastUseText() string {
 	return text
 }
 
-// listAccessKeys returns the access keys of a user, or of the caller if user is empty.
+// listAccessKeys returns the access keys of a user, or of the caller if user is empty, without their last use (see
+// addLastUse). Under --explain-api it returns one placeholder key.
 func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
 	type item struct {
 		AccessKeyId, Status, CreateDate, ExpireDate, MinSignature string
@@ -107,8 +108,8 @@ func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessK
 // maxConcurrentCalls bounds the goroutines of forEachConcurrently.
 const maxConcurrentCalls = 8
 
-// forEachConcurrently calls f for each index from 0 to n-1 and returns the first error, which also cancels the context
-// of the other calls.
+// forEachConcurrently calls f for each index from 0 to n-1, at most maxConcurrentCalls at a time. It waits for all
+// calls and returns the first error, which also cancels the context of the other calls.
 func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentCalls)
@@ -149,7 +150,8 @@ func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]
 	return listAccessKeys(ctx, s, user)
 }
 
-// findAccessKey searches listVisibleAccessKeys for an id, because RAM has no action that maps an id to its user.
+// findAccessKey searches listVisibleAccessKeys for an id, because RAM has no action that maps an id to its user. Under
+// --explain-api it finds any id.
 func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (accessKey, error) {
 	all, err := listVisibleAccessKeys(ctx, s, user)
 	if err != nil {
@@ -169,7 +171,7 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (access
 }
 
 // addLastUse fills in when each access key was last used. It leaves the fields empty if the caller lacks the permission
-// to ask.
+// to ask, or if the key no longer exists.
 func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
 	return forEachConcurrently(ctx, len(keys), func(ctx context.Context, i int) error {
 		var body struct {

@@ -226,6 +226,7 @@ type accessKeyRevocation struct {
 	previewSuffix string // says in the preview whether the change can be undone
 }
 
+// newAccessKeyRevokeCommand returns `meridian ak disable` or `meridian ak delete`, as w describes it.
 func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{
@@ -241,7 +242,8 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 	})
 }
 
-// run asks for confirmation, revokes the access key, and warns about other regions that may hold a copy of it.
+// run asks for confirmation, revokes the access key unless this is a dry run, and warns about other regions that may
+// hold a copy of it.
 func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKey, f *cli.ConfirmFlags) error {
 	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
 	if !f.Yes || f.DryRun {

@@ -24,8 +24,8 @@ func addInFlag(c *cobra.Command) *string {
 	return c.Flags().String("in", "", "`FILE` with the policy (default: stdin)")
 }
 
-// readDocument reads a policy from a file or stdin and validates it. If the text exceeds the API's limit, it is
-// compacted; if it still exceeds the limit, that is an error.
+// readDocument reads a policy for users, not a key policy, from a file or stdin and validates it. If the text exceeds
+// the API's limit, it is compacted; if it still exceeds the limit, that is an error.
 func readDocument(s *cli.Session, path string) (string, error) {
 	text, err := readPolicyFile(s, path)
 	if err != nil {

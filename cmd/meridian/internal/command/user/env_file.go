@@ -104,6 +104,7 @@ func (f *accessKeyFlags) issue(
 }
 
 // write prints the access key with its secret. If it fails, the secret is lost and the caller must delete the key.
+// write makes the whole process ignore SIGPIPE from then on.
 func (k *issuedAccessKey) write(s *cli.Session) error {
 	signal.Ignore(syscall.SIGPIPE) // a closed pipe must not kill the process before that cleanup
 	if err := printResult(s, k, k.writeEnvFile); err != nil {

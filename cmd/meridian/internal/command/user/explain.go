@@ -42,7 +42,8 @@ type missingPermission struct {
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
-// NewExplainCommand returns `meridian explain`.
+// NewExplainCommand returns `meridian explain`, which shows why an earlier request was denied. It is unrelated to
+// --explain-api.
 func NewExplainCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	c := &cobra.Command{

@@ -130,7 +130,7 @@ func parseAllowValue(text string) (actionGroup, error) {
 }
 
 // buildDocument validates the flags, looks up the keys, and returns the policy document that grants what the flags ask
-// for. It returns "" if none of the flags is set.
+// for. It returns "" if none of the flags is set, and otherwise a placeholder under --explain-api.
 func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string, error) {
 	switch {
 	case len(g.keys)+len(g.allow)+len(g.context) == 0:
@@ -175,9 +175,10 @@ type allowStatement struct {
 	Condition        map[string]map[string]string `json:",omitempty"`
 }
 
-// composePolicy returns a policy document that allows the action groups on the keys. It has up to four statements: for
-// symmetric keys with and without the context condition, for asymmetric keys, and for permissions that are not tied to
-// a key. Only actions that take an encryption context get the condition, because no other request could satisfy it.
+// composePolicy returns a policy document that allows the action groups on the keys. It fails if a key, a group or the
+// context would have no effect, if an asymmetric key comes with a context, or if the document is too long. Permissions
+// that are not tied to a key are allowed on every resource. Only actions that take an encryption context get the
+// context condition, because no other request could satisfy it.
 func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (string, error) {
 	withContext := allowStatement{Condition: contextCondition(context)}
 	var symmetric, asymmetric, region allowStatement
@@ -240,6 +241,7 @@ func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) er
 	return nil
 }
 
+// isAsymmetric reports whether k's spec is not known to be symmetric, so it is also true for an unknown spec.
 func isAsymmetric(k cli.Key) bool { return !cli.SpecAlgorithm(k.Spec).Symmetric() }
 
 // actionsFor returns the group's permissions for k's kind of key, or nil if the group does not apply to k.
@@ -253,7 +255,8 @@ func (group actionGroup) actionsFor(k cli.Key) []string {
 	return nil
 }
 
-// add adds a permission and a resource to the statement, keeping both lists sorted and free of duplicates.
+// add adds a permission, given without the prefix "kms:", and a resource to the statement. It keeps both lists sorted
+// and free of duplicates.
 func (s *allowStatement) add(action, resource string) {
 	with := func(list []string, item string) []string {
 		return slices.Compact(slices.Sorted(slices.Values(append(list, item))))

@@ -17,9 +17,10 @@ func checkReasonIfConfirmed(s *cli.Session, f *cli.ConfirmFlags) error {
 	return nil
 }
 
-// confirmPermissionLoss previews a change with CheckPolicy and asks for confirmation if a user would lose a permission.
-// The operator confirms by typing name. If the effects are unknown, it asks on a terminal and only warns elsewhere. It
-// returns the permission diff, or nil if no preview was needed.
+// confirmPermissionLoss previews a change with CheckPolicy, and modifies change in doing so. If a user may lose a
+// permission, the operator must confirm by typing name; without a terminal, that is an error. If the effects are
+// unknown, it asks on a terminal and only warns elsewhere. It never asks under --yes or --dry-run. It returns the
+// permission diff, or nil if no preview was needed.
 func confirmPermissionLoss(
 	ctx context.Context,
 	s *cli.Session,

@@ -52,8 +52,8 @@ type policyRef struct {
 	Type string `json:"type"` // Custom, System
 }
 
-// resolvePolicy finds the type of a policy by its name. A custom policy wins over a system policy that a later release
-// added under the same name.
+// resolvePolicy finds the type of a policy by its name. A name that no system policy has counts as custom, whether or
+// not that policy exists. A custom policy wins over a system policy that a later release added under the same name.
 func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef, error) {
 	switch {
 	case policycatalog.SystemPolicy(name) == nil:

@@ -14,7 +14,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// listAttachedPolicies returns the policies that are attached to a user.
+// listAttachedPolicies returns the policies that are attached to a user. Under --explain-api it returns one placeholder
+// policy.
 func listAttachedPolicies(ctx context.Context, s *cli.Session, user string) ([]policyRef, error) {
 	var body struct{ Policies struct{ Policy []ramPolicy } }
 	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, userParams(user, nil), &body)

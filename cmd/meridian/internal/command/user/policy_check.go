@@ -39,6 +39,8 @@ type checkFlags struct {
 	lint                      cli.LintFlags
 }
 
+// newPolicyCheckCommand returns `meridian policy check`, which lints the region's policies or previews a change. With
+// --judge, it also activates pending key policies.
 func newPolicyCheckCommand(v *cli.APICommand) *cobra.Command {
 	var f checkFlags
 	c := &cobra.Command{
@@ -110,7 +112,8 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 }
 
 // changeParams returns the CheckPolicy parameters for the change that the flags and the argument describe, and fails
-// unless they describe exactly one. It also lints a policy that would be stored or attached.
+// unless they describe exactly one. It also reads and lints a policy that would be stored or attached. It turns an
+// activation that cannot be confirmed into a dry run.
 func (f *checkFlags) changeParams(
 	ctx context.Context,
 	s *cli.Session,
@@ -191,7 +194,8 @@ func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) 
 	return params, f.lint.Check(ctx, s, document)
 }
 
-// checkPolicy calls CheckPolicy, which changes nothing, and asks it to include the recent uses of the affected keys.
+// checkPolicy calls CheckPolicy, which changes nothing. It sets WithUses in params, so that the result includes the
+// recent uses of the affected keys.
 func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checkResult, error) {
 	type ramKey struct {
 		KeyId, Digest string
@@ -211,8 +215,8 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 	}, err
 }
 
-// activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A dry run only
-// prints the preview.
+// activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A failure leaves
+// the earlier policies active. A dry run only prints the preview.
 func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
 	policies := cliout.FormatCount(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {

@@ -10,7 +10,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// lintStored lints the default versions of stored policies. System policies have no findings.
+// lintStored lints the default versions of the custom policies among policies, except under --explain-api. Without
+// --strict, a missing permission to read a policy ends the fetching with a warning, not an error.
 func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...policyRef) error {
 	if s.Explain {
 		return nil
@@ -52,7 +53,8 @@ type regionFindings struct {
 	Findings    []cli.PolicyFinding `json:"findings"`
 }
 
-// lintRegion lints every custom policy and every key's policy.
+// lintRegion lints every custom policy and every key's policy, and prints the findings. They are an error only with
+// --strict.
 func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error {
 	policies, err := listPolicies(ctx, s)
 	if err != nil {

@@ -68,8 +68,9 @@ they were last used, and asks for confirmation.`,
 	})
 }
 
-// putPolicy creates a custom policy, or stores document as the new default version of an existing one. It changes
-// nothing if the stored document is equivalent, and asks for confirmation if a user would lose a permission.
+// putPolicy creates a custom policy, or stores document as the new default version of an existing one, which deletes
+// the oldest version if there are too many. It changes nothing in a dry run or if the stored document is equivalent,
+// and asks for confirmation if a user would lose a permission.
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})

@@ -38,6 +38,8 @@ type userCreation struct {
 	attached []policyRef // the resolved form of policies
 }
 
+// newUserCreateCommand returns `meridian user create`, which also creates the user's own policy, if the flags ask for
+// one, and an access key, whose secret it prints.
 func newUserCreateCommand(v *cli.APICommand) *cobra.Command {
 	var uc userCreation
 	c := &cobra.Command{
@@ -68,7 +70,8 @@ does not follow the alias if it is retargeted.
 	})
 }
 
-// run creates the user with its policies and access key. If a step after CreateUser fails, it deletes the user again.
+// run creates the user with its policies and access key. If a step after CreateUser fails, it tries to delete the user
+// again. A dry run stops after prepare and prints the user's own policy.
 func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err := uc.prepare(ctx, s); err != nil {
 		return err
@@ -134,8 +137,8 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	return uc.checkPolicies(ctx, s)
 }
 
-// checkPolicies checks the number of custom policies, resolves and lints the policies of --policy, and makes sure that
-// the name of the user's own policy is free.
+// checkPolicies checks the number of custom policies, resolves the policies of --policy into uc.attached and lints
+// them, and makes sure that the name of the user's own policy is free. uc.document must already be set.
 func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error {
 	uc.policies = slices.Compact(slices.Sorted(slices.Values(uc.policies)))
 	isSystem := func(name string) bool { return name == "" || policycatalog.SystemPolicy(name) != nil }

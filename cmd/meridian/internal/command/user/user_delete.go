@@ -78,7 +78,8 @@ func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, er
 }
 
 // removeUser deletes the access keys, detaches the policies, deletes ownPolicy unless it is empty, and then deletes the
-// user. The user goes last so that the command can be run again after a failure.
+// user. The user goes last so that the command can be run again after a failure. f supplies only the reason: removeUser
+// neither asks for confirmation nor honors --dry-run.
 func removeUser(
 	ctx context.Context,
 	s *cli.Session,

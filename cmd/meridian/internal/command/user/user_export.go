@@ -79,7 +79,8 @@ destination region.`,
 	return c
 }
 
-// run exports the named users, or all users if names is empty, and writes the export file to stdout.
+// run exports the named users, or all users if names is empty, and writes the export file to stdout. A dry run only
+// fetches the transport key and checks the users.
 func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session, names []string) error {
 	if f.to == "" {
 		return clierr.UsageError("--to REGION is required; to list regions: meridian region list")
@@ -117,8 +118,8 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	return file.write(ctx, s)
 }
 
-// write adds SourceUsers, writes the file to stdout, and prints its SHA-256 to stderr. It ignores --output, because
-// import reads only JSON.
+// write adds SourceUsers, writes the file to stdout, and prints its SHA-256 to stderr unless --quiet is set. It ignores
+// --output, because import reads only JSON.
 func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 	all, err := listUsers(ctx, s)
 	if err != nil {
@@ -138,7 +139,7 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 }
 
 // resolveUserNames returns names after checking that each user exists, so that a typo stops the export before it
-// starts. If names is empty, it returns the names of all users.
+// starts. If names is empty, it returns the names of all users, and fails if there are none.
 func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
 	for _, name := range names {
 		if _, err := getUser(ctx, s, name); err != nil {
@@ -161,8 +162,8 @@ type transportKey struct {
 	PublicKey           string
 }
 
-// fetchTransportKey asks the destination region for its transport key. The exporting region checks the key against its
-// pinned fingerprint.
+// fetchTransportKey asks the destination region for its transport key. It does not verify the key: the exporting region
+// later checks it against the pinned fingerprint. Under --explain-api it returns a placeholder and prints no request.
 func fetchTransportKey(ctx context.Context, v *cli.APICommand, s *cli.Session, region string) (key transportKey, _ error) {
 	if s.Explain {
 		return transportKey{PublicKey: cli.Placeholder("PublicKey", protocol.ActionGetTransportKey)}, nil

@@ -112,7 +112,8 @@ func dryRunIfUnconfirmable(s *cli.Session, f *cli.ConfirmFlags) error {
 
 const notConfirmedHint = "nothing was changed; to apply, pass --yes --reason TEXT"
 
-// readExport reads the export file and verifies it against --sha256. If only is not empty, it keeps only those users.
+// readExport reads the export file into im.file and its digest into im.digest, and verifies that against --sha256 if
+// the flag is set. If only is not empty, it keeps only those users, who must all be in the file.
 func (im *userImport) readExport(s *cli.Session, path string, only []string) error {
 	var text []byte
 	var err error
@@ -191,7 +192,8 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	})
 }
 
-// deletedAtSource returns the local users that were imported from the export's source region and no longer exist there.
+// deletedAtSource returns the local users that were imported from the export's source region and no longer existed
+// there at the time of the export. For a file from an earlier release, it warns and returns none.
 func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (names []string, _ error) {
 	if s.Explain {
 		return nil, nil
@@ -241,8 +243,10 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 	return im.lint.ApplyStrict(s, findings, nil)
 }
 
-// sendBundles calls ImportUser for each user in the file. Without the parameter Apply the calls only plan, and a user
-// that conflicts with the region is recorded in the result. With Apply, every error stops the import.
+// sendBundles calls ImportUser for each user in the file. It adds parameters to params, which must not be nil. Without
+// the parameter Apply the calls only plan, and a user that conflicts with the region is recorded in the result. Any
+// other error ends the calls, even when planning, and so does a region or a user name that does not match the file.
+// Users that were already imported stay.
 func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params map[string]string) (importResult, error) {
 	file := &im.file
 	result := importResult{From: file.From, To: file.To, SHA256: im.digest}

@@ -97,6 +97,7 @@ var rateFlags = []struct{ flag, param, calls string }{
 	{"writes", "WriteRate", "all writes, including rejected ones"},
 }
 
+// newUserLimitCommand returns `meridian user limit`, which sets a user's request rate limits.
 func newUserLimitCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
