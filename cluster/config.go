@@ -31,7 +31,7 @@ type Config struct {
 	Endpoint string // URL of the node's API, as reported to the other nodes
 	DataDir  string // created with mode 0700 if it is missing
 	// Voters are the members that form a new region, including this node. The list may be empty for a data directory
-	// that has already been part of a region, or that Found or Joined has prepared.
+	// that has already been part of a region, or that Bootstrap or PrepareJoin has prepared.
 	Voters []settings.Voter
 	// Restored lets a node whose disk was rolled back start without waiting for unreachable voters. Writes that only
 	// those voters have are lost.

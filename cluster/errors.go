@@ -78,8 +78,8 @@ var (
 	ErrDisk = disk.ErrNoWrites
 )
 
-// DiskFullError is an ErrDiskFull with details. Leader is the leader that rejected the write. Node is a node whose full
-// disk keeps a majority from having space; it is empty or equal to Leader if the leader's own disk is full.
+// DiskFullError is an ErrDiskFull with details. Leader is the leader that rejected the write, or empty if a follower
+// rejected it in Node.CheckSpace. Node is the node whose disk is nearly full; if it is empty, that node is Leader.
 type DiskFullError struct{ Leader, Node string }
 
 func (e *DiskFullError) Error() string {

@@ -88,8 +88,8 @@ func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
-// apply writes a batch to the store, and then updates the key caches, the member store, the applied index and the
-// backup scheduler. Any error is fatal for the node.
+// apply writes a batch to the store, and then updates the key caches, the peer list, the applied index and the backup
+// scheduler. Any error is fatal for the node.
 func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	if m.failed.Load() {
 		return nil, errFSMFailed
@@ -140,8 +140,8 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	return results, nil
 }
 
-// updateMembers passes the membership changes of a batch to the member store. The desired membership goes first,
-// because it has the address of a new member.
+// updateMembers passes the membership changes of a batch to the peer list. The desired membership goes first, because
+// it has the address of a new member.
 func (m *fsm) updateMembers(entries []store.Entry, regionWasUnknown bool) error {
 	if index := m.store.MembershipChangeIndex(); regionWasUnknown || index >= entries[0].Index {
 		if err := datadir.LoadDesiredMembers(m.members, m.store); err != nil {
@@ -212,7 +212,8 @@ func (m *fsm) dropCiphers(results []*storepb.Result) {
 	}
 }
 
-// Snapshot opens a read transaction on the state. The data is copied later, in Persist.
+// Snapshot opens a read transaction on the state. The data is copied later, in Persist. Snapshot fails until Raft has
+// replayed the log up to the state's index.
 func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if m.failed.Load() {
 		return nil, errFSMFailed

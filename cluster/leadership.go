@@ -208,7 +208,8 @@ func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	})
 }
 
-// awaitRelease waits until no node can serve a read from before index. This node must have applied index.
+// awaitRelease waits until no node can serve a read from before index. This node must have applied index. It returns
+// lease.ErrUnknown if term is not open or closes first.
 func (l *leadership) awaitRelease(ctx context.Context, term, index uint64) error {
 	n := l.node
 	done := make(chan error, 1)

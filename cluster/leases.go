@@ -58,7 +58,8 @@ func (l *leases) admit(ctx context.Context, again bool) error {
 }
 
 // await waits until the node has a valid grant and has applied the index that the grant requires. It returns
-// ErrUnavailable after Timing.LeaseWait.
+// ErrUnavailable after Timing.LeaseWait. A node that is being removed and has no valid grant fails at once with
+// errLeaving.
 func (l *leases) await(ctx context.Context) error {
 	n := l.node
 	if !l.layer.Live() && n.isLeaving() {
@@ -189,7 +190,8 @@ func (l *leases) sendRenewal(
 	})
 }
 
-// recordRenewal counts the outcome of a renewal. Of consecutive failures it logs only the first.
+// recordRenewal counts the outcome of a renewal and keeps the reason for a failure in renewalError. Of consecutive
+// failures it logs only the first.
 func (l *leases) recordRenewal(leader protocol.Peer, g *clusterpb.RenewResponse, err error) {
 	n := l.node
 	switch {

@@ -14,21 +14,23 @@ import (
 	"meridian/cluster/roster"
 )
 
-// Bootstrap bootstraps a new region: it creates the CAs and prepares this host for the first node, whose certificates are
-// issued for nodeKey and apiKey.
+// Bootstrap creates the CAs of a new region and prepares this host for the first node, whose certificates are issued
+// for nodeKey and apiKey. cfg.Seal must not be nil. Bootstrap fails if a node has ever started on the data directory.
 func Bootstrap(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
 	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey)
 }
 
-// PrepareJoin prepares this host for the first start of a node that a member has admitted with the given response.
+// PrepareJoin prepares this host for the first start of a node that a member has admitted with the given response. It
+// fails if a node has ever started on the data directory.
 func PrepareJoin(cfg Config, response *join.Response) error {
 	cfg.setDefaults()
 	return provision.Join(cfg.hostConfig(), response)
 }
 
-// PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. apiKey
-// is nil if the API has an externally issued certificate.
+// PlanRestore checks that a backup can be restored on this host and returns the plan, without writing anything. It
+// dials the former members and fails if one still responds. apiKey is nil if the API has an externally issued
+// certificate.
 func PlanRestore(
 	ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey,
 ) (*Restore, error) {
@@ -43,8 +45,9 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 	return recovery.PlanDrill(cfg.recoveryConfig(), b, nodeKey)
 }
 
-// OpenRecoverySource opens the data directory of a stopped node for recovery from the loss of quorum. With withoutLog it uses
-// only the state file. It returns ErrInUse, or an error with which Open rejects a directory.
+// OpenRecoverySource opens the data directory of a stopped node for recovery from the loss of quorum. It first installs
+// any staged files. With withoutLog it uses only the state file. It returns ErrInUse, or an error with which Open
+// rejects a directory.
 func OpenRecoverySource(cfg Config, withoutLog bool) (*RecoverySource, error) {
 	cfg.setDefaults()
 	return recovery.OpenSource(cfg.recoveryConfig(), withoutLog)
@@ -94,21 +97,21 @@ func InstallStaged(dir string) error { return datadir.InstallStaged(dir) }
 // command was interrupted or is still running. It returns nil if there is none.
 func PendingRecoveryReport(dir string) (*RecoveryReport, error) { return recovery.PendingReport(dir) }
 
-// RemoveRecoveryReport records that the report has been shown. Call it after ChangeOver.
+// RemoveRecoveryReport records that the report has been shown. Call it after InstallStaged.
 func RemoveRecoveryReport(dir string) error { return recovery.RemoveReport(dir) }
 
 // CheckUnused returns an error if a node has ever started on a data directory, so that a new node must not use it.
 func CheckUnused(dir string) error { return datadir.CheckUnused(dir) }
 
-// InUse reports whether a node is running on a data directory.
+// InUse reports whether a node is running on a data directory. It returns false if the Raft log cannot be opened.
 func InUse(dir string) bool { return datadir.InUse(dir) }
 
 // RequireLog returns ErrNoLog if a data directory has neither a Raft log nor a pending restore or recovery. Only a node
 // that is to form a region may start on such a directory.
 func RequireLog(dir string) error { return datadir.RequireLog(dir) }
 
-// QueryMemberStatuses asks the other members for their status, using the certificate of a node that is down. That node appears in
-// the result with an error.
+// QueryMemberStatuses asks the other members for their status, using the certificate of a node that is down and the
+// member list that the node left in its data directory. That node appears in the result with an error.
 func QueryMemberStatuses(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
 	memberStore, err := datadir.ReadMembersFile(cfg.DataDir)

@@ -8,7 +8,8 @@ import (
 	"meridian/store"
 )
 
-// ReadOptions change the guarantees of a read. The zero value gives those of [Node.Read].
+// ReadOptions change the guarantees of a read. The zero value gives those of [Node.Read]. Of Linearizable, AtOnce and
+// Stale, only the first that is set counts.
 type ReadOptions struct {
 	// Linearizable obtains a read index from the leader, which first proves that it still leads. The read then shows
 	// everything that any earlier read on any node has shown. This costs a round trip, which concurrent reads share,
@@ -39,8 +40,9 @@ const maxReadAttempts = 4
 // Read calls f with a view of the state that shows every write acknowledged on any node before the call. Without a
 // lease, Read waits for up to Timing.LeaseWait and then fails with ErrUnavailable.
 //
-// f may run up to four times and must have no side effects. Its error is returned unchanged. The view is valid only
-// while f runs.
+// f may run up to four times and must have no side effects. If the view was outdated every time, Read fails with
+// ErrUnavailable. The error of f is returned unchanged, except that store.ErrCorrupt stops the node. The view is valid
+// only while f runs.
 func (n *Node) Read(ctx context.Context, f func(v *store.View) error) error {
 	return n.ReadWith(ctx, ReadOptions{}, f)
 }

@@ -35,7 +35,8 @@ type readRound struct {
 	err   error
 }
 
-// admit waits until this node's state has reached the leader's read index. It retries for up to Timing.Hold.
+// admit waits until this node's state has reached the leader's read index. It retries for up to Timing.Hold. A leader
+// that is the only voter returns at once.
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	n := r.node
 	caller := ctx

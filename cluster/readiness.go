@@ -22,8 +22,9 @@ type statusReporter struct{ node *Node }
 // errLeaving rejects work on a node that is being removed from the region.
 var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 
-// Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. It fails
-// exactly while the node rejects requests.
+// Ready returns nil if the node can decrypt now: a read succeeds and the keyring decrypts the region's canary. Like
+// Read, it may wait for a lease. It also fails while the node is being removed, while its first certificate check is
+// pending, and while Config.API returns an error.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.isLeaving() {
 		return ErrRemoved

@@ -106,7 +106,9 @@ func (s *rpcServer) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) 
 	return &clusterpb.HandOverResponse{}, s.node.raft.TransferTo(ctx, r.To)
 }
 
-// Renew serves a follower's lease renewal. The request also reports whether the follower's disk is nearly full.
+// Renew serves a follower's lease renewal, and records the follower's applied index and whether its disk is nearly
+// full. The response has Granted unset if this node does not lead, the renewal is outdated, or the follower's history
+// has forked.
 func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewResponse, error) {
 	sender := transport.Sender(ctx)
 	n := s.node

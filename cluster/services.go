@@ -20,6 +20,7 @@ func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.SetSchedule(
 
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
+// Cancelling ctx does not end the stream, so the caller must close it.
 func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	return b.service.Open(ctx, mayBeStale)
 }
@@ -28,10 +29,10 @@ func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 func (n *Node) Membership() *Membership { return n.membership }
 
 // Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the
-// voters responds.
+// voters responds or the region does not exist yet.
 func (n *Node) Levels(ctx context.Context) (Levels, error) { return n.levels.Levels(ctx) }
 
-// HandlePeerQuery registers this node's handler for peer queries on a topic.
+// HandlePeerQuery registers this node's handler for peer queries on a topic, replacing any earlier one.
 func (n *Node) HandlePeerQuery(topic Topic, handler PeerQueryHandler) {
 	n.queries.Handle(topic, handler)
 }
@@ -39,12 +40,14 @@ func (n *Node) HandlePeerQuery(topic Topic, handler PeerQueryHandler) {
 // MemberIDs returns the ids of the region's members, including this node.
 func (n *Node) MemberIDs() []string { return n.queries.MemberIDs() }
 
-// QueryPeers sends a peer query to all members concurrently, including this node, and waits at most two seconds.
+// QueryPeers sends a peer query to all members concurrently, including this node, with a deadline of two seconds. The
+// result has one entry per member, with Err set for those that failed.
 func (n *Node) QueryPeers(ctx context.Context, topic Topic, query []byte) []PeerResponse {
 	return n.queries.QueryAll(ctx, topic, query)
 }
 
-// QueryPeer sends a peer query to one member. Query and response must be smaller than transport.MaxMessage.
+// QueryPeer sends a peer query to one member, which may be this node. Only ctx limits the wait. Query and response must
+// be smaller than transport.MaxMessage.
 func (n *Node) QueryPeer(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
 	return n.queries.Query(ctx, id, topic, query)
 }

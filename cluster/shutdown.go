@@ -9,8 +9,8 @@ import (
 )
 
 // Shutdown stops the node gracefully. It stops accepting work, transfers leadership, gives up its lease, takes a
-// snapshot if the state has changed, stops Raft and closes the files. If ctx is done, the remaining steps before
-// stopping Raft are skipped, but the files are always closed.
+// snapshot if the state has changed, stops Raft and closes the files. ctx limits only the waits before Raft stops; the
+// files are always closed. After a fatal error, Shutdown is the same as Abort.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.life.Stopping.Store(true)
 	if n.life.Running.Load() && !n.life.Failed() {

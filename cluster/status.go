@@ -82,8 +82,8 @@ func (r statusReporter) rootKeysFingerprint() string {
 	return hex.EncodeToString(fingerprint)
 }
 
-// logEnd returns the last position of the Raft log, or of the newest snapshot if that is later. It does not read the
-// disk, which may hang.
+// logEnd returns the last position of the Raft log, or of the newest snapshot if that is later. While Raft is not
+// running it returns the position at start. It does not read the disk, which may hang.
 func (r statusReporter) logEnd() protocol.LogPosition {
 	n := r.node
 	if !n.life.Running.Load() {
@@ -108,8 +108,8 @@ func (r statusReporter) diskStatus() protocol.DiskStatus {
 	return protocol.DiskStatus{Dir: n.cfg.DataDir, Free: left, LowWater: lowWater, Low: n.disk.Low()}
 }
 
-// leadingStatus reports whether this leader accepts writes, using the same conditions as a write: an open term and
-// enough disk space.
+// leadingStatus reports whether this leader can commit, judged by its own lease, and which node's full disk blocks
+// writes. The result is empty until the term is open.
 func (r statusReporter) leadingStatus() *protocol.LeaderStatus {
 	n := r.node
 	t := n.leadership.current()
@@ -154,7 +154,7 @@ func (r statusReporter) raftStatus(s *protocol.NodeStatus) {
 }
 
 // Members asks all members of the region for their status concurrently, and waits at most two seconds. A member that
-// does not respond has Error set.
+// does not respond has Error set. The result is empty on a node that has never joined Raft.
 func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	if n.life.Ctx.Err() != nil {
 		return nil, ErrStopped

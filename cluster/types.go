@@ -8,8 +8,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// Membership offers the operations that inspect and change the region's members: Survey, Invite, Assign,
-// TransferLeader, Revoke, Renew and ImportAuthority. They work on any node. See [Node.Membership].
+// Membership offers the operations that inspect and change the region's members: View, Invite, Assign, TransferLeader,
+// Revoke, Renew and ImportCA. They work on any node. See [Node.Membership].
 type Membership = membership.Membership
 
 // MembershipView is the desired and the actual membership at one index, with the status that each member has reported.

@@ -22,12 +22,13 @@ import (
 // maxPendingWrites limits the number of writes in flight at the leader.
 const maxPendingWrites = 4096
 
-// Propose replicates a command and returns its result once it is applied. The result may be a rejection by the store.
-// Propose sets the origin's node, and fills in the command's id and version if they are empty.
+// Propose replicates a command and returns its result once the leader has applied it and no node can serve a read from
+// before it. The result may be a rejection by the store, so the caller must check its Code. Propose writes into c: it
+// sets the origin's node, and fills in the id, version and origin if they are empty.
 //
 // While there is no leader, Propose retries for up to Timing.Hold with the same id, so the command takes effect at most
-// once. ErrUnavailable, ErrThrottled, ErrDiskFull and ErrRejected mean that the write was not started. ErrOutcomeUnknown
-// means that it may have been.
+// once. ErrUnavailable, ErrThrottled, ErrDiskFull, ErrRejected, ErrStopped and a *LevelError mean that the write was
+// not started. ErrOutcomeUnknown means that it may have been.
 func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	if err := n.life.Err(); err != nil {
 		return nil, err

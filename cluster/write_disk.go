@@ -28,9 +28,10 @@ func (w *writer) blockingDisk(t *openTerm) string {
 	return full
 }
 
-// CheckSpace returns a *DiskFullError if disk space is too low for this node even to audit an attempt at a command. low
-// reports that the node's disk is below its low-water mark. A leader then rejects most writes. A follower still
-// forwards them while it has half of that space, because the region may accept them.
+// CheckSpace returns a *DiskFullError if this node's disk is too full even to audit an attempt at a command. On the
+// leader that is below the low-water mark. On a follower it is below half of the mark, because the region may still
+// accept the write. Commands that must work on a full disk, such as DisableKey, always pass. low reports that the disk
+// is below the mark, even if err is nil.
 func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
 	free, lowWater := n.disk.FreeSpace()

@@ -37,8 +37,9 @@ const (
 	responseMargin = 100 * time.Millisecond
 )
 
-// forward sends the next batch of the queue to the leader. A lone write is sent immediately. While other RPCs are in
-// flight, forward first waits briefly for more writes, because small RPCs cost more CPU per write.
+// forward sends the next batch of the queue to the leader, without waiting for the response. A lone write is sent
+// immediately. While other RPCs are in flight, forward first waits briefly for more writes, because small RPCs cost
+// more CPU per write.
 func (w *writer) forward(leader *raftnode.Leader) {
 	if w.forwardsInFlight.Load() > 0 {
 		_ = wait.Sleep(leader.Ctx, batchDelay, nil) // if the leader is gone, send reports that to the callers

@@ -14,6 +14,7 @@ import (
 )
 
 // submit queues a proposal for Raft on the leader. If ok is false, the proposal was not queued and a holds the reason.
+// For a ScheduleKeyDeletion, submit may first wait for a quorum to confirm the leader's clock.
 func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	n := w.node
 	t := n.leadership.current()

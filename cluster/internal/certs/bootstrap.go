@@ -18,7 +18,8 @@ type KeyPair struct{ Chain, Key []byte }
 // BootstrapAAD returns the associated data with which the root key wraps BootstrapCAs.
 func BootstrapAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
 
-// Generate creates a CA, stores it in p, and issues its first certificate for key, with the subject of r.
+// Generate creates a CA, stores it in p, and issues its first certificate for key, with the subject of r. It sets
+// r.Subject.Key to key.
 func (p *KeyPair) Generate(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
 	a, err := NewCA(cfg, r.Use)
 	if err == nil {

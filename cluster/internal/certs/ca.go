@@ -84,7 +84,8 @@ func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.CA, trus
 	return a, authority.Encode(a.Root()), nil
 }
 
-// IssueWith issues a certificate from a, and returns it together with the certificates to trust.
+// IssueWith issues a certificate from a, and returns it together with the certificates to trust. Every failure is a
+// *roster.RejectedError.
 func IssueWith(a *authority.CA, trusted []byte, s authority.Subject, now time.Time) (join.Issued, error) {
 	certs, err := a.Issue(s, now, authority.Lifetime)
 	if err != nil {

@@ -85,8 +85,9 @@ func (c *Config) Renewers() (node, api *authority.Renewer) {
 	}
 }
 
-// Ready returns an error until the first check has run on a node whose key is pinned, which is one that renews its
-// certificates. The node may have a new address that its certificates do not name yet.
+// Ready returns an error, and wakes Run, until the first check has run, because the node may have a new address that
+// its certificates do not name yet. A node whose key is not pinned does not renew its certificates, and is always
+// ready.
 func (c *Rotator) Ready() error {
 	if c.status.Load() == nil && c.env.Members.Key(c.cfg.NodeID) != nil {
 		wait.Signal(c.due)
@@ -95,7 +96,8 @@ func (c *Rotator) Ready() error {
 	return nil
 }
 
-// Run checks the certificates every checkInterval, and after Wake, until the node closes.
+// Run checks the certificates every checkInterval, and after Wake, until the node closes. It postpones the check while
+// Env.CanCheck is false.
 func (c *Rotator) Run() {
 	for pause := time.Duration(0); wait.Sleep(c.env.Life.Ctx, pause, c.due) == nil; {
 		pause = c.env.RetryInterval
@@ -114,8 +116,9 @@ func (c *Rotator) Run() {
 	}
 }
 
-// Check renews the certificates that are due, or all of them if the request forces it. It returns an error only if the
-// CAs cannot be read from the state. Problems with the files are reported in the response.
+// Check renews the certificates that are due, or all of them if the request forces it. It never renews one whose CA the
+// region does not hold. It returns an error only if the CAs cannot be read from the state. Other problems are reported
+// in the response and in Status.
 func (c *Rotator) Check(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

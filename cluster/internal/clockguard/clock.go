@@ -45,8 +45,8 @@ func (c *Clock) anchor(wall time.Time) {
 	c.anchored = true
 }
 
-// wallTime returns the wall clock, unless that has jumped ahead by more than Tolerance. In that case it returns the
-// last trusted reading plus the boot time since. The caller must hold the lock.
+// wallTime returns the wall clock and trusts that reading from then on. If the wall clock has jumped ahead by more than
+// Tolerance, it instead returns the last trusted reading plus the boot time since. The caller must hold the lock.
 func (c *Clock) wallTime() time.Time {
 	wall := c.now().Round(0)
 	at := c.boot()
@@ -70,8 +70,9 @@ func (c *Clock) Raise(t time.Time) {
 	}
 }
 
-// Next returns the next timestamp, in Unix milliseconds. limit caps it, usually with Guard.Limit. If limit lowers it,
-// this node's clock is ahead, perhaps since the start, and Clock continues from the majority's time instead.
+// Next returns the next timestamp, in Unix milliseconds. limit caps it, usually with Guard.Limit, but the result is
+// never below an earlier timestamp. If limit lowers it, this node's clock is ahead, perhaps since the start, and Clock
+// continues from the majority's time instead.
 func (c *Clock) Next(limit func(unixMs int64) (int64, error)) (int64, error) {
 	c.mu.Lock()
 	wanted := c.wallTime().UnixMilli()
@@ -102,8 +103,8 @@ func WithTimestamp(command []byte, unixMs int64) []byte {
 	return protowire.AppendVarint(out, uint64(unixMs))
 }
 
-// readTimestamp returns the timestamp of an encoded command without decoding the rest. It stops at malformed data,
-// because such a command is never applied.
+// readTimestamp returns the timestamp of an encoded command, or 0 if it has none, without decoding the rest. It stops
+// at malformed data, because such a command is never applied.
 func readTimestamp(command []byte) (unixMs int64) {
 	for {
 		number, kind, size := protowire.ConsumeField(command)
@@ -119,7 +120,7 @@ func readTimestamp(command []byte) (unixMs int64) {
 	}
 }
 
-// Last returns the highest timestamp assigned so far, in Unix milliseconds.
+// Last returns the highest timestamp that Next has assigned or Raise was given, in Unix milliseconds.
 func (c *Clock) Last() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -86,7 +86,8 @@ func (g *Guard) LocalLimit() (int64, error) {
 var errNoClocks = errors.New("cluster: no quorum of voters has reported its time")
 
 // Limit returns timestamp if a majority of the voters accepts it, and otherwise the highest timestamp that a majority
-// accepts. It asks the voters only if earlier responses do not settle the question.
+// accepts. It asks the voters only if earlier responses do not settle the question, and fails if no majority responds
+// within Heartbeat. Below store.GuardLevel it returns timestamp unchecked.
 func (g *Guard) Limit(ctx context.Context, timestamp int64) (int64, error) {
 	if timestamp <= g.confirmed.Load() {
 		return timestamp, nil
@@ -131,8 +132,8 @@ func (g *Guard) voterLimit(ctx context.Context, id string) int64 {
 	return 0
 }
 
-// CheckEntries returns an error if entries carry a timestamp that neither this node nor a majority accepts. Asking the
-// majority ensures that one slow clock does not stop replication.
+// CheckEntries returns an error if entries carry a timestamp that neither this node nor a majority accepts. It may wait
+// for the voters, so that one slow clock does not stop replication. Below store.GuardLevel it accepts any timestamp.
 func (g *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	var latest int64
 	for _, e := range entries {

@@ -10,7 +10,8 @@ import (
 )
 
 // CheckAfterCrash creates the marker of a running node. If the marker still exists, the last run did not stop cleanly,
-// and the whole state is checked in the background. The check starts after delay, so that serving requests comes first.
+// and the whole state is checked in the background. The check starts after delay, so that serving requests comes first,
+// and it stops the node if the state is corrupt.
 func (d *Dir) CheckAfterCrash(delay time.Duration) error {
 	crashed, err := d.env.Disk.HasMarker(RunningMarker)
 	if err != nil {

@@ -32,7 +32,7 @@ const fetchStallTimeout = 30 * time.Second
 
 // fetchSnapshot downloads a snapshot that covers the entries missing from this node's log, and stores it as a local
 // snapshot. It asks all other members repeatedly until one succeeds or ctx is done. The node does not join Raft
-// meanwhile.
+// meanwhile. Without other members it returns ErrLogGap.
 func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	others := d.Members.Others(d.cfg.NodeID)
 	if len(others) == 0 {
@@ -75,8 +75,8 @@ func (d *Dir) fetchSnapshot(ctx context.Context, clients *peers.Clients) error {
 	}
 }
 
-// fetchFrom downloads the snapshot of one peer into the local snapshot store. Its content is verified later, when it is
-// restored.
+// fetchFrom downloads the snapshot of one peer into the local snapshot store, and permanently binds the Raft log to
+// that peer's cluster. The content is verified later, when it is restored.
 func (d *Dir) fetchFrom(ctx context.Context, peer clusterpb.InternodeClient) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

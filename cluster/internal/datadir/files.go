@@ -31,7 +31,7 @@ func CheckUnused(dir string) error {
 	return nil
 }
 
-// InUse reports whether a node is running on a data directory.
+// InUse reports whether a node is running on a data directory. It returns false if the Raft log cannot be opened.
 func InUse(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, raftlog.File))
 	if err != nil {

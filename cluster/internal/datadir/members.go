@@ -11,7 +11,7 @@ import (
 	"meridian/store/durable"
 )
 
-// LoadDesiredMembers copies the region's identity and desired membership from the state to the member store. It does
+// LoadDesiredMembers copies the region's identity and desired membership from the state to the peer list. It does
 // nothing before the region exists.
 func LoadDesiredMembers(memberStore *members.PeerList, s *store.Store) error {
 	region, ok, err := s.Region()
@@ -25,7 +25,7 @@ func LoadDesiredMembers(memberStore *members.PeerList, s *store.Store) error {
 	return memberStore.ApplyDesiredMembership(region.Identity(), region.Restored, desired)
 }
 
-// LoadMembers copies the desired membership and the Raft configuration to the member store, from a state that was just
+// LoadMembers copies the desired membership and the Raft configuration to the peer list, from a state that was just
 // opened or replaced.
 func LoadMembers(memberStore *members.PeerList, s *store.Store) error {
 	if err := LoadDesiredMembers(memberStore, s); err != nil {
@@ -43,11 +43,12 @@ func LoadMembers(memberStore *members.PeerList, s *store.Store) error {
 	return memberStore.Apply(index, data)
 }
 
-// membersFile is a copy of the member store for the command line. Reading the original in raft.db would take a lock
-// that keeps the node from starting.
+// membersFile is a copy of the peer list for the command line. Reading the original in raft.db would take a lock that
+// keeps the node from starting.
 const membersFile = "members.json"
 
-// MaintainMembersFile rewrites membersFile whenever the members change, until the node closes.
+// MaintainMembersFile writes membersFile now and whenever the members change, until the node closes. A failed write is
+// logged, and not retried before the next change.
 func (d *Dir) MaintainMembersFile() {
 	var written []byte
 	for {
@@ -66,7 +67,7 @@ func (d *Dir) MaintainMembersFile() {
 	}
 }
 
-// ReadMembersFile reads the copy of the member store that a node has left in dir.
+// ReadMembersFile reads the copy of the peer list that a node has left in dir.
 func ReadMembersFile(dir string) (*members.PeerList, error) {
 	text, err := bounded.ReadFile(filepath.Join(dir, membersFile), bounded.MaxConfigBytes)
 	if err != nil {
@@ -75,7 +76,8 @@ func ReadMembersFile(dir string) (*members.PeerList, error) {
 	return members.ParsePeerList(text)
 }
 
-// DataEpoch returns the region's data epoch in hex. It is the second half of the identity in the member store.
+// DataEpoch returns the region's data epoch in hex, or "" if it is not known yet. It is the second half of the identity
+// in the peer list.
 func DataEpoch(memberStore *members.PeerList) string {
 	identity := memberStore.Identity()
 	return hex.EncodeToString(identity[len(identity)/2:])

@@ -79,7 +79,8 @@ func (d *Dir) SnapshotApplied() uint64 { return d.snapshotApplied }
 // Applied returns the applied index of the state, as of the end of Repair.
 func (d *Dir) Applied() uint64 { return d.applied }
 
-// FindConfigurations scans the Raft log for configuration entries that the state has not applied yet.
+// FindConfigurations scans the Raft log for configuration entries that the state has not applied yet, so that
+// Log.NewestConfiguration knows them.
 func (d *Dir) FindConfigurations() error {
 	if d.last == 0 {
 		return nil
@@ -89,8 +90,8 @@ func (d *Dir) FindConfigurations() error {
 	return d.Log.FindConfigurations(max(d.first, d.snapshot+1, applied.Index+1), d.last)
 }
 
-// Open opens the Raft log and the state, quarantines corrupt files, and rejects a directory that the node must not
-// start on. After an error, Log and Store may still be open.
+// Open installs staged files, opens the Raft log and the state, quarantines corrupt files, and rejects a directory that
+// the node must not start on. After an error, Log and Store may still be open.
 func (d *Dir) Open(ctx context.Context) error {
 	for _, step := range []func() error{
 		d.openLog,
@@ -136,7 +137,8 @@ func (d *Dir) inspectLog() (err error) {
 	return err
 }
 
-// openLog installs staged files, if any, and then opens the Raft log, the identity and the member store.
+// openLog installs staged files, if any, and then opens the Raft log, the identity and the peer list. It creates a
+// missing log only if the directory has no state and Config.FirstMembers is set.
 func (d *Dir) openLog() error {
 	lock, err := Acquire(d.cfg.DataDir)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // Repair brings the state to a point from which Raft can continue. It uses the cheapest source that works: the state
-// itself, a local snapshot, or a snapshot from another node. Raft's term and vote are not changed. Repair must run
-// before Raft starts.
+// itself, a local snapshot, or a snapshot from another node, for which it waits until ctx is done. Raft's term and vote
+// are not changed. Repair must run after Open and before Raft starts.
 func (d *Dir) Repair(ctx context.Context, clients *peers.Clients) error {
 	var last repairStep
 	for {
@@ -70,8 +70,8 @@ func (r repairStep) String() string {
 	return [...]string{"kept", "snapshot", "state", "peer"}[r]
 }
 
-// restoreNewest replaces the state with the newest local snapshot, verifying every record. A snapshot that fails
-// verification is quarantined.
+// restoreNewest replaces the state with the newest local snapshot, which must exist, verifying every record. A snapshot
+// that fails verification is quarantined, and that is not an error.
 func (d *Dir) restoreNewest() error {
 	meta, _, err := d.Log.Snapshots.Newest()
 	if err != nil {

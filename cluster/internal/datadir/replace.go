@@ -30,7 +30,8 @@ const (
 // Lock is an exclusive lock on a data directory. No node can start on the directory until the Lock is closed.
 type Lock struct{ *os.File }
 
-// Acquire locks a data directory. It returns ErrInUse if another process holds the lock.
+// Acquire locks a data directory. It returns ErrInUse if another process holds the lock. A node holds the lock only
+// while it opens its Raft log, so success does not show that no node is running; see InUse.
 func Acquire(dir string) (Lock, error) {
 	f, err := os.Open(dir)
 	if err == nil && !disk.TryLock(f) {
@@ -47,8 +48,8 @@ func (f Lock) Path(name ...string) string {
 	return filepath.Join(f.Name(), filepath.Join(name...))
 }
 
-// DiscardStaged removes staged files that no configuration refers to yet. It renames them first, so that a crash cannot
-// leave an incomplete StagedDir.
+// DiscardStaged removes any staged files, without taking the Lock. The caller must know that no configuration refers to
+// them yet. It renames them first, so that a crash cannot leave an incomplete StagedDir.
 func DiscardStaged(dir string) error {
 	partial := filepath.Join(dir, partialDir)
 	if err := os.RemoveAll(partial); err != nil {
@@ -64,8 +65,9 @@ func moveIfExists(from, to string) error {
 	return nil
 }
 
-// Stage calls build to write new files into an empty directory, and then commits them as the node's next files. If
-// build fails, the data directory is unchanged.
+// Stage calls build to write new files into an empty directory, and then commits them as the node's next files, which
+// InstallStaged moves into place. It fails if files are already staged. If build fails, the data directory is
+// unchanged.
 func (f Lock) Stage(build func(dir string) error) error {
 	partial := f.Path(partialDir)
 	newFiles := f.Path(partialDir, NewFilesDir)
@@ -129,6 +131,7 @@ func (f Lock) InstallStaged() error {
 	return cmp.Or(err, durable.Sync(f.File))
 }
 
+// moveAll moves those of the named files that exist, and syncs the target directory.
 func moveAll(names []string, from, to string) error {
 	for _, name := range names {
 		if err := moveIfExists(filepath.Join(from, name), filepath.Join(to, name)); err != nil {

@@ -50,7 +50,8 @@ func (d *Dir) CheckRollback(ctx context.Context, logEnd uint64) error {
 }
 
 // IsBehindList reports whether the list of destroyed keys is newer than a state whose log ends at logEnd. It returns
-// false if the list cannot be read, because that must not keep a region from serving.
+// false without a BackupDir or a Seal. It also does if the list cannot be read in time, because that must not keep a
+// region from serving.
 func (c *Config) IsBehindList(ctx context.Context, state *store.Store, logEnd uint64) bool {
 	if c.BackupDir == "" || c.Seal == nil {
 		return false

@@ -35,9 +35,9 @@ func (r *Reports) Record(id string, low bool, at lease.Instant) {
 	r.last[id] = nodeReport{low, at}
 }
 
-// WithSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node counts
-// as neither if it has not reported for longer than maxAge, measured from since at the earliest. A node that has
-// reported a full disk counts as full until it reports otherwise.
+// WithSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node that
+// has reported a full disk counts as full until it reports otherwise. Any other node counts as free, even without a
+// report, until maxAge has passed after both its last report and since.
 func (r *Reports) WithSpace(nodes []raft.Server, since, now, maxAge lease.Instant) (free []raft.Server, full string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,9 +57,10 @@ func (r *Reports) WithSpace(nodes []raft.Server, since, now, maxAge lease.Instan
 // all voters. Both numbers include the leader.
 func MajorityHasSpace(voters, withSpace int) bool { return withSpace > voters/2 }
 
-// AllowedWhenLow reports whether a command must be accepted on a nearly full disk, because it takes key material out of
-// use or saves it from destruction. Destroying keys is not allowed: it is irreversible and can wait for space. Imported
-// material may be deleted or expire, because it can be imported again.
+// AllowedWhenLow reports whether a command must be accepted on a nearly full disk. Those are the commands that withdraw
+// access, take key material out of use or save it from destruction, and also SetRoster and UseNonce. Destroying keys is
+// not allowed: it is irreversible and can wait for space. Imported material may be deleted or expire, because it can be
+// imported again.
 func AllowedWhenLow(c *storepb.Command) bool {
 	switch b := c.Body.(type) {
 	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,

@@ -40,7 +40,7 @@ type Event struct {
 const PendingFile = "unrecorded-events.json"
 
 // RecordPending records the events in PendingFile and then removes the file. A failure only leaves the file for the
-// next start, because a full disk must not stop a node.
+// next start, because a full disk must not stop a node. An event may then be recorded twice.
 func (l Log) RecordPending(dataDir string) {
 	path := filepath.Join(dataDir, PendingFile)
 	text, err := bounded.ReadFile(path, bounded.MaxConfigBytes)
@@ -57,7 +57,8 @@ func (l Log) RecordPending(dataDir string) {
 	}
 }
 
-// Record records an event. It returns false if that failed and should be tried again.
+// Record records an event. It returns false if that failed and should be tried again. Without a Recorder it drops the
+// event and returns true.
 func (l Log) Record(e Event) bool {
 	if l.Recorder == nil {
 		return true

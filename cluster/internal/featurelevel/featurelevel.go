@@ -57,8 +57,8 @@ type Levels struct {
 	minBuildAge time.Duration     // the shortest BuildAge among the responding members
 }
 
-// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if no majority of the
-// voters responds.
+// Levels asks every member which feature levels its build supports. It returns ErrUnavailable if the region does not
+// exist yet or no majority of the voters responds. In the second case the result still describes the responses.
 func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	region, ok, err := c.cfg.Store.Region()
 	if err != nil {
@@ -122,7 +122,7 @@ func (l *Levels) isSettled() bool {
 }
 
 // RaiseIfSettled raises the region's level to the highest that all members support, once they have all supported it for
-// settleTime. The leader calls it periodically.
+// settleTime. While any member does not respond, it does nothing and returns nil. The leader calls it periodically.
 func (c *Checker) RaiseIfSettled(ctx context.Context) error {
 	region, ok, err := c.cfg.Store.Region()
 	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < settleTime {
@@ -172,7 +172,8 @@ func (e *LevelError) Error() string {
 }
 
 // Require returns a *LevelError unless the region has at least the needed level. Checking the local state is enough,
-// because the entry that raised the level precedes any command that this node proposes afterwards.
+// because the entry that raised the level precedes any command that this node proposes afterwards. To fill in the
+// error, Require asks all members for their builds.
 func (c *Checker) Require(ctx context.Context, needed uint32) error {
 	if needed <= store.FirstFeatureLevel {
 		return nil

@@ -71,7 +71,8 @@ const (
 )
 
 // ServeHandshake records the incarnation of a voter that is about to join Raft, and returns this node's. The response
-// has Replaced set if the sender's id is known with a different incarnation.
+// has Replaced set if the state has a different incarnation for the sender, or if this node is formed and has not
+// recorded the given one.
 func (f *Formation) ServeHandshake(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
 	sender := transport.Sender(ctx)
 	response := &clusterpb.GreetResponse{Incarnation: f.cfg.Identity.Incarnation}
@@ -99,9 +100,9 @@ func (f *Formation) registeredIncarnation(id string) ([]byte, error) {
 	})
 }
 
-// Form completes the handshake with the initial voters if this node has never joined Raft, and then bootstraps Raft
-// with them. A node that joins an existing region has no initial voters, and receives its configuration from the
-// leader.
+// Form completes the handshake with the initial voters if this node has never joined Raft, waiting for all of them
+// until ctx is done. It then bootstraps Raft with them, unless the node already has a Raft configuration. A node that
+// joins an existing region has no initial voters, and receives its configuration from the leader.
 func (f *Formation) Form(ctx context.Context) error {
 	if !f.cfg.Identity.IsFormed() {
 		if err := f.handshakeUntilAccepted(ctx); err != nil {

@@ -9,8 +9,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// deleteDue deletes the keys whose pending-deletion window has passed. Below store.GuardLevel that destroys them, and
-// from that level on they remain until purgeDue.
+// deleteDue deletes up to BatchSize keys whose pending-deletion window has passed. Below store.GuardLevel that destroys
+// them, and from that level on they remain until purgeDue.
 func (j *Jobs) deleteDue(now time.Time) error {
 	ids, err := j.findDue(now, (*store.View).DueDeletions)
 	if err != nil || len(ids) == 0 {
@@ -32,7 +32,7 @@ func (j *Jobs) deleteDue(now time.Time) error {
 	return nil
 }
 
-// purgeDue permanently destroys the soft-deleted keys whose grace period has passed.
+// purgeDue permanently destroys up to BatchSize soft-deleted keys whose grace period has passed.
 func (j *Jobs) purgeDue(now time.Time) error {
 	ids, err := j.findDue(now, (*store.View).DuePurges)
 	if err != nil || len(ids) == 0 {
@@ -56,7 +56,7 @@ func (j *Jobs) purgeDue(now time.Time) error {
 
 // refreshTimestamp proposes a no-op command if the state's last timestamp is over an hour old. A malicious leader can
 // backdate commands to that timestamp. After ten idle days it could otherwise fit all waiting periods of a key's
-// destruction between then and now.
+// destruction between then and now. Below store.GuardLevel it does nothing.
 func (j *Jobs) refreshTimestamp(now time.Time) error {
 	stale, err := store.FromView(j.Store, func(v *store.View) (bool, error) {
 		region, _ := v.Region()
@@ -68,7 +68,7 @@ func (j *Jobs) refreshTimestamp(now time.Time) error {
 	return err
 }
 
-// expireDue deletes imported key material that has expired.
+// expireDue deletes the expired imported material of up to BatchSize keys.
 func (j *Jobs) expireDue(now time.Time) error {
 	ids, err := j.findDue(now, (*store.View).DueExpiries)
 	if err != nil || len(ids) == 0 {

@@ -53,7 +53,8 @@ type Jobs struct {
 func New(ctx context.Context, cfg Config) *Jobs { return &Jobs{Config: cfg, ctx: ctx} }
 
 // RunDue runs one pass of all jobs. timeConfirmed says whether a quorum of voters has just agreed with now. If not, the
-// jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material.
+// jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material. While the
+// disk is nearly full, RunDue only expires key material. It must not be called concurrently.
 func (j *Jobs) RunDue(now time.Time, timeConfirmed bool) error {
 	var errs []error
 	if timeConfirmed {

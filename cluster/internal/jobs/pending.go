@@ -12,7 +12,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// makePrimary self-checks a pending version and makes it the primary one. Every serving node must already have it.
+// makePrimary self-checks a pending version and makes it the primary one. Every serving node must already have it. If a
+// concurrent command has changed the key, makePrimary returns nil without switching.
 func (j *Jobs) makePrimary(binding crypto.Binding, wrapped []byte) error {
 	if err := j.Keys.SelfCheck(binding, wrapped); err != nil {
 		return fmt.Errorf("version %s failed its self-check and will not be used: %w", binding.VersionID, err)
@@ -44,9 +45,9 @@ type pendingVersion struct {
 // versions that fail their self-check do not hide others.
 const maxPendingVersions = 4096
 
-// finishAbandonedRotations finishes the rotations whose version has been pending for longer than the write timeout,
-// which means that the original caller has given up. It does not need a confirmed time, because switching early does no
-// harm.
+// finishAbandonedRotations finishes the rotations whose version this leader has seen pending for longer than the write
+// timeout, which means that the original caller has given up. It does not need a confirmed time, because switching
+// early does no harm. On a sealed node it does nothing.
 func (j *Jobs) finishAbandonedRotations() error {
 	if j.Keys.Sealed() {
 		return nil

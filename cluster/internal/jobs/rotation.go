@@ -15,7 +15,8 @@ import (
 // errVersionLimit means that the region has reached its limit on key versions.
 var errVersionLimit = errors.New("the region has reached its limit of key versions")
 
-// rotateDue gives every key whose rotation is due a new primary version.
+// rotateDue gives up to BatchSize keys whose rotation is due a new primary version. On a sealed node it does nothing.
+// Reaching the limit on key versions is logged and is not an error.
 func (j *Jobs) rotateDue(now time.Time) error {
 	if j.Keys.Sealed() {
 		return nil
@@ -103,7 +104,8 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 }
 
 // rotate adds a new version to a symmetric key and makes it primary. replaces is a pending version that failed its
-// self-check, or zero. It returns errVersionLimit if the region cannot hold another version.
+// self-check, or zero. It returns errVersionLimit if the region cannot hold another version, and nil without rotating
+// if a concurrent command has changed the key.
 func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
 	binding := crypto.MaterialBinding(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
 	wrapped, err := j.newMaterial(binding)

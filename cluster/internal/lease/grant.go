@@ -6,7 +6,10 @@ import "errors"
 var ErrNotLeader = errors.New("lease: this server is not the leader of an open term")
 
 // OnRenew handles a renewal from the authenticated server from, and returns the grant to send back (rules 2, 7, 16). ok
-// is false if there is nothing to send: this server does not lead, or the renewal is late or a duplicate.
+// is false if there is nothing to send: this server does not lead an open term, or the renewal is late or a duplicate.
+//
+// The grant has length 0, and allows no reads, if mayGrant refuses the server or no quorum has confirmed this leader
+// within a lease length. The renewal also counts as an ack, so OnRenew may complete waiting writes.
 func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	n.mu.Lock()
 	t := n.leader
@@ -42,7 +45,8 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	return g, true
 }
 
-// recordRenewal records the sender's echo (rule 5) and, from its first renewal in this term, its bound (rule 12). The
+// recordRenewal records the newest leader timestamp that the sender has echoed in this term (rule 5). From the sender's
+// first renewal in this term, it also records when the sender last accepted a grant of an older term (rule 12). The
 // caller holds mu.
 func (t *termState) recordRenewal(from NodeID, r *followerRecord, m Renew, now Instant) {
 	if m.Echo.Term == t.term {
@@ -56,7 +60,9 @@ func (t *termState) recordRenewal(from NodeID, r *followerRecord, m Renew, now I
 	}
 }
 
-// mayGrant reports whether a server may hold a lease from this leader (rules 7 and 16). The caller holds mu.
+// mayGrant reports whether a server may hold a lease from this leader (rules 7 and 16). The server must be in both the
+// applied and the latest configuration, must not be leaving, and must have applied what the leader had at its previous
+// renewal. Its first renewal in a term is therefore always refused. The caller holds mu.
 func (n *Node) mayGrant(id NodeID, r *followerRecord, applied uint64) bool {
 	if applied < r.fsmAtPrevious {
 		return false
@@ -65,9 +71,9 @@ func (n *Node) mayGrant(id NodeID, r *followerRecord, applied uint64) bool {
 	return members.has(id) && n.cfg.Raft.Latest().has(id) && !n.leader.leaving[id]
 }
 
-// issue records that the server may hold a grant until x + D + m, and only
-// then reads c: a write up to c is covered by c, one beyond it finds the record
-// (rule 7). The caller holds mu.
+// issue records that the server may hold g until a lease length and a margin after the quorum time x, and only then
+// sets g.MinView to the applied index. A write up to that index is covered by MinView, and a later one finds the record
+// and waits for the server (rule 7). The caller holds mu.
 func (n *Node) issue(r *followerRecord, g *Grant, x Instant) {
 	if g.Length > 0 {
 		r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)
@@ -83,8 +89,9 @@ func (n *Node) interleave() {
 	}
 }
 
-// SelfGrant gives the leader a lease of its own, based on the same quorum time (rule 7). The owner calls it when a
-// renewal is due and this server leads.
+// SelfGrant gives the leader a lease of its own, which ends one lease length after a quorum last confirmed it (rule 7).
+// It grants nothing if that time has passed or no term is open. The owner calls it when a renewal is due and this
+// server leads.
 func (n *Node) SelfGrant() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

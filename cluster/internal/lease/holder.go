@@ -23,8 +23,9 @@ type lastGrant struct {
 // emptyGrantRetry is how soon a node asks again after a grant of length 0.
 const emptyGrantRetry = 5 * time.Millisecond
 
-// MayServe reports whether a response computed from a view at this index may be sent now (rule 8). Call it after the
-// work, just before responding. It takes no lock unless the clocks have jumped.
+// MayServe reports whether a response computed from a view at this index may be sent now: some unexpired grant must
+// cover the view (rule 8). Call it after the work, just before responding. It takes no lock unless the clocks have
+// jumped, in which case it drops all grants.
 func (n *Node) MayServe(view uint64) bool {
 	now := n.cfg.Clock.Boot()
 	if n.clocksJumped(now) {
@@ -93,9 +94,9 @@ func (n *Node) NextRenewal() Instant {
 	return n.renewAt
 }
 
-// Renew composes a renewal for the leader (rule 3). The owner sends it once,
-// or, when this server is the leader itself, calls SelfGrant instead. It is not
-// to be called after Leave; then ok is false.
+// Renew composes a renewal for the leader and schedules the next one. A lease that results from it is counted from this
+// call, so it may end early but never late (rule 3). The owner sends the renewal once, or calls SelfGrant instead if
+// this server is the leader. After Leave, ok is false.
 func (n *Node) Renew() (m Renew, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -130,8 +131,9 @@ func (n *Node) lastActiveBefore(term uint64) Instant {
 	return at
 }
 
-// OnGrant handles a grant from the leader (rule 4). It keeps the leader's timestamp to echo and, if the grant has a
-// length, holds it from the time when the matching renewal was sent.
+// OnGrant handles a grant from the leader. It keeps the leader's timestamp to echo and, if the grant has a length,
+// holds it from the time when the matching renewal was sent. A grant of length 0 makes the next renewal due soon.
+// OnGrant ignores a grant from any term but the current one (rule 4), and one for an earlier process.
 func (n *Node) OnGrant(g Grant) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

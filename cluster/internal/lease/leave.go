@@ -3,7 +3,8 @@ package lease
 import "errors"
 
 // Leave is the last step of a clean stop, after leadership has been transferred. From now on this server serves no
-// reads. The owner may send the result to the leader once, so that no write waits for this server (rule 13).
+// reads, and writes that still wait on it fail with ErrUnknown. The owner may send the result to the leader once, so
+// that no write waits for this server (rule 13).
 func (n *Node) Leave() Left {
 	n.mu.Lock()
 	n.stopped = true
@@ -16,7 +17,8 @@ func (n *Node) Leave() Left {
 	return l
 }
 
-// OnLeft handles the message of a server that has stopped (rule 13).
+// OnLeft handles the message of a server that has stopped and dropped its grants, so that writes no longer wait for
+// those grants (rule 13). It may complete waiting writes.
 func (n *Node) OnLeft(from NodeID, l Left) {
 	n.mu.Lock()
 	if from != n.cfg.Self {
@@ -34,7 +36,8 @@ func (n *Node) OnLeft(from NodeID, l Left) {
 	n.Release()
 }
 
-// recordLeft records that a server no longer holds any grant.
+// recordLeft records that a server holds no grant of this term, unless the server has renewed since it sent l. It
+// forgets the server's grants from earlier leaders only if l was sent in this term.
 func (t *termState) recordLeft(from NodeID, l Left) {
 	if l.Term == t.term {
 		delete(t.inherited, from)
@@ -48,8 +51,9 @@ func (t *termState) recordLeft(from NodeID, l Left) {
 // ErrOwnRemoval means that a leader must transfer leadership before it is removed or demoted.
 var ErrOwnRemoval = errors.New("lease: a leader cannot remove itself")
 
-// MarkLeaving is the first step of removing a server: it gets no more grants
-// for the rest of the term, whatever becomes of the removal (rule 15).
+// MarkLeaving is the first step of removing a server: it gets no more grants for the rest of the term, whatever becomes
+// of the removal (rule 15). The grants that it already holds stay valid; see Removable. MarkLeaving returns
+// ErrOwnRemoval or ErrNotLeader if it marks nothing.
 func (n *Node) MarkLeaving(id NodeID) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

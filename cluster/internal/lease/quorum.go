@@ -6,7 +6,8 @@ import (
 )
 
 // quorumTime returns x, the latest time at which this server is known to have still been the leader of its open term
-// (rule 5). ok is false if it no longer leads. The caller holds mu, and a term is open.
+// (rule 5), or Never if no quorum has confirmed that. ok is false if it no longer leads. quorumTime also sets lastLed
+// to now. The caller holds mu, and a term is open.
 func (n *Node) quorumTime(now Instant) (x Instant, ok bool) {
 	t := n.leader
 	n.lastLed = now

@@ -15,10 +15,15 @@ type waiter struct {
 	done  func(error)
 }
 
-// Await calls done once the write at this index, whose log entry carries this
-// term, may be acknowledged (rule 10): with nil when it is released, with
-// ErrUnknown when the term ends first. The write has been applied here. done is
-// called exactly once, perhaps before Await returns, and must not block.
+// Await calls done(nil) once every other server has applied the write at index or holds no unexpired grant (rule 10).
+// From then on, every read that begins under a lease, on any server, shows the write. This is where a write such as
+// DisableKey becomes final, and only then may it be acknowledged. A server that does not respond delays that until its
+// grants have expired.
+//
+// term is the term of the write's log entry, and this server must have applied the write. If that term is not the open
+// one, or closes first, done gets ErrUnknown and the guarantee does not hold. done is called exactly once, perhaps
+// before Await returns, and must not block. Await itself does not wait, and sets no timer: the owner must call Release
+// at NextRelease.
 func (n *Node) Await(term, index uint64, done func(error)) {
 	n.mu.Lock()
 	t := n.leader
@@ -35,8 +40,8 @@ func (n *Node) Await(term, index uint64, done func(error)) {
 	n.Release()
 }
 
-// OnAck records a server's applied index (rule 9). Acks need no term, because an applied index is committed and
-// durable.
+// OnAck records a server's applied index and completes the writes that waited only for it (rule 9). Acks need no term,
+// because an applied index is committed and durable. OnAck does nothing unless a term is open.
 func (n *Node) OnAck(from NodeID, a Ack) {
 	n.mu.Lock()
 	if n.leader != nil && from != n.cfg.Self {
@@ -101,7 +106,9 @@ func (n *Node) grantsEnd(t *termState, id NodeID, now Instant) Instant {
 	return end
 }
 
-// inheritedEnd returns the time by which the grants of all earlier leaders have expired (rules 11, 12).
+// inheritedEnd returns the time by which the grants of all earlier leaders have expired: a lease length and a margin
+// after this server won its term (rule 11). It returns an earlier time if the configuration has been stable for that
+// long and a quorum has reported that it stopped accepting such grants earlier (rule 12).
 func (n *Node) inheritedEnd(t *termState, now Instant) Instant {
 	base := t.won
 	members, since := n.cfg.Machine.Configuration()
@@ -120,8 +127,8 @@ func (n *Node) inheritedEnd(t *termState, now Instant) Instant {
 	return base + n.cfg.Length + n.cfg.Margin
 }
 
-// NextRelease returns the next expiry among the grants that block the first waiting write. ok is false if no write is
-// blocked.
+// NextRelease returns the next expiry among the grants that block the first waiting write. ok is false if no write
+// waits or no grant blocks the first.
 func (n *Node) NextRelease() (at Instant, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -68,8 +68,9 @@ func (n *Node) BeginTerm() (o Opening, ok bool) {
 	return n.opening, true
 }
 
-// OpenTerm starts granting and releasing in a term whose barrier has returned (rule 6). Writes that still wait from an
-// earlier term fail with ErrUnknown. It returns false if the server no longer leads the term.
+// OpenTerm starts granting and releasing in a term whose barrier has returned (rule 6). It assumes that every other
+// member still holds a grant of an earlier leader, so the first writes may wait for those to expire (rule 11). Writes
+// that still wait from an earlier term fail with ErrUnknown. It returns false if the server no longer leads the term.
 func (n *Node) OpenTerm(o Opening) bool {
 	n.mu.Lock()
 	if n.cfg.Raft.Leading() != o.Term || n.stopped {
@@ -109,7 +110,8 @@ func (n *Node) OpenTerm(o Opening) bool {
 	return true
 }
 
-// CloseTerm closes the open term once this server knows that it no longer leads. Waiting writes fail with ErrUnknown.
+// CloseTerm closes the open term, if there is one. The owner calls it when this server no longer leads. Waiting writes
+// fail with ErrUnknown, but the grants that this server holds stay valid.
 func (n *Node) CloseTerm() {
 	n.mu.Lock()
 	t := n.leader

@@ -78,7 +78,8 @@ func (s *State) FatalError() error {
 	return nil
 }
 
-// Err returns an error that wraps ErrStopped if the node has failed or is stopping, and nil while it accepts work.
+// Err returns an error that wraps ErrStopped if the node has failed or is stopping. Otherwise it returns nil, even
+// while the node is still starting.
 func (s *State) Err() error {
 	if fatal := s.fatal.Load(); fatal != nil {
 		return fmt.Errorf("%w: %w", nodeerr.ErrStopped, *fatal)

@@ -12,8 +12,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// FinishBootstrap moves the CAs of a new region from the first node's data directory into the replicated state. That
-// node is the only member until then. On any other node, and once it has succeeded, it does nothing.
+// FinishBootstrap raises a new region to store.MembershipLevel, and moves its CAs from the first node's data directory
+// into the replicated state. That node is the only member until then. On any other node, and once it has succeeded, it
+// does nothing.
 func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) error {
 	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped

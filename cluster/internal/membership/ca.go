@@ -50,8 +50,8 @@ func (c *CertificateResponse) checkImportable(first bool, problem string) error 
 	return nil
 }
 
-// certify asks members concurrently to check their certificates, against a state at least as new as this node's. force
-// makes them renew.
+// certify asks members concurrently to check their certificates, against a state at least as new as this node's. They
+// renew those that are due, and with force also the others.
 func (m *Membership) certify(ctx context.Context, nodes []roster.Node, force bool) []CertificateResponse {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
@@ -83,7 +83,8 @@ func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.Cer
 	return c
 }
 
-// Renew makes a member renew its certificates now, or all members if id is empty.
+// Renew makes a member renew its certificates now, or all members if id is empty. A member's failure is reported in its
+// response and not as an error. With dryRun the members still renew certificates that are due.
 func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]CertificateResponse, error) {
 	s, err := m.readSurvey(ctx)
 	switch {
@@ -102,7 +103,8 @@ func (m *Membership) Renew(ctx context.Context, id string, dryRun bool) ([]Certi
 	return m.certify(ctx, []roster.Node{s.Member(id)}, !dryRun), nil
 }
 
-// ImportCA makes a CA the region's, and has all members renew their certificates from it.
+// ImportCA makes a CA the region's, and has all members renew their certificates from it. A member's failure to renew
+// is reported in its response and does not undo the import. A dry run returns no responses.
 func (m *Membership) ImportCA(ctx context.Context, i CAImport) ([]CertificateResponse, error) {
 	if err := i.Authority.CheckUsable(m.cfg.Now()); err != nil {
 		return nil, roster.Reject("the CA cannot be used: %v", err)
@@ -208,8 +210,9 @@ func (m *Membership) prepareAPICA(s *View, i CAImport, results []CertificateResp
 	return record, err
 }
 
-// crossSign has the current API CA cross-sign the next one, if it can. staysTrusted reports whether clients that trust
-// a given certificate will also trust those from next. previous is the encoded root of the current CA.
+// crossSign has the current API CA cross-sign next, if it can, which modifies next. staysTrusted reports whether
+// clients that trust a given certificate will also trust those from next. previous is the encoded root of the current
+// CA.
 func (m *Membership) crossSign(
 	s *View, next *authority.CA, probe authority.Subject,
 ) (staysTrusted func(*x509.Certificate) bool, previous []byte, err error) {

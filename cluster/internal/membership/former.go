@@ -11,9 +11,10 @@ import (
 // formerNodeInterval is the time between probes of the addresses of former nodes.
 const formerNodeInterval = 4 * time.Second
 
-// WatchFormerNodes probes the addresses of the members from before a restore or recovery, and calls report for each
-// that still responds. Such nodes cannot disturb this region, but clients may still use them and create keys that this
-// region will never have. It returns when the node closes, or immediately if the region was never restored.
+// WatchFormerNodes probes the addresses of the members from before a restore or recovery every formerNodeInterval, and
+// calls report each time that one still responds. Such nodes cannot disturb this region, but clients may still use them
+// and create keys that this region will never have. It returns when the node closes, or immediately if the region was
+// never restored.
 func WatchFormerNodes(m *Membership, d *peers.Dialer, report func(id, address string)) {
 	for !m.cfg.Members.RestoredAt().IsZero() && wait.Sleep(m.cfg.Life.Ctx, formerNodeInterval, nil) == nil {
 		s, err := store.FromView(m.cfg.Store, m.surveyFromView)

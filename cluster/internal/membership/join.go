@@ -49,7 +49,7 @@ type joinRequest struct {
 func (a *joinRequest) key() []byte { return authority.Fingerprint(a.certificates[0]) }
 
 // Serve reads one join request from conn and writes the response. A rejection by the membership rules is final; any
-// other error is reported to the host as temporary.
+// other error is reported to the host as temporary. Serve also returns either kind of error.
 func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	a := &joinRequest{certificates: conn.ConnectionState().PeerCertificates}
 	if err := json.NewDecoder(conn).Decode(&a.Request); err != nil {
@@ -78,7 +78,7 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 }
 
 // admit validates a request, adds the host to the desired membership, and waits until the leader has added it to Raft's
-// configuration.
+// configuration. If that wait fails, the host stays in the desired membership. admit replaces a.Secret with its digest.
 func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Response, err error) {
 	if !j.cfg.Life.Running.Load() {
 		return nil, errors.New("the node is starting")

@@ -84,7 +84,8 @@ type View struct {
 	configurationIndex uint64          // log index of Raft's configuration
 }
 
-// surveyFromView builds a Survey without the members' statuses.
+// surveyFromView builds a View without the members' statuses. It returns ErrUnavailable if the state has no Raft
+// configuration yet.
 func (m *Membership) surveyFromView(v *store.View) (*View, error) {
 	committed, errDesired := v.DesiredMembership()
 	index, configuration, errConfiguration := v.Configuration()
@@ -104,7 +105,7 @@ func (m *Membership) surveyFromView(v *store.View) (*View, error) {
 	return s, nil
 }
 
-// readSurvey builds a Survey without statuses from an up-to-date view.
+// readSurvey builds a View without the members' statuses, from a read under a lease.
 func (m *Membership) readSurvey(ctx context.Context) (s *View, err error) {
 	err = m.cfg.Read(ctx, func(v *store.View) (err error) {
 		s, err = m.surveyFromView(v)
@@ -114,7 +115,7 @@ func (m *Membership) readSurvey(ctx context.Context) (s *View, err error) {
 }
 
 // View returns the membership with the status of every member. It uses the local state, so it also works on a node
-// without a lease.
+// without a lease, where the result may be outdated.
 func (m *Membership) View(ctx context.Context) (*View, error) {
 	s, err := store.FromView(m.cfg.Store, m.surveyFromView)
 	if err == nil {
@@ -143,7 +144,8 @@ var errConflict = errors.New("cluster: conflict with a concurrent membership cha
 
 func (s *View) isEdited() bool { return !proto.Equal(s.Roster, s.committed) }
 
-// commit writes the edited desired membership of s, and returns once this node has applied it.
+// commit increments the revision of the edited desired membership in s, writes it, and returns once this node has
+// applied it. It returns errConflict if another change was committed first.
 func (m *Membership) commit(ctx context.Context, s *View) error {
 	s.Revision++
 	result, err := m.cfg.Propose(ctx, &storepb.Command{
@@ -164,8 +166,9 @@ func (m *Membership) commit(ctx context.Context, s *View) error {
 	return fmt.Errorf("%w: changing the membership: %s", nodeerr.ErrUnavailable, result.Code)
 }
 
-// edit reads the desired membership, lets change modify it, and commits the result. It starts over if another change
-// was committed first. With dryRun it commits nothing.
+// edit reads the desired membership, lets change modify it, and commits the result if it differs. If another change was
+// committed first, edit starts over and calls change again. With dryRun it commits nothing. Below store.MembershipLevel
+// it returns a *featurelevel.LevelError.
 func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*View) error) error {
 	for {
 		s, err := m.readSurvey(ctx)
@@ -184,7 +187,8 @@ func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*View) e
 	}
 }
 
-// Invite creates a join token that is valid for a number of uses, and returns it with its expiry.
+// Invite creates a join token that is valid for a number of uses, and returns it with its expiry. The token of a dry
+// run is not stored and admits no host.
 func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token join.Token, end time.Time, err error) {
 	anchor, err := m.cfg.Transport.TrustAnchor()
 	if err != nil {
@@ -215,7 +219,7 @@ func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dr
 }
 
 // TransferLeader transfers leadership to a voter, or to any suitable one if to is empty, and returns that voter's id
-// once it leads.
+// once it leads. It returns ErrUnavailable if that takes longer than Config.Hold.
 func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Hold)
 	defer cancel()
@@ -242,9 +246,9 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 	return to, nil
 }
 
-// tokenDigest returns the form of a join token's secret that the desired membership stores. From store.GuardLevel on it
-// is keyed by the keyring. A joining node receives the root key, and a node's certificate is enough to write the
-// desired membership, so creating a token must require the keyring too.
+// tokenDigest returns the form of a join token's secret that the desired membership stores. Below store.GuardLevel that
+// is the secret itself, and from that level on it is keyed by the keyring. A joining node receives the root key, and a
+// node's certificate is enough to write the desired membership, so creating a token must require the keyring too.
 func (m *Membership) tokenDigest(secret []byte) ([]byte, error) {
 	if on, err := clockguard.Enabled(m.cfg.Store); !on {
 		return secret, err

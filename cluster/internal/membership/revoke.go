@@ -18,6 +18,8 @@ var ErrRevokesItself = fmt.Errorf("%w: a node cannot revoke itself: send the req
 // Revoke revokes all certificates of a node id, including future renewals. The node counts as removed immediately and
 // leaves Raft's configuration afterwards. Revoke returns once every serving node has disconnected it. allowUnknown
 // permits an id that was never a member's.
+//
+// Revoke needs store.GuardLevel. For this node's own id it returns ErrRevokesItself, except in a dry run.
 func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun bool) error {
 	s, err := m.readSurvey(ctx)
 	if err == nil {

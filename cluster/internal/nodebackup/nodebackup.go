@@ -101,7 +101,7 @@ func New(cfg Config) *Service {
 
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of a read, and
-// ErrSealed.
+// ErrSealed. Cancelling ctx does not end the stream, so the caller must close it.
 func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
 	now, err := b.catchUp(ctx)
 	stale := mayBeStale && errors.Is(err, nodeerr.ErrUnavailable)
@@ -125,7 +125,8 @@ func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 	return nil, cmp.Or(err, nodeerr.ErrStopped)
 }
 
-// catchUp performs a linearizable read, and returns a time up to which the local state then has every write.
+// catchUp performs a linearizable read, and returns a time up to which the local state then has every write. It gives
+// up with ErrUnavailable after at most four seconds.
 func (b *Service) catchUp(ctx context.Context) (time.Time, error) {
 	now := b.cfg.Now()
 	// Four seconds allow for an election and are well within a client's timeout.

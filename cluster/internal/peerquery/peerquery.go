@@ -38,7 +38,7 @@ type Topic string
 // Handler responds to a query from a node's local data.
 type Handler func(ctx context.Context, query []byte) (response []byte, err error)
 
-// Handle registers this node's handler for a topic.
+// Handle registers this node's handler for a topic, replacing any earlier one.
 func (q *Service) Handle(topic Topic, m Handler) { q.handlers.Store(topic, m) }
 
 // Response is one member's response to a query.
@@ -56,7 +56,8 @@ func (q *Service) MemberIDs() (ids []string) {
 	return ids
 }
 
-// QueryAll sends a query to all members concurrently, including this node, and waits at most peers.Timeout.
+// QueryAll sends a query to all members concurrently, including this node, with a deadline of peers.Timeout. It waits
+// for the local handler even beyond that. The result has one entry per member.
 func (q *Service) QueryAll(ctx context.Context, topic Topic, query []byte) []Response {
 	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
@@ -73,8 +74,8 @@ func (q *Service) QueryAll(ctx context.Context, topic Topic, query []byte) []Res
 	return all
 }
 
-// Query sends a query to one member, which may be this node. Query and response must be smaller than
-// transport.MaxMessage.
+// Query sends a query to one member, which may be this node. Only ctx limits the wait. Query and response must be
+// smaller than transport.MaxMessage.
 func (q *Service) Query(ctx context.Context, id string, topic Topic, query []byte) ([]byte, error) {
 	if id == q.cfg.NodeID {
 		if m, ok := q.handlers.Load(topic); ok {

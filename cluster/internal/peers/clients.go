@@ -97,7 +97,8 @@ func (c failedConn) NewStream(
 }
 
 // UnhealthyReason returns why a member counts as unhealthy, or "" if it is healthy. s is nil for a member that did not
-// respond. Holding a lease shows that a member keeps up with the log, so a momentary lag does not count.
+// respond. Holding a lease shows that a member keeps up with the log, so a momentary lag does not count. Neither does a
+// problem of its API.
 func UnhealthyReason(s *protocol.NodeStatus) string {
 	switch {
 	case s == nil:

@@ -20,8 +20,8 @@ type Dialer struct {
 	Transport transport.Config
 }
 
-// TransportConfig returns the transport settings, completed with the addresses, pinned keys and identity from a member
-// store.
+// TransportConfig returns the transport settings, completed with the addresses, pinned keys and identity from a peer
+// list.
 func (c *Dialer) TransportConfig(book *members.PeerList) transport.Config {
 	t := c.Transport
 	t.Region = c.Region

@@ -74,8 +74,8 @@ func allowInitialVoter(p *Policy, sender string) error {
 
 func allowAll(*Policy, string) error { return nil }
 
-// allowMember allows the nodes in the member store and those in Raft's latest configuration. Both count, because a node
-// that is catching up has an outdated configuration for a while.
+// allowMember allows the nodes in the peer list and those in Raft's latest configuration, unless they were removed.
+// Both count, because a node that is catching up has an outdated configuration for a while.
 func allowMember(p *Policy, sender string) error {
 	isKnown := func() bool { return p.Members.Has(sender) || p.Life.Running.Load() && p.IsServer(sender) }
 	if p.Members.IsRemoved(sender) || !isKnown() {

@@ -36,7 +36,7 @@ type Host struct {
 }
 
 // Bootstrap creates the CAs of a new region and prepares its first node, whose certificates are issued for nodeKey and
-// apiKey.
+// apiKey. cfg.Seal must not be nil. Bootstrap fails if a node has ever started on the data directory.
 func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) error {
 	var cas certs.BootstrapCAs
 	node, api := cfg.Certs.Renewers()
@@ -62,7 +62,8 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) 
 	})
 }
 
-// Join prepares a node that a member has admitted with the given response.
+// Join prepares a node that a member has admitted with the given response. It fails if a node has ever started on the
+// data directory.
 func Join(cfg Host, response *join.Response) error {
 	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.PeerList) error {
 		return memberStore.Merge(response.Book)

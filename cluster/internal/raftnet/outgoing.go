@@ -18,8 +18,9 @@ const (
 	retryInterval = 50 * time.Millisecond
 )
 
-// AppendEntries sends entries to a peer, and retries while the peer is unreachable. It holds back entries for which
-// isPremature is true. Heartbeats, which carry no log position, are sent immediately and only once.
+// AppendEntries sends entries to a peer, and retries for up to retryTimeout while the peer is unreachable. It first
+// blocks while isPremature is true and the term lasts. Heartbeats, which carry no log position, are sent immediately
+// and only once.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {

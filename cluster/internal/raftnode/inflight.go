@@ -63,7 +63,8 @@ func (f *InFlight) Close(limit time.Duration) {
 	}
 }
 
-// Do starts a Raft operation and waits for its future until ctx is done. After Close it returns raft.ErrRaftShutdown.
+// Do starts a Raft operation and waits for its future until ctx is done. The operation continues after that, and may
+// still succeed. After Close, Do returns raft.ErrRaftShutdown.
 func (f *InFlight) Do(ctx context.Context, start func() raft.Future) error {
 	if !f.Begin() {
 		return raft.ErrRaftShutdown

@@ -41,13 +41,14 @@ type Config struct {
 // New returns a Replica whose Raft has not started.
 func New(cfg Config) *Replica { return &Replica{cfg: cfg} }
 
-// WatchLeader starts tracking the leader and calls onChange after each change. It must be called once, after Raft is
-// set.
+// WatchLeader starts tracking the leader. It must be called once, after Raft is set. The first call of CurrentLeader
+// that sees a change calls onChange with a lock held, so onChange must not call CurrentLeader.
 func (r *Replica) WatchLeader(onChange func()) {
 	r.leaders = newLeaderWatch(r.cfg.Life.Ctx, r.LeaderWithID, onChange)
 }
 
-// CurrentLeader returns the leader as far as this node knows.
+// CurrentLeader returns the leader as far as this node knows. The result is never nil; its ID is empty if no leader is
+// known. WatchLeader must have been called.
 func (r *Replica) CurrentLeader() *Leader { return r.leaders.current() }
 
 // TakeSnapshot has Raft take a snapshot, and waits for it until ctx is done.
@@ -182,8 +183,8 @@ func (r *Replica) CommitBarrier(ctx context.Context) error {
 	return r.InFlight.Do(ctx, func() raft.Future { return r.Barrier(r.cfg.Hold) })
 }
 
-// StepDown transfers leadership to another voter and reports whether it succeeded. ctx is the term's context. why and
-// more are logged.
+// StepDown transfers leadership to another voter and reports whether the term has ended, by the transfer or otherwise.
+// It returns false if the node is closing. ctx is the term's context. why and more are logged.
 func (r *Replica) StepDown(ctx context.Context, to raft.Server, why string, more ...any) bool {
 	r.cfg.Logger.Warn("transferring leadership", append([]any{"why", why, "to", string(to.ID)}, more...)...)
 	err := r.InFlight.Do(ctx, func() raft.Future { return r.LeadershipTransferToServer(to.ID, to.Address) })

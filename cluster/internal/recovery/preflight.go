@@ -119,7 +119,7 @@ func (c *Preflight) selectIDs(matches func(MemberLog) bool) (ids []string) {
 	return ids
 }
 
-// Own returns the entry of the node that collected the positions.
+// Own returns the entry of the node that collected the positions, or the zero value if that node is not listed.
 func (c *Preflight) Own() MemberLog { return c.find(c.Self) }
 
 // Missing returns the voters that are unreachable or have no data, which a recovery must give up.

@@ -35,8 +35,9 @@ type Source struct {
 	rolledBack  bool
 }
 
-// OpenSource locks and opens the data directory of a stopped node. With withoutLog it ignores the Raft log and uses
-// only the state file. It returns ErrInUse, or an error with which a node rejects a directory at start.
+// OpenSource locks and opens the data directory of a stopped node. It first installs any staged files. With withoutLog
+// it ignores the Raft log and uses only the state file. It returns ErrInUse, or an error with which a node rejects a
+// directory at start.
 func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
 	if !settings.HasData(cfg.DataDir) && !datadir.Exists(cfg.DataDir, datadir.StagedDir) {
 		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, otherOptionsHint)
@@ -178,9 +179,10 @@ func (s *Source) Preflight(ctx context.Context) (*Preflight, error) {
 // region's only voter has jumped ahead, because a running region never lowers its timestamps.
 func (s *Source) ResetTime() { s.resetTime = true }
 
-// Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. The staged
-// files take effect when they are installed, explicitly or by the node's start. lost names the nodes that are
-// permanently lost. lists holds the lists of destroyed keys; it may be nil, and otherwise Config.Seal must be set.
+// Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. It first
+// waits for two lease periods. The staged files take effect when they are installed, explicitly or by the node's start.
+// lost names the nodes that are permanently lost. lists holds the lists of destroyed keys; it may be nil, and otherwise
+// Config.Seal must be set.
 func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.RevocationFile) error {
 	// Wait until all leases have expired. A leader may have counted this node towards its quorum until the node
 	// stopped, and may have granted leases for one more lease period.

@@ -80,7 +80,7 @@ func (s *Service) TakeIfChanged(ctx context.Context) error {
 }
 
 // FetchState streams a snapshot to a node that has lost its state. The snapshot is written to disk first, so that a
-// slow receiver does not keep a transaction open.
+// slow receiver does not keep a transaction open. While one transfer runs, another fails with ResourceExhausted.
 func (s *Service) FetchState(
 	r *clusterpb.FetchStateRequest, stream grpc.ServerStreamingServer[clusterpb.FetchStateResponse],
 ) error {
@@ -136,7 +136,7 @@ func (s *Service) send(stream grpc.ServerStreamingServer[clusterpb.FetchStateRes
 }
 
 // snapshotCovering returns a snapshot of the current state if it can, and otherwise any snapshot whose Raft index is at
-// least index.
+// least index. It writes a new snapshot if the newest one is outdated.
 func (s *Service) snapshotCovering(ctx context.Context, index uint64) (*raft.SnapshotMeta, error) {
 	meta, applied, err := s.cfg.Log.Snapshots.Newest()
 	if err != nil || meta == nil || meta.Index < index || applied < s.cfg.Applied() {

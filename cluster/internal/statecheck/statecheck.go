@@ -190,8 +190,9 @@ func (c *Checker) fetchHash(ctx context.Context, id string, request *clusterpb.C
 	return peerHash{known: true, hash: [32]byte(response.Hash)}
 }
 
-// CompareState serves a peer's request for this node's state hash at an index. If the peer's hash differs, it also
-// triggers a comparison on this node.
+// CompareState serves a peer's request for this node's state hash at an index, which it waits up to catchUpTimeout to
+// reach. The response has Known unset if this node has no hash for the index. If the peer's hash differs, CompareState
+// also triggers a comparison on this node.
 func (c *Checker) CompareState(
 	ctx context.Context, r *clusterpb.CompareStateRequest,
 ) (*clusterpb.CompareStateResponse, error) {
