@@ -79,7 +79,7 @@ func (d *Dir) restoreNewest() error {
 	}
 	_, content, err := d.Log.Snapshots.Open(meta.ID) // reads the whole snapshot
 	if err == nil {
-		d.cfg.Logger.Info("restored the state from a snapshot", "snapshot", meta.ID)
+		d.cfg.Logger.Info("restoring the state from a snapshot", "snapshot", meta.ID)
 		err = d.Store.Restore(content)
 		content.Close()
 		switch {

@@ -187,12 +187,12 @@ regions:
 		t.Errorf("%+v", f.Regions)
 	}
 	for _, tc := range []struct{ text, want string }{
-		{"regions: [", "line 1: not YAML"},
-		{"regions:\n  - id: a\n\tca_file: x", "line 2: not YAML"},
-		{"regions:\n  - id: a\n    endpoints: https://a", "line 3: want a list"},
-		{"regions:\n  - id: [a]", "line 2: want a text"},
-		{"regions: x", "line 1: want a list"},
-		{"regions: [{id: a, endpoints: [x]}]\n---\nregions: []", "line 2: a second document"},
+		{"regions: [", "line 1: invalid YAML"},
+		{"regions:\n  - id: a\n\tca_file: x", "line 2: invalid YAML"},
+		{"regions:\n  - id: a\n    endpoints: https://a", "line 3: expected a list"},
+		{"regions:\n  - id: [a]", "line 2: expected a string"},
+		{"regions: x", "line 1: expected a list"},
+		{"regions: [{id: a, endpoints: [x]}]\n---\nregions: []", "line 2: a second YAML document"},
 		{"{}", "lists no regions"},
 		{"regions: [{endpoints: [x]}]", "id is missing"},
 		{"regions: [{id: a}, {id: b, endpoints: [x], access_key_id: i}]", "endpoints are missing"},

@@ -7,7 +7,7 @@ import (
 )
 
 // Isolate gives a test its own home, runtime and node directories, and clears the environment variables that select an
-// endpoint or access key, except MERIDIAN_DEV_FILE and ALIBABACLOUD_PROFILE. It returns the home directory. It uses
+// endpoint or access key. It returns the home directory. It uses
 // t.Setenv, so the test cannot be parallel.
 func Isolate(t *testing.T) (home string) {
 	t.Helper()
@@ -16,9 +16,9 @@ func Isolate(t *testing.T) (home string) {
 	t.Setenv("XDG_RUNTIME_DIR", filepath.Join(home, "run"))
 	t.Setenv("MERIDIAN_DIR", t.TempDir()) // hides a real node on the host that runs the tests
 	for _, name := range []string{
-		"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", "MERIDIAN_CA",
+		"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", "MERIDIAN_CA", "MERIDIAN_DEV_FILE",
 		"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET",
-		"ALIBABA_CLOUD_PROFILE", "ALIBABA_CLOUD_IGNORE_PROFILE",
+		"ALIBABA_CLOUD_PROFILE", "ALIBABA_CLOUD_IGNORE_PROFILE", "ALIBABACLOUD_PROFILE",
 		"ALIBABACLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_SECRET",
 		"ALICLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_SECRET",
 	} {

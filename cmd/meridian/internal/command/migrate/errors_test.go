@@ -68,7 +68,7 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	noResponse.Last = &client.TransportError{Endpoint: "https://h", Err: errors.New("connection refused")}
-	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
+	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "the endpoint has no port") {
 		t.Errorf("%v", err)
 	}
 }

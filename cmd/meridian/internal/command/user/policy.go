@@ -241,7 +241,7 @@ func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 		all := mapSlice(body.PolicyVersions.PolicyVersion, ramVersion.view)
 		err := printRows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
 			if v.Default {
-				return []string{v.Version, v.Created, "counts"}
+				return []string{v.Version, v.Created, "default"}
 			}
 			return []string{v.Version, v.Created, ""}
 		})
