@@ -142,7 +142,7 @@ func (a Algorithm) MaxPlaintext(s EncryptionScheme) int {
 }
 
 // CiphertextBytes returns the ciphertext length for a plaintext of the given length, or 0 if the scheme cannot encrypt
-// a plaintext of that length.
+// a plaintext of that length. The algorithm must support the scheme.
 func (a Algorithm) CiphertextBytes(s EncryptionScheme, plaintext int) int {
 	if plaintext < 0 || plaintext > a.MaxPlaintext(s) {
 		return 0

@@ -34,8 +34,8 @@ func NewArena(size int) (*Arena, error) {
 // Format implements [fmt.Formatter] and redacts the content.
 func (a *Arena) Format(f fmt.State, _ rune) { redact(f) }
 
-// Copy copies secret into the arena and returns the copy. The copy must not be used after Close, which releases its
-// memory.
+// Copy copies secret into the arena and returns the copy. It fails if the arena is closed or has too little space left;
+// space is never reused. The copy must not be used after Close, which releases its memory.
 func (a *Arena) Copy(secret []byte) (Secret, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

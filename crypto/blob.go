@@ -148,7 +148,8 @@ func BlobHeader(b []byte) ([]byte, error) {
 // PlaintextBytes returns the length of the blob's plaintext.
 func (b Blob) PlaintextBytes() int { return max(len(b.encrypted)-Overhead, 0) }
 
-// BlobBytes returns the length of a blob for the given region and plaintext length.
+// BlobBytes returns the length of a blob for the given region and plaintext length, before Base64 encoding. The result
+// can exceed MaxBlobBytes.
 func BlobBytes(region string, plaintext int) int {
 	return blobFixedBytes + len(region) + blobIDsBytes + Overhead + plaintext
 }

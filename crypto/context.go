@@ -209,7 +209,7 @@ func (c Context) appendTo(dst []byte) []byte {
 	return append(dst, c.canonical...)
 }
 
-// canonicalContext sorts the pairs by name, rejects duplicate names, and encodes the pairs as a Context.
+// canonicalContext sorts the pairs by name in place, rejects duplicate names, and encodes the pairs as a Context.
 func canonicalContext(pairs []contextjson.Pair) (Context, error) {
 	if len(pairs) == 0 {
 		return Context{}, nil

@@ -34,11 +34,12 @@ type DataKeyTags struct {
 	buf [sha256.Size]byte
 }
 
-// NewDataKeyTags returns a DataKeyTags for a key of TagKeyBytes. The key is retained only within the MAC's state.
+// NewDataKeyTags returns a DataKeyTags for a key of TagKeyBytes; it does not check the length. The key is retained only
+// within the MAC's state.
 func NewDataKeyTags(key Secret) *DataKeyTags { return &DataKeyTags{mac: hmac.New(sha256.New, key)} }
 
-// Wipe erases the last data key from the MAC. The hash buffers any input that does not fill a block, and Reset does not
-// clear that buffer, so Wipe overwrites it. Wipe does nothing if t is nil.
+// Wipe erases the last data key from the MAC, but not the tag key, so t stays usable. The hash buffers any input that
+// does not fill a block, and Reset does not clear that buffer, so Wipe overwrites it. Wipe does nothing if t is nil.
 func (t *DataKeyTags) Wipe() {
 	if t == nil {
 		return
@@ -51,7 +52,7 @@ func (t *DataKeyTags) Wipe() {
 	clear(t.buf[:])
 }
 
-// Append appends the tag of the data key at the given position to dst.
+// Append appends the tag of the data key at the given position to dst. A copy of the data key stays in t until Wipe.
 func (t *DataKeyTags) Append(dst []byte, position int, dataKey []byte) []byte {
 	t.mac.Reset()
 	binary.BigEndian.PutUint32(t.buf[:4], uint32(position))

@@ -11,7 +11,7 @@ const uncompressed = 0x04
 // scalarBytes is the length of a private key on any supported curve.
 const scalarBytes = 32
 
-// curve returns the object identifier and the name of an algorithm's curve.
+// curve returns the object identifier and the name of an algorithm's curve. An algorithm without a curve gets SM2's.
 func (a Algorithm) curve() (oid asn1.ObjectIdentifier, name string) {
 	switch a {
 	case AlgorithmECP256:

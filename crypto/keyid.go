@@ -21,13 +21,13 @@ func NewKeyID() KeyID { return KeyID(newUUID()) }
 // NewVersionID returns a new random identifier, UUID version 4.
 func NewVersionID() VersionID { return VersionID(newUUID()) }
 
-// ParseKeyID parses the 36-character form of a UUID, in upper or lower case.
+// ParseKeyID parses the 36-character form of a UUID, in upper or lower case. It accepts any UUID, including all zeros.
 func ParseKeyID(text string) (KeyID, bool) {
 	id, ok := parseUUID(text)
 	return KeyID(id), ok
 }
 
-// ParseVersionID parses the 36-character form of a UUID, in upper or lower case.
+// ParseVersionID is [ParseKeyID] for a version id.
 func ParseVersionID(text string) (VersionID, bool) {
 	id, ok := parseUUID(text)
 	return VersionID(id), ok

@@ -40,8 +40,8 @@ const (
 )
 
 // Keyring holds a region's key-encryption keys (KEKs), each identified by an epoch. The KEK with the highest epoch is
-// current and wraps new secrets; every KEK can unwrap. The raw keys are kept in a locked [Arena], but the AES key
-// schedules are on the Go heap. A Keyring is safe for concurrent use and must be closed.
+// current and wraps new secrets; every KEK can unwrap. The raw keys are kept in an [Arena], but the AES key schedules
+// are on the Go heap, where Close cannot wipe them. A Keyring is safe for concurrent use and must be closed.
 type Keyring struct {
 	mu      sync.RWMutex
 	arena   *Arena // nil once closed
@@ -72,7 +72,7 @@ func GenerateKeyring() (*Keyring, error) {
 }
 
 // Rotate returns a new keyring with the same KEKs plus a random KEK for the next epoch, which becomes current. It does
-// not modify k.
+// not modify k, and the caller must close both keyrings. It fails if k is closed or already has 1024 KEKs.
 func (k *Keyring) Rotate() (*Keyring, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -200,7 +200,8 @@ func (k *Keyring) findKEK(epoch uint32) (kek, bool) {
 	return k.entries[i], true
 }
 
-// Close waits for calls in progress and wipes the keys. Later calls fail with [ErrKeyringClosed].
+// Close waits for calls in progress and wipes the raw keys. Later calls fail with [ErrKeyringClosed], except that
+// Marshal returns nil and Close does nothing.
 func (k *Keyring) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

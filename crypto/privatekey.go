@@ -108,7 +108,8 @@ func (k *PrivateKey) Sign(s SignatureScheme, digest []byte) ([]byte, error) {
 }
 
 // Decrypt returns the plaintext, which the caller must wipe. It returns [ErrDecrypt] for any problem with the
-// ciphertext, and can also fail with [ErrScheme] or [ErrNotApproved].
+// ciphertext, and can also fail with [ErrScheme] or [ErrNotApproved]. It rejects [RSAESPKCS1v15], which only
+// [PrivateKey.DecryptImport] accepts.
 func (k *PrivateKey) Decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error) {
 	if err := k.Algorithm().checkEncryptionScheme(s); err != nil {
 		return nil, err

@@ -107,7 +107,8 @@ func (p *PublicKey) DER() []byte { return bytes.Clone(p.der) }
 func (p *PublicKey) Algorithm() Algorithm { return p.algorithm }
 
 // Verify reports whether signature is valid for a digest of DigestBytes. ECDSA and SM2 signatures must be in strict
-// ASN.1 DER. It can fail with [ErrScheme], [ErrDigestLength] or [ErrNotApproved].
+// ASN.1 DER. A malformed signature is invalid, not an error. Verify can fail with [ErrScheme], [ErrDigestLength] or
+// [ErrNotApproved].
 func (p *PublicKey) Verify(s SignatureScheme, digest, signature []byte) (bool, error) {
 	if err := p.algorithm.checkSignatureScheme(s, digest); err != nil {
 		return false, err

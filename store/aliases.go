@@ -19,8 +19,8 @@ func checkAliasName(name string) error {
 	return nil
 }
 
-// createAlias creates an alias for a key. It rejects a name that is taken, and any new alias once the region has
-// reached the command's limit.
+// createAlias creates an alias for a key that is not pending deletion. It rejects a name that is taken, and any new
+// alias once the region has reached the command's limit. A limit of 0 means no limit.
 func (a *applier) createAlias(c *storepb.CreateAlias) (*storepb.Result, error) {
 	if err := checkAliasName(c.Name); err != nil {
 		return nil, err
@@ -43,7 +43,8 @@ func (a *applier) createAlias(c *storepb.CreateAlias) (*storepb.Result, error) {
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// updateAlias points an existing alias at another key. The state of the previous target does not matter.
+// updateAlias points an existing alias at a key that is not pending deletion. The result names the previous target,
+// whose state does not matter.
 func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 	old, oldID, err := a.loadAlias(c.Name)
 	if err != nil {
@@ -105,7 +106,7 @@ func (a *applier) checkAliasTarget(rawID []byte) (crypto.KeyID, error) {
 	return id, nil
 }
 
-// removeAlias deletes an alias record and its two index entries.
+// removeAlias deletes an alias record and its two index entries. The alias must exist and point to the key id.
 func (a *applier) removeAlias(id crypto.KeyID, name string) {
 	a.state.Aliases--
 	a.caches.aliases.invalidate(name, a.index)

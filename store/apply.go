@@ -19,7 +19,8 @@ import (
 const maxTimestampMs = 253402300799999
 
 // Apply applies log entries in one transaction and returns one result per entry. The result is nil for configuration
-// entries and for entries that were already applied. Entries must be passed in log order.
+// entries and for entries that were already applied. A rejected command has a result with the rejection's code, and is
+// not an error. Entries must be passed in log order.
 //
 // Any error is fatal. The caller must not respond to any request of the batch and must exit the process, because after
 // a failed commit only reopening the file shows which state it holds. The store fails all later calls. If a single
@@ -150,7 +151,7 @@ func newApplier(tx *bbolt.Tx, caches *recordCaches) (*applier, error) {
 }
 
 // applyEntry applies one log entry. It stores a Raft configuration unchanged, and decodes, checks and applies a
-// command.
+// command. The caller must advance the applied index.
 func (a *applier) applyEntry(e Entry) (*storepb.Result, error) {
 	a.index = e.Index
 	switch e.Kind {
@@ -171,7 +172,7 @@ func (a *applier) applyEntry(e Entry) (*storepb.Result, error) {
 }
 
 // applyCommand applies a command idempotently: a command whose id has a stored result returns that result and has no
-// second effect.
+// second effect. Rejections are stored too, except those for a malformed id or timestamp.
 //
 // The steps are, in order: advance the state's time, look up the command id, prune expired records, check for conflicts
 // and a replayed nonce, and execute the body. Pruning must follow the lookup. Otherwise a retry with a later timestamp
@@ -204,7 +205,8 @@ func (a *applier) applyCommand(c *storepb.Command) (*storepb.Result, error) {
 }
 
 // applyNewCommand applies a command that has no stored result. It checks the command's preconditions, consumes its
-// nonce and executes its body. A rejection is returned as a result, not as an error.
+// nonce and executes its body. A rejection is returned as a result, not as an error. The nonce stays consumed if the
+// body is rejected.
 func (a *applier) applyNewCommand(id [CommandIDBytes]byte, c *storepb.Command) (*storepb.Result, error) {
 	if a.hasConflict(c) {
 		return &storepb.Result{Code: storepb.Code_OVERTAKEN}, nil

@@ -19,8 +19,8 @@ const checkSuffix = ".check"
 // takes seconds for a million keys and runs concurrently with reads and writes.
 //
 // bbolt's checker cannot share a database with a writer, so Check verifies the structure on a temporary copy in the
-// same directory. The copy needs [Store.Size] bytes of free space. Check returns ErrCorrupt, the context's error, or an
-// I/O error from the copy.
+// same directory. The copy needs [Store.Size] bytes of free space, and has a fixed name, so two checks must not
+// overlap. Check returns ErrCorrupt, the context's error, or an I/O error from the copy.
 func (s *Store) Check(ctx context.Context) error {
 	v, err := s.Snapshot()
 	if err != nil {
@@ -79,7 +79,8 @@ func (v *View) check(ctx context.Context) error {
 	return checkStructure(ctx, v.tx)
 }
 
-// checkStructure runs bbolt's consistency check and returns the first problem as ErrCorrupt.
+// checkStructure runs bbolt's consistency check and returns the first problem as ErrCorrupt. Canceling ctx does not
+// interrupt the check, but replaces its result with the context's error.
 func checkStructure(ctx context.Context, tx *bbolt.Tx) error {
 	if err := catchCorruption(func() error { return checkPages(tx) }); err != nil {
 		return err

@@ -8,9 +8,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// hasConflict reports whether a record that the command was derived from, or authorized by, has changed since. Such a
-// command gets the result OVERTAKEN and does not consume its nonce, so the node that received the request can build the
-// command again.
+// hasConflict reports whether a record that the command was derived from, or authorized by, has changed since. Deleting
+// a named policy that is attached to a user is a conflict too. Such a command gets the result OVERTAKEN and does not
+// consume its nonce, so the node that received the request can build the command again.
 func (a *applier) hasConflict(c *storepb.Command) bool {
 	if c.Grounds != nil && !a.isAuthorizationCurrent(c.Grounds) {
 		return true

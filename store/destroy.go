@@ -101,7 +101,8 @@ func (a *applier) putTombstone(version []byte) {
 	a.put(record.Tombstones, version, &storepb.Tombstone{Index: a.index, DestroyedMs: a.timestamp})
 }
 
-// removeVersions removes all versions of a key and returns their keys in the Versions bucket.
+// removeVersions removes all versions of a key and returns their keys in the Versions bucket. It writes no tombstones
+// and does not update the key record.
 func (a *applier) removeVersions(id crypto.KeyID, k *storepb.KeyRecord) [][]byte {
 	versions := a.recordKeysOf(record.Versions, id)
 	if len(versions) != int(k.Versions) {

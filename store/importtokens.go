@@ -17,7 +17,8 @@ import (
 const expiredTokenRetentionMs = 24 * 60 * 60 * 1000
 
 // createImportToken stores an import token with the wrapped private key that will decrypt the imported material. The
-// key may be in any state and may already have tokens.
+// key must have the origin EXTERNAL, and may be in any state. If the key or the region is at its limit of tokens, the
+// new token evicts the key's oldest one; a key that has none to evict is rejected.
 func (a *applier) createImportToken(c *storepb.CreateImportToken) (*storepb.Result, error) {
 	id, err := parseKeyID(c.KeyId)
 	if err != nil {
@@ -107,6 +108,7 @@ func (a *applier) removeToken(_ int64, hash [record.IDBytes]byte) {
 	a.putKey(id, old, k)
 }
 
+// withoutToken removes hash from hashes in place and returns the shortened slice.
 func withoutToken(hashes [][]byte, hash []byte) [][]byte {
 	return slices.DeleteFunc(hashes, func(other []byte) bool { return bytes.Equal(other, hash) })
 }

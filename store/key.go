@@ -193,7 +193,8 @@ func timeFromMs(unixMs int64) time.Time {
 }
 
 // StateAt returns the key's effective state at a given time. A key whose imported material has expired is PendingImport
-// immediately, even before a command removes the material. PendingDeletion takes precedence.
+// immediately, even before a command removes the material. PendingDeletion takes precedence over that, but Deleted does
+// not.
 func (k *Key) StateAt(now time.Time) KeyState {
 	if k.State != PendingDeletion && !k.MaterialExpires.IsZero() && !now.Before(k.MaterialExpires) {
 		return PendingImport
@@ -224,7 +225,7 @@ var specAlgorithms = map[string]crypto.Algorithm{
 // specAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown. An empty spec means the default spec.
 func specAlgorithm(spec string) crypto.Algorithm { return specAlgorithms[cmp.Or(spec, defaultSpec)] }
 
-// Algorithm returns the algorithm that every version of the key has.
+// Algorithm returns the algorithm that every version of the key has, or 0 if the key's spec is unknown.
 func (k *Key) Algorithm() crypto.Algorithm { return specAlgorithm(k.Spec) }
 
 // isSymmetric reports whether the keys of a spec are symmetric.

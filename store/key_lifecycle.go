@@ -127,7 +127,8 @@ func checkInterval(ms int64) error {
 }
 
 // enableOrDisableKey sets a key that is Enabled or Disabled to one of these two states. It changes nothing if the key
-// already has that state. It affects only this node; package lease in cluster makes DisableKey final on all nodes.
+// already has that state, and rejects a key whose imported material has expired. It affects only this node; package
+// lease in cluster makes DisableKey final on all nodes.
 func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storepb.Result, error) {
 	return a.updateKey(rawID, func(k *storepb.KeyRecord) error {
 		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
@@ -138,8 +139,8 @@ func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storep
 	})
 }
 
-// scheduleKeyDeletion sets a key to PendingDeletion and sets its deletion time. It rejects a key with deletion
-// protection.
+// scheduleKeyDeletion sets a key to PendingDeletion and sets its deletion time. It rejects a key that has deletion
+// protection or is already pending deletion.
 func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.Result, error) {
 	tooShort := c.Days == 0 || (c.Days < MinDeletionDays && a.featureLevel() >= GuardLevel)
 	if tooShort || c.Days > maxDays {
@@ -158,7 +159,8 @@ func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.
 	})
 }
 
-// cancelKeyDeletion moves a key from PendingDeletion to Enabled, or to PendingImport if it has no material.
+// cancelKeyDeletion moves a key from PendingDeletion to Enabled, even if the key was Disabled before. A key without
+// material becomes PendingImport.
 func (a *applier) cancelKeyDeletion(c *storepb.CancelKeyDeletion) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State != storepb.KeyState_PENDING_DELETION {
@@ -174,7 +176,7 @@ func (a *applier) cancelKeyDeletion(c *storepb.CancelKeyDeletion) (*storepb.Resu
 	})
 }
 
-// updateKeyDescription replaces a key's description.
+// updateKeyDescription replaces a key's description. It rejects a key that is pending deletion.
 func (a *applier) updateKeyDescription(c *storepb.UpdateKeyDescription) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State == storepb.KeyState_PENDING_DELETION {
@@ -186,7 +188,7 @@ func (a *applier) updateKeyDescription(c *storepb.UpdateKeyDescription) (*storep
 }
 
 // updateKey calls change on a copy of a key's record and writes the copy if it differs. The result contains the updated
-// record. If change returns an error, the record is not written.
+// record. If change returns an error, the record is not written, but other records that change wrote stay written.
 func (a *applier) updateKey(rawID []byte, change func(*storepb.KeyRecord) error) (*storepb.Result, error) {
 	id, err := parseKeyID(rawID)
 	if err != nil {
@@ -207,6 +209,7 @@ func (a *applier) updateKey(rawID []byte, change func(*storepb.KeyRecord) error)
 }
 
 // setState changes the state in k and records the time and the principal. It does nothing if k already has that state.
+// The caller must write k.
 func (a *applier) setState(k *storepb.KeyRecord, to storepb.KeyState) {
 	if k.State == to {
 		return
@@ -216,7 +219,8 @@ func (a *applier) setState(k *storepb.KeyRecord, to storepb.KeyState) {
 	k.StateChangedBy = a.principal
 }
 
-// setDeletionProtection turns protection against ScheduleKeyDeletion on or off.
+// setDeletionProtection turns protection against ScheduleKeyDeletion on or off. It rejects a key that is already
+// pending deletion.
 func (a *applier) setDeletionProtection(c *storepb.SetDeletionProtection) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State == storepb.KeyState_PENDING_DELETION {

@@ -32,7 +32,8 @@ func (a *applier) setKeyPolicy(c *storepb.SetKeyPolicy) (*storepb.Result, error)
 }
 
 // markAttributesChanged invalidates the cached KeyAttributes of a key whose tags or policy change. From AccessLevel on
-// it also records the log index in k, so that writes authorized under the old attributes are detected as conflicts.
+// it also records the log index in k, so that writes authorized under the old attributes are detected as conflicts. The
+// caller must write k.
 func (a *applier) markAttributesChanged(id crypto.KeyID, k *storepb.KeyRecord) {
 	a.caches.attributes.invalidate(id, a.index)
 	if a.featureLevel() >= AccessLevel {

@@ -206,7 +206,8 @@ func checkLevelSupported(level uint32) error {
 	return nil
 }
 
-// raiseFeatureLevel raises the region's feature level. It never lowers the level.
+// raiseFeatureLevel raises the region's feature level. It never lowers the level. A level that this build does not
+// support causes the fatal ErrUnknownCommand, not a rejection.
 func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Result, error) {
 	if err := checkLevelSupported(c.Level); err != nil {
 		return nil, err
@@ -221,7 +222,7 @@ func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Resu
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// featureLevel returns the region's feature level as of the current entry.
+// featureLevel returns the region's feature level as of the current entry, or 0 before the region exists.
 func (a *applier) featureLevel() uint32 {
 	r := new(storepb.RegionRecord)
 	a.load(record.Region, record.RegionKey, r)

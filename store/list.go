@@ -44,7 +44,7 @@ func (v *View) keyForCreatedRow(entry []byte) (*Key, error) {
 }
 
 // peekKey is like Key, but does not add the key to the cache, so that a long listing does not evict keys that are in
-// use.
+// use. The caller must run it inside catchCorruption.
 func (v *View) peekKey(id crypto.KeyID) (*Key, error) {
 	if k, ok := v.caches.keys.get(id, v.state.AppliedIndex); ok {
 		return k, nil
@@ -60,7 +60,8 @@ func (v *View) Aliases(offset, limit int) (page []Alias, total int, err error) {
 	})
 }
 
-// AliasesOf is like Aliases, but lists only the aliases of one key.
+// AliasesOf is like Aliases, but lists only the aliases of one key. A key that does not exist has no aliases and causes
+// no error.
 func (v *View) AliasesOf(id crypto.KeyID, offset, limit int) (page []Alias, total int, err error) {
 	return listPage(v, record.KeyAliases, id[:], nil, offset, limit, func(row []byte) (Alias, error) {
 		return Alias{Name: string(row[record.IDBytes:]), KeyID: id}, nil

@@ -45,6 +45,7 @@ type changeLog struct {
 	since   uint64      // the log is complete for all indexes above this
 }
 
+// add appends a change, and evicts the oldest one if the log is full. Changes must be added in index order.
 func (l *changeLog) add(c rowChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,8 +14,9 @@ import (
 // loadBatchBytes limits the size of each transaction of Load, because bbolt holds a transaction in memory.
 const loadBatchBytes = 1 << 20
 
-// Load fills an empty store with the records of a dump. It calls next until next returns io.EOF. The records are
-// written to a new file that then replaces the state file, so a failed load leaves the store empty.
+// Load fills an empty store with the records of a dump. It calls next until next returns io.EOF, and relies on next to
+// verify the records, as [DumpReader.Next] does. The records are written to a new file that then replaces the state
+// file. An error before that swap leaves the store empty; an error during it leaves the store unusable.
 func (s *Store) Load(next func() (Record, error)) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

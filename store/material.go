@@ -11,7 +11,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// deleteKeyMaterial deletes the imported material of a key in any state. It changes nothing if the key has no material.
+// deleteKeyMaterial deletes the imported material of a key in any state. It changes nothing if the key has no material,
+// and rejects a key whose origin is not EXTERNAL.
 func (a *applier) deleteKeyMaterial(c *storepb.DeleteKeyMaterial) (*storepb.Result, error) {
 	id, err := parseKeyID(c.KeyId)
 	if err != nil {
@@ -40,9 +41,9 @@ func (a *applier) expireKeyMaterial(c *storepb.ExpireKeyMaterial) (*storepb.Resu
 	return r, err
 }
 
-// removeMaterial removes the version of a key with imported material, and returns the updated key record. The record
-// keeps the import's version id and fingerprint. No tombstone is written, because the same material may be imported
-// again.
+// removeMaterial removes the version of a key with imported material, and writes and returns the updated key record.
+// The key becomes PendingImport unless it is pending deletion. The record keeps the import's version id and
+// fingerprint. No tombstone is written, because the same material may be imported again.
 func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *storepb.KeyRecord {
 	a.removeVersions(id, old)
 	k := proto.CloneOf(old)
@@ -56,9 +57,10 @@ func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *store
 	return k
 }
 
-// importKeyMaterial stores imported material in a key and consumes the import token, if the command has one. A key only
-// ever accepts the same material: after the material was deleted or has expired, importing it again recreates the same
-// version. If the key still has the material, only the expiry time changes.
+// importKeyMaterial stores imported material in a key and consumes the import token, if the command has one. A rejected
+// import does not consume the token. A key only ever accepts the same material: after the material was deleted or has
+// expired, importing it again recreates the same version and enables the key. If the key still has unexpired material,
+// only the expiry time changes.
 func (a *applier) importKeyMaterial(c *storepb.ImportKeyMaterial) (*storepb.Result, error) {
 	id, err := parseKeyID(c.KeyId)
 	if err != nil {

@@ -40,9 +40,9 @@ func findMemberSpec(r *storepb.Roster, id string) *storepb.Seat {
 	return nil
 }
 
-// revokeNode marks a node as removed and invalidates all join tokens. Unlike SetRoster it takes no expected revision,
-// because the holder of a stolen certificate could otherwise cause conflicts forever. The entry keeps the hash of the
-// node's public key, so that the key cannot be used to join again.
+// revokeNode marks a node as removed, even one that was never a member, and invalidates all join tokens. Unlike
+// SetRoster it takes no expected revision, because the holder of a stolen certificate could otherwise cause conflicts
+// forever. The entry keeps the hash of the node's public key, so that the key cannot be used to join again.
 func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
 	if c.Id == "" || len(c.Id) > maxNameBytes {
 		return nil, rejectInvalid("node id of %d bytes", len(c.Id))
@@ -67,7 +67,7 @@ func (v *View) DesiredMembership() (*storepb.Roster, error) {
 }
 
 // MembershipChangeIndex returns the index of the last entry that changed the desired membership since the state file
-// was opened or restored, or 0 if none has.
+// was opened or restored, or 0 if none has. It blocks while a write or a restore is in progress.
 func (s *Store) MembershipChangeIndex() uint64 {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// setNamedPolicy creates, replaces or deletes a policy that can be attached to users.
+// setNamedPolicy creates, replaces or deletes a policy that can be attached to users. It relies on hasConflict to have
+// checked the revision, and does not parse the documents. A limit of 0 allows no new policy.
 func (a *applier) setNamedPolicy(c *storepb.SetNamedPolicy) (*storepb.Result, error) {
 	p := c.Policy
 	deletesNothing := p == nil && c.Revision == 0
@@ -23,7 +24,8 @@ func (a *applier) setNamedPolicy(c *storepb.SetNamedPolicy) (*storepb.Result, er
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// putNamedPolicy writes a named policy with the current index as its revision, or deletes the policy if p is nil.
+// putNamedPolicy sets p.Revision to the current index and writes p. If p is nil, it deletes the named policy, which
+// must exist.
 func (a *applier) putNamedPolicy(name string, p *storepb.NamedPolicy) {
 	a.state.AccessIndex = a.index
 	a.caches.policies.invalidate(name, a.index)

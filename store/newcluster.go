@@ -33,7 +33,8 @@ type NewClusterConfig struct {
 }
 
 // ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
-// postpones key deletions that are due within RestoreDeletionDelay, and resets the cluster's identity and membership.
+// postpones key deletions that are due within RestoreDeletionDelay, and resets the cluster's data epoch and membership.
+// It also drops all import tokens and raises the feature level to at least MembershipLevel.
 //
 // The rewrite takes several transactions. The caller must have exclusive use of the store, and must discard the store
 // after an error.
@@ -96,7 +97,7 @@ func (s *Store) rewriteState(c *NewClusterConfig, change func(*applier)) (err er
 }
 
 // cancelDeletionAndDisable cancels a key's scheduled deletion, or undeletes a soft-deleted key, and makes sure that the
-// key is not enabled.
+// key is not enabled. A key that is neither pending deletion nor soft-deleted fails the transaction.
 func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
 	if a.findDeletedKey(id) == nil {
 		_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
@@ -121,7 +122,7 @@ func (a *applier) postponeDeletion(id crypto.KeyID, until time.Time) {
 }
 
 // resetCluster writes the new data epoch, membership, Raft configuration and log position. It removes all node
-// registrations and import tokens.
+// registrations and import tokens, and raises the feature level to at least MembershipLevel.
 func (a *applier) resetCluster(c *NewClusterConfig) {
 	region := new(storepb.RegionRecord)
 	if !a.load(record.Region, record.RegionKey, region) {

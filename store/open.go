@@ -45,7 +45,8 @@ type Config struct {
 }
 
 // Open opens a node's state file, or creates an empty one. It takes constant time because it does not verify the
-// records; [Store.Check] does that.
+// records; [Store.Check] does that. It removes the temporary files of an interrupted restore or check, and does so
+// before it locks the state file.
 //
 // Open returns ErrCorrupt if the file should be moved away and the state rebuilt. It can also return ErrFeatureLevel,
 // ErrLocked or an operating system error.
@@ -232,8 +233,9 @@ func checkNotTruncated(db *bbolt.DB, file *os.File) error {
 	})
 }
 
-// install makes db the store's database, and resets the caches, the recent hashes and the applied position. The shared
-// view of the previous database must already be released.
+// install makes db the store's database, and resets the caches, the recent hashes and the applied position. It returns
+// ErrFeatureLevel for a state that is too new. The shared view of the previous database must already be released, and
+// install does not close that database.
 func (s *Store) install(db *bbolt.DB) error {
 	caches := newRecordCaches()
 	v, err := openView(db, caches)

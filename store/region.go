@@ -42,7 +42,8 @@ type NodeRecord struct {
 	Registered  time.Time
 }
 
-// initRegion creates the region record. It rejects the command if the region already exists.
+// initRegion creates the region record. It rejects the command if the region already exists. A feature level that this
+// build does not support causes the fatal ErrUnknownCommand.
 func (a *applier) initRegion(c *storepb.InitRegion) (*storepb.Result, error) {
 	switch {
 	case len(c.ClusterId) != record.IDBytes:
@@ -118,7 +119,8 @@ func decodeRegion(r *storepb.RegionRecord) *Region {
 	return region
 }
 
-// trustRegion adds a trusted region, or replaces the entry with the same id.
+// trustRegion adds a trusted region, or replaces the entry with the same id. It rejects the command if more than
+// c.Limit regions would be trusted, so a limit of 0 allows none.
 func (a *applier) trustRegion(c *storepb.TrustRegion) (*storepb.Result, error) {
 	if r := c.Region; !crypto.ValidRegion(r.GetId()) || len(r.TransportKey) != sha256.Size {
 		return nil, rejectInvalid("a trusted region without id or transport key")

@@ -17,7 +17,8 @@ import (
 
 // Restore replaces the state with a snapshot. The snapshot is written to a temporary file, synced and fully verified
 // before it replaces the state file. Until then the old state is intact, even after a crash. Readers continue during
-// the restore and see either the old or the new state.
+// the restore and see either the old or the new state. Restore returns only after all views of the old state are
+// closed.
 //
 // The state only moves forward. A snapshot at or below the applied index is skipped without an error, so that no
 // acknowledged write is undone.
@@ -61,7 +62,8 @@ func (s *Store) receiveSnapshot(r io.Reader) (*storepb.SnapshotTrailer, error) {
 }
 
 // compareSnapshot compares a snapshot's trailer with the current state. It returns ErrForeignSnapshot for another
-// cluster or data epoch, and reports the snapshot as stale if it is not newer than the state.
+// cluster or data epoch, but only if both sides have a region. It reports the snapshot as stale if it is not newer than
+// the state.
 func (s *Store) compareSnapshot(t *storepb.SnapshotTrailer) (stale bool, err error) {
 	v, err := s.View()
 	if err != nil {
@@ -80,7 +82,8 @@ func (s *Store) compareSnapshot(t *storepb.SnapshotTrailer) (stale bool, err err
 	return false, nil
 }
 
-// checkNewFile verifies the file at newPath completely, and checks that it matches the snapshot's trailer.
+// checkNewFile verifies the file at newPath completely, and checks that it matches the snapshot's trailer. It first
+// adds the bucket that a file of an earlier build lacks.
 func (s *Store) checkNewFile(t *storepb.SnapshotTrailer) error {
 	db, err := s.openDatabase(s.newPath(), readWrite)
 	if err != nil {
@@ -115,8 +118,8 @@ func checkDatabase(db *bbolt.DB, t *storepb.SnapshotTrailer) error {
 	return v.check(context.Background())
 }
 
-// swapInNewFile renames the file at newPath over the state file and switches the store to it. An error leaves the store
-// unusable.
+// swapInNewFile renames the file at newPath over the state file, switches the store to it, and waits until all views of
+// the old state are closed. An error leaves the store unusable. The caller must hold s.writeMu.
 func (s *Store) swapInNewFile() (err error) {
 	old, err := s.beginWrite()
 	if err != nil {

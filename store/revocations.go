@@ -107,7 +107,9 @@ func (r KeyRevocation) EffectOn(state KeyState, versions int) RevocationEffect {
 // Deletes reports whether the key must also be soft-deleted after the revocation's effect is applied.
 func (r KeyRevocation) Deletes() bool { return r.State == Deleted.String() }
 
-// applyKeyRevocation applies a revocation from a newer state to the key in the restored state.
+// applyKeyRevocation applies a revocation from a newer state to the key in the restored state. It undeletes a
+// soft-deleted key unless the revocation deletes or destroys it. If it soft-deletes a key, it also raises the feature
+// level to at least GuardLevel.
 func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	if k := a.findDeletedKey(r.Key); k != nil { // the newer state decides whether the key is deleted
 		a.reinstateKey(r.Key, k)
@@ -138,8 +140,8 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	}
 }
 
-// CountVersionsSince counts the key versions created between since and the state's last timestamp, inclusive. It scans
-// all versions.
+// CountVersionsSince counts the versions of live keys that were created between since and the state's last timestamp,
+// inclusive. It scans all versions.
 func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
 	var version storepb.VersionRecord
 	err = v.forEachKeyRecord(record.Versions, &version, func(crypto.KeyID) {
@@ -150,7 +152,7 @@ func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
 	return count, err
 }
 
-// KeyPolicies returns all stored key policies.
+// KeyPolicies returns the policies of all live keys, whether or not they are enforced.
 func (v *View) KeyPolicies() (all []KeyPolicy, err error) {
 	var p storepb.PolicyRecord
 	err = v.forEachKeyRecord(record.Policies, &p, func(id crypto.KeyID) { all = append(all, KeyPolicy{id, p.Policy}) })
@@ -192,8 +194,9 @@ func (v *View) UserStatuses() ([]UserStatus, error) {
 	return all, err
 }
 
-// AccessChangedSince reports whether this store has applied an entry at or after the index from that changed a user, an
-// access key or a named policy.
+// AccessChangedSince reports whether the last change to a user, an access key or a named policy has an index of at
+// least from. It is always true if from is 0. Only Apply updates the answer, so the answer lags after Open or Restore
+// until the next entry is applied.
 func (s *Store) AccessChangedSince(from uint64) bool { return s.accessIndex.Load() >= from }
 
 // UserRevocation describes the access that ForceNewCluster revokes from a user, because it was revoked after the backup
@@ -218,7 +221,8 @@ const (
 	StatusDisabled = "disabled"
 )
 
-// applyUserRevocation disables or deletes a user and its access keys as the revocation specifies.
+// applyUserRevocation disables or deletes a user and its access keys as the revocation specifies. A user that does not
+// exist fails the transaction.
 func (a *applier) applyUserRevocation(revocation UserRevocation) {
 	old := a.findUser(revocation.User)
 	u := a.findUser(revocation.User)

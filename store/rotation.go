@@ -128,8 +128,8 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 	return r, nil
 }
 
-// updateRotationPolicy turns automatic rotation on or off. The next rotation is scheduled one interval after the last,
-// so it can be due immediately.
+// updateRotationPolicy turns automatic rotation on or off. Either needs an enabled symmetric key that the service
+// generated. The next rotation is scheduled one interval after the last, so it can be due immediately.
 func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storepb.Result, error) {
 	if err := checkInterval(c.IntervalMs); err != nil {
 		return nil, err

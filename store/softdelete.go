@@ -63,8 +63,8 @@ func (a *applier) removeDeletedKey(id crypto.KeyID, k *storepb.KeyRecord) {
 	a.remove(record.Due, record.TimedKey(record.DuePurge, k.DeleteAtMs, id))
 }
 
-// reinstateKey reverses softDeleteKey. The key becomes Disabled, or PendingImport if it has no material. reinstateKey
-// modifies k.
+// reinstateKey reverses softDeleteKey, except that aliases and import tokens stay removed. The key becomes Disabled, or
+// PendingImport if it has no material. reinstateKey modifies k.
 func (a *applier) reinstateKey(id crypto.KeyID, k *storepb.KeyRecord) {
 	for _, b := range keyChildRecords {
 		for _, deletedKey := range a.recordKeysWithPrefix(record.Region, record.SoftDeletedKey(b.bucket, id[:])) {
@@ -107,8 +107,8 @@ func (a *applier) undeleteKey(c *storepb.UndeleteKey) (*storepb.Result, error) {
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k}, nil
 }
 
-// purgeKeys permanently destroys the listed soft-deleted keys whose UndeleteWindow has passed. It skips keys that are
-// not soft-deleted.
+// purgeKeys permanently destroys the listed soft-deleted keys whose purge is due at the command's timestamp. Keys that
+// are not due are kept and listed in the result. Keys that are not soft-deleted are skipped.
 func (a *applier) purgeKeys(c *storepb.PurgeKeys) (r *storepb.Result, err error) {
 	r = &storepb.Result{Code: storepb.Code_OK}
 	purge := func(id crypto.KeyID, k *storepb.KeyRecord) {
@@ -129,7 +129,8 @@ func (a *applier) findDeletedKey(id crypto.KeyID) *storepb.KeyRecord {
 	return a.findKeyRecord(record.Region, record.SoftDeletedKey(record.Keys, id[:]))
 }
 
-// findKeyRecord decodes the KeyRecord stored under a bucket key, or returns nil if there is none.
+// findKeyRecord decodes the KeyRecord stored under a bucket key, or returns nil if there is none. It also returns nil
+// after a storage error, which it passes to fail.
 func (a *applier) findKeyRecord(b record.Bucket, key []byte) *storepb.KeyRecord {
 	if k := new(storepb.KeyRecord); a.load(b, key, k) {
 		return k
@@ -137,7 +138,7 @@ func (a *applier) findKeyRecord(b record.Bucket, key []byte) *storepb.KeyRecord 
 	return nil
 }
 
-// DuePurges returns up to limit soft-deleted keys whose UndeleteWindow has passed at now, the most overdue first.
+// DuePurges returns up to limit soft-deleted keys whose purge is due at now, the most overdue first.
 func (v *View) DuePurges(now time.Time, limit int) ([]crypto.KeyID, error) {
 	return v.dueKeys(record.DuePurge, now, limit)
 }

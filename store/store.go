@@ -63,9 +63,9 @@ func (s *Store) Region() (Region, bool, error) {
 	return region, ok, nil
 }
 
-// Close waits for open views and snapshots to be closed, and then closes the file. Later calls of other methods return
-// ErrClosed, and a second Close does nothing. If a panic left bbolt locked, the file stays open until the process
-// exits.
+// Close waits for open views and snapshots to be closed, and then closes the file. Later reads and writes of the file
+// return ErrClosed, and a second Close does nothing. If a panic left bbolt locked, the file stays open until the
+// process exits.
 func (s *Store) Close() error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -95,7 +95,8 @@ func (s *Store) fatalError() error {
 
 // beginWrite prepares for a write transaction by releasing the shared view. A transaction that has to grow the memory
 // mapping waits until every view is closed. Views opened during the write are not shared, so each is closed as soon as
-// its caller is done and the wait is finite. The caller must hold s.writeMu.
+// its caller is done and the wait is finite. The caller must hold s.writeMu, and must call endWrite unless beginWrite
+// fails.
 func (s *Store) beginWrite() (*bbolt.DB, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -134,8 +134,8 @@ func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, 
 }
 
 // catchCorruption runs f, which reads pages of the file, and converts a panic into ErrCorrupt. A corrupt page can make
-// bbolt fail an assertion, index out of range, or access memory beyond the mapping. f must not call code outside this
-// package, whose panics would be misreported.
+// bbolt fail an assertion, index out of range, or access memory beyond the mapping. Any other panic in f, such as one
+// in a caller's callback, is reported as ErrCorrupt too.
 func catchCorruption(f func() error) (err error) {
 	panicOnFault := debug.SetPanicOnFault(true)
 	defer func() {

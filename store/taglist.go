@@ -15,7 +15,7 @@ type TagQuery struct {
 	Keys  []crypto.KeyID // the keys to list, or nil for all keys; unknown keys are skipped
 	Have  []TagMatch     // list only keys that have a matching tag for each element
 	From  TagPosition    // list only rows after this position
-	Limit int            // maximum number of rows per call
+	Limit int            // maximum number of rows per call; 0 returns no rows
 	Scan  int            // maximum number of keys examined per call if Keys is nil; 0 means no limit
 	// Shown, if set, reports whether a key may be listed. Other keys are skipped like keys that fail Have, so the
 	// pages reveal nothing about their tags.

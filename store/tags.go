@@ -105,7 +105,7 @@ func (a *applier) changeTags(rawIDs [][]byte, plan func(*tagChange) error) (*sto
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// applyTags writes a planned tag change.
+// applyTags writes a planned tag change. It marks the key's attributes as changed even if no tag differs.
 func (a *applier) applyTags(t tagChange) {
 	for _, tag := range t.put {
 		a.put(record.Tags, record.ChildKey(t.id, tag.Key), &storepb.TagRecord{Value: tag.Value})

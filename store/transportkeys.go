@@ -26,8 +26,8 @@ var ErrNoTransportKey = errors.New("store: no such transport key")
 // flight.
 const maxTransportKeys = 2
 
-// addTransportKey adds the next version of the transport key and drops versions beyond maxTransportKeys. It rejects the
-// command if the newest version is not c.Expected.
+// addTransportKey adds the next version of the transport key and keeps only the newest maxTransportKeys versions. It
+// rejects the command unless c.Expected is the newest version, or 0 if there is none yet.
 func (a *applier) addTransportKey(c *storepb.AddTransportKey) (*storepb.Result, error) {
 	switch {
 	case len(c.Public) != crypto.TransportPublicBytes:
@@ -59,6 +59,7 @@ func (a *applier) addTransportKey(c *storepb.AddTransportKey) (*storepb.Result, 
 }
 
 // TransportKeys returns the region's transport keys, oldest first. A region that is still being bootstrapped has none.
+// The result is shared between readers and must not be modified.
 func (v *View) TransportKeys() ([]*TransportKey, error) {
 	return readCached(v, v.caches.transport, struct{}{}, v.readTransportKeys)
 }

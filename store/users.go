@@ -14,7 +14,8 @@ import (
 // versions is one record too. A command replaces the whole record and names the revision that it was derived from; see
 // hasConflict.
 
-// setUser creates, replaces, renames or deletes a user.
+// setUser creates, replaces, renames or deletes a user. It relies on hasConflict to have checked the revision and that
+// the name is free. A limit of 0 allows no new user.
 func (a *applier) setUser(c *storepb.SetUser) (*storepb.Result, error) {
 	old := a.findUser(c.Name)
 	switch {
@@ -128,7 +129,7 @@ func (a *applier) countRegionRecords(prefix []byte) (n uint64) {
 	return n
 }
 
-// AccessIndex returns the log index of the last change to any user, access key or named policy.
+// AccessIndex returns the log index of the last change to any user, access key or named policy, or 0 if there was none.
 func (v *View) AccessIndex() uint64 { return v.state.AccessIndex }
 
 // User returns the user with the given name, or nil if there is none. The caller may modify the result.

@@ -126,7 +126,8 @@ type Totals struct {
 	Keys, Versions, Aliases, ImportTokens uint64
 }
 
-// Totals returns the counters that the region's limits apply to. It does not scan any bucket.
+// Totals returns the counters that the region's limits apply to, which leave out soft-deleted keys. It does not scan
+// any bucket.
 func (v *View) Totals() Totals {
 	return Totals{
 		Keys:         v.state.Keys,
@@ -144,7 +145,8 @@ func (v *View) Region() (Region, bool) {
 	return *v.region, true
 }
 
-// Key returns a key, or ErrKeyNotFound.
+// Key returns a key, which is shared and must not be modified. It returns ErrKeyNotFound if the key does not exist or
+// is soft-deleted. The key's State ignores expired material; see [Key.StateAt].
 func (v *View) Key(id crypto.KeyID) (*Key, error) {
 	return readCached(v, v.caches.keys, id, func() (*Key, error) { return v.readKey(id) })
 }
@@ -174,7 +176,8 @@ func (v *View) readKey(id crypto.KeyID) (*Key, error) {
 	return nil, ErrKeyNotFound
 }
 
-// Version returns a version of a key, or ErrVersionNotFound.
+// Version returns a version of a key, whatever the key's state. It returns ErrVersionNotFound if either the version or
+// the key does not exist.
 func (v *View) Version(id crypto.KeyID, version crypto.VersionID) (*Version, error) {
 	return readCached(v, v.caches.versions, versionRef{id, version}, func() (*Version, error) {
 		return v.readVersion(id, version)

@@ -65,7 +65,8 @@ func wrapWriteError(err error) error {
 }
 
 // put creates or replaces a record, and updates the state hash, the record count and the change log. m is nil for an
-// index entry, which has only a key.
+// index entry, which has only a key. The caller must invalidate the record's cache entry. put stores an error in a.err,
+// and does nothing once that is set.
 func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	if a.err != nil {
 		return
@@ -96,7 +97,8 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 }
 
 // remove deletes a record, and updates the state hash, the record count and the change log. A missing record is
-// corruption, because commands only remove records that the state refers to.
+// corruption, because commands only remove records that the state refers to. Like put, remove leaves the record's cache
+// entry to the caller and stores an error in a.err.
 func (a *applier) remove(id record.Bucket, key []byte) {
 	if a.err != nil {
 		return
@@ -118,7 +120,8 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 	a.fail(wrapWriteError(t.b.Delete(key)))
 }
 
-// load decodes a record into m and reports whether the record exists. It passes a storage error to fail.
+// load decodes a record into m and reports whether the record exists. After a storage error, which it passes to fail,
+// it returns false.
 func (a *applier) load(id record.Bucket, key []byte, m proto.Message) bool {
 	found, err := a.tables[id].load(key, m)
 	a.fail(err)
@@ -198,7 +201,7 @@ func switchDue(k *storepb.KeyRecord) int64 {
 // expiryDue returns the time at which the key's imported material expires, or 0 if there is none or it never expires.
 func expiryDue(k *storepb.KeyRecord) int64 { return k.GetMaterialExpiresMs() }
 
-// putVersion adds a key version.
+// putVersion adds a key version, which must not exist yet. The caller must update the key record.
 func (a *applier) putVersion(
 	id crypto.KeyID, version crypto.VersionID, createdMs int64, algorithm uint32, wrapped []byte,
 ) {
@@ -211,7 +214,8 @@ func (a *applier) putVersion(
 	})
 }
 
-// removeVersion deletes a key version. key is its record key in the Versions bucket.
+// removeVersion deletes a key version without leaving a tombstone. key is its record key in the Versions bucket. The
+// caller must update the key record.
 func (a *applier) removeVersion(id crypto.KeyID, key []byte) {
 	a.caches.versions.invalidate(versionRef{id, crypto.VersionID(key[record.IDBytes:])}, a.index)
 	a.state.Versions--

@@ -17,8 +17,9 @@ const (
 	bomUTF16BE byteOrderMark = "\xfe\xff"
 )
 
-// ParseFile returns the ciphertext in a file that holds nothing else, either as text or as binary data. It returns
-// [ErrForm] if the content is printable text in none of the supported forms.
+// ParseFile returns the ciphertext in a file that holds nothing else, either as text or as binary data. Any content
+// that is not printable text counts as binary and is returned as it is, not copied. ParseFile returns [ErrForm] if the
+// content is empty, or is printable text in none of the supported forms.
 func ParseFile(content []byte) (blob []byte, form *Form, err error) {
 	text := content
 	bom := byteOrderMark("")

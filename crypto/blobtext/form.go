@@ -46,7 +46,8 @@ var plainBase64 = base64Encodings[stdBase64]
 func MaxDecodedLen(n int) int { return n/4*3 + 3 }
 
 // Parse decodes the ciphertext in text into buf, which must have [MaxDecodedLen] bytes, and returns the ciphertext and
-// its form. It returns [ErrForm] if text is in no supported form.
+// its form. The form is nil for plain standard Base64. Parse returns [ErrForm] if text is in no supported form; it does
+// not check that the decoded bytes are a ciphertext.
 func Parse(text, buf []byte) (blob []byte, form *Form, err error) {
 	if len(text) > 0 && len(text)%4 == 0 && !isHex(text) {
 		// The decoder skips line ends, so compare the lengths to be sure that there were none.

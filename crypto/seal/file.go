@@ -32,7 +32,7 @@ const fileWrapFormat = 1
 func OpenFile(path string) (Provider, error) { return newFileProvider(readFile(path)) }
 
 // OpenCopy is like OpenFile, but takes the content of a copy of the key file that an operator supplies. It does not
-// check ownership or permissions, and uses path only in errors.
+// check ownership or permissions, and uses path only in errors. The caller must wipe text.
 func OpenCopy(path string, text []byte) (Provider, error) {
 	return newFileProvider(readKey(path, bytes.NewReader(text)))
 }
@@ -99,7 +99,7 @@ func (p *fileProvider) Unwrap(ctx context.Context, w Wrapped, aad []byte) (crypt
 	return plaintext, nil
 }
 
-// Close implements [Provider]. It returns nil.
+// Close implements [Provider]. It drops the cipher, whose key schedule it cannot wipe, and returns nil.
 func (p *fileProvider) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -60,7 +60,8 @@ func (e *FileError) Error() string {
 func (e *FileError) Unwrap() error { return e.Err }
 
 // GenerateFile generates a root key and writes it atomically to a new file with mode 0600. It never overwrites an
-// existing file. Problems with the file are reported as a [*FileError].
+// existing file. Problems with the file are reported as a [*FileError]. Any other error comes from syncing the
+// directory, and the file then exists.
 func GenerateFile(path string) error {
 	key := make(crypto.Secret, crypto.KeyBytes)
 	defer key.Wipe()

@@ -11,6 +11,7 @@ import (
 )
 
 // Sync flushes a file to disk. It is a variable so that tests can observe which files are synced, and in which order.
+// WriteFile and WriteSecret use it only for the directory.
 var Sync = (*os.File).Sync
 
 // SyncDir flushes a directory to disk, which makes the creation, renaming and removal of its files durable.
@@ -22,7 +23,8 @@ func SyncDir(dir string) error {
 	return errors.Join(Sync(f), f.Close())
 }
 
-// WriteFile writes a file atomically and durably. If it replaces a file, the new file keeps the old file's mode.
+// WriteFile writes a file atomically and durably, except that it does not sync a directory that it may not read. A new
+// file gets mode, regardless of the umask. If WriteFile replaces a file, the new file keeps the old file's mode.
 func WriteFile(path string, content []byte, mode os.FileMode) error {
 	return replace(path, content, renameio.WithPermissions(mode), renameio.WithExistingPermissions())
 }
@@ -56,8 +58,8 @@ func replace(path string, content []byte, mode ...renameio.Option) error {
 // in a file name has that many digits.
 var tempFileName = regexp.MustCompile(`^\..*[0-9]{15}$`)
 
-// RemoveTempFiles removes the temporary files that an interrupted WriteFile left in a directory. No write to that
-// directory may be in progress.
+// RemoveTempFiles removes the temporary files that an interrupted WriteFile left in a directory: every regular file
+// whose name starts with a dot and ends in 15 digits. No write to that directory may be in progress.
 func RemoveTempFiles(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {

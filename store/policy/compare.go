@@ -93,7 +93,8 @@ func Compare(before, after StatementSet, actions []string) (all []Difference) {
 	return all
 }
 
-// Resources returns the entries of every statement's Resource or NotResource element.
+// Resources returns the entries of every statement's Resource or NotResource element, including duplicates. The prefix
+// "acs:ram::" is returned as "acs:ram:*:".
 func (p *Policy) Resources() (all []string) {
 	for _, s := range p.Statements {
 		for _, r := range s.resources.entries {

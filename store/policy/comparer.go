@@ -8,7 +8,8 @@ import (
 
 // Comparer finds the statements that apply to each of many users on each of many resources, before and after a change.
 // There can be ten million such pairs. So it matches each distinct scope once per resource, and identifies a set of
-// statements by a sum, under which the caller can cache the result of [Compare].
+// statements by a sum, under which the caller can cache the result of [Compare]. A Comparer is not safe for concurrent
+// use.
 type Comparer struct {
 	scopes  []scope
 	indexOf map[string]int // maps Statement.scopeText to an index of scopes
@@ -100,8 +101,8 @@ func (c *Comparer) appendInScope(b StatementSet, key *Policy) StatementSet {
 	return b
 }
 
-// Sums returns the hashes of a user's statements on the selected resource. changed is false if the change does not
-// affect those statements.
+// Sums returns the hashes of a user's statements on the selected resource. If the change does not affect those
+// statements, it returns zero sums and false.
 func (c *Comparer) Sums(h *Subject) (sums Sums, changed bool) {
 	sums.Before = c.sumUserStatements(h.removed) + h.sumKeyStatements(c.keyBefore)
 	sums.After = c.sumUserStatements(h.added) + h.sumKeyStatements(c.keyAfter)
@@ -183,7 +184,7 @@ func (s *Statement) scopeText() string {
 
 var sumSeed = maphash.MakeSeed()
 
-// computeSum hashes everything that [StatementSet.When] reads of the statement.
+// computeSum sets s.sum to a hash of everything that [StatementSet.When] reads of the statement.
 func (s *Statement) computeSum() {
 	text := fmt.Sprintf("%t %t %q %s", s.Deny, s.actions.not, s.actions.entries, s.describeRequestConditions())
 	s.sum = maphash.String(sumSeed, text)

@@ -225,7 +225,8 @@ func (c *Condition) isExtended() bool {
 	return c.unsupported != nil || c.quantifier != "" || c.Key == KeyMFA || c.Key == KeyVPC || c.Key == KeyContextKeys
 }
 
-// Holds reports whether the request satisfies the condition.
+// Holds reports whether the request satisfies the condition. A condition that cannot be evaluated holds in a Deny and
+// does not hold in an Allow.
 func (c *Condition) Holds(r *Request) bool {
 	switch {
 	case c.unsupported != nil:

@@ -14,7 +14,8 @@ type Reason struct {
 }
 
 // Explain returns the reason why [Allowed] denied a request: the first matching Deny, or else the Allow that is closest
-// to matching.
+// to matching. If a Deny overrides an Allow of r.DecryptAction, that Deny is the reason. The result is meaningless for
+// a request that is allowed.
 func Explain(r *Request, userPolicies []*Policy, key *Policy) (nearest Reason) {
 	if r.DecryptAction != "" && isDecryptOverridden(r, userPolicies, key) {
 		decrypt := r.asDecryption()

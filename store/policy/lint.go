@@ -121,7 +121,9 @@ func (l *linter) checkActions() {
 	}
 }
 
-// checkResources reports the entries that match no resource of the statement's actions, and whether there were any.
+// checkResources reports the entries that match no resource of the statement's actions or name a key that does not
+// exist, and returns whether there were any. It also reports a NotAction that excludes every action, but returns false
+// for that.
 func (l *linter) checkResources() bool {
 	s := l.statement
 	actionTargets := filterTargets(l.targets, func(t target) bool { return s.actions.match(t.Action) })
@@ -198,7 +200,7 @@ func (l *linter) checkConditionKeys(entry pattern, reached []target) {
 	}
 }
 
-// checkConditions reports the conditions whose result is the same for every request.
+// checkConditions reports the conditions whose result is the same for every request from now on.
 func (l *linter) checkConditions() {
 	reasons := map[string]string{
 		KeyMFA: "Meridian requests never use MFA",

@@ -85,7 +85,8 @@ func (o jsonObject) hasOnly(names ...string) bool {
 	return true
 }
 
-// hasUniqueFields reports whether the next value of d is free of duplicate field names at every depth.
+// hasUniqueFields consumes the next value of d and reports whether it is free of duplicate field names at every depth.
+// It returns false for invalid JSON.
 func hasUniqueFields(d *json.Decoder) bool {
 	token, err := d.Token()
 	if err != nil {
@@ -206,7 +207,8 @@ func oneOrMany(raw json.RawMessage) (items []json.RawMessage) {
 	return items
 }
 
-// parseStrings parses a string or an array of strings. It returns nil if any item is empty or not a string.
+// parseStrings parses a string or an array of strings. It returns nil for an empty array, or if any item is empty or
+// not a string.
 func parseStrings(raw json.RawMessage) (all []string) {
 	for _, item := range oneOrMany(raw) {
 		var text string

@@ -52,8 +52,8 @@ type Request struct {
 	DecryptAction string
 }
 
-// Allowed reports whether one of the user's policies or the key's policy allows a request, and none denies it. key may
-// be nil.
+// Allowed reports whether one of the user's policies or the key's policy allows a request, and none denies it. It also
+// denies the request if a Deny overrides an Allow of r.DecryptAction. key may be nil.
 func Allowed(r *Request, userPolicies []*Policy, key *Policy) bool {
 	allowed, denied := evaluate(r, userPolicies, key)
 	return allowed && !denied && (r.DecryptAction == "" || !isDecryptOverridden(r, userPolicies, key))
@@ -131,12 +131,14 @@ func (s *Statement) firstUnmetCondition(r *Request) *Condition {
 	return nil
 }
 
-// IsFor reports whether a key policy has a statement that applies to the user with the given id. p may be nil.
+// IsFor reports whether a bound key policy has an Allow or a Deny that applies to the user with the given id. A Deny
+// for the whole account applies to every id. p may be nil.
 func (p *Policy) IsFor(user string) bool {
 	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.isFor(user) })
 }
 
-// DeniesName reports whether a key policy has a Deny for the user with the given name. p may be nil.
+// DeniesName reports whether a key policy has a Deny that names the user, and that [Policy.Bind] resolved. A Deny for
+// the whole account does not count. p may be nil.
 func (p *Policy) DeniesName(name string) bool {
 	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool {
 		return slices.Contains(s.deniedNames, name)
@@ -155,7 +157,8 @@ func (p *Policy) Extended() bool {
 	return false
 }
 
-// AllowsAction reports whether any Allow statement matches the action, regardless of resources and conditions.
+// AllowsAction reports whether any Allow statement matches the action, regardless of resources, conditions and Deny
+// statements.
 func (p *Policy) AllowsAction(action string) bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return !s.Deny && s.actions.match(action) })
 }
@@ -181,8 +184,9 @@ func (p *Policy) Users(account string) (names []string) {
 	return slices.Compact(names)
 }
 
-// Bind resolves the principals of a key policy to users. ids maps user names to user ids. Bind returns the principals
-// of Deny statements that match no user, and so deny nothing.
+// Bind resolves the principals of a key policy to users. It modifies p, so it must run before p is shared. ids maps
+// user names to user ids. A principal for the whole account covers every user in a Deny, and no user in an Allow. Bind
+// returns the principals of Deny statements that match no user, and so deny nothing.
 func (p *Policy) Bind(account string, ids map[string]string) (unresolvedDenies []string) {
 	wholeAccount := []string{"*", "acs:ram::" + account + ":*", RootARN(account)}
 	for i := range p.Statements {

@@ -48,8 +48,8 @@ func Rewrite(document string, f func(resource string, restricts bool) string) (s
 	return `{"Version":"1","Statement":` + strings.TrimSpace(string(marshal(statements))) + "}", nil
 }
 
-// marshal encodes a value that was decoded from JSON, which cannot fail. It does not escape <, > and &, which would
-// lengthen the document.
+// marshal encodes a value that was decoded from JSON, which cannot fail, and appends a newline. It does not escape <, >
+// and &, which would lengthen the document.
 func marshal(v any) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

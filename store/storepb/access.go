@@ -25,7 +25,7 @@ func (u *User) Attachment(policy string, system bool) *Attachment {
 	return nil
 }
 
-// Expired reports whether the access key has expired at now.
+// Expired reports whether the access key has expired at now. It returns false if k is nil or has no expiry.
 func (k *AccessKey) Expired(now time.Time) bool {
 	return k.GetExpiresMs() != 0 && now.UnixMilli() >= k.ExpiresMs
 }

@@ -19,8 +19,8 @@ import (
 	"meridian/store/bounded"
 )
 
-// Read reads a text of at most limit bytes, measured in UTF-8, and trims the whitespace around each line. name
-// identifies the input in errors.
+// Read reads a text of at most limit bytes, measured in UTF-8, and trims the whitespace around each line. It does not
+// reject invalid UTF-8. name identifies the input in errors.
 func Read(r io.Reader, name string, limit int) ([]byte, error) {
 	text, err := read(r, name, limit)
 	return trimLines(text), err
@@ -70,8 +70,8 @@ func ASCII(data []byte) (text []byte, ok bool) {
 	return bytes.TrimSpace(text), true
 }
 
-// ReadSecret reads a secret of at most limit bytes. It normalizes a secret that is [ASCII]. Of any other secret it
-// removes only the final line end.
+// ReadSecret reads a secret of at most limit bytes, measured before decoding. It normalizes a secret that is [ASCII].
+// From any other secret it removes only the trailing CR and LF bytes, all of them.
 func ReadSecret(r io.Reader, name string, limit int) ([]byte, error) {
 	data, err := bounded.Read(r, name, limit)
 	if err != nil {
@@ -109,8 +109,9 @@ func read(r io.Reader, name string, limit int) ([]byte, error) {
 
 const utf8BOM = "\xef\xbb\xbf"
 
-// decode returns a copy of data in UTF-8 with LF line ends. It removes byte order marks at the start of every line,
-// because concatenated files have them there.
+// decode returns a copy of data with LF line ends, converted to UTF-8 if it is UTF-16. It does not check that other
+// data is valid UTF-8. It removes byte order marks at the start of every line, because concatenated files have them
+// there.
 func decode(data []byte) ([]byte, error) {
 	var text []byte
 	switch order := utf16Order(data); {

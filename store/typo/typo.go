@@ -3,7 +3,8 @@ package typo
 
 import "strings"
 
-// Nearest returns the candidate that is closest to word, ignoring case, if it is at most maxDistance edits away.
+// Nearest returns the candidate that is closest to word, ignoring case, if it is at most maxDistance edits away. The
+// first candidate wins a tie.
 func Nearest(word string, candidates []string, maxDistance int) (nearest string, found bool) {
 	for _, candidate := range candidates {
 		distance := Distance(strings.ToLower(word), strings.ToLower(candidate))

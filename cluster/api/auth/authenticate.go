@@ -36,11 +36,11 @@ type Caller struct {
 }
 
 // Verify authenticates a request. It checks, in this order, that the access key exists, the signature is valid, the
-// access key is active, the Host header names this node, and the timestamp is within NonceWindow. It does not detect
-// replays: call [Nonces.Use] next.
+// access key is active and unexpired, the Host header names this node, and the timestamp is within NonceWindow. It does
+// not detect replays: call [Nonces.Use] next.
 //
 // The error is a *wire.Error, or an error from reading the region's state. If there is an error, the returned Caller is
-// only who the request claims to be.
+// only who the request claims to be, and its Identity may be nil.
 func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) {
 	timestamp, timeErr := checkTime(x, now)
 	c = Caller{
@@ -104,7 +104,8 @@ func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 	return nil
 }
 
-// checkTime parses the request's timestamp and checks that it is within NonceWindow of now.
+// checkTime parses the request's timestamp and checks that it is within NonceWindow of now. It returns a timestamp that
+// is outside the window together with the error.
 func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
 	name := "Timestamp"
 	if x.V3 {

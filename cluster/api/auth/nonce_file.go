@@ -47,7 +47,7 @@ func replaceDurably(path string, write func(*os.File) error) error {
 	return errors.Join(os.Rename(tempPath, path), durable.SyncDir(filepath.Dir(path)))
 }
 
-// encode writes the unexpired nonces in the format of the nonce file.
+// encode writes the unexpired nonces in the format of the nonce file, for the next process only. g.mu must be held.
 func (g *Nonces) encode(w io.Writer, now time.Time) error {
 	sum := sha256.New()
 	out := bufio.NewWriterSize(io.MultiWriter(w, sum), 1<<20)
@@ -107,8 +107,8 @@ func decodeSlot(b []byte) nonceSlot {
 	return newNonceSlot(binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint32(b[8:])))
 }
 
-// removeDurably removes files of one directory, and any temporary files that replaceDurably left for them. It syncs the
-// directory so that they do not reappear after a power loss.
+// removeDurably removes one or more files of one directory, and any temporary files that replaceDurably left for them.
+// A missing file is not an error. It syncs the directory so that the files do not reappear after a power loss.
 func removeDurably(paths ...string) error {
 	for _, path := range paths {
 		for _, name := range []string{path, path + ".new"} {

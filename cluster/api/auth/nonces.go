@@ -71,7 +71,8 @@ func newNonces(cfg *NonceConfig) *Nonces {
 
 // OpenNonces returns a replay cache with the nonces that the previous process saved at a clean shutdown. It removes the
 // file before any request is served, so that no later process can load an outdated one. A missing or corrupt file is
-// not an error: it raises the floor to the start of this process.
+// not an error: unless cfg.First is set, it raises the floor to the start of this process. Without cfg.Path the cache
+// starts empty, and does not protect against replays from before the start.
 func OpenNonces(cfg NonceConfig) (*Nonces, error) {
 	g := newNonces(&cfg)
 	if cfg.Path == "" {
@@ -146,7 +147,8 @@ func (g *Nonces) record(owner, accessKeyID, nonce string, timestamp, now time.Ti
 	return nonceFresh
 }
 
-// floor returns the request timestamp, in Unix seconds, before which this process may not know all used nonces.
+// floor returns the request timestamp, in Unix seconds, before which this process may not know all used nonces. g.mu
+// must be held.
 //
 // The floor covers nonces that were dropped as expired, which must not become valid again if the clock is set back.
 // After an unclean shutdown, it is also at least the second after this process started, because timestamps have no
@@ -169,7 +171,7 @@ func (g *Nonces) restoreFloor(now time.Time) int64 {
 
 // clampFloor lowers a floor that is later than any timestamp the node could accept now. Such a floor was set while the
 // clock was wrong, possibly by a year. The new floor rejects only the timestamps that are acceptable at this moment, so
-// service resumes within 15 minutes.
+// service resumes within 15 minutes. g.mu must be held.
 func (g *Nonces) clampFloor(now int64) {
 	if limit := now + windowSeconds + 1; g.droppedBefore > limit {
 		g.droppedBefore = limit
@@ -179,7 +181,8 @@ func (g *Nonces) clampFloor(now int64) {
 	}
 }
 
-// Since returns the earliest request timestamp that is not rejected as a possible replay.
+// Since returns the earliest timestamp with which a read or cryptographic request is not rejected as a possible replay.
+// A write may be dated earlier. Without a floor, the result is the Unix epoch, not the zero time.
 func (g *Nonces) Since(now time.Time) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -187,7 +190,7 @@ func (g *Nonces) Since(now time.Time) time.Time {
 	return time.Unix(max(g.floor(now), g.restoreFloor(now)), 0).UTC()
 }
 
-// countFor returns the nonce counter of an owner, creating it if necessary.
+// countFor returns the nonce counter of an owner, creating it if necessary. g.mu must be held.
 func (g *Nonces) countFor(owner string) *nonceCount {
 	k, ok := g.byOwner[owner]
 	if !ok {

@@ -19,9 +19,9 @@ const MaxEchoedStringToSign = 32 << 10
 
 var signers = sync.Pool{New: func() any { return &signer{digest: sha256.New()} }}
 
-// checkSignature checks that id signed the request and may use its access key. It also accepts the access key's
-// previous secret, if id still has one. If id is nil, it computes a MAC with a dummy secret, so that an unknown access
-// key takes the same steps as a known one.
+// checkSignature checks that id signed the request with a scheme that it may use, that a V3 body matches its signed
+// hash, and that the access key is usable. It also accepts the access key's previous secret, if id still has one. If id
+// is nil, it computes a MAC with a dummy secret, so that an unknown access key takes the same steps as a known one.
 func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time.Time) error {
 	e := signers.Get().(*signer)
 	defer signers.Put(e)

@@ -46,7 +46,7 @@ func (e *signer) flush() {
 	e.n = 0
 }
 
-// wipe zeroes the part of the buffer that was used and resets the signer.
+// wipe zeroes the part of the buffer that was used and resets the signer. It drops e.text without zeroing it.
 func (e *signer) wipe() {
 	clear(e.buf[:max(e.highWater, e.n)])
 	e.hash = nil

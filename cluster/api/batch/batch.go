@@ -40,7 +40,7 @@ func NewReader(b []byte) *Reader { return &Reader{rest: b} }
 // More reports whether unread bytes remain and no error has occurred.
 func (r *Reader) More() bool { return r.err == nil && len(r.rest) > 0 }
 
-// Err returns ErrMalformed if a read has failed, and nil otherwise.
+// Err returns ErrMalformed if a read has failed, and nil otherwise. Unread bytes are not an error; see More.
 func (r *Reader) Err() error { return r.err }
 
 // next consumes and returns the next n bytes.
@@ -84,7 +84,7 @@ func (r *Reader) TagKey() crypto.Secret { return r.next(crypto.TagKeyBytes) }
 type RowError struct{ Code, Message string }
 
 // Outcome reads the start of a row's outcome. It returns the data key's tag if the row succeeded, and rowErr if the row
-// was rejected. Both are nil if the body is malformed.
+// was rejected. The caller must check Err, because a truncated rejection also yields a rowErr.
 func (r *Reader) Outcome() (tag []byte, rowErr *RowError) {
 	kind := r.next(1)
 	switch {

@@ -104,7 +104,8 @@ type Response struct {
 	Stream    io.ReadCloser // set by Download instead of Body; the caller must close it
 }
 
-// New returns a client for the configuration. It makes no connection. Its error lists every mistake in cfg.
+// New returns a client for the configuration. It makes no connection. Its error lists every mistake in cfg. The client
+// keeps cfg.Secret without copying it, and uses the HTTP proxy that the environment names.
 func New(cfg Config) (*Client, error) {
 	var problems []error
 	c := &Client{cfg: cfg}
@@ -188,7 +189,8 @@ func (cfg *Config) handshakeTimeout() time.Duration {
 	return max(dialTimeout, cfg.Timeout*2/3)
 }
 
-// TLS returns a TLS configuration that trusts the CAs selected by cfg.CA and cfg.OnlyCA.
+// TLS returns a TLS configuration that trusts the CAs selected by cfg.CA and cfg.OnlyCA. With OnlyCA and an empty CA,
+// it trusts no server.
 func (cfg *Config) TLS() (*tls.Config, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(cfg.CA) == 0 && !cfg.OnlyCA {
@@ -216,10 +218,11 @@ func checkProxyResponse(_ context.Context, proxy *url.URL, _ *http.Request, resp
 		proxy.Redacted(), resp.Status)
 }
 
-// Endpoint returns the endpoint that responded last, which the next call tries first.
+// Endpoint returns the endpoint that the next call tries first. That is the first configured endpoint until a call
+// fails over and ends at another one.
 func (c *Client) Endpoint() string { return c.cfg.Endpoints[c.current.Load()] }
 
-// Close closes idle connections.
+// Close closes idle connections. It does not interrupt calls, and the client stays usable.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Call calls any KMS action by name and, unless out is nil, decodes the JSON response into out. The returned Response
@@ -248,7 +251,8 @@ func (c *Client) CallVersion(
 }
 
 // CallRows calls a batch action whose request and response bodies are both binary rows, in the format of package batch.
-// The request is always signed with V3, because V1 does not sign the body.
+// The response's rows are in Response.Body. The request is always signed with V3, because V1 does not sign the body.
+// rows must not be nil, or the call is sent as an ordinary form.
 func (c *Client) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, rows: rows}, nil)
 }
@@ -308,7 +312,8 @@ func wasNotSent(err error) bool {
 	return errors.Is(err, errNotConnected) || IsTLSMismatch(err)
 }
 
-// IsTLSMismatch reports whether err shows that one side of a connection speaks TLS and the other does not.
+// IsTLSMismatch reports whether err shows that one side of a connection speaks TLS and the other does not. err must not
+// be nil.
 func IsTLSMismatch(err error) bool {
 	return errors.As(err, new(tls.RecordHeaderError)) || // net/http has no error values for the other two cases
 		strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") ||
@@ -390,7 +395,8 @@ func readResponseBody(httpResp *http.Response) ([]byte, error) {
 	return bounded.Read(httpResp.Body, "the response", maxResponseBytes)
 }
 
-// decodeResponse decodes a successful JSON response into out, or returns the *Error of an error response.
+// decodeResponse decodes a successful JSON response into out, unless that is nil, or returns the *Error of an error
+// response. It may set resp.RequestID from the body.
 func decodeResponse(resp *Response, httpResp *http.Response, signed *signedRequest, out any) error {
 	if httpResp.StatusCode != http.StatusOK {
 		return parseErrorResponse(resp, httpResp, signed)

@@ -10,7 +10,8 @@ import (
 )
 
 // Download calls an action of [MeridianVersion] and returns its body, which may have any length, in Response.Stream.
-// The timeout applies to the response headers and to each read, not to the whole download.
+// The caller must close the stream. The timeout applies to the response headers and to each read, not to the whole
+// download. Download does not fail over once the stream has started.
 func (c *Client) Download(ctx context.Context, action string, params map[string]string) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, stream: true}, nil)
 }

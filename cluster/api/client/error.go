@@ -53,7 +53,7 @@ func (e *Error) ServerText() (string, bool) {
 }
 
 // parseErrorResponse returns the *Error for a response whose status is not 200. A body that is not an API error, such
-// as a proxy's error page, gets the code "HTTP".
+// as a proxy's error page, gets the code "HTTP". A request id in the body replaces resp.RequestID.
 func parseErrorResponse(resp *Response, httpResp *http.Response, signed *signedRequest) error {
 	status := httpResp.StatusCode
 	var body struct {

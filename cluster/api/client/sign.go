@@ -224,7 +224,8 @@ func (c *Client) ExplainVersion(version, action string, params map[string]string
 	return c.explain(&apiCall{action: action, version: version, params: params})
 }
 
-// ExplainRows is like Explain for a request of SendRows. A placeholder stands for the rows.
+// ExplainRows is like Explain for a request of SendRows. A placeholder stands for the rows, and the hash and the
+// signature cover that placeholder. The parameters appear only in the canonical request.
 func (c *Client) ExplainRows(action string, params map[string]string) (string, error) {
 	return c.explain(&apiCall{action: action, version: MeridianVersion, params: params, rows: []byte("{rows}")})
 }

@@ -103,8 +103,9 @@ func (c *Conn) setActive(active bool) {
 	c.chargeHeaders()
 }
 
-// chargeHeaders charges the memory that partially received request headers may use. While a request is in flight, that
-// applies only to unauthenticated HTTP/2 connections, on which more headers can arrive concurrently. c.mu must be held.
+// chargeHeaders charges the memory that partially received request headers may use, and aborts the connection if the
+// pool rejects the charge. While a request is in flight, it charges only unauthenticated HTTP/2 connections, on which
+// more headers can arrive concurrently. c.mu must be held.
 func (c *Conn) chargeHeaders() {
 	bytes := max(0, int(min(c.unattributed.Load(), maxHeaderBytes))-unchargedBytes) * memoryPerHeaderByte
 	if bytes == c.charged || c.active && (!c.multiplexed || c.authenticated.Load()) {
@@ -175,7 +176,7 @@ func (c *Conn) BeginRequest(r *http.Request) (fairshare.Owner, error) {
 
 // MarkAuthenticated records that signer has authenticated a request, and releases the connection's memory charge,
 // because the handler now charges signer. Later requests on the connection are accounted separately from
-// unauthenticated clients and from other signers at the same address.
+// unauthenticated clients and from other signers at the same address, and never wait for a CPU slot.
 func (c *Conn) MarkAuthenticated(signer fairshare.Owner) {
 	if c == nil {
 		return

@@ -10,8 +10,11 @@ import (
 const maxCPUSlice = 5 * time.Millisecond
 
 // acquireCPU waits for a CPU slot after bytes were read from an unauthenticated connection and before they are
-// processed. Slots are shared fairly by address. Go's scheduler alone would share the CPU by connection, so thousands
-// of handshakes would delay Raft and all other clients by seconds.
+// processed. It returns immediately if the connection is authenticated or holds a slot. The slot is held until
+// releaseCPU, or for at most maxCPUSlice.
+//
+// Slots are shared fairly by address. Go's scheduler alone would share the CPU by connection, so thousands of
+// handshakes would delay Raft and all other clients by seconds.
 func (c *Conn) acquireCPU() error {
 	if c.authenticated.Load() || c.cpuSlot.Load() != nil {
 		return nil
@@ -35,8 +38,9 @@ func (c *Conn) acquireCPU() error {
 	return <-started
 }
 
-// extendDeadline postpones the read deadline by the time spent waiting for a CPU slot. That wait is not the client's
-// fault, and the client may already have sent a write request.
+// extendDeadline postpones the read deadline, if there is one, by the time spent waiting for a CPU slot. That wait is
+// not the client's fault, and the client may already have sent a write request. Before the first request, the write
+// deadline moves too.
 func (c *Conn) extendDeadline(since time.Time) {
 	c.readDeadline.Lock()
 	defer c.readDeadline.Unlock()

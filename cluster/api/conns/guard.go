@@ -60,7 +60,7 @@ func MaxForFileLimit(files int) int { return files / 5 * 4 }
 // Open returns the number of connections that are being served.
 func (g *Guard) Open() int { return g.open.Used() }
 
-// Rejected returns the number of rejections since the guard was created.
+// Rejected returns the number of connections and requests that the guard has rejected. Evictions do not count.
 func (g *Guard) Rejected() int64 { return g.rejected.Load() }
 
 // reject counts a rejection, logs at most one rejection a minute, and returns reason.
@@ -73,7 +73,8 @@ func (g *Guard) reject(reason error) error {
 }
 
 // Listener wraps l so that its connections count against the guard's limits. Connections from the networks in proxies
-// must start with a PROXY protocol header. Other connections are never checked for one.
+// must start with a PROXY protocol header. Other connections are never checked for one. On Linux, Listener also sets
+// socket options on l that limit the kernel's buffering of unsent data.
 func (g *Guard) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
 	if err := limitUnsentBytes(l); err != nil {
 		g.log.Warn("cannot limit the kernel's buffering of unread responses", "event", "api.socket_options", "error", err.Error())
@@ -87,6 +88,8 @@ type listener struct {
 	proxies []netip.Prefix
 }
 
+// Accept returns the next connection, skipping those that it resets because no slot is free. For a connection from a
+// proxy, it waits for a spare slot instead.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
@@ -113,7 +116,7 @@ func (l *listener) Accept() (net.Conn, error) {
 type contextKey struct{}
 
 // Instrument installs the hooks through which s tells each Conn whether it is active or idle, and through which
-// FromRequest finds it. It returns s.
+// FromRequest finds it. It replaces s.ConnContext and s.ConnState, and returns s.
 func Instrument(s *http.Server) *http.Server {
 	s.ConnContext = func(ctx context.Context, outer net.Conn) context.Context {
 		c := unwrapConn(outer)
@@ -140,7 +143,7 @@ func unwrapConn(outer net.Conn) *Conn {
 }
 
 // FromRequest returns the connection on which r arrived. It returns nil, which accounts for nothing, if the server does
-// not use a guard's Listener.
+// not use a guard's Listener or was not set up with [Instrument].
 func FromRequest(r *http.Request) *Conn {
 	c, _ := r.Context().Value(contextKey{}).(*Conn)
 	return c

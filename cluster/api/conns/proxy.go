@@ -34,15 +34,17 @@ func (c *Conn) awaitSpare() {
 // wakeListener wakes one listener that is waiting for a spare slot. The connection that takes the slot wakes the next.
 func (g *Guard) wakeListener() { wait.Signal(g.spareFreed) }
 
-// RemoteAddr returns the client's address, even behind a proxy. It may block to read the PROXY header, which is safe
-// because net/http first calls it in the connection's own goroutine.
+// RemoteAddr returns the client's address, even behind a proxy, or the proxy's address if no PROXY header names a
+// client. It may block to read the PROXY header, which is safe because net/http first calls it in the connection's own
+// goroutine.
 func (c *Conn) RemoteAddr() net.Addr {
 	c.initOnce.Do(c.initReader)
 	return c.remoteAddr
 }
 
 // initReader sets c.reader. For a proxied connection, it first reads the PROXY header and admits the connection under
-// the client address that the header names.
+// the client address that the header names. It aborts the connection if the header is invalid or late, or no slot is
+// free.
 func (c *Conn) initReader() {
 	c.reader = c.Conn
 	if !c.proxied {

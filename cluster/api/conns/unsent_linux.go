@@ -8,7 +8,8 @@ import (
 )
 
 // limitUnsentBytes limits how much unsent data the kernel buffers for each connection of l, and for how long. Otherwise
-// a client that does not read could pin megabytes, which count as the service's memory.
+// a client that does not read could pin megabytes, which count as the service's memory. It does nothing unless l is a
+// *net.TCPListener.
 func limitUnsentBytes(l net.Listener) (optErr error) {
 	const maxUnsentBytes = 16 << 10
 	const timeoutMillis = 60_000

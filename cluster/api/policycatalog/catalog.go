@@ -11,7 +11,8 @@ import (
 	"meridian/store/policy"
 )
 
-// PolicyCatalog describes the action tables to the policy linter. The caller adds the facts of its region.
+// PolicyCatalog describes the action tables to the policy linter. The caller adds the facts of its region, but must not
+// modify the catalog's slices and map, which are shared.
 func PolicyCatalog() policy.Catalog { return policyCatalog() }
 
 var policyCatalog = sync.OnceValue(buildPolicyCatalog)
@@ -74,7 +75,8 @@ func ParsePolicy(name, document string) (*policy.Policy, error) {
 	return validateParsed(policy.Parse(name, document))
 }
 
-// ParseKeyPolicy parses and validates a key policy that is about to be stored.
+// ParseKeyPolicy parses and validates a key policy that is about to be stored. The result applies to no user until
+// [policy.Policy.Bind] is called.
 func ParseKeyPolicy(document string) (*policy.Policy, error) {
 	return validateParsed(policy.ParseKey(document))
 }

@@ -67,7 +67,7 @@ func IsReservedPolicyName(name string) bool {
 	return SystemPolicy(name) != nil && !IsLaterSystemPolicy(name)
 }
 
-// SystemPolicy returns the system policy with the given name, or nil.
+// SystemPolicy returns the system policy with the given name, or nil. The result is shared and must not be modified.
 func SystemPolicy(name string) *storepb.NamedPolicy {
 	for _, p := range SystemPolicies {
 		if p.Name == name {

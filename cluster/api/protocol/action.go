@@ -69,6 +69,7 @@ var allActions = slices.Concat(
 	withVersion(MeridianVersion, meridianActions),
 )
 
+// withVersion sets the version of every action in place and returns the same slice.
 func withVersion(version string, actions []Action) []Action {
 	for i := range actions {
 		actions[i].Version = version

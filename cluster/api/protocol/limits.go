@@ -45,7 +45,7 @@ const (
 // this region rather than imported. Exports are not authenticated, so such a change deserves a warning.
 const LocalUserSuffix = " TO A USER THAT WAS MADE HERE"
 
-// Defaults for Limits.
+// Defaults of a node's limits on nonces, connections and the memory of requests.
 const (
 	DefaultNoncesPerKey          = 20_000_000
 	DefaultConnections           = 10_000

@@ -19,8 +19,8 @@ const (
 	initialBodyBytes = 4 << 10
 )
 
-// readBody reads the request body into x.Body. The body must be a form or, in a V3 request, the rows of a batch action.
-// An empty body may have any content type.
+// readBody reads the request body into x.Body and sets x.Rows. The body must be a form of at most MaxBodyBytes or, in a
+// V3 request, the rows of a batch action. An empty body may have any content type.
 func (x *Request) readBody(reserve ReserveFunc) *Error {
 	r := x.HTTP
 	limit := MaxBodyBytes

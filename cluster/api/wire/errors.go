@@ -20,7 +20,8 @@ type Error struct {
 	Details    protocol.ErrorDetails // for programs
 }
 
-// Error returns the code and the message.
+// Error returns the code and the message. For SignatureDoesNotMatch the result can contain a plaintext, so it must not
+// be logged.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
 // Is reports whether target is an *Error of the same code, so that errors.Is(err, &Error{Code: CodeX}) works.
@@ -30,7 +31,7 @@ func (e *Error) Is(target error) bool {
 }
 
 // NewError returns the error for a code in errorKinds. The arguments fill the message's {placeholders} in order. An
-// unknown code becomes InternalFailure.
+// unknown code becomes InternalFailure. An error with status 429 or 503 gets a RetryAfter of one second.
 func NewError(code string, args ...any) *Error {
 	kind, ok := errorKinds[code]
 	if !ok {
@@ -44,7 +45,7 @@ func NewError(code string, args ...any) *Error {
 	return e
 }
 
-// With sets the error's details and returns the error.
+// With replaces all of the error's details in place and returns the error.
 func (e *Error) With(details protocol.ErrorDetails) *Error {
 	e.Details = details
 	return e
@@ -87,7 +88,8 @@ func errTooLarge(reason string) *Error {
 	return e
 }
 
-// Unavailable returns a 503 error that says why this node cannot serve the request and when to retry.
+// Unavailable returns a 503 error that says why this node cannot serve the request and when to retry. If after is not
+// positive, the response has no Retry-After.
 func Unavailable(reason string, after time.Duration) *Error {
 	e := NewError(protocol.CodeServiceUnavailableTemporary, reason)
 	e.RetryAfter = after

@@ -14,7 +14,8 @@ type Param struct {
 	Form        bool // the parameter came from the body, which V3 signs only through its hash
 }
 
-// Params holds a request's query and form parameters, sorted by name. Names are unique.
+// Params holds a request's query and form parameters, sorted by name. Names are unique. If [Request.Parse] failed,
+// neither may hold, and the methods can miss a parameter.
 type Params []Param
 
 // Get returns the value of a parameter, and whether it was sent.

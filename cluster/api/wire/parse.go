@@ -136,7 +136,8 @@ func (x *Request) sortParams() *Error {
 // maxEchoedBytes limits how much of a client-supplied name or value an error message repeats.
 const maxEchoedBytes = 64
 
-// Truncate shortens client-supplied text, at a character boundary, to a length that is safe to repeat in a message.
+// Truncate makes client-supplied text short enough to repeat in a message. It cuts text of more than 64 bytes at a
+// character boundary and appends "…". It does not escape anything, and returns shorter text without copying it.
 func Truncate(text string) string {
 	if len(text) <= maxEchoedBytes {
 		return text

@@ -47,7 +47,8 @@ type Claim struct {
 type ReserveFunc func(bytes int) *Error
 
 // Parse reads the parameters, the body and the claim of r. It does not verify the signature. It sets x.Format even on
-// failure, where possible, so that the error can be sent in the requested format.
+// failure, where possible, so that the error can be sent in the requested format. x must be new or wiped, and reserve
+// must not be nil.
 func (x *Request) Parse(r *http.Request, reserve ReserveFunc) *Error {
 	x.HTTP = r
 	x.V3 = strings.HasPrefix(Header(r, "Authorization"), v3Prefix)

@@ -24,14 +24,16 @@ type Response struct {
 	openElements []string // names of the unclosed objects and lists, innermost last
 }
 
-// Reset drops the fields written so far. A handler that may run twice calls it first.
+// Reset drops the fields written so far, and leaves it to Wipe to zero them. A handler that may run twice calls it
+// first.
 func (r *Response) Reset() {
 	r.highWater = max(r.highWater, len(r.buf))
 	r.buf = r.buf[:r.prefixLen]
 	r.openElements = r.openElements[:0]
 }
 
-// Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead.
+// Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead, and then
+// r must be new or wiped.
 func (r *Response) Begin(x *Request, xmlRoot string) {
 	// Allocate enough for any plaintext up front, because a buffer that append outgrows is never wiped.
 	if cap(r.buf) < MaxPooledBuffer {
@@ -131,7 +133,8 @@ func (r *Response) ContentType() []string {
 	return typeJSON
 }
 
-// Wipe zeroes every byte that the buffer has held and prepares r for reuse.
+// Wipe zeroes the buffer, including what Reset dropped, and prepares r for reuse. It cannot zero an earlier buffer that
+// the response outgrew.
 func (r *Response) Wipe() {
 	r.buf = r.buf[:max(r.highWater, len(r.buf))]
 	Wipe(&r.buf)

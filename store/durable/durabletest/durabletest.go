@@ -10,7 +10,8 @@ import (
 )
 
 // Syncs runs f and returns one string for each call of durable.Sync, of the form "PATH with NAMES". PATH is the synced
-// file, relative to dir, and NAMES are the entries of dir at that moment.
+// file, relative to dir, and NAMES are the entries of dir at that moment. An error from f fails the test. Syncs
+// replaces durable.Sync while f runs, so the test must not be parallel.
 func Syncs(t *testing.T, dir string, f func() error) (seen []string) {
 	t.Helper()
 	realSync := durable.Sync
