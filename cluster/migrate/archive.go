@@ -99,8 +99,8 @@ func lockIfExists(journalPath string) (unlock func() error, err error) {
 	return file.Close, nil
 }
 
-// renameAll renames the files that exist, in reverse order. The journal comes last because the other files can be found
-// as long as it has its name.
+// renameAll renames the files that exist, in reverse order, and returns their new names. The journal comes last because
+// the other files can be found as long as it has its name. An error does not undo the earlier renames.
 func renameAll(moves [][2]string) (names []string, err error) {
 	for i := len(moves) - 1; i >= 0; i-- {
 		from := moves[i][0]

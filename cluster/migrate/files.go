@@ -46,8 +46,9 @@ func NewStream(input io.Reader, output io.Writer, format func(input io.Reader) (
 	return &Files{Compression: rowfile.Plain, source: input, stream: output, open: format}
 }
 
-// Begin positions both files after the last checkpoint. It writes nothing until it has verified that the input is
-// unchanged.
+// Begin locks the output file, truncates it to the last checkpoint, and skips the input rows that the checkpoint
+// covers. It changes nothing until it has verified that these rows are unchanged. If there is no checkpoint, it writes
+// the format's header.
 func (f *Files) Begin(ctx context.Context, h journal.History) (err error) {
 	comp, err := newCompressor(f.Compression)
 	if err != nil {
@@ -106,7 +107,7 @@ func (f *Files) openInput() (err error) {
 var ErrOutputChanged = errors.New("the output has changed since the run wrote it")
 
 // CheckUnchanged verifies, for a finished run, that the output still has its size and the input still has the same
-// rows.
+// rows. It consumes the input, so it is called instead of Begin.
 func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	switch info, err := os.Stat(f.path); {
 	case errors.Is(err, os.ErrNotExist):
@@ -209,8 +210,8 @@ func (f *Files) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile
 // Sync flushes the buffer, syncs the output, and returns its size.
 func (f *Files) Sync() (int64, error) { return f.sink.sync() }
 
-// Close closes the output file, and the format if that is an [io.Closer]. The caller owns the input and an output
-// stream.
+// Close closes the output file, and the format if that is an [io.Closer]. It does not flush: rows written since the
+// last Sync may be lost. The caller owns the input and an output stream.
 func (f *Files) Close() (err error) {
 	if format, ok := f.format.(io.Closer); ok {
 		err = format.Close()

@@ -55,6 +55,7 @@ func (p *adaptiveLimiter) acquire(ctx context.Context) error {
 	}
 }
 
+// tryAcquire adapts the limit and then takes a slot if one is free.
 func (p *adaptiveLimiter) tryAcquire() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +78,7 @@ func (p *adaptiveLimiter) release() {
 	}
 }
 
-// adapt halves or raises the limit, unless it changed within the last adaptInterval.
+// adapt halves or raises the limit, unless it changed within the last adaptInterval. The caller holds mu.
 func (p *adaptiveLimiter) adapt(now time.Time) {
 	if now.Sub(p.changed) < adaptInterval {
 		return

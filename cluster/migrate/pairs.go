@@ -25,7 +25,8 @@ type formatPairs struct {
 	rows          int64
 }
 
-// PairFormats reads an input and its output in step, and checks that the paired rows have the same id.
+// PairFormats reads an input and its output in step, and checks that the paired rows have the same id. A malformed
+// input row must have the same text in the output, and is paired with itself.
 func PairFormats(before, after rowfile.Format) Pairs {
 	return &formatPairs{before: before, after: after}
 }

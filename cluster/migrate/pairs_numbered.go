@@ -89,7 +89,8 @@ func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err e
 	return nil, nil, p.checkEnd()
 }
 
-// next reads a row. It returns nil at the end of the file.
+// next reads a row. It returns nil and no error at the end of the file. It replaces a Blob that is too long to be valid
+// with its SHA-256.
 func (h *pairSide) next() (*rowfile.Row, error) {
 	row, err := h.format.Next()
 	if err == io.EOF {
@@ -105,7 +106,8 @@ func (h *pairSide) next() (*rowfile.Row, error) {
 	return row, err
 }
 
-// hold stores a row until its partner is read.
+// hold stores a row until its partner is read. It returns [ErrRowMismatch] if a row with that number is already stored,
+// or if more than maxUnpaired rows are.
 func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	if h.rows[number] != nil {
 		return fmt.Errorf("%w: row %d is in the output twice", ErrRowMismatch, number)
@@ -144,7 +146,8 @@ func (p *numberedPairs) checkEnd() error {
 	return io.EOF
 }
 
-// countMalformed counts a malformed row. side is 1 for the input and -1 for the output.
+// countMalformed counts a malformed row. side is 1 for the input and -1 for the output. It returns [ErrRowMismatch] if
+// more than maxUnpaired different texts have no partner.
 func (p *numberedPairs) countMalformed(row *rowfile.Row, side int64) error {
 	key := textDigest(row)
 	p.malformed[key] += side

@@ -36,7 +36,8 @@ func (b *batch) merge(other *batch) {
 	}
 }
 
-// move reads, transfers and writes rows until the input ends or ctx is done.
+// move reads, transfers and writes rows until the input ends, an error occurs or ctx is done. It returns nil only if
+// the run is done.
 func (r *runner) move(ctx context.Context) error {
 	reading, endReading := context.WithCancel(ctx)
 	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // batches in flight outlive ctx
@@ -110,8 +111,8 @@ const (
 // regularly.
 const maxPassedRows = 50_000
 
-// readBatch reads the rows for one call of the transfer method. A read error is reported in a batch of its own, after
-// the rows that precede it.
+// readBatch calls BeforeBatch, which may block, and then reads this shard's rows for one call of the transfer method
+// and applies the rules to them. A read error is reported in a batch of its own, after the rows that precede it.
 func (r *runner) readBatch(ctx context.Context) *batch {
 	b := &batch{done: make(chan struct{})}
 	if r.cfg.BeforeBatch != nil {
@@ -150,7 +151,7 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 }
 
 // MoveBatch transfers the valid rows and returns an outcome for every row. Invalid rows fail, and rows marked Skip are
-// skipped.
+// skipped. If the method returns an error, there are no outcomes.
 func MoveBatch(ctx context.Context, method Method, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
 	readable := make([]*rowfile.Row, 0, len(rows))

@@ -14,7 +14,8 @@ type Rules struct {
 	Contexts ContextRules    // for rows that do not name a target context themselves
 }
 
-// Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid.
+// Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid. It
+// leaves an invalid row alone, and never replaces a Target that the row already has.
 func (r Rules) Apply(row *rowfile.Row) {
 	if row.Err != nil {
 		return
@@ -37,8 +38,8 @@ func (r Rules) Apply(row *rowfile.Row) {
 	row.Target = &target
 }
 
-// blobKeyID returns the key id that a blob claims to be under. It is empty if the blob names no key or belongs to
-// another region.
+// blobKeyID returns the key id that a blob claims to be under, or "" for a Meridian blob of another region. For any
+// other input it returns the text from [ForeignKeyHint], which need not be a key id.
 func blobKeyID(region string, blob []byte) string {
 	b, err := crypto.ParseBlob(blob)
 	if err != nil {
@@ -66,7 +67,8 @@ func (r RuledFormat) Next() (*rowfile.Row, error) {
 	return row, err
 }
 
-// ForeignKeyHint returns the key id with which a foreign ciphertext begins, if there is one.
+// ForeignKeyHint returns the key id with which a foreign ciphertext begins, if there is one. If ok is false, id may
+// still hold the ciphertext's first bytes.
 func ForeignKeyHint(blob []byte) (id string, ok bool) {
 	const n = len("08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a1")
 	if len(blob) <= n {

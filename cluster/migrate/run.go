@@ -61,7 +61,7 @@ type Config struct {
 	// Progress, if not nil, is called with each checkpoint, from one goroutine.
 	Progress func(journal.Checkpoint)
 	// Failed, if not nil, receives the failed rows before the checkpoint that covers them. It is called from one
-	// goroutine.
+	// goroutine and must not keep the slice, which the run reuses.
 	Failed func([]journal.Failure)
 	// AlreadyDone, if not nil, is called if an earlier start has already finished the run.
 	AlreadyDone func(journal.History)
@@ -122,7 +122,8 @@ type runner struct {
 	groups   journal.GroupCounter // since the last checkpoint
 }
 
-// open prepares the store and the journal for a new run, or resumes those of an earlier start.
+// open prepares the store and the journal for a new run, or resumes those of an earlier start. If the run is already
+// done, open only calls checkStillDone and closes the journal again.
 func (r *runner) open(ctx context.Context) (err error) {
 	if r.cfg.Journal == "" {
 		return r.cfg.Store.Begin(ctx, journal.History{})
@@ -146,7 +147,8 @@ func (r *runner) open(ctx context.Context) (err error) {
 	return r.recordStart()
 }
 
-// checkStillDone returns an error if a finished run has since been rolled back or its input has changed.
+// checkStillDone returns an error if a finished run has since been rolled back, or if the store can tell that its input
+// or output has changed. Otherwise it calls AlreadyDone. A rollback also clears r.last.Done.
 func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
 	rollbackStatus, err := undo.ReadStatus(r.cfg.Journal, r.cfg.Header, h)
 	if rollbackStatus.Begun {
@@ -179,7 +181,7 @@ func (r *runner) create(ctx context.Context) (err error) {
 	return r.recordStart()
 }
 
-// recordStart appends a Start entry for this process to the journal.
+// recordStart appends a Start entry for this process to the journal. If that fails, it closes the journal.
 func (r *runner) recordStart() error {
 	if err := r.journal.Start(journal.Start{
 		At: journal.Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel,

@@ -44,8 +44,8 @@ func (o *sequencer) wake() {
 	}
 }
 
-// next waits for the next batch to write. It returns nil when due fires, or when no batch is pending and none may be
-// dequeued.
+// next waits for the next batch to write, which may be one that failed. It returns nil when due fires, or when no batch
+// is pending and none may be dequeued.
 func (o *sequencer) next(due <-chan time.Time) *batch {
 	for {
 		if b := o.popFinished(); b != nil {
@@ -69,7 +69,8 @@ func (o *sequencer) next(due <-chan time.Time) *batch {
 	}
 }
 
-// mergeFinished merges other finished batches into b until it has the given number of rows. It never waits.
+// mergeFinished merges other finished batches into b until it has at least the given number of rows. It never waits,
+// and it stops at a batch that failed.
 func (o *sequencer) mergeFinished(b *batch, rows int) {
 	for len(b.rows) < rows {
 		if other := o.popFinished(); other != nil {
@@ -151,7 +152,7 @@ func (o *sequencer) isContiguous() bool {
 // stopBefore stops dequeuing and restricts writing to the pending batches that precede b.
 func (o *sequencer) stopBefore(b *batch) { o.stopAt = min(o.stopAt, b.seq) }
 
-// stopAfterPending stops dequeuing. The pending batches are still written.
+// stopAfterPending stops dequeuing. The pending batches are still written. At least one batch must have been dequeued.
 func (o *sequencer) stopAfterPending() { o.stopAt = min(o.stopAt, o.newest.seq+1) }
 
 // isFinished reports whether no batch remains to be written.
@@ -159,7 +160,7 @@ func (o *sequencer) isFinished() bool {
 	return !o.hasPending() && (o.queueClosed || o.stopAt < math.MaxInt64)
 }
 
-// drain waits for the batches that will not be written to finish.
+// drain waits for the batches that will not be written to finish. It blocks until the queue is closed.
 func (o *sequencer) drain() {
 	for _, b := range o.pending {
 		<-b.done

@@ -53,8 +53,8 @@ var ErrNoContexts = errors.New(
 	"cannot change the encryption contexts of these rows: there is nowhere to store the new contexts",
 )
 
-// SkipRows reads past the rows that earlier starts have processed, and checks at each checkpoint that the input is
-// unchanged.
+// SkipRows reads past the rows that earlier starts have processed. It returns [journal.ErrInputChanged] if the input
+// ends early or if the store's position differs at one of the checkpoints. The store must be at the start of its input.
 func SkipRows(ctx context.Context, m RowStore, h journal.History) error {
 	begin := journal.Checkpoint{}
 	rows := int64(0)

@@ -34,7 +34,7 @@ func NewUnique(rows rowfile.Format, shard Shard, maxIDs int64) *Unique {
 	return &Unique{Format: rows, shard: shard, maxIDs: maxIDs, seed: maphash.MakeSeed()}
 }
 
-// Next returns the next row.
+// Next returns the next row, with Err set if its id is a duplicate. Rows of other shards are returned unchecked.
 func (u *Unique) Next() (*rowfile.Row, error) {
 	row, err := u.Format.Next()
 	if err != nil || row.ID == "" || !u.shard.Has(row) {

@@ -37,7 +37,7 @@ func parseMinutes(text string) (int, bool) {
 	return t.Hour()*60 + t.Minute(), err == nil
 }
 
-// Contains reports whether t is inside the window.
+// Contains reports whether t is inside the window, by the wall clock of t's own location.
 func (w Window) Contains(t time.Time) bool {
 	at := t.Hour()*60 + t.Minute()
 	if w.from < w.to {
@@ -62,7 +62,8 @@ func (w Window) NextOpen(t time.Time) time.Time {
 // maxSleep limits the time between two readings of the clock, which may be adjusted during a wait.
 const maxSleep = time.Minute
 
-// Wait blocks until the window is open or ctx is done. If it has to wait, it first calls onWait once.
+// Wait blocks until the window is open or ctx is done, and returns ctx's error, if any, in both cases. If it has to
+// wait, it first calls onWait once, which must not be nil.
 func (w Window) Wait(ctx context.Context, onWait func(until time.Time)) error {
 	for notified := false; ; notified = true {
 		now := time.Now()

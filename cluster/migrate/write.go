@@ -11,7 +11,7 @@ import (
 )
 
 // write writes finished batches in the order that the sequencer allows, and takes a checkpoint periodically and at the
-// end. It calls stop as soon as it knows that the run will end before the input does.
+// end. It calls stop when a batch fails or too many rows have failed. It returns nil only if the run is done.
 func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 	next := time.Now().Add(r.cfg.CheckpointInterval)
 	var end error // why the run ends early
@@ -86,8 +86,8 @@ func (r *runner) hasTooManyFailures() bool {
 		r.cfg.MaxFailureRate > 0 && total >= MinRowsForRate && float64(failed) > r.cfg.MaxFailureRate*float64(total)
 }
 
-// writeBatch writes a batch to the store and counts its outcomes. It writes even if ctx is canceled, because
-// cancellation only stops new rows from being read.
+// writeBatch writes a batch to the store, counts its outcomes, and releases its share of the memory limit. It writes
+// even if ctx is canceled, because cancellation only stops new rows from being read.
 func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	if err := r.cfg.Store.Write(context.WithoutCancel(ctx), b.rows, b.outcomes); err != nil {
 		return err
@@ -111,7 +111,8 @@ func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	return nil
 }
 
-// checkpoint syncs the store and then records the progress in the journal.
+// checkpoint syncs the store and then records the progress in the journal, if there is one. It also calls the Failed
+// and Progress hooks. It does nothing if there has been no progress since the last checkpoint.
 func (r *runner) checkpoint(o *sequencer) (err error) {
 	r.written.Done = o.last && o.isContiguous()
 	if r.written == r.last {

@@ -4,8 +4,8 @@ package journal
 
 import "os"
 
-// advertiseLock does nothing: fetchDataKey file description locks are offset on Linux only.
+// advertiseLock does nothing: open file description locks are used on Linux only.
 func advertiseLock(*os.File) {}
 
-// isLockAdvertised always reports that the state region the lock traffic unknown.
+// isLockAdvertised always reports that the state of the lock is unknown.
 func isLockAdvertised(*os.File) (traffic, cache bool) { return false, false }

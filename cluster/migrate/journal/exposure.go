@@ -26,8 +26,8 @@ func (o *Exposures) add(e Exposure) {
 	}
 }
 
-// RecordExposure appends an [Exposure] to the journal of a run that is not in progress, and syncs it. It returns
-// [runfile.ErrInUse], [ErrCorrupt] or an I/O error.
+// RecordExposure appends an [Exposure] to the journal of a run that is not in progress, and syncs it. It first
+// truncates a torn last line. It returns [runfile.ErrInUse], [ErrCorrupt] or an I/O error.
 func RecordExposure(path string) (err error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR)
 	if err != nil {

@@ -15,6 +15,7 @@ type numberedCounts struct {
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
+// add gives a group the next number, unless it already has one.
 func (n *groupIndex) add(g groupKey) {
 	if n.numbers == nil {
 		n.numbers = map[groupKey]int{}
@@ -25,7 +26,8 @@ func (n *groupIndex) add(g groupKey) {
 	}
 }
 
-// compact replaces the names of known groups in an entry with their numbers, and numbers the new groups.
+// compact moves the groups that already have a number from e.Groups to e.Counted. It numbers the new groups, which stay
+// in e.Groups.
 func (n *groupIndex) compact(e *entry) {
 	var fresh []GroupCount
 	for _, c := range e.Groups {
@@ -40,7 +42,9 @@ func (n *groupIndex) compact(e *entry) {
 	e.Groups = fresh
 }
 
-// expand reverses compact. It returns false if the entry uses a number that no earlier line has defined.
+// expand numbers the groups that an entry names, and appends those of e.Counted to e.Groups with their names. It leaves
+// e.Counted filled and does not restore the order that the groups had before compact. It returns false if the entry
+// uses an undefined number.
 func (n *groupIndex) expand(e *entry) bool {
 	for _, c := range e.Groups {
 		n.add(groupKey{c.Source, c.Target})

@@ -53,7 +53,7 @@ type GroupCounter struct {
 	names  map[string]string // blob header -> REGION/KEYID/VERSION
 }
 
-// add adds to the counts of a group.
+// add adds to the counts of a group. A new group beyond MaxGroups is counted under otherGroups.
 func (t *GroupCounter) add(g groupKey, rows Counts) {
 	c := t.counts[g]
 	if c == nil {
@@ -123,7 +123,7 @@ func (c *Counts) Add(rows Counts) {
 	c.Others += rows.Others
 }
 
-// CountOf returns the counts for a single row with the given status.
+// CountOf returns the counts for a single row with the given status. An unknown status counts as failed.
 func CountOf(s rowfile.Status) (c Counts) {
 	switch s {
 	case rowfile.Moved:
@@ -138,7 +138,7 @@ func CountOf(s rowfile.Status) (c Counts) {
 	return c
 }
 
-// Flush returns the sorted counts and resets them.
+// Flush returns the sorted counts and resets them. The groups seen so far still count toward MaxGroups.
 func (t *GroupCounter) Flush() []GroupCount {
 	list := t.list()
 	t.counts = nil

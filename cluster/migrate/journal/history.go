@@ -54,7 +54,8 @@ func (h History) Traffic() (sum []Traffic) {
 	return sum
 }
 
-// add merges the delta of a checkpoint into the history.
+// add merges the delta of a checkpoint into the history. The delta's traffic is cumulative, so it replaces that of the
+// latest start. Groups is not updated; parse fills it in at the end.
 func (h *History) add(delta Delta) {
 	h.Failures = append(h.Failures, delta.Failures[:min(len(delta.Failures), MaxListed-len(h.Failures))]...)
 	for _, f := range delta.Failures {

@@ -47,7 +47,7 @@ const (
 	MethodPlaintext = "plaintext"
 )
 
-// Header identifies a run. A journal can be resumed only with an equal header.
+// Header identifies a run. A journal can be resumed only with a header that is equal except for Version.
 type Header struct {
 	Version int    `json:"version"` // of the journal's format: 1 or 2
 	Method  string `json:"way"`
@@ -179,7 +179,8 @@ func (t *checkpointSample) add(c Checkpoint) {
 	t.seen++
 }
 
-// Create atomically creates a journal with its header, and locks it. The file must not exist.
+// Create atomically creates a journal with its header, and locks it. It ignores header.Version and writes the current
+// format. It returns [os.ErrExist] if the file exists.
 func Create(path string, header Header) (*Journal, error) {
 	header.Version = formatVersion
 	line, err := entry{Header: &header}.encode()
@@ -221,13 +222,13 @@ func Open(path string, header Header) (*Journal, History, error) {
 	return &Journal{file: file, size: validBytes, version: found.Version, names: history.names}, history, nil
 }
 
-// Read reads a journal without locking it. Another process may be writing it.
+// Read reads a journal without locking it. Another process may be writing it, so a torn last line is ignored.
 func Read(path string) (Header, History, error) {
 	return EachFailure(path, nil)
 }
 
-// EachFailure is like [Read] but also calls each for every failure, whereas a History lists only the first [MaxListed].
-// An error from each stops the reading.
+// EachFailure is like [Read] but also calls each, if not nil, for every failure, whereas a History lists only the first
+// [MaxListed]. An error from each stops the reading.
 func EachFailure(path string, each func(Failure) error) (Header, History, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -237,7 +238,8 @@ func EachFailure(path string, each func(Failure) error) (Header, History, error)
 	return header, history, errors.Join(err, file.Close())
 }
 
-// parse reads all complete lines and returns their total size in bytes. If each is not nil, it receives every failure.
+// parse reads a journal and returns the total size of its valid lines. It ignores a bad last line as a torn write,
+// unless that is the header. If each is not nil, it receives every failure.
 func parse(r io.Reader, each func(Failure) error) (header Header, history History, validBytes int64, err error) {
 	lines := bufio.NewReader(r)
 	var kept checkpointSample
@@ -309,7 +311,8 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 	}
 }
 
-// checkSameRun returns [ErrOtherRun] with a list of the differences if the two headers differ.
+// checkSameRun returns [ErrOtherRun] with a list of the differences if the two headers differ. It ignores Version, and
+// treats a missing option as empty.
 func checkSameRun(found, want Header) error {
 	differs := func(setting, recorded, current string) error {
 		if recorded == current {
@@ -377,7 +380,7 @@ func (j *Journal) append(e entry) error {
 	return nil
 }
 
-// Close closes the file.
+// Close closes the file, which releases its lock.
 func (j *Journal) Close() error { return j.file.Close() }
 
 // Position is a position in the input. It is part of a [Checkpoint].

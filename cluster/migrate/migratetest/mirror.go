@@ -24,7 +24,7 @@ type Mirror struct {
 // BatchSize returns Size.
 func (m *Mirror) BatchSize() int { return m.Size }
 
-// Move returns an outcome for each row.
+// Move calls Before, if it is set, and returns an outcome for each row. No row may have an empty blob.
 func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	if m.Before != nil {
 		if err := m.Before(m.Calls.Add(1)); err != nil {

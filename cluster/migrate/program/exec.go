@@ -70,7 +70,8 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	}
 }
 
-// Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer.
+// Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer. When ctx is done,
+// the writer is stopped after a grace period.
 func (e *Exec) Begin(ctx context.Context, h journal.History) (err error) {
 	if err := e.startRead(); err != nil {
 		return err
@@ -110,6 +111,7 @@ type idCheckedRows struct{ rowfile.Format }
 // maxIDBytes limits an id, so that its acknowledgement fits on a line.
 const maxIDBytes = 1024
 
+// Next rejects a row whose id is missing, too long or has a control character, and clears that id.
 func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	row, err := r.Format.Next()
 	if err != nil {
@@ -131,7 +133,7 @@ func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	return row, nil
 }
 
-// Rows starts only the reader, for example to make a plan.
+// Rows starts only the reader, for example to make a plan. The caller must call Close to stop it.
 func (e *Exec) Rows(ctx context.Context) (rowfile.Format, error) {
 	if err := e.startRead(); err != nil {
 		return nil, err
@@ -148,7 +150,8 @@ type execRows struct {
 
 func (r execRows) Next() (*rowfile.Row, error) { return r.exec.Next(r.ctx) }
 
-// Next returns the next row. It returns [io.EOF] only if the reader has exited successfully.
+// Next returns the next row. It returns [io.EOF] only if the reader has exited successfully. If ctx is done during the
+// call, the reader is stopped for good.
 func (e *Exec) Next(ctx context.Context) (*rowfile.Row, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -177,7 +180,8 @@ func (e *Exec) Position() journal.Position {
 	return journal.Position{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
 }
 
-// Write sends the moved rows to the writer and waits until it has acknowledged each.
+// Write sends the moved rows to the writer and waits, without a time limit, until it has acknowledged each. It changes
+// the outcome of a row that the writer rejects to Failed. After an error Write must not be called again.
 func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	var text []byte
 	for i, row := range rows {
@@ -258,7 +262,8 @@ func (e *Exec) abortWriter(err error, sent <-chan error) error {
 // Sync does nothing, because acknowledged rows are already durable.
 func (e *Exec) Sync() (int64, error) { return 0, nil }
 
-// Close stops both processes. It returns the writer's exit error, since the writer may detect a failure late.
+// Close closes the writer's input, gives it a grace period to exit, and stops the reader. It returns the writer's exit
+// error, since the writer may detect a failure late.
 func (e *Exec) Close() (err error) {
 	if e.writer != nil {
 		e.cancelStop()

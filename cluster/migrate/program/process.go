@@ -28,7 +28,7 @@ type process struct {
 	stdin  io.WriteCloser
 	stdout *bufio.Reader
 	output io.Closer    // the pipe under stdout
-	wait   func() error // waits for the exit, once; returns an error for a nonzero status
+	wait   func() error // waits for the exit, once; see waitOnce
 
 	mu      sync.Mutex
 	exited  bool
@@ -46,7 +46,8 @@ type launcher struct {
 	killed bool
 }
 
-// start starts the command line with one extra argument. It fails once kill has been called.
+// start starts the command line with one extra argument. The process gets a pipe for its standard input only if input
+// is true. start returns [migrate.ErrStopped] once kill has been called.
 func (l *launcher) start(arg string, input bool) (*process, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +98,8 @@ func (l *launcher) startLocked(arg string, input bool) (*process, error) {
 	return p, nil
 }
 
-// waitOnce waits for the process to exit. Its output must have been read to the end or no longer be needed.
+// waitOnce waits for the process to exit. Its output must have been read to the end or no longer be needed. A nonzero
+// status is an error unless stop has signaled the process.
 func (p *process) waitOnce() error {
 	err := p.cmd.Wait()
 	p.mu.Lock()
@@ -110,7 +112,7 @@ func (p *process) waitOnce() error {
 	return fmt.Errorf("%s: %w", p.name, err)
 }
 
-// stop sends SIGTERM to the process group, and SIGKILL after killDelay.
+// stop sends SIGTERM to the process group, and SIGKILL after killDelay. It does not wait for the exit.
 func (p *process) stop() {
 	p.mu.Lock()
 	if p.signalLocked(syscall.SIGTERM) {
@@ -136,7 +138,7 @@ func (p *process) wasStopped() bool {
 	return p.stopped
 }
 
-// signal sends a signal to the process group, unless the process has exited.
+// signal sends a signal to the process group, unless wait has already seen the process exit.
 func (p *process) signal(l syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,7 +150,8 @@ func (p *process) signalLocked(l syscall.Signal) bool {
 	return !p.exited && syscall.Kill(-p.cmd.Process.Pid, l) == nil
 }
 
-// finish closes the process's standard input and waits for it to exit. It stops the process after grace.
+// finish closes the process's standard input, which must be a pipe, and waits for it to exit. If that takes longer than
+// grace, finish stops the process and returns an error.
 func (p *process) finish(grace time.Duration) error {
 	err := p.stdin.Close()
 	late := time.AfterFunc(grace, p.stop)

@@ -27,7 +27,8 @@ type stallWatch struct {
 	lastReport time.Time
 }
 
-// waitFor starts timing the acknowledgement of a row, replacing the previous row.
+// waitFor starts timing the acknowledgement of a row, replacing the previous row. It does not block, and does nothing
+// if report is nil.
 func (w *stallWatch) waitFor(row int64) {
 	if w.report == nil {
 		return
@@ -51,7 +52,8 @@ func (w *stallWatch) stop() {
 	}
 }
 
-// check runs when the timer fires. It reports a stall if one is due, and rearms the timer.
+// check runs when the timer fires. It reports a stall if one is due, and rearms the timer. It calls report with mu
+// held.
 func (w *stallWatch) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

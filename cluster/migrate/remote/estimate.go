@@ -35,7 +35,8 @@ func estimate(rows, batch int64, trip, rowTime time.Duration, nodes int, clientT
 	return Estimate{Calls: 2 * calls, Duration: took, Seconds: took.Seconds()}
 }
 
-// withLookups adds the calls that look up the rows' keys. Each goes to one region and so takes half of trip.
+// withLookups adds the calls that look up the rows' keys. Each goes to one region and so takes half of trip. An
+// estimate without calls is returned unchanged.
 func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
 	if e.Calls == 0 {
 		return e

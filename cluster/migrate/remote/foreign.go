@@ -12,8 +12,9 @@ import (
 // service decrypts it. In the examples of Alibaba Cloud's documentation a ciphertext begins with its key id as text.
 // That is not guaranteed, so the prefix is a hint, trusted only if the region concerned has such a key.
 
-// routeForeign picks the route for a ciphertext without a Meridian header. Between two Meridian regions such a row is
-// rejected.
+// routeForeign picks the route for a ciphertext without a Meridian header. It rejects the row with headersOnly or if
+// the source runs Meridian, unless the row is already under a key of a foreign destination. The route has no target if
+// only decryption can reveal the source key and the row names no target itself.
 func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
 	rowErr := rowfile.RowErrorf(rowfile.CodeNoBlob, "the value is not a Meridian ciphertext")
 	if crypto.IsBase64OfBlob(row.Blob) {

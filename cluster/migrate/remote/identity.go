@@ -13,9 +13,10 @@ import (
 // ErrAnotherRegion means that the endpoints configured for a region belong to a different region.
 var ErrAnotherRegion = errors.New("the endpoints belong to another region")
 
-// Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. Another service
-// does not report its id. Call Identify once, before the first row. It returns [ErrAnotherRegion], a
-// [*NoResponseError], or a connection error.
+// Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. The id goes
+// unchecked for another service, for an older release, and for a region that responds with status 403, which counts as
+// Meridian. Call Identify once, before the first row. It returns [ErrAnotherRegion], a [*NoResponseError], or a
+// connection error.
 func (r *Region) Identify(ctx context.Context) error {
 	_, err := fetchTransportKey(ctx, r)
 	var apiErr *client.Error

@@ -50,7 +50,8 @@ func NewNative(ctx context.Context, from, to *Region, mapping Mapping) (*Native,
 	return n, err
 }
 
-// fetchTransportKey calls GetTransportKey and checks that the region has the configured id.
+// fetchTransportKey calls GetTransportKey and checks that the region has the configured id, if it reports one. It
+// returns [ErrNotMeridian] if the region lacks the action.
 func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) {
 	var k struct {
 		TransportKeyVersion uint32
@@ -77,7 +78,8 @@ func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) 
 	return nativeTransport{k.TransportKeyVersion, public}, nil
 }
 
-// refreshTransportKey fetches the destination's transport key again and reports whether it differs from used.
+// refreshTransportKey fetches the destination's transport key again, caches it, and reports whether it differs from
+// used.
 func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) (bool, error) {
 	current, err := fetchTransportKey(ctx, n.to)
 	if err != nil {
@@ -91,7 +93,8 @@ func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) 
 // BatchSize returns the maximum number of rows in one call.
 func (n *Native) BatchSize() int { return wire.MaxRows }
 
-// Move transfers the rows in as few calls as their size allows, and returns an outcome for each.
+// Move transfers the rows in as few calls as their size allows, and returns an outcome for each. All of its calls
+// together must finish within ten minutes.
 func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 	defer cancel()
@@ -158,6 +161,7 @@ func (c *chunk) fits(row *rowfile.Row) bool {
 	return len(c.rows) == 0 || len(c.rows) < wire.MaxRows && c.requestBytes+rowBytes(row) <= maxChunkBytes
 }
 
+// add adds a row to the chunk without checking that it fits. move will store the row's result in o.
 func (c *chunk) add(row *rowfile.Row, target crypto.KeyID, o *rowfile.Outcome) {
 	c.rows = append(c.rows, row)
 	c.targets = append(c.targets, target)
@@ -179,7 +183,7 @@ func (c *chunk) move(ctx context.Context) error {
 const maxRenewals = 5
 
 // withTransportKey calls do with the cached transport key. If do fails with status 400 and the destination has rotated
-// the key, it retries with the new key.
+// the key, it retries with the new key, up to maxRenewals times.
 func (n *Native) withTransportKey(ctx context.Context, do func(nativeTransport) error) error {
 	for renewals := 0; ; renewals++ {
 		used := *n.transport.Load()
@@ -195,7 +199,7 @@ func (n *Native) withTransportKey(ctx context.Context, do func(nativeTransport) 
 }
 
 // moveWithKey exports the chunk's data keys under the transport key, imports them in the destination, and compares the
-// tags.
+// tags. It stores each row's result in c.results; a rejected row or a tag mismatch is not an error.
 func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) error {
 	message, tags, err := c.method.export(ctx, transport, c.rows, c.results, carriesDataKeys)
 	if err != nil {

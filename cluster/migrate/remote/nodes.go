@@ -26,9 +26,9 @@ type nodeState struct {
 
 func newNodeList(nodes int) *nodeList { return &nodeList{nodes: make([]nodeState, nodes)} }
 
-// pick returns the index of the next node that is not marked in tried. When a node's cooldown has expired, one caller
-// gets to probe it while the others keep skipping it. If all remaining nodes are cooling down, pick returns the node
-// whose cooldown ends first.
+// pick returns the index of the next node that is not marked in tried, or -1 if all are marked. When a node's cooldown
+// has expired, one caller gets to probe it while the others keep skipping it. If all remaining nodes are cooling down,
+// pick returns the node whose cooldown ends first.
 func (l *nodeList) pick(now time.Time, tried []bool) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

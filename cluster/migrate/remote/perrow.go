@@ -47,7 +47,9 @@ func moveEach(ctx context.Context, rows []*rowfile.Row, router *router, m rowTra
 	return outcomes, nil
 }
 
-// moveOne finds a row's route, has the source export its data key, and has the destination wrap it.
+// moveOne finds a row's route, has the source export its data key, and has the destination wrap it, all within
+// rowTimeout. A row that is already under its target key is kept without these two calls. If the row fails, only From
+// is set in the outcome.
 func moveOne(
 	ctx context.Context, row *rowfile.Row, router *router, m rowTransferer,
 ) (o rowfile.Outcome, rowErr *rowfile.RowError, err error) {

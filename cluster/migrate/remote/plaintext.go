@@ -35,7 +35,7 @@ func (p *Plaintext) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Ou
 	return moveEach(ctx, rows, p.router, p)
 }
 
-// exportKey has the source decrypt a row's blob.
+// exportKey has the source decrypt a row's blob. The caller must wipe the plaintext.
 func (p *Plaintext) exportKey(ctx context.Context, row *rowfile.Row) (exportedKey, *rowfile.RowError, error) {
 	var decrypted struct {
 		Plaintext           client.Plaintext
@@ -99,7 +99,7 @@ func (r *Region) callSecret(ctx context.Context, action string, params map[strin
 }
 
 // redactError replaces the message of an API error, which might echo the plaintext in any encoding. It keeps the error
-// code only if that looks like a code and does not contain the plaintext.
+// code only if that looks like a code and does not contain the plaintext. Other errors are returned unchanged.
 func redactError(err error, plaintext string) error {
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {

@@ -71,7 +71,8 @@ type planner interface {
 }
 
 // Plan groups the rows by source and target key, and checks each group with a dry run in both regions. If each is not
-// nil, it receives every row that would fail, and the plan lists none. An error from each stops the planning.
+// nil, it receives the failures and the plan lists none. The rows of a group with a Problem are only counted: each does
+// not receive them. An error from each stops the planning.
 func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*Plan, error) {
 	return planRows(ctx, s, s.router, rows, each)
 }
@@ -153,8 +154,8 @@ func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {
 	return nil
 }
 
-// createGroups creates and checks the groups that the rows need and the plan lacks. It leaves out rows of unknown keys,
-// because one such row's result says nothing about the next.
+// createGroups creates and checks the groups that the rows need and the plan lacks, up to [journal.MaxGroups]. It
+// leaves out rows of unknown keys, because one such row's result says nothing about the next.
 func (p *Plan) createGroups(ctx context.Context, rows []*rowfile.Row, routed []lookupResult[route]) error {
 	lookups, ctx := errgroup.WithContext(ctx)
 	lookups.SetLimit(migrate.DefaultParallel)
@@ -174,7 +175,8 @@ func (p *Plan) createGroups(ctx context.Context, rows []*rowfile.Row, routed []l
 // groupKey identifies the plan group of the rows that take this route.
 func (r *route) groupKey() string { return r.source + " " + r.target }
 
-// add counts a row as failing, skipped, kept, or part of its group.
+// add counts a row as failing, skipped, kept, part of its group, or in Others. For a row of an unknown key that has no
+// group yet, add makes the dry runs itself.
 func (p *Plan) add(ctx context.Context, row *rowfile.Row, found lookupResult[route]) error {
 	p.Rows++
 	if row.Err != nil {
@@ -229,7 +231,8 @@ func (p *Plan) addFailure(row *rowfile.Row, rowErr *rowfile.RowError) error {
 	return nil
 }
 
-// checkGroup describes a group's source key and does a dry run in both regions with the group's first row.
+// checkGroup describes a group's source key and does a dry run in both regions with the group's first row. It skips the
+// destination if the target is not known yet. A rejection is stored in g.Problem and is not returned as an error.
 func (p *Plan) checkGroup(ctx context.Context, g *Group, row *rowfile.Row, rt route) error {
 	_, source, _ := strings.Cut(rt.source, "/")
 	g.Source, g.Version, _ = strings.Cut(source, "/")
@@ -288,13 +291,14 @@ func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt r
 	)
 }
 
-// dryRun calls an action with DryRun set, and returns nil if the real call would succeed.
+// dryRun adds DryRun to params, calls the action, and returns nil if the real call would succeed.
 func (r *Region) dryRun(ctx context.Context, action string, params map[string]string) error {
 	params["DryRun"] = "true"
 	return dryRunResult(r.Call(ctx, action, params, nil))
 }
 
-// dryRunResult converts DryRunOperationError, which means that the call would have succeeded, to nil.
+// dryRunResult converts DryRunOperationError, which means that the call would have succeeded, to nil. It converts nil
+// to an error, because the region has then ignored DryRun.
 func dryRunResult(err error) error {
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 		return nil
@@ -305,7 +309,8 @@ func dryRunResult(err error) error {
 	return err
 }
 
-// checkSize rejects a row whose data key is too long for the standard method.
+// checkSize rejects a row whose data key is too long for the standard method. A foreign blob always passes, because its
+// size says nothing about the data key's.
 func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil || blob.PlaintextBytes() <= maxExportedBytes {

@@ -78,10 +78,12 @@ const (
 	maxBackoff = 10 * time.Second
 )
 
-// Call calls an action that is safe to repeat, and retries while the region is unreachable or throttling. It gives up
-// when ctx is done, or with a [*NoResponseError] after StartTimeout if the region has never responded and after ten
-// minutes otherwise. If the region rejects the request, Call returns a [*client.Error] inside a [*RegionError]. The
-// response body may contain a plaintext, so it is wiped after decoding.
+// Call calls an action that is safe to repeat, and retries while the region is unreachable, throttling or responding
+// with a 5xx status. It gives up when ctx is done, or with a [*NoResponseError] after StartTimeout if the region has
+// never responded and after ten minutes otherwise. An expired deadline of ctx also gives a NoResponseError. Call does
+// not retry if every node has the wrong protocol or an untrusted certificate. If the region rejects the request, Call
+// returns a [*client.Error] inside a [*RegionError]. The response body may contain a plaintext, so it is wiped after
+// decoding.
 func (r *Region) Call(ctx context.Context, action string, params map[string]string, out any) error {
 	return r.retry(ctx, func(c *client.Client) (client.Response, error) {
 		resp, err := c.Call(ctx, action, params, out)
@@ -95,7 +97,8 @@ func (r *Region) CallExtension(ctx context.Context, action string, params map[st
 	return r.retry(ctx, func(c *client.Client) (client.Response, error) { return c.CallMeridian(ctx, action, params, out) })
 }
 
-// CallRows is like Call for a batch action. It sends rows as the request body and returns the response body.
+// CallRows is like Call for a batch action. It sends rows as the request body and returns the response body, which it
+// does not wipe.
 func (r *Region) CallRows(
 	ctx context.Context, action string, params map[string]string, rows []byte,
 ) (body []byte, err error) {
@@ -107,7 +110,8 @@ func (r *Region) CallRows(
 	return body, err
 }
 
-// retry repeats call with backoff while the region is unreachable or throttling.
+// retry repeats call with backoff, under the conditions and timeouts that [Region.Call] describes. Its errors are of
+// type [*NoResponseError] or [*RegionError].
 func (r *Region) retry(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
 	ctx, watchdog := r.startWatchdog(ctx)
 	pauses := backoff.NewExponentialBackOff()
@@ -119,8 +123,8 @@ func (r *Region) retry(ctx context.Context, call func(*client.Client) (client.Re
 	return watchdog.stop(err)
 }
 
-// tryNodes calls one node after another until one responds. The error is marked permanent unless a later retry may
-// help.
+// tryNodes calls one node after another until one accepts, rejects or throttles the call. The error is marked permanent
+// unless a later retry may help.
 func (r *Region) tryNodes(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
 	tried := make([]bool, len(r.clients))
 	var failures []error

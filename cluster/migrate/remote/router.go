@@ -34,7 +34,7 @@ func newRouter(from, to *Region, mapping Mapping) *router {
 	return &router{from: from, to: to, mapping: mapping}
 }
 
-// lookupCount returns the approximate number of calls made to find the routes so far.
+// lookupCount returns the number of cached lookups, which approximates the calls made to find the routes so far.
 func (r *router) lookupCount() int64 { return r.sources.count() + r.targets.count() + r.hints.count() }
 
 // routeKey holds the parts of a row that determine its route.
@@ -98,7 +98,8 @@ func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
 	return a.rowErr
 }
 
-// cachedRoute returns the route of an earlier row with the same blob header and target.
+// cachedRoute returns the route of an earlier row with the same blob header and target. The caller must still apply
+// routeError. Foreign blobs are never cached.
 func (r *router) cachedRoute(row *rowfile.Row) (a lookupResult[route], known bool) {
 	header, err := crypto.BlobHeader(row.Blob)
 	if err != nil {
@@ -110,7 +111,8 @@ func (r *router) cachedRoute(row *rowfile.Row) (a lookupResult[route], known boo
 	return a, known
 }
 
-// resolve computes a row's route and, for a Meridian blob, caches it under the blob's header.
+// resolve computes a row's route and, for a Meridian blob, caches it under the blob's header. The result is a row error
+// if the blob holds a text that would have to be moved and allowsText is not set.
 func (r *router) resolve(ctx context.Context, row *rowfile.Row) (a lookupResult[route], err error) {
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil {
@@ -160,7 +162,9 @@ func (u keyRef) name() string {
 	return u.region + "/" + u.key + "/" + u.version
 }
 
-// routeFromKey returns the route of a row whose blob is under the given, possibly incomplete, key reference.
+// routeFromKey returns the route of a row whose blob is under the given, possibly incomplete, key reference. The row's
+// own To takes precedence over the mapping. A blob of the destination region is kept if it is under the target key, and
+// rejected otherwise.
 func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
 	found := route{source: ref.name()}
 	if ref.region != r.from.ID && ref.region != r.to.ID {
@@ -245,8 +249,9 @@ func (r *router) resolveTarget(ctx context.Context, name string) (string, *rowfi
 	return r.targets.lookup(name, find)
 }
 
-// splitRowError separates an API error that concerns one row from an error that must stop the run. Errors about the
-// caller or the region's configuration stop the run, because every row would get them.
+// splitRowError separates an API error that concerns one row from an error that must stop the run. Status 400, 403, 404
+// and 409 fail only the row, even for a missing permission. The exceptions are errors that every row would get: a bad
+// access key, signature or timestamp, an unknown action, and a region that does not allow exports.
 func splitRowError(err error) (*rowfile.RowError, error) {
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {

@@ -115,7 +115,8 @@ type callWatchdog struct {
 	stopped bool
 }
 
-// startWatchdog starts the timers for a call. The returned context is canceled when the call has waited too long.
+// startWatchdog starts the timers for a call. The returned context is canceled when the call has waited too long. The
+// caller must call stop on the watchdog.
 func (r *Region) startWatchdog(ctx context.Context) (context.Context, *callWatchdog) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	w := &callWatchdog{region: r, started: time.Now(), cancel: cancel}
@@ -157,7 +158,8 @@ func (w *callWatchdog) noResponseError() *NoResponseError {
 	}
 }
 
-// stop cancels the timers and converts the call's error to a [*NoResponseError] or [*RegionError].
+// stop cancels the timers and the call's context. It converts a timeout or an expired deadline to a [*NoResponseError],
+// and wraps any other error in a [*RegionError].
 func (w *callWatchdog) stop(err error) error {
 	w.mu.Lock()
 	w.stopped = true

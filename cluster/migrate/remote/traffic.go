@@ -10,13 +10,13 @@ import (
 // requestIDPattern matches plausible request ids, which are usually UUIDs. Any other id is kept out of the journal.
 var requestIDPattern = regexp.MustCompile(`^[0-9A-Za-z-]{1,64}$`)
 
-// trafficCounter is a concurrency-safe Traffic.
+// trafficCounter is a concurrency-safe [journal.Traffic].
 type trafficCounter struct {
 	mu      sync.Mutex
 	traffic journal.Traffic
 }
 
-// countResponse counts a response and records its request id.
+// countResponse counts a response and records its request id, if that is plausible.
 func (c *trafficCounter) countResponse(requestID string) {
 	if !requestIDPattern.MatchString(requestID) {
 		requestID = ""

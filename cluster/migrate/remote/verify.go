@@ -27,7 +27,8 @@ const CodeDiffers = "Differs"
 // Verifier compares data keys before and after a move.
 type Verifier interface {
 	// Verify compares the data keys of each moved row for which choose returns true, with up to workers concurrent
-	// calls.
+	// calls. A data key that differs is a failure in the result, not an error. A row that has become unreadable is a
+	// failure regardless of choose.
 	Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error)
 }
 
@@ -37,8 +38,9 @@ type verifyCollector struct {
 	result Verification
 }
 
-// forEachMoved counts all pairs, and calls compare for each moved row that choose selects. An error from compare stops
-// it.
+// forEachMoved counts all pairs, and calls compare for each moved row that choose selects. A row counts as moved if it
+// was valid before and its blob has changed. A row that has become unreadable is recorded as a failure without calling
+// choose or compare. An error from compare stops the iteration.
 func (v *verifyCollector) forEachMoved(
 	ctx context.Context, pairs migrate.Pairs, choose func() bool, compare func(before, after *rowfile.Row) error,
 ) error {

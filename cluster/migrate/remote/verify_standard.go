@@ -71,7 +71,8 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 	return nil
 }
 
-// fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it.
+// fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it. The caller must wipe the
+// result.
 func (v *standardVerifier) fetchDataKey(
 	ctx context.Context, r *Region, row *rowfile.Row,
 ) (crypto.Secret, *rowfile.RowError, error) {

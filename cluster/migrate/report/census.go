@@ -32,7 +32,8 @@ type Census struct {
 	counts map[Count]int64
 }
 
-// Add counts all rows of a file.
+// Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
+// they all count as unreadable. After an error the census is incomplete.
 func (c *Census) Add(rows rowfile.Format) error {
 	if c.counts == nil {
 		c.counts = map[Count]int64{}

@@ -81,7 +81,8 @@ type FileDigest struct {
 }
 
 // New builds the report of a run, listing at most maxFailures failures. It reads the whole output to compute its
-// digest.
+// digest. A missing or resized output is noted in Output.Problem and is not an error. The caller sets Tool and
+// RunStatus.
 func New(
 	ctx context.Context, journalPath string, header journal.Header, h journal.History, maxFailures int,
 ) (Report, error) {
@@ -168,7 +169,8 @@ func keyCounts(groups []journal.GroupCount, keyOf func(journal.GroupCount) strin
 	return list
 }
 
-// digestOutput hashes the output file, if the run has written one, and compares its size with the last checkpoint.
+// digestOutput hashes the output file, if the run has written one, and compares its size with the last checkpoint. A
+// file that is missing, irregular or of another size sets Problem and is not an error.
 func digestOutput(ctx context.Context, path string, last journal.Checkpoint) (FileDigest, error) {
 	d := FileDigest{Name: path, Bytes: last.Output}
 	if last.Output == 0 {

@@ -111,7 +111,8 @@ func (f *Dir) Open() (err error) {
 	return nil
 }
 
-// Begin continues the walk after the last checkpoint's file, and opens the output directory or the undo log.
+// Begin continues the walk after the last checkpoint's file, opens the output directory or the undo log, and locks the
+// directory that is written to. It does not check that the earlier files are unchanged.
 func (f *Dir) Begin(_ context.Context, h journal.History) error {
 	if err := f.Open(); err != nil {
 		return err
@@ -136,7 +137,8 @@ func (f *Dir) Begin(_ context.Context, h journal.History) error {
 	return err
 }
 
-// lockOutput locks the directory that is written to, until Close.
+// lockOutput locks the directory that is written to, until Close. With [Config.Shared] the lock admits other shared
+// locks.
 func (f *Dir) lockOutput() (err error) {
 	if f.lock != nil {
 		return nil
@@ -149,7 +151,8 @@ func (f *Dir) lockOutput() (err error) {
 	return err
 }
 
-// openOut creates the output directory, or opens that of an earlier start. A new run requires it to be empty.
+// openOut creates the output directory, or opens that of an earlier start, and locks it. A new run requires it to be
+// empty.
 func (f *Dir) openOut(h journal.History) (err error) {
 	if err := checkOutside(f.cfg.Dir, f.cfg.Out); err != nil {
 		return err
@@ -188,7 +191,8 @@ func (f *Dir) openOut(h journal.History) (err error) {
 // ErrInside means that the output directory is inside the input directory.
 var ErrInside = errors.New("the output directory must be outside the input directory")
 
-// checkOutside returns [ErrInside] if out is dir or is below it, after resolving symbolic links.
+// checkOutside returns [ErrInside] if out is dir or is below it, after resolving symbolic links. out need not exist,
+// but its parent must.
 func checkOutside(dir, out string) error {
 	resolved := func(path string) (string, error) {
 		path, err := filepath.EvalSymlinks(path)
@@ -215,7 +219,8 @@ func checkOutside(dir, out string) error {
 	return nil
 }
 
-// Next returns the row for the next file. An unreadable subdirectory is returned as an invalid row.
+// Next returns the row for the next file, or [io.EOF] after the last. An unreadable file or subdirectory is returned as
+// an invalid row. The directory must be open.
 func (f *Dir) Next(ctx context.Context) (*rowfile.Row, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -335,7 +340,7 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte
 func (f *Dir) Position() journal.Position { return journal.Position{Input: f.bytes, Key: f.last} }
 
 // Sync syncs the directories in which files were renamed; the files' contents are already durable. It returns the size
-// of the undo log.
+// of the undo log, or 0 if none is open.
 func (f *Dir) Sync() (int64, error) {
 	root := f.root
 	if f.out != nil {

@@ -60,7 +60,8 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 }
 
 // Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
-// unreadable file is an error. A file whose context has become unreadable counts as changed.
+// unreadable file ends the iteration with an error. A file whose context has become unreadable counts as changed by
+// another writer.
 func (f *Dir) Pairs(undoLog undo.File) (*undo.Pairs, error) {
 	return undo.OpenPairs(undoLog, f.currentRows)
 }

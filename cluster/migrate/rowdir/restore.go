@@ -9,7 +9,8 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// Reserve locks the directory against runs and other rollbacks until Close.
+// Reserve opens the directory and locks it against runs and other rollbacks until Close. With [Config.Shared] it does
+// not exclude those of other shards. It returns [runfile.ErrDirInUse] instead of waiting.
 func (f *Dir) Reserve() error {
 	if err := f.Open(); err != nil {
 		return err
@@ -37,7 +38,8 @@ func (f *Dir) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]u
 	return found, err
 }
 
-// restore restores one file and returns the state in which it found it.
+// restore restores one file if it still has c.After and dry is false, and returns the state in which it found it. The
+// rename is durable only after the next Sync.
 func (f *Dir) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -21,8 +21,9 @@ import (
 // WriteBatchSize returns the number of files whose old content is synced to the undo log together.
 func (f *Dir) WriteBatchSize() int { return 100 }
 
-// Write replaces the files of the moved rows, after syncing their old content to the undo log. With an output directory
-// it writes all files there instead.
+// Write replaces the files of the moved rows, after syncing their old content to the undo log. It changes the outcome
+// to Failed if a file has been modified, may not be replaced or would be too long. With an output directory it writes
+// the files of all rows there instead.
 func (f *Dir) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	if f.out != nil {
 		return f.writeOut(rows, outcomes)
@@ -66,7 +67,8 @@ func (f *Dir) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.O
 // parallelWrites is the number of files written concurrently. A disk syncs many files almost as fast as one.
 const parallelWrites = 16
 
-// eachFile calls do concurrently for each index below files.
+// eachFile calls do concurrently for each index below files, and returns the first error. An error does not stop the
+// remaining calls.
 func eachFile(files int, do func(i int) error) error {
 	var group errgroup.Group
 	group.SetLimit(parallelWrites)
@@ -155,7 +157,9 @@ func (f *Dir) put(at string, content []byte, like fs.FileInfo) error {
 	return f.out.Rename(temp, at)
 }
 
-// makeDir creates a directory and its parents in the output, with the modes and owners that they have in the input.
+// makeDir creates a directory and its parents in the output, with the modes that they have in the input plus full
+// access for the owner. It copies their owners if it can. It reads dirty without mu, so it must not run concurrently
+// with writes.
 func (f *Dir) makeDir(at string) error {
 	if at == "." || f.dirty[at] {
 		return nil
@@ -213,7 +217,8 @@ func (f *Dir) tempName(name string) string {
 	return path.Join(path.Dir(name), tempPrefix+hex.EncodeToString(sum[:8]))
 }
 
-// copyAttributes gives a file the owner, group and mode of like.
+// copyAttributes gives a file the owner, group and mode of like. A failure to set the owner or group is a row error if
+// keepOwner is true, and is ignored otherwise.
 func copyAttributes(file *os.File, like fs.FileInfo, keepOwner bool) (*rowfile.RowError, error) {
 	info, err := file.Stat()
 	if err != nil {

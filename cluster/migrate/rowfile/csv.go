@@ -131,7 +131,7 @@ func (c *CSV) isBlank(rec *record) bool {
 	return true
 }
 
-// parse fills in the row from the columns that have a role.
+// parse fills in the row from the columns that have a role. An invalid value sets row.Err. The record must be complete.
 func (c *CSV) parse(row *Row, rec *record) {
 	for i, role := range c.roles {
 		if role == roleNone {
@@ -160,7 +160,8 @@ func (c *CSV) parse(row *Row, rec *record) {
 	}
 }
 
-// AppendRow appends the row with its outcome to dst. A malformed row is copied unchanged.
+// AppendRow appends the row with its outcome to dst. A malformed row is copied unchanged. The row must come from this
+// format's Next and must not be detached.
 func (c *CSV) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
 	rec := row.Source.(*record)
 	if !rec.complete {

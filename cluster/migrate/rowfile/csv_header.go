@@ -16,8 +16,8 @@ var separators = []byte{',', ';', tab, '|'}
 // maxHeaderLines is the number of lines that are searched for the header, since people put titles above it.
 const maxHeaderLines = 10
 
-// findHeader finds the first line that names the ciphertext column, detects the separator if necessary, and skips the
-// lines above.
+// findHeader finds the first line that names the ciphertext column, detects the separator if necessary, and moves the
+// lines before it to c.above. If none of the first maxHeaderLines lines names the column, it consumes nothing.
 func (c *CSV) findHeader() {
 	at := 0     // start of the current line
 	fields := 0 // the most fields that any separator finds in the first line
@@ -68,8 +68,8 @@ const (
 	nameAmbiguous
 )
 
-// matchName returns the index of name in names. If there is no exact match, it ignores letter case and surrounding
-// spaces.
+// matchName returns the index of name in names, nameMissing, or nameAmbiguous if it matches twice. If there is no exact
+// match, it ignores letter case and surrounding spaces.
 func matchName(names []string, name string) int {
 	exact := func(n string) bool { return n == name }
 	alike := func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }
@@ -151,7 +151,8 @@ func (c *CSV) placeOutputColumns(names [2]string) {
 var outcomeNames = [][2]string{{ColumnFrom, ColumnStatus}, {fallbackFrom, fallbackStatus}}
 
 // canUseNames reports whether the outcome columns may have the given names. They may if the header has neither name, if
-// a flag has given one of them a role, or if the first row shows that an earlier run wrote these columns.
+// a flag has given one of them a role, or if the header has both and the first row is missing or looks like an earlier
+// run's output. To find that out, it reads the first record into c.ahead and sets c.guessed.
 func (c *CSV) canUseNames(names [2]string) bool {
 	from := slices.Index(c.header, names[0])
 	status := slices.Index(c.header, names[1])
@@ -201,7 +202,8 @@ func (c *CSV) nextRecord() (*record, error) {
 	return c.readRecord(len(c.header))
 }
 
-// isOutcome reports whether two values look like the source key and status that a run writes.
+// isOutcome reports whether two values look like the source key and status that a run writes. The source key may be
+// empty.
 func isOutcome(from, status string) bool {
 	switch Status(status) {
 	case Moved, Kept, Skipped, Failed:

@@ -108,7 +108,8 @@ func (c *CSV) retryWithLoneQuotes(text []byte, values int, open bool, s *splitte
 	return c.newRecord(&retry, text, false)
 }
 
-// newRecord copies text into a new record and marks the input as consumed. open says that a quote was left unclosed.
+// newRecord copies text into a new record and commits the consumed input. open says that a quote was left unclosed. A
+// malformed or overlong record has err set and no fields.
 func (c *CSV) newRecord(s *splitter, text []byte, open bool) *record {
 	if len(c.rows) == 0 {
 		c.rows = make([]record, rowsPerAlloc)

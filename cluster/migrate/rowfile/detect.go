@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// DetectFormat returns a JSON lines or CSV format for r, depending on its first non-blank character.
+// DetectFormat returns a JSON lines or CSV format for r, depending on its first non-blank character. Empty input counts
+// as JSON lines. If the error is [ErrNoField], the format is still usable.
 func DetectFormat(r io.Reader, columns Columns) (Format, error) {
 	input := feedOf(r)
 	if text := input.peekText(); len(text) > 0 && text[0] != '{' && text[0] != '[' {

@@ -84,7 +84,7 @@ func (f *Feed) row() ([]byte, error) {
 	return f.buffer[f.committed:f.at], nil
 }
 
-// peek returns the next n bytes, or fewer at the end of the input, without consuming them.
+// peek returns the next n bytes without consuming them, or fewer at the end of the input or after a read error.
 func (f *Feed) peek(n int) []byte {
 	for f.end-f.at < n && f.err == nil {
 		f.fill()
@@ -118,7 +118,7 @@ var ErrLineEnds = errors.New(
 )
 
 // checkText examines the first line, so that input that is not line-oriented text is rejected before anything is
-// written.
+// written. It returns only [ErrNoText] and [ErrLineEnds]; other read errors surface when the rows are read.
 func (f *Feed) checkText() error {
 	first := f.peekLines(1)
 	if errors.Is(f.err, ErrNoText) {
@@ -159,7 +159,8 @@ func (f *Feed) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill drops the committed bytes from the buffer and reads more input. It doubles the buffer if little space is left.
+// fill drops the committed bytes from the buffer and reads more input, which invalidates the slices returned earlier.
+// It doubles the buffer if little space is left, and stores a read error in f.err.
 func (f *Feed) fill() {
 	f.hashTo(f.committed)
 	f.base += int64(f.committed)
@@ -185,7 +186,7 @@ func (f *Feed) hashTo(to int) {
 	f.hashed = to
 }
 
-// Sum returns the hex SHA-256 of the committed bytes.
+// Sum returns the hex SHA-256 of the committed bytes. It panics unless the Feed comes from [HashedFeed].
 func (f *Feed) Sum() string {
 	f.hashTo(f.committed)
 	return hex.EncodeToString(f.hash.Sum(nil))

@@ -125,7 +125,8 @@ func TrimLineEnding(text []byte) []byte {
 	return text[:n]
 }
 
-// parse fills in the row from the JSON fields that have a role.
+// parse fills in the row from the JSON fields that have a role. A malformed line or an invalid value sets the row's
+// Err.
 func (j *JSONLines) parse(r *jsonRow) {
 	if reason := j.object.split(r.line); reason != "" {
 		r.row.Err = RowErrorf(CodeSyntax, "%s", reason)
@@ -201,8 +202,9 @@ const maxCachedNames = 1000
 // ErrNotLines means that the input is JSON but not one object per line.
 var ErrNotLines = errors.New("the input must have one JSON object per line")
 
-// Check examines the first rows without consuming them. It returns an error if the input is not JSON lines, or if none
-// of these rows has a required field.
+// Check examines the first rows without consuming them. It returns an error if the input is binary, has bare carriage
+// returns as line endings, or is a JSON array or indented JSON. It returns [ErrNoField] if none of these rows has a
+// required field. Other malformed lines pass.
 func (j *JSONLines) Check() error {
 	if err := j.input.checkText(); err != nil {
 		return err
@@ -275,7 +277,8 @@ func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 	}
 }
 
-// decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding.
+// decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding. It rejects the row if the
+// text cannot be decoded.
 func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
 	blob, form, err := blobtext.Parse(text, buf.alloc(blobtext.MaxDecodedLen(len(text))))
 	if err != nil {
@@ -287,7 +290,8 @@ func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
 	column.Learn(text, form)
 }
 
-// setTarget parses the encryption context for the new blob. An empty or null value leaves Target unset.
+// setTarget parses the encryption context for the new blob, or rejects the row. An empty or null value leaves Target
+// unset.
 func (r *Row) setTarget(text []byte) {
 	if len(text) == 0 || string(text) == "null" {
 		return
@@ -319,8 +323,9 @@ func (r *Row) parseContext(text []byte) (crypto.Context, bool) {
 	return context, true
 }
 
-// AppendRow appends the row's original line to dst, with the new blob and context in place of the old ones, and with
-// the fields from and status added or replaced. A malformed line is copied unchanged.
+// AppendRow appends the row's original line to dst, with the fields from and status added or replaced. A moved row gets
+// its new blob and context in place of the old ones. If the application uses from or status itself, the fields are
+// migrate_from and migrate_status instead. A malformed line is copied unchanged.
 func (j *JSONLines) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
 	r := row.Source.(*jsonRow)
 	if !r.parsed {

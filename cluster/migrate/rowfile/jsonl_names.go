@@ -18,6 +18,7 @@ type fieldNames struct {
 	names  map[string]bool
 }
 
+// add collects the field names of a line. It ignores a line that is not a valid JSON object.
 func (n *fieldNames) add(line []byte) {
 	if n.object.split(TrimLineEnding(bytes.TrimPrefix(line, []byte(byteOrderMark)))) != "" {
 		return
@@ -32,8 +33,9 @@ func (n *fieldNames) add(line []byte) {
 
 func (n *fieldNames) has(name string) bool { return n.names[strings.ToLower(strings.TrimSpace(name))] }
 
-// HasFields reports whether each of the names appears in some row of the JSON lines in r. It may read all of r, since a
-// field that few rows need can first appear late.
+// HasFields reports whether each of the names appears in some row of the JSON lines in r, ignoring letter case and
+// surrounding spaces. It may read all of r, since a field that few rows need can first appear late. A read error counts
+// as the end of the input.
 func HasFields(r io.Reader, names []string) bool {
 	input := feedOf(r)
 	missing := slices.Clone(names)

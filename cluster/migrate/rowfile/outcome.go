@@ -8,8 +8,8 @@ const (
 	Moved Status = "moved"
 	// Kept means that the blob's header already names the target key. The row was not decrypted and is unchanged.
 	Kept Status = "kept"
-	// Skipped means that the row's key is excluded, or that a table row no longer meets the condition. The row is
-	// unchanged.
+	// Skipped means that the row is blank, that its key is excluded, or that a table row no longer meets the condition.
+	// The row is unchanged.
 	Skipped Status = "skipped"
 	// Failed means that the row could not be moved and is unchanged.
 	Failed Status = "failed"

@@ -43,6 +43,7 @@ func (r *Row) TargetContext() crypto.Context {
 }
 
 // Detach returns a copy of the row without its Source. Rows share large buffers, and the copy keeps none of them alive.
+// A format cannot write the copy, and the copy has no Text and is not WellFormed.
 func (r *Row) Detach() *Row {
 	row := *r
 	row.Blob = bytes.Clone(r.Blob)
@@ -53,7 +54,7 @@ func (r *Row) Detach() *Row {
 // ChangesContext reports whether the new blob gets a different encryption context than the old one.
 func (r *Row) ChangesContext() bool { return !r.TargetContext().Equal(r.Context) }
 
-// setInputRow parses the value of the input_row column.
+// setInputRow parses the value of the input_row column. It ignores anything but a positive integer.
 func (r *Row) setInputRow(text []byte) {
 	if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n > 0 {
 		r.InputRow = n
@@ -72,7 +73,7 @@ const (
 	CodeNoBlob    = "NotABlob"    // the ciphertext is missing or not a blob
 	CodeContext   = "Context"     // the encryption context is invalid
 	CodeDuplicate = "DuplicateID" // an earlier row has the same id
-	CodeRegion    = "OtherRegion" // the blob belongs to neither region
+	CodeRegion    = "OtherRegion" // the blob belongs to a third region, or to another destination key
 	CodeNoTarget  = "NoTarget"    // neither the row nor the mapping names a target key
 	CodeChanged   = "Changed"     // another writer changed the row, and its value is kept
 	CodeTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
@@ -86,8 +87,8 @@ func RowErrorf(code, format string, args ...any) *RowError {
 	return &RowError{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// WellFormed reports whether the row was parsed well enough for the output to record its outcome. Other rows are copied
-// unchanged.
+// WellFormed reports whether the row was parsed well enough for the output to record its outcome, even if its Err is
+// set. Other rows are copied unchanged. It is always false for a row that does not come from JSON lines or CSV.
 func (r *Row) WellFormed() bool {
 	switch r := r.Source.(type) {
 	case *jsonRow:
@@ -98,7 +99,8 @@ func (r *Row) WellFormed() bool {
 	return false
 }
 
-// Text returns the row as it appeared in its file, without the line ending.
+// Text returns the row as it appeared in its file, without the line ending. It is nil for a row that does not come from
+// JSON lines or CSV.
 func (r *Row) Text() []byte {
 	switch r := r.Source.(type) {
 	case *jsonRow:

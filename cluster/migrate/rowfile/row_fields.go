@@ -10,8 +10,8 @@ import (
 // These methods fill in a row that does not come from a line of text, such as a table row or a file. An invalid value
 // sets the row's Err, and the first error wins.
 
-// ReadBlob decodes a blob from the text of a table column. It allocates separately for each row, because such rows have
-// different lifetimes.
+// ReadBlob decodes a blob from the text of a table column, and keeps text as the row's Source without copying it. It
+// allocates separately for each row, because such rows have different lifetimes.
 func (r *Row) ReadBlob(column *blobtext.Column, text []byte) {
 	r.decodeBlob(&arena{make([]byte, blobtext.MaxDecodedLen(len(text)))}, column, text)
 	r.Source = columnText(text)
@@ -29,7 +29,8 @@ func (r *Row) ColumnValues(column *blobtext.Column, blob []byte) (before, after 
 	return r.Blob, blob, false
 }
 
-// ReadContext parses an encryption context, a JSON object of strings. An empty or null value is the empty context.
+// ReadContext parses an encryption context, a JSON object of strings, or rejects the row. An empty or null value is the
+// empty context.
 func (r *Row) ReadContext(text []byte) { r.Context, _ = r.parseContext(text) }
 
 // ReadContextFile parses a file that holds only an encryption context. It accepts UTF-16, a byte order mark and
@@ -50,7 +51,8 @@ func (r *Row) ReadContextFile(content []byte) {
 	r.ReadContext(content)
 }
 
-// rejectMissingBlob rejects a row that has no ciphertext in the given column.
+// rejectMissingBlob rejects a row that has no ciphertext in the given column. It sets Empty only if the row had no
+// error yet.
 func (r *Row) rejectMissingBlob(column string) {
 	r.Empty = r.Err == nil
 	r.Reject(CodeNoBlob, "the row has no %q", column)

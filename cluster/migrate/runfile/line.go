@@ -26,7 +26,8 @@ func AppendLine(dst, text []byte) []byte {
 	return append(append(dst, text...), '\n')
 }
 
-// VerifyLine returns the text of a checksummed line if the line ends in a newline and its checksum matches.
+// VerifyLine returns the text of a checksummed line. ok is true only if the line ends in a newline, its text is not
+// empty and its checksum matches.
 func VerifyLine(line []byte) (text []byte, ok bool) {
 	line, ended := bytes.CutSuffix(line, []byte("\n"))
 	if !ended || len(line) < sumDigits+2 || line[sumDigits] != ' ' {
@@ -37,8 +38,9 @@ func VerifyLine(line []byte) (text []byte, ok bool) {
 	return text, err == nil && uint32(sum) == crc32.Checksum(text, castagnoli)
 }
 
-// ReadLine reads through the next newline or to the end of the file. If the line exceeds maxBytes, it returns the bytes
-// read so far and [ErrLongLine].
+// ReadLine reads through the next newline or to the end of the file. It never returns [io.EOF]: at the end it returns
+// an empty line. If it has read more than maxBytes and the line continues, it returns these bytes and [ErrLongLine]. It
+// checks that only once per buffer, so a line can exceed maxBytes by up to the reader's buffer size.
 func ReadLine(lines *bufio.Reader, maxBytes int) ([]byte, error) {
 	var line []byte
 	for {

@@ -18,7 +18,7 @@ var (
 )
 
 // OpenLocked opens a file and holds an exclusive lock on it until it is closed. It returns [ErrInUse] instead of
-// waiting.
+// waiting, and also if the file is renamed or removed before it is locked. A file that it creates has mode 0600.
 func OpenLocked(path string, flags int) (*os.File, error) {
 	file, err := os.OpenFile(path, flags, 0o600)
 	if err != nil {
@@ -46,6 +46,7 @@ func lockNamed(file *os.File) error {
 	return nil
 }
 
+// flock takes a lock without waiting. It returns [ErrInUse] if a conflicting lock is held.
 func flock(file *os.File, how int) error {
 	err := unix.Flock(int(file.Fd()), how|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
@@ -54,8 +55,8 @@ func flock(file *os.File, how int) error {
 	return err
 }
 
-// LockDir locks a directory until the returned file is closed. Processes that change disjoint sets of files take a
-// shared lock, which excludes only processes that want an exclusive lock.
+// LockDir locks a directory until the returned file is closed, or returns [ErrDirInUse] instead of waiting. Processes
+// that change disjoint sets of files take a shared lock, which excludes only processes that want an exclusive lock.
 func LockDir(root *os.Root, shared bool) (*os.File, error) {
 	dir, err := root.Open(".")
 	if err != nil {

@@ -11,9 +11,12 @@ import (
 
 // inspector queries a database's catalog about one table.
 type inspector interface {
+	// findTable checks that the table exists and is supported, and records it in the inspector and the layout. It must
+	// be called first.
 	findTable(ctx context.Context, schema, name string) error
 	columns(ctx context.Context) (map[string]column, error)
-	// checkKey checks the key column's type and finds the index that makes it unique.
+	// checkKey checks the key column's type, finds the index that makes it unique, and records its kind and order in
+	// the layout.
 	checkKey(ctx context.Context, key column) error
 }
 
@@ -90,8 +93,8 @@ func checkTextColumn(name, types string, columns map[string]column) error {
 	}
 }
 
-// checkReadable uses EXPLAIN to check that the condition is valid and that the user may run the query first. It reads
-// no rows.
+// checkReadable uses EXPLAIN to check that the condition is valid and that the user may run the query for the first
+// page. It reads no rows. With a condition, even a missing privilege may be reported as an invalid condition.
 func checkReadable(ctx context.Context, db interface {
 	database
 	explain(ctx context.Context, query string, args ...any) error

@@ -169,6 +169,7 @@ WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name
 	return found, err
 }
 
+// checkWritable checks that the server is not read-only, and uses EXPLAIN to check that the user may update the table.
 func (m *mySQL) checkWritable(ctx context.Context) error {
 	var readOnly string
 	if err := m.db.QueryRowContext(ctx, "SELECT @@global.read_only").Scan(&readOnly); err != nil {

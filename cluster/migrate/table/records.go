@@ -43,7 +43,8 @@ func queryRecords(ctx context.Context, in querier, query string, args ...any) (f
 	return found, err
 }
 
-// queryPage is like queryRecords but stops at maxPageBytes, and reports whether it did.
+// queryPage is like queryRecords but stops before the record that would exceed maxPageBytes, and reports whether it
+// did. The first record is always included.
 func queryPage(ctx context.Context, in querier, query string, args ...any) (page []record, cut bool, err error) {
 	rows, err := in.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -65,7 +66,7 @@ func queryPage(ctx context.Context, in querier, query string, args ...any) (page
 }
 
 // scanRecord scans these columns: the key; the size and value of the blob, the context and the target key; whether the
-// row meets the condition; and the index of its key.
+// row meets the condition; and the index of its key. A key that is not UTF-8 is an error.
 func scanRecord(rows *sql.Rows) (r record, err error) {
 	err = rows.Scan(
 		&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex,

@@ -6,7 +6,7 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// Restore implements [undo.Restorer].
+// Restore implements [undo.Restorer]. It also restores rows that no longer meet the table's condition.
 func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {

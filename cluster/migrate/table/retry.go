@@ -31,7 +31,8 @@ type retryPolicy struct {
 	until context.Context
 }
 
-// policyWithTries returns a policy of n tries that also ends when the run is stopped.
+// policyWithTries returns a policy that allows n conflicts or cancellations, or any number if n is 0. Connection errors
+// do not count as tries. The policy also ends after outageTimeout, or when the run is stopped.
 func (t *Table) policyWithTries(n int) retryPolicy { return retryPolicy{n, outageTimeout, t.run} }
 
 // retry calls do with backoff until it succeeds, fails permanently, or exhausts the policy. do must be idempotent.

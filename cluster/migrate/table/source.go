@@ -34,8 +34,9 @@ const dialTimeout = 10 * time.Second
 
 // ParseSource parses postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS, or the same with mysql:// or mariadb://.
 // The parameters are those of the drivers, jackc/pgx and go-sql-driver/mysql, plus socket=PATH and ssl-ca=FILE for
-// MySQL. A connection to another host uses TLS and verifies the certificate, unless a parameter says otherwise. Errors
-// never repeat a part of the URL that might be secret.
+// MySQL. A connection to another host uses TLS and verifies the certificate, unless a parameter or PGSSLMODE says
+// otherwise. ParseSource reads the certificate files but does not connect. Errors never repeat a part of the URL that
+// might be secret.
 func ParseSource(text string) (*Source, error) {
 	switch {
 	case !IsURL(text):
@@ -138,7 +139,8 @@ func isLocalHost(host string) bool {
 }
 
 // setEncoding tells the server that our SQL is UTF-8. Otherwise the server would assume the database's encoding, and a
-// condition with non-ASCII characters would match the wrong rows.
+// condition with non-ASCII characters would match the wrong rows. It returns an error if params asks for another
+// encoding.
 func setEncoding(params map[string]string) error {
 	const name = "client_encoding"
 	switch strings.ToUpper(strings.ReplaceAll(params[name], "-", "")) {
@@ -213,7 +215,8 @@ func tlsConfigWithCA(file, host string) (*tls.Config, error) {
 // lockTimeoutSeconds is how long a statement waits for a locked row or table.
 const lockTimeoutSeconds = 2
 
-// prepareMySQL sets the driver options and session variables that our SQL relies on.
+// prepareMySQL sets the driver options and session variables that our SQL relies on. They silently override those of
+// the URL.
 func prepareMySQL(cfg *mysql.Config) error {
 	cfg.Logger = &mysql.NopLogger{} // failures are returned as errors
 	cfg.InterpolateParams = true    // saves a round trip; escaping is safe in utf8mb4

@@ -21,7 +21,8 @@ type Spec struct {
 
 const defaultPage = 1000
 
-// Check reports all mistakes that can be found without a database.
+// Check reports missing or invalid names of the table, the key and the ciphertext column, a column that is given twice,
+// and a blank condition. It needs no database. The syntax of Table is checked only by [Open].
 func (s Spec) Check() error {
 	var errs []error
 	required := []struct{ what, name string }{

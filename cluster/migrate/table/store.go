@@ -28,7 +28,9 @@ func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undo
 	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: defaultWriteBatch}
 }
 
-// Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key.
+// Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key. It
+// returns [ErrUnsupported] if the rules change contexts. The store keeps ctx: once it is done, later calls stop
+// retrying.
 func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
 	if len(s.rules.Contexts) > 0 {
 		return fmt.Errorf(

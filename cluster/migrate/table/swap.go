@@ -23,8 +23,8 @@ type swapResult struct {
 }
 
 // swapAll applies the changes in one transaction if it can, and otherwise one by one, so that a bad row does not stop
-// the others. If the whole table is unwritable, it waits or returns an error. After an error it is unknown which
-// changes were applied.
+// the others. A row that is rejected or stays locked gets a rowErr in its result. If the whole table is unwritable,
+// swapAll waits or returns an error. After an error it is unknown which changes were applied.
 func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
 	results, err := t.swapOnce(ctx, changes, guarded)
 	if err == nil {

@@ -63,7 +63,7 @@ func openWithRetry[D database](ctx context.Context, spec Spec, open func() (D, e
 	return d, wrapError(db, "opening table "+spec.Table, err)
 }
 
-// Name returns the names of the database and the table, without user and password.
+// Name returns the database's URL, without user, password and parameters, followed by the table's name.
 func (t *Table) Name() string { return t.source.String() + " " + t.layout.name }
 
 // KeyOrder describes the order of the keys. A run resumes after a key, so resuming in a different order would miss rows
@@ -73,13 +73,15 @@ func (t *Table) KeyOrder() string { return t.layout.order }
 // Rows returns the estimated number of rows, or -1 if the database has no estimate.
 func (t *Table) Rows() int64 { return t.layout.rows }
 
-// CheckWritable checks that the server and the user's privileges allow updates, without writing anything.
+// CheckWritable checks that the server and the user's privileges allow updates, without writing anything. It retries
+// for up to ten seconds while the server is unavailable or the table is locked.
 func (t *Table) CheckWritable(ctx context.Context) error {
 	_, err := t.waitWritable(ctx, retryPolicy{timeout: openTimeout})
 	return wrapError(t.db, "checking write access to the table", err)
 }
 
-// waitWritable waits until the table can be written, and reports whether it had to wait.
+// waitWritable checks that the table can be written, and reports whether it had to retry. It waits only for transient
+// errors: a read-only server or a missing privilege fails at once.
 func (t *Table) waitWritable(ctx context.Context, p retryPolicy) (waited bool, err error) {
 	tries := 0
 	_, err = retry(ctx, t.db, p, func() (struct{}, error) {
@@ -97,7 +99,7 @@ func (t *Table) Close() error {
 	return t.db.close()
 }
 
-// Next returns the next row in key order, or [io.EOF] after the last.
+// Next returns the next row that meets the condition, in key order, or [io.EOF] after the last.
 func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 	if len(t.page) == 0 && !t.ended {
 		if err := t.readPage(ctx); err != nil {
@@ -155,7 +157,8 @@ func (t *Table) nextPageRows(page []record, cut bool) int {
 	return min(2*t.pageRows, t.spec.Page)
 }
 
-// row converts a record to a row.
+// row converts a record to a row. It sets the row's Err if the blob is NULL or if a column is too large or cannot be
+// decoded.
 func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key}
 	switch {

@@ -8,9 +8,10 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// Write replaces the old blobs with the new ones by compare-and-swap. A row that another writer has changed since it
-// was read is read, moved and written once more. It fails if it has changed again or was deleted. A row that no longer
-// meets the condition is skipped.
+// Write replaces the old blobs with the new ones by compare-and-swap, after syncing them to the undo log. A row that
+// another writer has changed since it was read is read, moved and written once more. It fails if it has changed again
+// or was deleted. A row that no longer meets the condition is skipped. Write stores each row's final result in
+// outcomes.
 func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	unwritten, err := s.replace(ctx, rows, outcomes)
 	if err != nil || len(unwritten) == 0 {
@@ -122,7 +123,7 @@ func (s *Store) replace(
 }
 
 // reread reads unwritten rows again. It returns those that still exist and meet the condition, with their indexes in
-// rows.
+// rows. It changes the outcomes of the others to Failed if they were deleted, and otherwise to Skipped.
 func (s *Store) reread(
 	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow,
 ) (fresh []*rowfile.Row, indexes []int, err error) {

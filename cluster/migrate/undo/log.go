@@ -86,7 +86,7 @@ type File struct {
 	Covered int64  // bytes that the last checkpoint covers
 }
 
-// FileOf returns the undo log that belongs to a journal.
+// FileOf locates the undo log that belongs to a journal. It does not check that the file exists.
 func FileOf(journalPath string, run journal.Header, h journal.History) File {
 	return File{Path(journalPath), run.Input, h.Last().Output}
 }
@@ -135,8 +135,9 @@ func (u *Log) writeHeader(path, input string) error {
 	return errors.Join(u.Sync(), durable.SyncDir(filepath.Dir(path)))
 }
 
-// Open reopens an undo log to resume a run. covered is the size of the log at the journal's last checkpoint. Open
-// returns [runfile.ErrInUse], [ErrCorrupt], [journal.ErrOtherRun], [ErrRolledBack] or an I/O error.
+// Open locks an undo log to resume a run, and truncates a torn write at its end. covered is the size of the log at the
+// journal's last checkpoint; the changes before that offset are not checked again. Open returns [runfile.ErrInUse],
+// [ErrCorrupt], [journal.ErrOtherRun], [ErrRolledBack] or an I/O error.
 func Open(path, input string, covered int64) (*Log, error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR)
 	if err != nil {
@@ -149,7 +150,8 @@ func Open(path, input string, covered int64) (*Log, error) {
 	return u, nil
 }
 
-// resume checks the header and truncates the log after its last complete line.
+// resume checks the header and truncates the log after its last complete line. It returns [ErrRolledBack] if a rollback
+// has started.
 func (u *Log) resume(path, input string, covered int64) error {
 	r := newReader(u.file)
 	header, err := r.readHeader()
@@ -190,7 +192,8 @@ func (u *Log) truncateTornTail(r *Reader) (corrupt, err error) {
 	return corrupt, u.file.Truncate(u.synced)
 }
 
-// openForRollback opens an undo log to append a rollback marker. Corrupt lines are tolerated and kept.
+// openForRollback locks an undo log to append a rollback marker, and truncates a torn write at its end. Corrupt lines
+// after the header are tolerated and kept.
 func openForRollback(f File) (*Log, error) {
 	file, err := runfile.OpenLocked(f.Path, os.O_RDWR)
 	if err != nil {
@@ -212,7 +215,7 @@ func openForRollback(f File) (*Log, error) {
 	return u, nil
 }
 
-// terminateLastLine adds a newline after a truncated last line, so that the next line is not joined to it.
+// terminateLastLine buffers a newline if the last line lacks one, so that the next line is not joined to it.
 func (u *Log) terminateLastLine() error {
 	last := make([]byte, 1)
 	if _, err := u.file.ReadAt(last, u.synced-1); err != nil { // the header makes the file non-empty
@@ -224,7 +227,8 @@ func (u *Log) terminateLastLine() error {
 	return nil
 }
 
-// Append buffers changes until the next Sync.
+// Append buffers changes until the next Sync. It rejects a change whose key is not UTF-8 or whose line would exceed 1
+// MiB; the changes before that one stay buffered.
 func (u *Log) Append(changes ...Change) error {
 	for i := range changes {
 		if err := u.append(logLine{Change: &changes[i]}); err != nil {
@@ -296,8 +300,8 @@ type Status struct {
 	Left  int64 `json:"rollback_left,omitempty"`  // rows that it did not restore
 }
 
-// ReadStatus reports whether some or all changes of a run were rolled back. A run that does not modify its input has no
-// undo log and is never rolled back.
+// ReadStatus reports whether a rollback of a run has started and how it ended. It returns the zero Status if the undo
+// log is missing, as for a run that does not modify its input, has a corrupt header, or belongs to another run.
 func ReadStatus(journalPath string, run journal.Header, h journal.History) (Status, error) {
 	file := FileOf(journalPath, run, h)
 	file.Covered = 0 // corruption is of no interest here
@@ -389,8 +393,8 @@ func (r *Reader) readHeader() (Header, error) {
 	return *l.Undo, nil
 }
 
-// Next returns the next change, or [io.EOF] after the last. [ErrCorrupt] concerns a single line, and the next call
-// continues after that line.
+// Next returns the next change, or [io.EOF] after the last or at a torn write. It passes over rollback markers.
+// [ErrCorrupt] concerns a single line or a missing end of the file, and the next call continues after it.
 func (r *Reader) Next() (Change, error) {
 	for {
 		at := r.offset

@@ -26,8 +26,8 @@ type CurrentRow struct {
 	Before, After *rowfile.Row
 }
 
-// OpenPairs opens an undo log for verification. lookup returns the current state of the changed rows in order. If it
-// fails, it returns the states that it found before the error.
+// OpenPairs opens an undo log for verification. lookup must return the current state of the changed rows in order, or
+// on failure the states that it found before the error. It may be called with no changes.
 func OpenPairs(file File, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*Pairs, error) {
 	changes, err := OpenReader(file)
 	if err != nil {
@@ -37,7 +37,8 @@ func OpenPairs(file File, lookup func(context.Context, []Change) ([]CurrentRow, 
 }
 
 // Next returns the next row before and after its change, or [io.EOF] after the last. It skips and counts rows that
-// another writer has since changed or deleted, and changes that were never applied or were rolled back.
+// another writer has since changed or deleted, and changes that were never applied or were rolled back. Any error ends
+// the iteration, even a single corrupt line.
 func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
@@ -63,7 +64,7 @@ func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error
 	}
 }
 
-// fill reads the next batch of changes and looks up their rows.
+// fill reads the next batch of changes and looks up their rows. It stores an error, including [io.EOF], in p.err.
 func (p *Pairs) fill(ctx context.Context) {
 	p.read = nil
 	for p.err == nil && len(p.read) < restoreBatchSize {
@@ -78,7 +79,8 @@ func (p *Pairs) fill(ctx context.Context) {
 	p.err = cmp.Or(err, p.err)
 }
 
-// Changed returns the number of rows that another writer has changed or deleted since the run moved them.
+// Changed returns the number of rows that another writer has changed or deleted since the run moved them. The number is
+// final only after Next has returned [io.EOF].
 func (p *Pairs) Changed() int64 { return int64(len(p.changed)) }
 
 // NotApplied returns the number of changes that were never applied or were rolled back.

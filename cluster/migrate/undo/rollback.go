@@ -48,7 +48,7 @@ type Result struct {
 	Restored int64 `json:"restored"`  // rows that have their old blob again
 	AsBefore int64 `json:"as_before"` // changes never applied, or rolled back earlier
 	Repeated int64 `json:"repeated"`  // duplicates, which a killed and resumed run logs
-	Left     int64 `json:"left"`      // rows changed by another writer, and corrupt lines
+	Left     int64 `json:"left"`      // changed, deleted or rejected rows, and corrupt lines
 	// Failures lists the rows counted in Left, up to [journal.MaxReported].
 	Failures []journal.Failure `json:"failures,omitempty"`
 	Omitted  int64             `json:"failures_cut,omitempty"` // failures that are not listed
@@ -58,9 +58,9 @@ type Result struct {
 const restoreBatchSize = 500
 
 // RollBack restores the old blobs recorded in a run's undo log, whether or not the run has finished. The run cannot be
-// resumed afterwards. A rollback may be interrupted at any point and started again. A dry run changes nothing. Memory
-// use grows only with the number of rows that other writers have changed. If progress is not nil, it is called after
-// each batch.
+// resumed afterwards. A rollback may be interrupted at any point and started again. A dry run changes nothing and takes
+// no lock. Rows that are not restored are counted in [Result.Left] and are not an error. Memory use grows only with the
+// number of such rows. If progress is not nil, it is called after each batch.
 //
 // RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
 // the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], the restorer's errors, and I/O
@@ -137,7 +137,8 @@ func (l leftRow) failure(key string) journal.Failure {
 	return f
 }
 
-// restoreAll reads the whole log and restores it in batches. A batch ends early if a key would appear in it twice.
+// restoreAll reads the whole log and restores it in batches. A batch ends early if a key would appear in it twice. A
+// corrupt line is counted in Left and is not an error.
 func (b *rollback) restoreAll(ctx context.Context, r *Reader) error {
 	for {
 		c, err := r.Next()

@@ -79,7 +79,7 @@ func (f *dirFlags) check(c *cobra.Command) error {
 	return f.checkDir()
 }
 
-// checkDir checks that the directory exists and that the pattern is valid.
+// checkDir checks that the directory exists and that the pattern is valid. It also cleans the path in f.dir.
 func (f *dirFlags) checkDir() error {
 	if info, err := os.Stat(f.dir); err != nil {
 		return clierr.UsageError("--dir: %w", err)

@@ -68,7 +68,8 @@ func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
 	return rowdir.Pair(before, moved, shard), func() { _, _ = before.Close(), moved.Close() }, nil
 }
 
-// checkSameDir checks that the flags describe the same in-place run as the journal, and returns that run's undo log.
+// checkSameDir checks that the flags describe the same in-place run as the journal, and returns that run's undo log. It
+// also sets f.movedBefore from the journal.
 func (f *verifyFlags) checkSameDir() (undoFile undo.File, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {

@@ -55,7 +55,8 @@ func warnUnresponsive(p *cliout.Printer) func(*remote.NoResponseError) {
 	}
 }
 
-// isUsageError reports whether a run was rejected because of its arguments or files, before it did any work.
+// isUsageError reports whether err is one that the user must fix in the arguments or files: an unusable input, a
+// journal or output that does not match the run, or a file that is in use.
 func isUsageError(err error) bool {
 	return rowfile.IsFormatError(err) || slices.ContainsFunc([]error{
 		journal.ErrOtherRun, journal.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, undo.ErrRolledBack,

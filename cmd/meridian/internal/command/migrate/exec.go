@@ -36,7 +36,8 @@ func (f *execFlags) addTo(c *cobra.Command) {
 	)
 }
 
-// newStore returns the row store for the program. It warns about environment variables that are withheld.
+// newStore returns the row store for the program, without starting it, and remembers it for kill. It warns about
+// environment variables that are withheld.
 func (f *execFlags) newStore(
 	c *cobra.Command, p *cliout.Printer, columns rowfile.Columns, secrets []crypto.Secret,
 ) (*program.Exec, error) {

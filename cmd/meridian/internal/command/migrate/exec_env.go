@@ -14,8 +14,9 @@ import (
 // alwaysPassed lists the environment variables that almost every program needs.
 var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 
-// environment returns the program's environment: the variables named by --exec-env, or else all variables that hold no
-// secret. It also returns the names of the secrets that it withheld. The program never needs Meridian's credentials.
+// environment returns the program's environment. With --exec-env that is the named variables, which must be set and may
+// hold secrets, plus alwaysPassed. Otherwise it is all variables that hold no secret, and withheld names the others.
+// The program never needs Meridian's credentials.
 func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {
@@ -37,7 +38,7 @@ func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, wit
 }
 
 // holdsSecret reports whether a variable holds an access key's secret, going by its name or by a value that this
-// command uses, or holds a database URL with a password.
+// command uses. A database URL also counts if it has a password or cannot be parsed.
 func holdsSecret(name, value string, secrets []crypto.Secret) bool {
 	value = strings.TrimRight(value, "\r\n")
 	equalsValue := func(s crypto.Secret) bool { return value == string(s) && value != "" }

@@ -54,8 +54,8 @@ type failureStream struct {
 	err  error
 }
 
-// streamFailures returns a stream to standard output if wanted is true, and otherwise nil. flag is the name of the
-// flag, for the error message.
+// streamFailures returns a stream to standard output if wanted is true, and otherwise nil. It returns a usage error,
+// which names flag, if a stream is wanted with --output json or yaml.
 func streamFailures(p *cliout.Printer, flag string, wanted bool) (*failureStream, error) {
 	switch {
 	case !wanted:

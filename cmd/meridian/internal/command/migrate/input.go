@@ -33,7 +33,8 @@ func (in *rowInput) countRows(rows int64) {
 	in.size = max(rows, 0)
 }
 
-// progress returns how much of size has been read when a run has processed the given number of rows.
+// progress returns how much of size has been read. If the input counts rows, progress first stores rows, capped at
+// size, as that amount. Otherwise it ignores rows.
 func (in *rowInput) progress(rows int64) int64 {
 	if in.countsRows {
 		in.read.Store(min(rows, in.size))
@@ -83,7 +84,8 @@ func openRowFile(ctx context.Context, path string) (*rowInput, error) {
 	return in, nil
 }
 
-// setInterruptible makes in read from r, which may block, in a way that stop or ctx can interrupt.
+// setInterruptible makes the input read from r, which may block, in a way that in.stop or ctx can interrupt. A
+// goroutine starts reading r at once.
 func (in *rowInput) setInterruptible(ctx context.Context, r io.Reader) {
 	ctx, in.stop = context.WithCancel(ctx)
 	in.source = newInterruptibleReader(ctx, r)
@@ -134,8 +136,8 @@ func (in *rowInput) Close() error {
 	return in.file.Close()
 }
 
-// newInterruptibleReader returns a reader of r that fails when ctx is done. A blocked read of r cannot be canceled, so
-// its goroutine is abandoned; the process is about to exit.
+// newInterruptibleReader returns a reader of r that fails when ctx is done. A goroutine starts reading r at once. A
+// blocked read of r cannot be canceled, so the goroutine is then abandoned; the process is about to exit.
 func newInterruptibleReader(ctx context.Context, r io.Reader) io.Reader {
 	from, to := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = to.CloseWithError(ctx.Err()) }) // never fails

@@ -96,7 +96,8 @@ func (f *methodFlags) chosen() string {
 	return ""
 }
 
-// check rejects flags that do not fit the method. moves is true if the command will move data keys.
+// check rejects flags that do not fit the method. moves is true if the command will move data keys; only then does
+// --way plaintext need --allow-plaintext.
 func (f *methodFlags) check(moves bool) error {
 	switch method := f.chosen(); {
 	case method != "" && !slices.Contains(methodNames, method):
@@ -183,7 +184,8 @@ func (f *methodFlags) identify(ctx context.Context, w *transfer) error {
 	return nil
 }
 
-// connect creates the transfer method.
+// connect creates the transfer method that w.name selects, native by default, and stores it in w. The standard method
+// adds its transport key to w.options.
 func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.Mapping) error {
 	if w.name == journal.MethodPlaintext {
 		w.plannableMethod = remote.NewPlaintext(w.from, w.to, mapping)
@@ -204,8 +206,8 @@ func (f *methodFlags) connect(ctx context.Context, w *transfer, mapping remote.M
 	return nil
 }
 
-// connectNative creates the native method. If that was only the default and a region lacks it, the error explains what
-// the standard method needs.
+// connectNative creates the native method and stores it and its name in w. If that was only the default and a region
+// lacks it, the error explains what the standard method needs.
 func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping remote.Mapping) error {
 	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
 	switch {
@@ -221,7 +223,7 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 	return nil
 }
 
-// warnOfPlaintext prints a warning if the plaintext method is in use.
+// warnOfPlaintext prints a warning if the plaintext method is in use, even with --quiet.
 func (f *methodFlags) warnOfPlaintext(p *cliout.Printer) {
 	if f.chosen() == journal.MethodPlaintext {
 		fmt.Fprintln(

@@ -37,8 +37,8 @@ type metricsFile struct {
 	input, output, done, lastCheckpoint prometheus.Gauge
 }
 
-// start writes the initial metrics and hooks into cfg.Progress to rewrite them at each checkpoint. A write error is
-// fatal now, but only a warning once the run has started.
+// start writes the initial metrics and wraps cfg.Progress to rewrite them at each checkpoint. It returns nil if the
+// flag is not set. A write error is fatal now, but only a warning once the run has started.
 func (f *metricsFlag) start(p *cliout.Printer, cfg *migrate.Config) (*metricsFile, error) {
 	if f.path == "" {
 		return nil, nil
@@ -91,7 +91,7 @@ func (m *metricsFile) finish(last journal.Checkpoint) {
 	}
 }
 
-// update writes the metrics of a checkpoint.
+// update writes the metrics of a checkpoint. It warns about the first write error and ignores later ones.
 func (m *metricsFile) update(c journal.Checkpoint) {
 	for outcome, rows := range map[rowfile.Status]int64{
 		rowfile.Moved: c.Counts.Moved, rowfile.Kept: c.Counts.Kept, rowfile.Skipped: c.Counts.Skipped,

@@ -46,7 +46,8 @@ func (f *resultFlags) journalPath() string {
 	return f.out + ".journal"
 }
 
-// check rejects output flags that do not fit the source of the rows.
+// check rejects output flags that do not fit the source of the rows. It also sets the default journal for a directory,
+// and turns on row numbering in rows for --unordered.
 func (f *resultFlags) check(rows *sourceFlags) error {
 	return errors.Join(f.checkDir(&rows.dir), f.checkOrder(rows))
 }

@@ -37,7 +37,7 @@ func checkDistinct(files []namedFile) error {
 }
 
 // sameFile reports whether two paths refer to the same file, whether or not it exists. It returns false if it cannot
-// tell.
+// tell, or if either path is empty or "-".
 func sameFile(a, b string) bool {
 	if a == "" || b == "" || a == stdStream || b == stdStream {
 		return false
@@ -81,7 +81,8 @@ func (f *runFlags) checkPaths(input string) error {
 	return cmp.Or(f.checkOut(input), checkWritable(append([]namedFile{{"--out", f.out}}, written...)))
 }
 
-// checkDirs rejects an output inside --dir, and a journal or metrics file inside either directory of data keys.
+// checkDirs rejects an output that is inside --dir or is not writable, and a journal or metrics file inside either
+// directory of data keys.
 func (f *runFlags) checkDirs(written []namedFile) error {
 	if f.out != "" && isInside(f.out, f.dir.dir) {
 		return clierr.UsageError("--out: %w: %s is in %s", rowdir.ErrInside, f.out, f.dir.dir)
@@ -104,7 +105,8 @@ func (f *runFlags) checkDirs(written []namedFile) error {
 	return nil
 }
 
-// checkWritable returns an error if one of the files is a directory or cannot be written or created.
+// checkWritable returns an error if one of the files is a directory or cannot be written or created. It ignores paths
+// that are empty or "-".
 func checkWritable(files []namedFile) error {
 	for _, f := range files {
 		if f.path == "" || f.path == stdStream {
@@ -169,7 +171,8 @@ func (f *runFlags) checkOut(input string) error {
 	return nil
 }
 
-// isInside reports whether path is dir or is below it.
+// isInside reports whether path is dir or is below it. It does not resolve a symbolic link in the last element of
+// either, and returns false if a parent directory does not exist.
 func isInside(path, dir string) bool {
 	path, err := resolvePath(path)
 	dir, dirErr := resolvePath(dir)

@@ -27,8 +27,9 @@ type progressBar struct {
 // progressInterval is the time between progress lines when there is no terminal.
 const progressInterval = 10 * time.Second
 
-// startProgressBar sets cfg.Progress to update a bar, or a spinner if the size of the input is unknown. Without a
-// terminal it prints a progress line periodically instead, and returns nil.
+// startProgressBar sets cfg.Progress to update a bar, or a spinner if the size of the input is unknown, and routes
+// p.Err through the bar until stop. Without a terminal it makes cfg.Progress print a line periodically instead, and
+// returns nil. If progress is turned off, it does nothing and returns nil.
 func startProgressBar(p *cliout.Printer, input *rowInput, cfg *migrate.Config) *progressBar {
 	var rate rateTracker
 	if p.Quiet || p.NoProgress {

@@ -108,7 +108,8 @@ func reportText(p cliout.Printer, runReport report.Report) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// writeReport writes a report atomically to a file, or to standard output.
+// writeReport writes a report to stdout if path is empty or "-", and otherwise replaces the file atomically. It writes
+// to a pipe or device directly.
 func writeReport(stdout io.Writer, path string, text []byte) error {
 	if path == "" || path == stdStream {
 		_, err := stdout.Write(text)

@@ -100,8 +100,8 @@ ciphertext each, and --db for a table.`,
 	return c
 }
 
-// retire checks by a census that nothing needs a key version. It then prints the statement, or schedules the key's
-// deletion if that is its only version.
+// retire checks by a census that nothing needs a key version. It then prints the statement, after scheduling the key's
+// deletion if that is its only version. With s.Explain it skips the census and goes straight to deleteRetired.
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
 	case f.version == "":
@@ -191,8 +191,8 @@ func (f *retireFlags) checkDir(c *cobra.Command) error {
 	return f.dir.checkDir()
 }
 
-// count runs the census over all sources. It returns an error if a row is under the version, a source is empty, or a
-// row is unreadable without --allow-unreadable.
+// count runs the census over all sources and adds the totals to r. It returns an error if a row is under the version, a
+// source is empty, or a row holds no Meridian ciphertext without --allow-unreadable.
 func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	var found []string
 	for _, path := range f.census {
@@ -267,7 +267,8 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 	return found
 }
 
-// deleteRetired asks for confirmation and schedules the deletion of a key whose only version is being retired.
+// deleteRetired asks for confirmation, schedules the deletion of a key whose only version is being retired, and prints
+// the statement. With --dry-run it schedules nothing.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
 	if !s.Explain {
 		if err := errors.Join(
@@ -305,6 +306,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 }
 
 // checkStillOnlyVersion returns an error if the key was rotated during the census, which did not count the new version.
+// With s.Explain it checks nothing.
 func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *retirement) error {
 	if s.Explain {
 		return nil

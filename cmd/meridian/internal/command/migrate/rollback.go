@@ -143,6 +143,7 @@ func rollbackError(r *undo.Result, err error) error {
 	return clierr.Wrap(err, "after %s rows were restored: ", cliout.FormatNumber(uint64(r.Restored)))
 }
 
+// report prints the result of a rollback, and then returns an error if any row was not restored.
 func (f *rollbackFlags) report(p *cliout.Printer, r *undo.Result) error {
 	v := rollbackView{Journal: f.journal, DryRun: f.dryRun, Result: *r}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {

@@ -77,7 +77,8 @@ func (f *rowFlags) check() error {
 	return nil
 }
 
-// options returns the journal header's options for the format and the column names.
+// options returns the journal header's options for the format and the column names. The format is recorded as "jsonl"
+// if neither --format nor the name of input tells it, even if the content turns out to be CSV.
 func (f *rowFlags) options(input string) map[string]string {
 	options := map[string]string{journal.OptionFormat: cmp.Or(f.formatOf(input), "jsonl")}
 	for name, column := range f.columnFlags() {
@@ -110,7 +111,8 @@ func (f *rowFlags) addIDsTo(c *cobra.Command) {
 	)
 }
 
-// unique adds duplicate detection to rows, unless --compare-ids is 0.
+// unique adds duplicate detection to rows, unless --compare-ids is 0. If the result is a [*migrate.Unique], it must be
+// closed.
 func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Format {
 	if f.ids == 0 {
 		return rows
@@ -141,8 +143,8 @@ func (f *rowFlags) rows(path string, r io.Reader) (rowfile.Format, error) {
 	return f.parse(path, rowfile.Decompress(r, path))
 }
 
-// parse returns the format for the decompressed content of the named file. A required JSON field that the first rows
-// lack is accepted if a later row has it.
+// parse returns the format for the decompressed content of the named file. The columns that flags name are required. If
+// the first JSON rows lack one, parse opens path again and accepts the file if a later row has it.
 func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 	columns := f.columns
 	for name, column := range f.columnFlags() {

@@ -242,7 +242,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	return f.report(p, transfer.name, last, tableError(err))
 }
 
-// check rejects an inconsistent command line.
+// check rejects an inconsistent command line. It also parses --window and completes the output flags.
 func (f *runFlags) check(c *cobra.Command) error {
 	compressions := []rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}
 	switch {
@@ -272,7 +272,8 @@ func (f *runFlags) check(c *cobra.Command) error {
 	)
 }
 
-// newFileStore returns the row store for an input file and an output file or stream.
+// newFileStore returns the row store for an input file and an output file or stream. The store sets f.read when it
+// opens the input.
 func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, shard migrate.Shard) *migrate.Files {
 	format := func(r io.Reader) (rowfile.Format, error) {
 		rows, err := f.parse(path, r)
@@ -292,7 +293,7 @@ func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, 
 	return files
 }
 
-// newExecStore returns the row store for --exec.
+// newExecStore returns the row store for --exec. The store sets f.read when it starts the program.
 func (f *runFlags) newExecStore(c *cobra.Command, p *cliout.Printer, shard migrate.Shard) (migrate.RowStore, error) {
 	e, err := f.program.newStore(c, p, f.columns, f.method.regions.secrets)
 	if err != nil {
@@ -371,7 +372,8 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 	}
 }
 
-// report prints the result of a run, or turns its error into one that says how far the run got and how to continue.
+// report prints the result of a run, and then returns an error if any row failed. If runErr is not nil, it prints
+// nothing and returns an error that says how far the run got and how to continue.
 func (f *runFlags) report(p *cliout.Printer, method string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
 		err := f.method.regions.callError(runErr)

@@ -38,7 +38,8 @@ func (f *sourceFlags) inFile() bool {
 	return !f.program.given() && !f.dir.given() && !f.table.given()
 }
 
-// args checks that the command line names exactly one source of rows.
+// args checks that the command line names exactly one source of rows. For a directory it also validates the flags and
+// cleans the path.
 func (f *sourceFlags) args(c *cobra.Command, args []string) error {
 	switch {
 	case f.table.given():

@@ -129,8 +129,8 @@ func (f *tableFlags) openIfGiven(ctx context.Context) (*table.Table, error) {
 	return f.open(ctx)
 }
 
-// databaseURL resolves the value of --db. It rejects a literal URL with a password, because every user of the machine
-// can read a command line.
+// databaseURL resolves the value of --db. It rejects a literal URL that has a password or cannot be parsed, because
+// every user of the machine can read a command line.
 func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := strings.TrimRight(os.Getenv(name), "\r\n")
@@ -157,7 +157,8 @@ func databaseURL(text string) (string, error) {
 	return text, nil
 }
 
-// tableError gives the errors of a table their exit codes.
+// tableError gives the errors of a table, a cancellation and [undo.ErrRolledBack] their exit codes. It returns other
+// errors unchanged.
 func tableError(err error) error {
 	var dbErr *table.Error
 	switch {
@@ -278,7 +279,8 @@ func (r tableRows) Offset() int64 { return 0 }
 // AppendRow appends nothing, because a table has no output file.
 func (r tableRows) AppendRow(dst []byte, _ *rowfile.Row, _ *rowfile.Outcome) []byte { return dst }
 
-// tablePairs returns the rows that a run has changed according to its undo log, and a function that closes them.
+// tablePairs returns the rows that a run has changed according to its undo log, and a function that closes them. It
+// also sets f.movedBefore from the journal.
 func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), error) {
 	header, history, err := readJournal(f.journal)
 	if err != nil {
@@ -296,7 +298,8 @@ func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), er
 	return pairs, func() { _, _ = pairs.Close(), t.Close() }, nil // only used for reading
 }
 
-// openFromHeader opens the table that a journal's header names, and checks that --db leads to the same table.
+// openFromHeader opens the table that a journal's header names, and checks that --db leads to the same table. It
+// overwrites f.spec by calling applyHeader.
 func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) (*table.Table, error) {
 	if err := f.applyHeader(header); err != nil {
 		return nil, err
@@ -315,7 +318,7 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 }
 
 // reportUncompared prints and returns the number of rows of an in-place run that could not be compared, because another
-// writer changed them or the run's change is not there.
+// writer changed them or the run's change is not there. It returns 0 for any other run.
 func (f *verifyFlags) reportUncompared(p *cliout.Printer, pairs migrate.Pairs) int64 {
 	changes, ok := pairs.(interface {
 		Changed() int64

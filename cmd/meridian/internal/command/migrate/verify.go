@@ -147,7 +147,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	return f.report(p, v, f.reportUncompared(p, pairs))
 }
 
-// check rejects an inconsistent command line.
+// check rejects an inconsistent command line. It also completes the output flags.
 func (f *verifyFlags) check(c *cobra.Command) error {
 	switch {
 	case f.out == "" && !f.table.given() && !f.dir.given():
@@ -170,8 +170,8 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 	)
 }
 
-// applyJournal takes the settings of a run over files from its journal, if there is one, and warns if the run is not
-// done.
+// applyJournal takes the settings of a run over files from its journal, and warns if the run is not done. A missing
+// journal is an error only if --journal names it. For a table or a directory applyJournal does nothing.
 func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Printer) error {
 	if f.table.given() || f.dir.given() {
 		return nil
@@ -202,7 +202,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 }
 
 // recordExposure records in the journal that this process will have the run's data keys in plaintext. It only warns if
-// the journal is missing, locked or read-only.
+// the journal is locked or write permission is denied, or if it is missing and f.journal is empty.
 func (f *verifyFlags) recordExposure(p *cliout.Printer) error {
 	err := journal.RecordExposure(f.journalPath())
 	reason := ""
@@ -279,7 +279,8 @@ func sampleSize(method string, sample int64) int64 {
 	return sample
 }
 
-// sampleRate returns the probability with which each moved row is compared.
+// sampleRate returns the probability with which each moved row is compared. Unless all is true or sample is 0, it needs
+// the journal for the number of moved rows.
 func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 	if all || sample == 0 {
 		return 1, nil

@@ -36,7 +36,7 @@ type runView struct {
 	Omitted  int64             `json:"failures_cut,omitempty"` // failures that are not listed
 }
 
-// newRunView builds the view of a run from its journal.
+// newRunView builds the view of a run from its journal. It leaves RunStatus and Status unset.
 func newRunView(journalPath string, header journal.Header, last journal.Checkpoint, history journal.History) runView {
 	v := runView{
 		Journal: journalPath, Output: header.Output, Method: header.Method, Done: last.Done, Rows: last.Rows,
