@@ -188,7 +188,8 @@ func (r *Cluster) issueCertificate(v settings.Voter) transport.Config {
 	}
 }
 
-// Config returns the configuration of a node as Start uses it.
+// Config returns the configuration of a node, after calling Options.Configure on it. Start adds the region's root key
+// as the seal unless Configure has set one.
 func (r *Cluster) Config(i int) cluster.Config {
 	m := r.nodes[i]
 	c := cluster.Config{
@@ -213,6 +214,7 @@ func (r *Cluster) Config(i int) cluster.Config {
 	return c
 }
 
+// exit records the first reason that the node gives for ending its process. It does not stop the node.
 func (m *testNode) exit(reason error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -301,7 +303,8 @@ func (r *Cluster) open(m *testNode, c cluster.Config) error {
 	return err
 }
 
-// Kill stops a node as a crash would, without transferring leadership.
+// Kill stops a node as a crash would, without transferring leadership. It does nothing if the node is stopped or still
+// starting.
 func (r *Cluster) Kill(i int) {
 	if node, root := r.nodes[i].detach(); node != nil {
 		_ = node.Abort()
@@ -309,7 +312,7 @@ func (r *Cluster) Kill(i int) {
 	}
 }
 
-// Stop shuts a node down gracefully.
+// Stop shuts a node down gracefully. It does nothing if the node is stopped or still starting.
 func (r *Cluster) Stop(i int) error {
 	node, root := r.nodes[i].detach()
 	if node == nil {
@@ -344,7 +347,8 @@ func (r *Cluster) Dir(i int) string { return r.nodes[i].dir }
 // Len returns the number of nodes.
 func (r *Cluster) Len() int { return len(r.nodes) }
 
-// Node returns a running node, nil when it does not run.
+// Node returns a running node, or nil if it is stopped or still starting. A node that has asked to end its process (see
+// Exited) is returned until Kill or Stop.
 func (r *Cluster) Node(i int) *cluster.Node {
 	m := r.nodes[i]
 	m.mu.Lock()
@@ -352,7 +356,8 @@ func (r *Cluster) Node(i int) *cluster.Node {
 	return m.node
 }
 
-// Exited returns why a node ended its process or did not start.
+// Exited returns why a node asked to end its process or failed to start, or nil if neither has happened since its last
+// Start.
 func (r *Cluster) Exited(i int) error {
 	m := r.nodes[i]
 	m.mu.Lock()
@@ -360,7 +365,8 @@ func (r *Cluster) Exited(i int) error {
 	return m.exited
 }
 
-// Leader waits until a running node is the leader and returns its index.
+// Leader waits until a running node reports itself as the leader and returns its index. That may be a former leader
+// that was cut off and has not noticed yet.
 func (r *Cluster) Leader() int {
 	r.tb.Helper()
 	for deadline := time.Now().Add(settleTimeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
@@ -374,7 +380,7 @@ func (r *Cluster) Leader() int {
 	return -1
 }
 
-// Follower returns the index of a running node that is not the leader.
+// Follower waits for a leader and returns the index of another running node. The test fails if there is none.
 func (r *Cluster) Follower() int {
 	r.tb.Helper()
 	leader := r.Leader()
@@ -387,7 +393,8 @@ func (r *Cluster) Follower() int {
 	return -1
 }
 
-// WaitReady waits until every node runs and is ready.
+// WaitReady waits until every node runs and is ready. The test fails if a node has exited, or is still stopped or not
+// ready after settleTimeout.
 func (r *Cluster) WaitReady() {
 	r.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)

@@ -16,8 +16,8 @@ func CreateKey(ctx context.Context, n *cluster.Node, region string) (crypto.KeyI
 	return CreateKeyWith(ctx, n, region, &storepb.CreateKey{Algorithm: uint32(crypto.AlgorithmXAES256GCM)})
 }
 
-// CreateKeyWith creates a key from c through node n. It generates material for c's algorithm and fills in the ids and
-// the creator.
+// CreateKeyWith creates a key from c through node n. It generates material for c's algorithm, and writes that, the ids
+// and the creator into c. It returns the key's id even with an error.
 func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *storepb.CreateKey) (crypto.KeyID, error) {
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
@@ -121,7 +121,9 @@ func Describe(key crypto.KeyID, text string) *storepb.Command {
 	}}
 }
 
-// ProposeWithRetry proposes a command, and retries it under the same id until its outcome is known.
+// ProposeWithRetry proposes a command, and retries it while its outcome is unknown or the region is unavailable, until
+// ctx is done. A result that is not OK is an error. The command's id is written into c, so proposing the same c again
+// counts as a retry.
 func ProposeWithRetry(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 	for {
 		err := ResultError(n.Propose(ctx, c))

@@ -35,7 +35,7 @@ func newLink(sim *simulation) *link {
 	return l
 }
 
-// Cut takes a node off the network.
+// Cut takes a node off the network until Reconnect. Its traffic stalls instead of failing.
 func (r *Cluster) Cut(i int) {
 	l := r.nodes[i].link
 	l.mu.Lock()

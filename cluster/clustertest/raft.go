@@ -13,7 +13,8 @@ import (
 	"meridian/cluster/transport"
 )
 
-// AppendUncommitted appends entries to the log of a stopped node, as if it had been a partitioned leader.
+// AppendUncommitted appends entries to the log of a stopped node, as if it had been a partitioned leader. It ignores
+// their Term and Index: they continue the log in its last term.
 func AppendUncommitted(dir string, entries ...raft.Log) error {
 	log, err := raftlog.Open(dir, nil, raftlog.Options{
 		Logger: hclog.NewNullLogger(),

@@ -93,7 +93,8 @@ func (n *Network) Listen(_, address string) (net.Listener, error) {
 	return n.listeners[address], nil
 }
 
-// Dial is [net.Dialer.DialContext] on this network.
+// Dial is [net.Dialer.DialContext] on this network. Every failure, including a done ctx, is reported as
+// syscall.ECONNREFUSED.
 func (n *Network) Dial(ctx context.Context, _, address string) (net.Conn, error) {
 	n.mu.Lock()
 	listener := n.listeners[address]

@@ -60,7 +60,8 @@ func WriteSchema(w io.Writer) error {
 	return e.Encode(root)
 }
 
-// schemaOf returns the schema of a type's encoding/json form.
+// schemaOf returns the schema of a type's encoding/json form. It covers only the kinds that command output uses, and
+// describes any other kind as an integer.
 func schemaOf(t reflect.Type) *schemaNode {
 	if t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) { // times and ids
 		return &schemaNode{Type: "string"}

@@ -7,7 +7,7 @@ import (
 )
 
 // Advertised returns the host:port at which the other nodes reach this node: listen.cluster.advertise, else the node's
-// entry in bootstrap.voters, else listen.cluster.address.
+// entry in bootstrap.voters, else listen.cluster.address. An entry that cannot lead to the listener is ignored.
 func (c *Config) Advertised() string {
 	entry := c.bootstrapAddress()
 	listener := &c.Listen.Cluster

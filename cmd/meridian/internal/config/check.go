@@ -51,7 +51,7 @@ func (l *Loaded) check(file string, unparsed map[string]bool) Problems {
 }
 
 // fail records a problem with the setting at path, located where the value was set. A default value is attributed to
-// the file as a whole.
+// the file as a whole. It records nothing for a path in c.unparsed.
 func (c *checker) fail(path, format string, args ...any) {
 	if c.unparsed[path] {
 		return
@@ -149,7 +149,8 @@ func (c *checker) checkSocket(path, name string) {
 	}
 }
 
-// checkAddress validates a host:port and reports whether it is set. An empty address is valid: the listener is off.
+// checkAddress validates a host:port and reports whether it is set, even if it is invalid. An empty address is valid:
+// the listener is off.
 func (c *checker) checkAddress(path, address string) bool {
 	if address == "" {
 		return false

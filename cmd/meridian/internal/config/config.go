@@ -157,7 +157,7 @@ type Access struct {
 type RootKey struct {
 	ID     string    `key:"id" help:"access key id of the account's root user"`
 	Secret SecretRef `key:"secret" help:"location of its secret: file://PATH or env://NAME"`
-	// MinSignature is the weakest accepted signature version, as access.ParseSignature reads it.
+	// MinSignature is the weakest accepted signature version, as protocol.ParseSignature reads it.
 	MinSignature string `key:"min_signature" help:"v1 accepts both signature versions; v3 accepts only the one that signs the host and body, which rejects older clients"`
 	// Previous is accepted too, while the key is being rotated.
 	Previous PreviousKey `key:"previous"`
@@ -300,7 +300,8 @@ type Log struct {
 	Format string `key:"format" help:"json or text"`
 }
 
-// Defaults returns the configuration with every setting at its default.
+// Defaults returns the configuration with every setting at its default. It is not valid by itself, because required
+// settings such as node.id are empty.
 func Defaults() Config {
 	timing := settings.DefaultTiming()
 	diskLimits := disk.DefaultLimits()

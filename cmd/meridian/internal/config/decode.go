@@ -99,7 +99,8 @@ func suggestion(near string, siblings []*field) string {
 	return "; valid keys here are " + strings.Join(names, ", ")
 }
 
-// readValue parses and stores the value of a field that is not a section. line is the line of its key.
+// readValue parses and stores the value of a field that is not a section. line is the line of its key. A null value
+// sets nothing, so the value of an earlier layer stays.
 func (r *layer) readValue(f *field, line int, n *yaml.Node) {
 	n = resolveAlias(n)
 	if isNull(n) {

@@ -45,7 +45,8 @@ func (l *Loaded) Origin(path string) string {
 }
 
 // Load reads all layers and validates the result. Mistakes in the settings are returned together as Problems. Other
-// errors mean that the file is unreadable, or is a copy that names the original's data.
+// errors mean that the file is unreadable, or that it is in a copy of a node's directory but still names the original's
+// data. Load does not read the certificates, keys and secrets that the settings name.
 func Load(o Options) (*Loaded, error) {
 	l := &Loaded{Config: Defaults(), origins: map[string]string{}}
 	path, err := filepath.Abs(cmp.Or(o.File, o.Dir))

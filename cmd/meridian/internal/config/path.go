@@ -22,7 +22,8 @@ func CheckPath(path string) error {
 	return nil
 }
 
-// relativeTo returns a path relative to dir if it lies within dir, and otherwise as it is.
+// relativeTo returns a path relative to dir if it lies within dir. It returns path as it is otherwise, or if CheckPath
+// would reject the relative form.
 func relativeTo(dir, path string) string {
 	relative, err := filepath.Rel(dir, path)
 	if err != nil || !filepath.IsLocal(relative) || CheckPath(relative) != nil {

@@ -100,7 +100,7 @@ func fieldNamed(fields []*field, name string) *field {
 	return fields[i]
 }
 
-// fieldAt returns the field at a dotted path, or nil if there is none.
+// fieldAt returns the field at a dotted path, or nil if there is none. It does not descend into a list of sections.
 func fieldAt(fields []*field, path string) *field {
 	name, rest, deeper := strings.Cut(path, ".")
 	f := fieldNamed(fields, name)

@@ -41,8 +41,8 @@ func (r SecretRef) resolve(dir string) SecretRef {
 	return r
 }
 
-// Read returns the secret, trimmed of the whitespace around a file's content or of a variable's trailing line break. A
-// file must not be accessible to other users. lookup is normally os.LookupEnv.
+// Read returns the secret, trimmed of the whitespace around a file's content or of a variable's trailing line break. An
+// empty reference, an empty secret and a file that other users can access are errors. lookup is normally os.LookupEnv.
 func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, error) {
 	if name, ok := strings.CutPrefix(string(r), "env://"); ok {
 		value, _ := lookup(name)

@@ -25,7 +25,8 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 	return settings, err
 }
 
-// SharedSettings returns the Settings that should be the same on all nodes of a region.
+// SharedSettings returns, as PATH=VALUE, the settings that should be the same on all nodes of a region and that differ
+// from the defaults. Secret references are left out, and so are the backup settings if backups.to is empty.
 func (c *Config) SharedSettings() ([]string, error) {
 	paths := []string{"region", "listen.names", "listen.api.proxies", "limits", "export", "peers", "raft",
 		"access.root.id", "access.root.min_signature", "access.root.previous.id", "access.root.previous.min_signature"}
@@ -38,7 +39,8 @@ func (c *Config) SharedSettings() ([]string, error) {
 	return c.Settings(paths...)
 }
 
-// WriteExplicit writes the explicitly set values as YAML and omits the defaults.
+// WriteExplicit writes the explicitly set values as YAML, even those that equal the default. Paths within the
+// configuration's directory are written relative to it.
 func (l *Loaded) WriteExplicit(w io.Writer) error {
 	// Paths within the directory are written relative to it, so that a copy of the directory uses its own files.
 	relative := l.Config

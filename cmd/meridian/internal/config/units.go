@@ -90,6 +90,7 @@ func parseDuration(text string) (time.Duration, error) {
 	return d, nil
 }
 
+// isNumber reports whether text is one or more decimal digits, without a sign or a point.
 func isNumber(text string) bool {
 	return text != "" && strings.Trim(text, "0123456789") == ""
 }

@@ -20,8 +20,9 @@ type YAMLError struct {
 
 func (e *YAMLError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Text) }
 
-// ParseYAML decodes a single YAML or JSON document into to. A second document is an error, because it would otherwise
-// be ignored silently. All errors are of type [*YAMLError].
+// ParseYAML decodes a single YAML or JSON document into to. An empty text leaves to unchanged, and unknown keys are
+// ignored. A second document is an error, because it would otherwise be ignored silently. All errors are of type
+// [*YAMLError].
 func ParseYAML(text []byte, to any) error {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	if err := d.Decode(to); err == io.EOF {

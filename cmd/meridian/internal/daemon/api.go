@@ -26,7 +26,8 @@ func peerRegions(cfg *config.Config) actions.Peers {
 }
 
 // localHostNames returns the sorted host names that clients may use for this node: the configured names, the machine's
-// host name and the names in the listen addresses.
+// host name and the names in the listen addresses. A loopback or wildcard address adds "localhost"; other IP addresses
+// add nothing.
 func localHostNames(configured []string, addresses ...string) []string {
 	names := slices.Clone(configured)
 	if name, err := os.Hostname(); err == nil {

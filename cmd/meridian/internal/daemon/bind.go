@@ -55,7 +55,8 @@ func explainBindError(setting, address string, err error) error {
 	return fmt.Errorf("%s: %w", setting, err)
 }
 
-// bind binds every configured address except listen.ops, which is already being served, and loads the API certificate.
+// bind listens on the cluster address, reserves the API ports without listening on them, and loads the API certificate.
+// The caller must close s.sockets, even after an error.
 func (s *server) bind() (err error) {
 	listen := &s.cfg.Listen
 	s.sockets.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address)

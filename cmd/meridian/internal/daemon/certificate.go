@@ -28,7 +28,7 @@ type apiCertificate struct {
 	current           atomic.Pointer[tls.Certificate]
 }
 
-// openAPICertificate loads the key pair and registers a metric for its expiry time.
+// openAPICertificate loads the key pair, even if it has expired, and registers a metric for its expiry time.
 func openAPICertificate(
 	certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer,
 ) (*apiCertificate, error) {
@@ -48,6 +48,7 @@ func openAPICertificate(
 	return c, metrics.Register(expiry)
 }
 
+// load reads the files and makes them the current pair. If they are unusable or expired, the old pair stays in use.
 func (c *apiCertificate) load() error {
 	pair, err := loadPair(c.certFile, c.keyFile)
 	if err == nil {
@@ -134,7 +135,7 @@ func (c *apiCertificate) Watch(ctx context.Context) error {
 }
 
 // isAffectedBy reports whether the event may have changed the key pair: it names one of the two files, or the ..data
-// symlink that Kubernetes switches.
+// symlink that Kubernetes switches. A mere change of attributes does not count.
 func (c *apiCertificate) isAffectedBy(e fsnotify.Event) bool {
 	if e.Op == fsnotify.Chmod {
 		return false

@@ -65,7 +65,8 @@ func problemReporter(l *config.Loaded, problems *config.Problems) func(path stri
 	}
 }
 
-// certificateProblems checks the API and cluster certificates that the configuration names.
+// certificateProblems checks the API and cluster certificates that the configuration names. A certificate that the node
+// renews by itself only has to be loadable.
 func certificateProblems(l *config.Loaded) (problems config.Problems) {
 	report := problemReporter(l, &problems)
 	cfg := &l.Config
@@ -100,6 +101,7 @@ func checkPair(certFile, keyFile string, renews bool) error {
 	return checkNotExpired(certFile, &pair)
 }
 
+// checkCA checks only that the file holds at least one PEM certificate, which need not be a CA's or unexpired.
 func checkCA(path string) error {
 	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
 	if err != nil {

@@ -80,7 +80,8 @@ type server struct {
 }
 
 // runServer sets up logging and runs the server until ctx is done. Unless the log goes to a terminal, a failure is
-// written to the log and the returned error carries only the exit code.
+// written to the log and the returned error carries only the exit code. Once ctx is done, any error is discarded,
+// including one from the shutdown.
 func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-chan os.Signal) error {
 	s := &server{
 		cfg:        &l.Config,
@@ -220,8 +221,8 @@ func (s *server) drain() {
 	group.Wait()
 }
 
-// stop shuts the node down, which transfers leadership, and closes the API. It must run after drain: if a leader hands
-// over while its own clients are still writing, all writes wait longer.
+// stop shuts the node down, which transfers leadership, and closes the API. It must run after drain: a leader that
+// hands over while its own clients are still writing delays all writes for longer.
 func (s *server) stop() error {
 	s.ops.setStopping()
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)

@@ -14,5 +14,5 @@
 // On shutdown the API is drained before the node transfers leadership and closes.
 //
 // The package links the whole server, and only the server command imports it. Other code that needs a server starts
-// one as a child process.
+// one as a child process or, like the setup commands, is handed that command's Run function.
 package daemon

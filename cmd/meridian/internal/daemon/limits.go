@@ -36,8 +36,9 @@ func connectionsForFileLimit(files int) int {
 }
 
 // limitHeapGrowth recomputes the GC percentage now and after every collection, so that the heap grows by about
-// maxHeapGrowth at most. The percentage that suits a small heap would let callers occupy five times the memory that
-// they are charged for. It does nothing if the operator has set GOGC, or memory.gogc above its default.
+// maxHeapGrowth or a quarter, whichever is more. The percentage that suits a small heap would let callers occupy five
+// times the memory that they are charged for. It does nothing if the operator has set GOGC, or memory.gogc above its
+// default.
 func limitHeapGrowth(gogc int) {
 	if os.Getenv("GOGC") != "" || gogc > config.Defaults().Memory.GOGC {
 		return

@@ -26,13 +26,15 @@ type logQueue struct {
 	dropped uint64 // lines dropped since the last warning about it
 }
 
+// newLogQueue starts a goroutine that writes the queued lines to out until Close.
 func newLogQueue(out io.Writer) *logQueue {
 	q := &logQueue{out: out, lines: make(chan []byte, maxQueuedLines), done: make(chan struct{})}
 	go q.run()
 	return q
 }
 
-// Write queues a copy of one log line. It never fails.
+// Write queues a copy of one log line. It reports success even if it drops the line because the queue is full or
+// closed.
 func (q *logQueue) Write(line []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

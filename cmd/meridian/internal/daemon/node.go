@@ -87,7 +87,8 @@ func (s *server) closeAuditLog() {
 }
 
 // joinerSettings returns the shared settings and root secrets that this node hands to a joining node or writes into a
-// backup. The root key is included only if withRootKey is set.
+// backup. It reads the secrets anew, so they may differ from those in use. The root key is included only if withRootKey
+// is set.
 func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err error) {
 	s.cfgMu.Lock()
 	cfg := *s.cfg

@@ -137,7 +137,8 @@ func (o *opsServer) setOpenNode(n opsNode) {
 // setStartupStatus sets the status to report until the node can report its own.
 func (o *opsServer) setStartupStatus(s protocol.NodeStatus) { o.startupStatus.Store(&s) }
 
-// setPhase records which phase of its start the node is in.
+// setPhase records which phase of its start the node is in. Until the node is open, the phase is also the reason that
+// the readiness check gives.
 func (o *opsServer) setPhase(phase string) {
 	s := protocol.NodeStatus{}
 	if known := o.startupStatus.Load(); known != nil {

@@ -61,8 +61,8 @@ func (s *server) reload() {
 	}
 }
 
-// reloadRootAccessKeys replaces the root user's access keys with those of cfg and reports whether that succeeded. The
-// caller holds s.cfgMu.
+// reloadRootAccessKeys replaces the root user's access keys, and s.cfg.Access, with those of cfg and reports whether
+// that succeeded. A failure is logged and changes nothing. The caller holds s.cfgMu.
 func (s *server) reloadRootAccessKeys(cfg *config.Config) bool {
 	keys, err := readRootAccessKeys(&cfg.Access.Root)
 	if err == nil {

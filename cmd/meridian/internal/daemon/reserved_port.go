@@ -26,7 +26,8 @@ func reservePort(setting, address string) (*reservedPort, error) {
 }
 
 // Listen starts listening and hands the socket over to the returned listener. It can still fail because the address is
-// in use: the kernel lets several sockets bind one address until the first of them listens.
+// in use: the kernel lets several sockets bind one address until the first of them listens. A failure releases the
+// port, so Listen cannot be retried.
 func (p *reservedPort) Listen() (net.Listener, error) {
 	const backlog = 1<<16 - 1 // the kernel lowers it to net.core.somaxconn
 	defer p.Close()

@@ -37,7 +37,8 @@ func readRootAccessKeys(cfg *config.RootKey) ([]access.RootKey, error) {
 	return keys, nil
 }
 
-// loadRootAccessKeys reads the access keys of the account's root user and creates s.identities from them.
+// loadRootAccessKeys reads the access keys of the account's root user, and sets s.identities and s.rootKeysDigest from
+// them.
 func (s *server) loadRootAccessKeys() error {
 	keys, err := readRootAccessKeys(&s.cfg.Access.Root)
 	if err != nil {

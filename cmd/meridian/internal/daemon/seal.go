@@ -29,7 +29,7 @@ func openSeal(cfg config.Seal, log *slog.Logger) (seal.Provider, error) {
 	return nil, fmt.Errorf("seal.path: %w", err)
 }
 
-// rootKeyFile is a seal.Provider that reads the root key from this path on every use, which is rare. The file's current
+// rootKeyFile is a seal.Provider that reads the root key from this path on every use. Uses are rare. The file's current
 // content therefore always applies, and the key is not in memory between uses.
 type rootKeyFile string
 

@@ -8,8 +8,8 @@ import (
 	"meridian/cmd/meridian/internal/cli/process"
 )
 
-// swapInUse returns the swap devices that this process's memory could be written to. It returns nil if there are none
-// or the process's cgroup forbids swapping.
+// swapInUse returns the swap devices that this process's memory could be written to. It returns nil if there are none,
+// if the process's cgroup forbids swapping, or if /proc/swaps cannot be read.
 func swapInUse() []string {
 	if limit, err := process.ReadCgroup("memory.swap.max"); err == nil && limit == "0" {
 		return nil

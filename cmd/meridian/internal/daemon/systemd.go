@@ -51,7 +51,8 @@ func (n *systemdNotifier) notifyStatus(text string) {
 	}
 }
 
-// notifyReady tells systemd, once, that the start is complete.
+// notifyReady tells systemd, once, that the start is complete. It does nothing if the server is exiting. After a failed
+// send, the next call tries again.
 func (n *systemdNotifier) notifyReady() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -98,7 +99,7 @@ func sdNotify(text string) error {
 }
 
 // send sends the lines as one notification and reports whether that succeeded. Only the first of consecutive failures
-// is logged.
+// is logged. The caller holds n.mu.
 func (n *systemdNotifier) send(lines ...string) bool {
 	err := sdNotify(strings.Join(lines, "\n"))
 	if err != nil && !n.lastSendFailed {
@@ -108,8 +109,8 @@ func (n *systemdNotifier) send(lines ...string) bool {
 	return err == nil
 }
 
-// reportReadiness polls the node's readiness until ctx is done. It logs when the node can decrypt for the first time
-// and keeps systemd's status text up to date.
+// reportReadiness polls the node's readiness until ctx is done or, without systemd, until the node is ready. It logs
+// when the node can decrypt for the first time and keeps systemd's status text up to date.
 //
 // systemd is told that the server has started once the node can decrypt, so that a rolling restart never takes down two
 // nodes. It is also told so after maxStartWait of waiting for other nodes. Otherwise a script that starts the nodes one

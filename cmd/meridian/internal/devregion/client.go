@@ -29,7 +29,8 @@ func (r *Region) Client(nodes ...*Node) (*client.Client, error) {
 	return client.New(cfg)
 }
 
-// Leader returns the node that reports itself as the region's leader. Unreachable nodes are skipped.
+// Leader returns the first node that reports itself as the region's leader. Unreachable nodes are skipped. It asks each
+// node once, and fails instead of waiting for an election.
 func (r *Region) Leader(ctx context.Context) (*Node, error) {
 	httpClient := &http.Client{Timeout: 5 * time.Second}
 	defer httpClient.CloseIdleConnections()

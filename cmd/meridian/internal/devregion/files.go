@@ -19,7 +19,8 @@ import (
 // renewBefore is the remaining validity below which existing certificates are reissued.
 const renewBefore = 30 * 24 * time.Hour
 
-// writeFiles writes the region's files. It keeps an existing root key and certificates that are still valid.
+// writeFiles writes the region's files. It keeps an existing root key. If any certificate is missing or about to
+// expire, it replaces all of them and their CAs.
 func (r *Region) writeFiles(l *Layout) error {
 	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
 		return err

@@ -126,9 +126,9 @@ func (l *Layout) Nodes() []*Node {
 
 const layoutFile = "layout.json"
 
-// Prepare locks a directory and writes the files of its regions, reusing the layout of an earlier run if there is one.
-// It fails if that layout has a different number of regions or nodes or different ports, and with [ErrInUse] if the
-// directory is locked.
+// Prepare locks a directory until Layout.Close and writes the files of its regions, reusing the layout of an earlier
+// run if there is one. The nodes' configurations are always overwritten. It fails if that layout has a different number
+// of regions or nodes or different ports, and with [ErrInUse] if the directory is locked.
 func Prepare(o Options) (l *Layout, err error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -192,7 +192,8 @@ func (l *Layout) save() error {
 	return writeFile(filepath.Join(l.Dir, layoutFile), append(text, '\n'))
 }
 
-// checkMatches returns an error if the layout of an earlier run differs from the one that o requests.
+// checkMatches returns an error if the layout of an earlier run differs from the one that o requests. A zero o.Port
+// matches any ports.
 func (l *Layout) checkMatches(o Options) error {
 	nodes := 0
 	if len(l.Regions) > 0 {

@@ -19,7 +19,7 @@ import (
 )
 
 // Launcher starts server processes that do not outlive this process. On Linux the kernel kills them when this process
-// dies, and elsewhere they stop when ParentPipe closes.
+// dies, and elsewhere they stop when the pipe that cli.ParentPipe names closes.
 type Launcher struct {
 	Binary string   // the meridian executable
 	Env    []string // the servers' environment; nil means that of this process
@@ -61,7 +61,8 @@ func (l *Launcher) setUp() error {
 	return l.err
 }
 
-// Close closes the parent pipe and ends the starting thread, which terminates any remaining servers. Stop them first.
+// Close closes the parent pipe and ends the starting thread, which terminates any remaining servers. Stop them first. A
+// later Start or Close panics.
 func (l *Launcher) Close() {
 	if l.setUp() != nil {
 		return
@@ -80,7 +81,7 @@ type Process struct {
 	err  error // the result of Wait, valid once done is closed
 }
 
-// Start starts the server of a node. Its output is appended to the node's log file.
+// Start starts the server of a node and does not wait until it is ready. Its output is appended to the node's log file.
 func (l *Launcher) Start(n *Node) (*Process, error) {
 	if err := l.setUp(); err != nil {
 		return nil, err
@@ -174,8 +175,8 @@ func StopAll(processes []*Process, grace time.Duration) (killed []*Node) {
 	return nil
 }
 
-// WaitReady waits until every process can decrypt. If a process exits, it fails immediately with the tail of that
-// node's log. If ctx is done, the error names the nodes that are not ready.
+// WaitReady waits until every process has been able to decrypt once. If a process exits before that, it fails
+// immediately with the tail of that node's log. If ctx is done, the error names the nodes that are not ready.
 func WaitReady(ctx context.Context, processes []*Process) error {
 	client := &http.Client{Timeout: 2 * time.Second}
 	defer client.CloseIdleConnections()

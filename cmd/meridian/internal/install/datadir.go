@@ -13,15 +13,17 @@ import (
 	"meridian/store/durable"
 )
 
-// IsMountPoint reports whether dir is on another device than its parent directory.
+// IsMountPoint reports whether dir is on another device than its parent directory. It returns false if either cannot be
+// examined.
 func IsMountPoint(dir string) bool {
 	var self, parent syscall.Stat_t
 	return syscall.Stat(dir, &self) == nil && syscall.Stat(filepath.Dir(dir), &parent) == nil && self.Dev != parent.Dev
 }
 
 // ArchiveData moves the data of a stopped node into the subdirectory removed-NODE of its data directory, and returns
-// that path, or "" if there is no data directory. The directory itself is not renamed, because it may be a mount
-// point. The audit log stays in place, for the next node to search and retain.
+// that path, or "" if there is no data directory. If that subdirectory already exists, nothing is moved. The directory
+// itself is not renamed, because it may be a mount point. Earlier archives stay in place, and so does the audit log,
+// for the next node to search and retain.
 func ArchiveData(node *config.Config) (string, error) {
 	const prefix = "removed-"
 	dir := node.Node.Data

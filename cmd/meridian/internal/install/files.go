@@ -17,7 +17,8 @@ import (
 	"meridian/store/durable"
 )
 
-// Exists reports whether path names a directory entry. A dangling symlink counts.
+// Exists reports whether path names a directory entry. A dangling symlink counts; a path that this user cannot examine
+// does not.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
@@ -89,8 +90,9 @@ func (f Files) AddNewKey(path string) (crypto.PublicKey, error) {
 	return key.Public(), nil
 }
 
-// Write writes each file atomically, with mode 0600. An existing file with different content is first copied to
-// PATH.before-TIME, because it may be the only copy of some region's root key.
+// Write writes each file atomically, with mode 0600. It goes in no particular order and stops at the first error. An
+// existing file that differs by more than surrounding whitespace is first copied to PATH.before-TIME, because it may be
+// the only copy of some region's root key.
 func (f Files) Write() error {
 	for path, content := range f {
 		if content == nil {

@@ -45,8 +45,9 @@ func CanManageSystemd() bool { return os.Geteuid() == 0 && Exists("/run/systemd/
 // UnitFileExists reports whether the unit template is installed.
 func UnitFileExists() bool { return Exists(unitFile) }
 
-// CheckUnitCanRun returns an error if the unit could not run a node with this configuration: a directory is outside
-// SystemDataDir and there are no drop-ins that could allow it, or a different build of the program is installed.
+// CheckUnitCanRun returns an error if a different build of the program is installed, or if the data or audit directory
+// is outside SystemDataDir. The directories are not checked if the unit template has a drop-in directory, whatever that
+// contains.
 func CheckUnitCanRun(cfg *config.Config) error {
 	for _, dir := range []string{cfg.Node.Data, cfg.AuditDir()} {
 		if !strings.HasPrefix(dir+"/", SystemDataDir+"/") && !Exists(unitFile+".d") {
@@ -75,9 +76,10 @@ func binaryToInstall() ([]byte, error) {
 		"replace it with this one", unitBinary)
 }
 
-// Install installs the executable, the system user and the unit template, and gives that user ownership of
-// configDir and of the node's data. It does not start the unit. A backup directory that cannot be created is no
-// reason not to serve, so that error goes to onBackupDirError and the installation continues.
+// Install installs the executable, the system user and the unit template, and gives that user ownership of configDir
+// and of the node's data. It does not start the unit, and fails if a different build is already installed. A backup
+// directory that cannot be created is no reason not to serve, so that error goes to onBackupDirError and the
+// installation continues.
 func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config, onBackupDirError func(error)) error {
 	binary, err := binaryToInstall()
 	if binary != nil {
@@ -101,8 +103,8 @@ func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config,
 	)
 }
 
-// allowBackups writes a drop-in that lets the unit write to a backup directory outside SystemDataDir. It creates the
-// directory if necessary; an existing directory keeps its owner.
+// allowBackups writes a drop-in that lets the unit write to the backup directory, and creates that directory if
+// necessary; an existing one keeps its owner. It does nothing if dir is empty or below SystemDataDir.
 func (u Unit) allowBackups(ctx context.Context, dir string, onDirError func(error)) error {
 	if dir == "" || strings.HasPrefix(dir, SystemDataDir+"/") {
 		return nil

@@ -20,6 +20,7 @@ type Histogram struct {
 	max time.Duration
 }
 
+// counts returns the HDR histogram, and allocates it on first use. Even Count and Quantile therefore write to h.
 func (h *Histogram) counts() *hdrhistogram.Histogram {
 	if h.hdr == nil {
 		h.hdr = hdrhistogram.New(1, int64(maxLatency), significantDigits)

@@ -64,7 +64,8 @@ func (r *Result) Calls() (n int64) {
 	return n
 }
 
-// CPUPerCall divides a CPU time by the number of calls and returns the result in microseconds.
+// CPUPerCall divides a CPU time by the number of calls, including failed ones, and returns the result in microseconds.
+// It returns 0 if there were no calls.
 func (r *Result) CPUPerCall(used time.Duration) float64 {
 	if n := r.Calls(); n > 0 {
 		return used.Seconds() * 1e6 / float64(n)
@@ -76,7 +77,8 @@ func (r *Result) CPUPerCall(used time.Duration) float64 {
 const lateStartGrace = 10 * time.Second
 
 // Run generates load until cfg's duration or count is reached. If ctx is done first, it returns the partial result
-// without an error. It fails only if no connection at all can be opened.
+// without an error. It fails only if no connection at all can be opened at the start. cfg needs at least one endpoint,
+// case and connection, and a positive Timeout.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
 	workers, err := dialWorkers(ctx, cfg)
 	if err != nil {
@@ -265,7 +267,8 @@ type apiError struct{ code string }
 
 func (e *apiError) Error() string { return e.code }
 
-// call makes one call of case i, and first reconnects if necessary.
+// call makes one call of case i, and first reconnects if necessary. After a failed dial it pauses for redialDelay
+// before it returns the error.
 func (w *worker) call(ctx context.Context, i int) error {
 	if w.conn == nil {
 		conn, err := Dial(ctx, w.cfg.Endpoints[w.endpoint])

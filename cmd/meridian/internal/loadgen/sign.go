@@ -91,7 +91,8 @@ func NewSigner(host string, key Key, call Call) *Signer {
 	return s
 }
 
-// Presign signs n requests ahead of time. It must not be called concurrently with Append.
+// Presign signs n requests ahead of time, and discards any that were presigned earlier. It must not be called
+// concurrently with Append.
 func (s *Signer) Presign(n int) { s.template.Store(s.newTemplate(time.Now(), n)) }
 
 // Append appends the wire bytes of the next request to dst. It uses a presigned request if one is left and is not too

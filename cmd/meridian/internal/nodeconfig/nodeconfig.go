@@ -38,6 +38,7 @@ func From(c *config.Config) cluster.Config {
 	return m
 }
 
+// setLimits sets the timings, the disk and key limits and the backup schedule of m.
 func setLimits(c *config.Config, m *cluster.Config) {
 	m.Timing = settings.Timing{
 		Heartbeat:         c.Raft.HeartbeatTimeout,

@@ -14,7 +14,8 @@ import (
 // Binary is the path of the meridian executable under test. Main builds it.
 var Binary string
 
-// Main builds the binary, runs the tests and returns their exit code. Call it from TestMain.
+// Main builds the binary, runs the tests and returns their exit code. It also sets this process's umask to 077 and
+// MERIDIAN_DIR to a temporary directory. Call it from TestMain.
 func Main(m *testing.M) int {
 	syscall.Umask(0o077) // The binary sets the same mask, and some tests run its commands in process.
 	dir, err := os.MkdirTemp("", "meridian-test-")

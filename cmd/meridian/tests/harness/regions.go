@@ -17,7 +17,8 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// ProcessesWith returns the PID and command line of every other process whose command line contains text.
+// ProcessesWith returns the PID and command line of every other process whose command line contains text. Arguments are
+// separated by NUL bytes for the comparison, so text cannot span two of them. Without /proc it finds nothing.
 func ProcessesWith(text string) []string {
 	entries, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	var found []string
@@ -70,7 +71,8 @@ func PrepareRegions(t testing.TB, count, nodes int, set ...string) *Regions {
 	return r
 }
 
-// Close kills all servers and, if the test has failed, logs the tail of each server's log.
+// Close kills all servers and, if the test has failed, logs the tail of each server's log. It runs when the test ends,
+// and panics if it was called before.
 func (r *Regions) Close() {
 	for _, p := range r.Running {
 		p.Kill()
@@ -83,7 +85,7 @@ func (r *Regions) Close() {
 	}
 }
 
-// Start starts or restarts the nodes' servers without waiting for them.
+// Start starts the nodes' servers without waiting for them. It does not stop a server that is still running.
 func (r *Regions) Start(nodes ...*devregion.Node) {
 	r.T.Helper()
 	for _, n := range nodes {
@@ -247,7 +249,7 @@ func TryGet(url string) (status int, body string) {
 	return resp.StatusCode, string(text)
 }
 
-// LogEvents returns the event names in a node's log, in order.
+// LogEvents returns the event names in a node's JSON log, in order, including those from before a restart.
 func LogEvents(t testing.TB, n *devregion.Node) []string {
 	t.Helper()
 	text, err := os.ReadFile(n.LogFile)

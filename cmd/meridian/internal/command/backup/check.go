@@ -22,7 +22,8 @@ type offlineBackup struct {
 	start   time.Time
 }
 
-// offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run.
+// offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run. It
+// adds the output flags, --root-key and --destroyed. The backup is closed when run returns.
 func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) error) *cobra.Command {
 	var (
 		output             cliout.PrinterFlags

@@ -31,7 +31,8 @@ const (
 	keyPageSize       = 5000
 )
 
-// exerciseKeys uses every key of the scratch node once through the API. It stops at the first failure.
+// exerciseKeys uses every key of the scratch node once through the API, except keys whose material is missing or about
+// to expire. It stops at the first failure.
 func exerciseKeys(ctx context.Context, s *scratchNode) (u keyUseCounts, err error) {
 	for offset := 0; ; offset += keyPageSize {
 		var page []*store.Key
@@ -105,7 +106,8 @@ type trialResponse struct {
 	Value                     any
 }
 
-// call calls action on the key. pairs holds further parameters as alternating names and values.
+// call calls action on the key. pairs holds further parameters as alternating names and values. A failure is stored in
+// t.err; once that is set, call sends nothing and returns an empty response.
 func (t *keyTrial) call(action string, pairs ...string) (response trialResponse) {
 	params := map[string]string{"KeyId": t.key.ID.String()}
 	for pair := range slices.Chunk(pairs, 2) {

@@ -99,6 +99,7 @@ func (s *scratchNode) makeTempDir(parentDir string) (string, error) {
 	return dir, err
 }
 
+// listen opens a listener on a free loopback port. remove closes it.
 func (s *scratchNode) listen() (net.Listener, error) {
 	l, err := net.Listen("tcp", loopback)
 	if err == nil {
@@ -107,6 +108,7 @@ func (s *scratchNode) listen() (net.Listener, error) {
 	return l, err
 }
 
+// configure returns the scratch node's configuration, and opens its cluster listener.
 func (s *scratchNode) configure(o *offlineBackup, dir string) (cluster.Config, error) {
 	cfg := cluster.Config{
 		NodeID:  scratchID,
@@ -174,6 +176,7 @@ func (s *scratchNode) serveAPI(o *offlineBackup) error {
 	return err
 }
 
+// waitUntilReady waits up to a minute until the node can decrypt. It gives up at once if the node has stopped.
 func (s *scratchNode) waitUntilReady(ctx context.Context) error {
 	for deadline := time.Now().Add(time.Minute); ; {
 		err := s.node.Ready(ctx)

@@ -37,6 +37,8 @@ is an earlier backup of the same region. Pass - to write to stdout.`,
 	return c
 }
 
+// save downloads a backup to the file args[0], or to stdout for "-". In that case it points s.Out at stderr, so that
+// the summary does not end up in the backup.
 func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	var view backupView
 	switch path := args[0]; {
@@ -80,7 +82,8 @@ func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView
 }
 
 // download streams a backup from the region to w, and verifies it as far as is possible without the root key.
-// checkOrigin can abort the download once the manifest has been read.
+// checkOrigin can abort the download once the manifest has been read. After an error, w may hold part of the backup.
+// name only labels the result.
 func download(
 	ctx context.Context, s *cli.Session, name string, w io.Writer, checkOrigin func(backup.Origin) error,
 ) (backupView, error) {

@@ -100,7 +100,8 @@ func sumCPU(pids []int) (total time.Duration, err error) {
 // defaultBaselineSize is the plaintext size sent to the baseline for a case that has no plaintext.
 const defaultBaselineSize = 32
 
-// runRounds implements --ceiling. In every round it measures each case against both the server and the baseline.
+// runRounds implements --ceiling. In every round it measures each case against both the server and the baseline. If ctx
+// is done, it finishes the report with the results so far and does not count that as an error.
 func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -132,7 +133,8 @@ func (b *benchRun) runRounds(ctx context.Context, report *benchReport) (err erro
 }
 
 // runRoundPair measures case i on the server, and Encrypt of the same size on the baseline. The order alternates from
-// round to round. It returns nil if it was interrupted.
+// round to round. It adds the server's calls to report, and the caller adds the returned pair. It returns nil and no
+// error if it was interrupted.
 func (b *benchRun) runRoundPair(
 	ctx context.Context, i, round int, base *loadgen.Baseline, report *benchReport, bar *progressBar,
 ) (*roundReport, error) {

@@ -20,7 +20,8 @@ const (
 	maxPresigned = 200_000
 )
 
-// runOnce runs the weighted mix of all cases and fills in the report.
+// runOnce warms the server up, runs the weighted mix of all cases and fills in the report. An interruption is an error
+// only if no measured call has completed.
 func (b *benchRun) runOnce(ctx context.Context, report *benchReport) error {
 	cfg := loadgen.Config{
 		Endpoints:   b.endpoints,
@@ -56,7 +57,8 @@ func (b *benchRun) loadError(err error) error {
 	return cli.CallError(err, "", b.Target.KeySource, time.Now())
 }
 
-// warmUpAndPresign warms the server up and then presigns as many requests as the run is expected to send.
+// warmUpAndPresign sends real calls for warmUpTime, as fast as possible whatever cfg.Rate and cfg.Count say. It then
+// presigns as many requests as the run is expected to send, up to maxPresigned.
 func warmUpAndPresign(ctx context.Context, cfg loadgen.Config) error {
 	total := 0
 	for _, c := range cfg.Cases {

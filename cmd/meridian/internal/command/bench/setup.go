@@ -81,8 +81,9 @@ func (b *benchRun) findProcesses() error {
 	return err
 }
 
-// prepare creates the key and the ciphertexts that the cases need, and makes each call once to check that it works. If
-// cleanUp is not nil, the caller must call it, even after an error, to schedule the deletion of the created key.
+// prepare finds or creates the key, sets the parameters of each case, and makes each call once to check that it works,
+// except with --explain. If cleanUp is not nil, the caller must call it, even after an error, to schedule the deletion
+// of the created key.
 func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) error, err error) {
 	key, cleanUp, err := b.findOrCreateKey(ctx)
 	if err != nil {
@@ -120,8 +121,9 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 	return cleanUp, nil
 }
 
-// findOrCreateKey returns the key to use: --key, the dev instance's demo key, or a key created for this run. For a
-// created key it also returns a function that schedules the key's deletion.
+// findOrCreateKey returns the key to use: --key, the dev instance's demo key, or a key created for this run. It returns
+// "" if no case needs a key. A write action always gets a created key, and is an error with --key. For a created key it
+// also returns a function that schedules the key's deletion.
 func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Context) error, error) {
 	needsKey := false
 	writes := false

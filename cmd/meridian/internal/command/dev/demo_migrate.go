@@ -119,6 +119,7 @@ func demoFormat(r io.Reader) (rowfile.Format, error) {
 	return rowfile.NewJSONLines(r, rowfile.DefaultColumns), nil
 }
 
+// runDemoRows migrates the rows in input to output, and fails unless exactly demoRows were moved.
 func runDemoRows(ctx context.Context, method *remote.Native, input, output string, from, to *remote.Region) error {
 	file, err := os.Open(input)
 	if err != nil {

@@ -31,6 +31,8 @@ type devRun struct {
 	devFile  string         // where it was written
 }
 
+// runDev runs the regions until ctx is done or the child command exits. It deletes their data afterwards unless
+// --persist is set.
 func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error) {
 	d := &devRun{o: o, out: out, err: errOut, started: time.Now()}
 	if o.readyFile != "" {
@@ -116,7 +118,8 @@ func (d *devRun) serve(ctx context.Context) error {
 	return nil
 }
 
-// announce writes the dev file and the ready file. It is called again whenever a server is restarted.
+// announce writes the dev file and, with --ready-file, the ready file. It is called again whenever a server is
+// restarted.
 func (d *devRun) announce() error {
 	f := &cli.ReadyFile{PID: os.Getpid()}
 	for _, r := range d.layout.Regions {
@@ -144,8 +147,8 @@ func (d *devRun) announce() error {
 }
 
 // chooseDevFile returns the path that this user's client commands search by default. It returns a path in the data
-// directory instead if another running instance owns the default, or if only the child command should find this
-// instance.
+// directory instead if only the child command should find this instance, or, with a printed hint, if another running
+// instance owns the default.
 func (d *devRun) chooseDevFile() string {
 	private := filepath.Join(d.layout.Dir, "dev.json")
 	if len(d.o.command) > 0 {
@@ -175,8 +178,8 @@ func (d *devRun) unannounce() {
 	}
 }
 
-// loop runs until ctx is done or the child command exits. It reports servers that die, and restarts them if --restart
-// is set.
+// loop starts the child command, if there is one, and runs until ctx is done or that command exits. It reports servers
+// that die, and restarts them if --restart is set.
 func (d *devRun) loop(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup

@@ -41,7 +41,8 @@ func prepareServers(o devregion.Options, args ...string) (*servers, error) {
 	}, nil
 }
 
-// start starts all servers and waits until each can decrypt.
+// start starts all servers and waits until each can decrypt. After an error, servers may be running until stop is
+// called.
 func (s *servers) start(ctx context.Context) error {
 	var all []*devregion.Process
 	for _, n := range s.layout.Nodes() {
@@ -55,7 +56,8 @@ func (s *servers) start(ctx context.Context) error {
 	return devregion.WaitReady(ctx, all)
 }
 
-// stop stops all servers and reports on w those that had to be killed.
+// stop stops all servers, reports on w those that had to be killed, and unlocks the directory. It must be called only
+// once.
 func (s *servers) stop(w io.Writer) {
 	for _, n := range devregion.StopAll(slices.Collect(maps.Values(s.running)), stopTimeout) {
 		fmt.Fprintf(w, "meridian: node %s did not stop in %s and was killed\n", n.ID, stopTimeout)

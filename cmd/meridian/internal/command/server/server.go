@@ -63,7 +63,9 @@ exits with code 78 if a restart would fail in the same way.`,
 	return c
 }
 
-// Run does the work of `meridian server --config FILE` on behalf of another command, until ctx is done.
+// Run does the work of `meridian server --config FILE` on behalf of another command, until ctx is done. If log is a
+// terminal, the log level is warn. Like daemon.Run, it changes process-wide state and exits the process on a fatal
+// error.
 func Run(ctx context.Context, file string, log io.Writer) error {
 	flags := &cli.ConfigFlags{File: file}
 	if cliout.IsTerminal(log) { // keep the calling command's output from scrolling away

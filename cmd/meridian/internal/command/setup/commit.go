@@ -62,8 +62,9 @@ func (h *host) isResuming(command string, flags ...any) bool {
 	return err == nil && bytes.HasPrefix(text, []byte(h.configHeader))
 }
 
-// commitConfig writes the configuration, which is the commit point of a setup command. If the host had a node, that
-// node's file is replaced atomically, and finishInstall renames it afterwards.
+// commitConfig writes the configuration, which is the commit point of a setup command, and makes h.node the new node.
+// If the host had a node, its audit log is moved first. Its configuration file is then replaced atomically, and
+// finishInstall renames that file afterwards.
 func (h *host) commitConfig(l *config.Loaded) error {
 	text := bytes.NewBufferString(h.configHeader)
 	if err := l.WriteExplicit(text); err != nil {
@@ -84,7 +85,8 @@ func (h *host) commitConfig(l *config.Loaded) error {
 // nodeConfigPath returns the final path of the configuration file, which is named after the node.
 func (h *host) nodeConfigPath() string { return filepath.Join(h.dir, h.node.Node.ID+".yaml") }
 
-// retireOldNode disables the systemd unit of the host's existing node, if there is one, and archives its data.
+// retireOldNode stops and disables the systemd unit of the host's existing node, if there is one, archives the node's
+// data and sets h.oldDataDir.
 func (h *host) retireOldNode(ctx context.Context) (err error) {
 	if h.node == nil {
 		return nil

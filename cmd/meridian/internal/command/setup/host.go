@@ -80,7 +80,8 @@ func (h *host) checkFlags() error {
 	return nil
 }
 
-// open validates the flags and loads the configuration in the directory, if there is one.
+// open validates the flags, sets up the printer, resolves h.dir and decides whether to use systemd. If the directory
+// has a configuration, it loads that into h.node.
 func (h *host) open(c *cobra.Command) (err error) {
 	h.Printer = h.output.Printer(c)
 	h.address = strings.Trim(h.address, "[]")
@@ -174,8 +175,9 @@ var reservedSettings = []struct{ prefix, advice string }{
 	{"listen.cluster.tls.", "use --node-cert with join instead"},
 }
 
-// checkStartable looks for reasons why a node with this configuration could not start. It runs before any file is
-// written or a join token is used up.
+// checkStartable looks for reasons why a node with this configuration could not start, and briefly binds its ports to
+// test them. It also rejects a --set of any of reservedSettings. It runs before any file is written or a join token is
+// used up.
 func (h *host) checkStartable(cfg *config.Config) error {
 	for _, r := range reservedSettings {
 		if i := slices.IndexFunc(h.set, func(s string) bool { return strings.HasPrefix(s, r.prefix) }); i >= 0 {

@@ -123,7 +123,8 @@ func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error 
 	return cluster.Bootstrap(ctx, nodeConfig, node.Public(), api.Public())
 }
 
-// createFirstKey creates a key with the alias firstAlias, unless an interrupted init has already done so.
+// createFirstKey creates a key with the alias firstAlias, unless that alias exists. An interruption between the two
+// steps leaves a key without an alias.
 func createFirstKey(ctx context.Context, s *cli.Session) error {
 	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
 	if clierr.ExitCode(err) != clierr.ExitNotFound {

@@ -76,7 +76,8 @@ read command-line arguments. On a shared host, pass the token on stdin.
 	return c
 }
 
-// readToken parses the token argument, or reads the token from in if the argument is "-". It also applies --via.
+// readToken sets j.token from the token argument, or from in if the argument is "-". It accepts a pasted "meridian join
+// " before the token, and applies --via.
 func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	if text == "-" {
 		line, err := cli.ReadSecretFrom(in, "stdin")
@@ -196,6 +197,8 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	return j.commitConfig(l)
 }
 
+// report prints the result of join. If the node is running, it first checks connectivity with the other members;
+// problems are printed and are not errors.
 func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 	view := j.view()
 	next := "Start the node within the token's 15 minutes, or it will be removed: " + j.startCommand()

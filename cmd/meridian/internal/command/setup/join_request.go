@@ -28,7 +28,8 @@ type joinRequest struct {
 	apiCA, rootKey []byte
 }
 
-// buildRequest prepares the join request for a node with the draft configuration.
+// buildRequest prepares the join request for a node with the draft configuration. It may create private keys in the
+// staging directory, which the caller must have locked.
 func (j *joiner) buildRequest(ctx context.Context, draft *config.Config) (*joinRequest, error) {
 	req := new(joinRequest)
 	var errNode, errAPI, errCA, errRoot error

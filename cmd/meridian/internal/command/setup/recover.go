@@ -146,8 +146,9 @@ func (r *recoverer) isResumingRecovery() (bool, error) {
 	return !slices.ContainsFunc(r.lost, func(id string) bool { return !slices.Contains(pending.Former, id) }), err
 }
 
-// stopNode stops the running node through systemd, or returns an error that asks the operator to stop it. It runs the
-// preflight check first, so that a node is not stopped for a recovery that would be rejected.
+// stopNode stops the running node through systemd, or returns an error that asks the operator to stop it. It first runs
+// the preflight check and asks for confirmation, so that a node is not stopped for a recovery that would be rejected.
+// It never stops the node in a dry run or with --reset-time.
 func (r *recoverer) stopNode(ctx context.Context) error {
 	errRunning := fmt.Errorf("%s is running: stop it%s, then run the same command again",
 		r.node.Node.ID, r.systemctlHint("stop"))
@@ -167,8 +168,8 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	return r.unit().Stop(ctx)
 }
 
-// rebuild opens the stopped node's data and writes the files of the recovered region, which recover then moves into
-// place.
+// rebuild opens the stopped node's data, calls checkAndConfirm, waits for all leases to expire and writes the files of
+// the recovered region, which recover then moves into place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	nodeConfig := nodeconfig.From(r.node)
 	rootKey, errKey := backupfile.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
@@ -221,8 +222,9 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Recover
 	return r.askConfirmation()
 }
 
-// checkPreflight prints the members' log positions and returns an error unless they allow a recovery without the nodes
-// in --lost. In a dry run it prints the plan and returns errDryRun.
+// checkPreflight stores preflight in r, prints the members' log positions and returns an error unless they allow a
+// recovery without the nodes in --lost. In a dry run, --lost defaults to the missing nodes, and a check that passes
+// prints the plan and returns errDryRun.
 func (r *recoverer) checkPreflight(preflight *cluster.RecoveryPreflight) error {
 	r.preflight = *preflight
 	if r.IsHuman() && !r.Quiet {

@@ -52,7 +52,7 @@ func (r *recoverer) printPreflight(preflight *cluster.RecoveryPreflight) {
 }
 
 // findNewerBackup returns the latest scheduled backup if it is ahead of this node's log, which happens when the other
-// members made it while this node was down. Otherwise it returns nil.
+// members made it while this node was down. It returns nil otherwise, and also if the backups cannot be read.
 func (r *recoverer) findNewerBackup(preflight *cluster.RecoveryPreflight) *protocol.BackupInfo {
 	all, err := readBackupDir(r.node.Backups.To, func(f backup.Dir) ([]protocol.BackupInfo, error) {
 		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: preflight.DataEpoch})
@@ -85,7 +85,7 @@ func (r *recoverer) readDestroyedLists() (*backup.RevocationFile, error) {
 }
 
 // readBackupDir calls read on the backup directory and gives up after five seconds, because the directory may be
-// mounted from a host that is lost.
+// mounted from a host that is lost. An empty dir yields fs.ErrNotExist.
 func readBackupDir[T any](dir string, read func(backup.Dir) (T, error)) (zero T, err error) {
 	if dir == "" {
 		return zero, fs.ErrNotExist

@@ -116,7 +116,7 @@ func (r *restorer) destroyedListPath() string {
 }
 
 // confirmWithoutList warns if --destroyed is unset although a list of destroyed keys is stored next to the backup. On a
-// terminal it also asks for confirmation.
+// terminal it also asks for confirmation, except in a dry run.
 func (r *restorer) confirmWithoutList(region string) error {
 	if r.destroyed != "" {
 		return nil
@@ -137,8 +137,8 @@ func (r *restorer) confirmWithoutList(region string) error {
 	return (&cli.Session{Printer: r.Printer, In: r.in}).ConfirmByTyping(region, "restore it without the list")
 }
 
-// report prints the result of the restore. It is the last step: until it completes, running the same command again
-// resumes the restore.
+// report removes the staging directory and prints the result of the restore. It is the last step: until it completes,
+// running the same command again resumes the restore.
 func (r *restorer) report(ctx context.Context, s *cli.Session) error {
 	if err := os.RemoveAll(r.stagingPath()); err != nil {
 		return err
@@ -160,8 +160,8 @@ func (r *restorer) checkExistingNode() error {
 	return nil
 }
 
-// restore plans the restore of a verified backup and, unless this is a dry run, writes the node's data, files and
-// configuration.
+// restore plans the restore of a verified backup, retires the host's old node, and writes the new node's data, files
+// and configuration. A dry run only prints the plan and returns errDryRun.
 func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *backup.Checked) error {
 	all, values := install.SharedSettings(r.dir, b.Settings)
 	l, err := r.configure(b, values)

@@ -34,8 +34,9 @@ func (h *host) printDryRun(view restoredNodeView) error {
 	}), errDryRun)
 }
 
-// reportRestored prints what a restore or recover brought back and what is lost, and then marks the operation as
-// reported in the data directory. If the node is running, it also creates a join token.
+// reportRestored prints what a restore or recover brought back and what is lost, and then removes the pending report
+// from the data directory. It fails if there is no such report. If the node is running, it also creates a join token; a
+// failure to do so is only printed.
 func (h *host) reportRestored(ctx context.Context, s *cli.Session, view restoredNodeView) (err error) {
 	view.nodeView = h.view()
 	view.Succession, err = cluster.PendingRecoveryReport(h.node.Node.Data)

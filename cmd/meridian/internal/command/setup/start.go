@@ -59,7 +59,8 @@ func (h *host) run(c *cobra.Command, write func(context.Context) error, report r
 // errDryRun makes runSteps stop successfully after a step has printed what it would do.
 var errDryRun = errors.New("dry run")
 
-// runSteps runs the steps in order until one fails. SIGINT and SIGTERM cancel their context.
+// runSteps runs the steps in order until one fails. A step that returns errDryRun ends the run without an error. SIGINT
+// and SIGTERM cancel the steps' context.
 func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
 	ctx, stop := process.Interruptible(c.Context())
 	defer stop()
@@ -99,7 +100,8 @@ func (h *host) startCommand() string {
 }
 
 // start starts the node through systemd or in the foreground, unless it is already running, and calls report once it is
-// ready. With --no-start it only calls report.
+// ready. In the foreground it returns only when the node stops. With --no-start it only calls report, with a nil
+// session.
 func (h *host) start(ctx context.Context, report reportFunc) error {
 	switch {
 	case h.noStart:
@@ -114,8 +116,8 @@ func (h *host) start(ctx context.Context, report reportFunc) error {
 	return h.reportWhenReady(ctx, report)
 }
 
-// runInForeground runs the node in this process until it is interrupted, so that the node and the command always exit
-// together.
+// runInForeground runs the node in this process and calls report once it is ready. It returns when the node has
+// stopped, which a failed report also causes, so the node and the command always exit together.
 func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -189,7 +191,8 @@ func isBlocked(s *protocol.NodeStatus) bool {
 	return s.LeaderID == "" || s.LeaderError != "" || s.SealError != "" || s.APIError != ""
 }
 
-// fetchStatus gets /status from the node's ops listener, never through a proxy.
+// fetchStatus gets /status from the node's ops listener, never through a proxy. It fails unless the response is from
+// this host's node, so the result's Status is never nil.
 func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.node.OpsURL()+"/status", nil)
 	if err != nil {
