@@ -8,4 +8,4 @@ import "os"
 func advertiseLock(*os.File) {}
 
 // isLockAdvertised always reports that the state of the lock is unknown.
-func isLockAdvertised(*os.File) (traffic, cache bool) { return false, false }
+func isLockAdvertised(*os.File) (locked, known bool) { return false, false }

@@ -113,7 +113,11 @@ func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-cha
 		s.log.Error("The server failed.", "event", "server_failed", "error", joinLines(err))
 		return clierr.Fail(exitCode(err), nil)
 	}
-	s.log.Info("The server has stopped.", "event", "server_stopped")
+	attrs := []any{"event", "server_stopped"}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		attrs = append(attrs, "error", joinLines(err)) // The stop was requested, so the exit code stays 0.
+	}
+	s.log.Info("The server has stopped.", attrs...)
 	return nil
 }
 
