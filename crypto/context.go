@@ -32,7 +32,7 @@ type Pair struct {
 // The reasons for which an encryption context is rejected.
 const (
 	ReasonTooLong       = "longer than 8192 bytes"
-	ReasonNotUTF8       = "contains bytes that are not UTF-8"
+	ReasonNotUTF8       = "holds bytes that are not UTF-8"
 	ReasonNotObject     = contextjson.ReasonNotObject
 	ReasonSyntax        = contextjson.ReasonSyntax
 	ReasonNotString     = contextjson.ReasonNotString

@@ -126,7 +126,7 @@ func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
 	case json.Unmarshal(o["Effect"], &effect) != nil || effect != "Allow" && effect != "Deny":
 		return errors.New("its Effect must be Allow or Deny")
 	case !isKeyPolicy && o["Principal"] != nil:
-		return errors.New("Principal is allowed only in a key policy")
+		return errors.New("only a key policy may have a Principal")
 	case isKeyPolicy &&
 		(json.Unmarshal(o["Principal"], &principal) != nil || len(principal) != 1 || parseStrings(principal["RAM"]) == nil):
 		return errors.New(`its Principal must be {"RAM":[...]}`)

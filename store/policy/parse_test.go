@@ -73,7 +73,7 @@ func refusals() map[string]string {
 		`{"Version":"1","Statement":[null]}`: "its Effect must be",
 
 		document(allowAll, `'Effect':'allow','Action':'*','Resource':'*'`):            "statement 2: its Effect must be",
-		document(allowAll + to("*")):                                                  "Principal is allowed only in a key policy",
+		document(allowAll + to("*")):                                                  "only a key policy may have a Principal",
 		document(allowAll + `,'NotAction':'kms:Decrypt'`):                             "either Action or NotAction",
 		document(`'Effect':'Allow','Action':'*'`):                                     "either Resource or NotResource",
 		document(`'Effect':'Allow','NotAction':[],'Resource':'*'`):                    "NotAction must be a string or a list",

@@ -215,7 +215,7 @@ func (j *JSONLines) Check() error {
 	case len(first) > 0 && first[0] == '[':
 		return fmt.Errorf("%w, but it is an array; convert it with: jq -c '.[]'", ErrNotLines)
 	case string(first) == "{":
-		return fmt.Errorf("%w, but its objects span several lines; convert it with: jq -c .", ErrNotLines)
+		return fmt.Errorf("%w, but its objects span several lines; convert it with: %s", ErrNotLines, "jq -c .")
 	}
 	var seen fieldNames
 	for line := range bytes.Lines(j.input.peekText()) {

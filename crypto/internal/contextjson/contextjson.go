@@ -16,7 +16,7 @@ const (
 	ReasonNotObject     = "not a JSON object"
 	ReasonSyntax        = "not valid JSON"
 	ReasonNotString     = "a value is not a string"
-	ReasonLoneSurrogate = "unpaired surrogate in an escape"
+	ReasonLoneSurrogate = "half of a surrogate pair in an escape"
 	ReasonEmptyName     = "an empty name"
 	ReasonTrailing      = "text after the object"
 )

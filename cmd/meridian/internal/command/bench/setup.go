@@ -114,8 +114,8 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 			return cleanUp, clierr.Wrap(err, "%s: ", c.action.name)
 		}
 		if c.action.name == protocol.ActionDecrypt && response.Plaintext != plaintext {
-			return cleanUp, clierr.Fail(clierr.ExitVerification, errors.New("Decrypt returned a different plaintext "+
-				"than was encrypted"))
+			return cleanUp, clierr.Fail(clierr.ExitVerification, errors.New("the decrypted plaintext differs "+
+				"from the one that was encrypted"))
 		}
 	}
 	return cleanUp, nil

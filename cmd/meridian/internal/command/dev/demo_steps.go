@@ -71,7 +71,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 		return err
 	}
 	if decrypted.Plaintext != generated.Plaintext {
-		return errors.New("Decrypt returned a different data key")
+		return errors.New("the decrypted data key differs from the original")
 	}
 	var moved struct{ CiphertextBlob string }
 	err = d.call(ctx, second, second.Nodes[0], "Re-encrypt the data key in "+second.ID, protocol.ActionEncrypt,
