@@ -304,7 +304,7 @@ func (f *verifyFlags) report(p *cliout.Printer, v *remote.Verification, uncompar
 	})
 	if f.recorded.Failed > 0 {
 		p.WarnAlways(
-			"Warning: %s failed in the run. Only moved rows are verified; failed rows still need the source region.",
+			"%s failed in the run. Only moved rows are verified; failed rows still need the source region.",
 			cliout.FormatCount(uint64(f.recorded.Failed), "row", "rows"),
 		)
 	}
