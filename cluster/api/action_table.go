@@ -8,7 +8,7 @@ import (
 	"meridian/cluster/api/actions/ram"
 )
 
-// actionTable holds every action that a Server serves.
+// actionTable holds every action that a Server serves. To add an action, follow the steps in actions/doc.go.
 var actionTable = actions.NewTable(key.Actions(), crypt.Actions(), ram.Actions(), admin.Actions())
 
 // Actions returns the table of the actions that a Server serves.

@@ -79,6 +79,7 @@ func (r *Cluster) BlockInbound(i int) {
 	}
 }
 
+// dial connects through the link. On a cut link it blocks until the link is reconnected or ctx is done, and then fails.
 func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if err := l.waitIfCut(ctx.Done()); err != nil {
 		return nil, err

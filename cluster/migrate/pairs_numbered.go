@@ -40,6 +40,8 @@ func PairNumbered(before, after rowfile.Format) Pairs {
 	}
 }
 
+// Next returns the pairs in the order in which they become complete. A malformed row is paired with itself. A row
+// without a partner, or with a partner of another id, is ErrRowMismatch.
 func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err error) {
 	for !p.before.ended || !p.after.ended {
 		side := &p.before

@@ -106,8 +106,8 @@ func (s *Snapshots) removeOld() error {
 	return nil
 }
 
-// truncateGradually frees a file's space in small steps, because every sync on the disk waits while the file system
-// frees a large file.
+// truncateGradually shrinks a file in steps of 8 MiB until at most one step remains, so that the caller can remove it
+// quickly. Every sync on the disk waits while the file system frees a large file.
 func truncateGradually(path string) error {
 	const step = 8 << 20 // takes the file system a few milliseconds
 	f, err := os.Stat(path)

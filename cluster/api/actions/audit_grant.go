@@ -15,9 +15,10 @@ import (
 // maxListBytes bounds a list of names in an audit record.
 const maxListBytes = 2048
 
-// recordGrant adds the access that a command grants to the audit record, so that an auditor can tell which users got
-// access without the state of that time. Conditions on tags grant access too. The values of tags are the users' data,
-// and are left out.
+// recordGrant adds to the audit record the grants that the request's parameters do not show: a policy's SHA-256, a key
+// policy's principals, the names of changed tags, and an imported user's policies and access key ids. An auditor can
+// then tell which users got access without the state of that time. Tags count because conditions on them grant access.
+// Their values are the users' data, and are left out.
 func (c *Call) recordGrant(command *storepb.Command) {
 	var m auditlog.Fields
 	switch b := command.Body.(type) {

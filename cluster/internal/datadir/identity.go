@@ -59,8 +59,8 @@ type Identity struct {
 	formed      bool // the node has joined Raft, or may have
 }
 
-// InitIdentity returns a function that writes the identity of a new data directory. It must run before anything else is
-// written to the Raft log.
+// InitIdentity returns a function that writes the identity of a new data directory: the region, the node and a new
+// random incarnation. It must run once, before anything else is written to the Raft log.
 func InitIdentity(node, region string) func(raft.StableStore) error {
 	return func(stable raft.StableStore) error {
 		incarnation := make([]byte, incarnationBytes)

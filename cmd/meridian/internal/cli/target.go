@@ -278,8 +278,9 @@ func (t *Target) useRegionOfFile(file *ReadyFile, id, source string) error {
 	return err
 }
 
-// useRegion takes the endpoints, the CA and any access key of r. It prefers the TLS endpoints. It only records r's CA
-// file, and only if t has none; readCA loads the file.
+// useRegion makes r the known region, and takes its endpoints, its inline CA (even an empty one) and any access key. It
+// prefers the TLS endpoints. It only records r's CA file, and only if t has none; readCA loads the file. source says in
+// messages where the access key came from.
 func (t *Target) useRegion(r *ReadyRegion, source string) {
 	t.Known = r
 	t.CA = []byte(r.CA)

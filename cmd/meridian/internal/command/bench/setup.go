@@ -164,7 +164,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 	}, nil
 }
 
-// explainCases prints the request of each case.
+// explainCases prints the request of each case. Call it only under --explain-api, because it would otherwise send one.
 func (b *benchRun) explainCases() error {
 	for _, c := range b.cases {
 		if _, err := b.Call(context.Background(), c.action.name, c.params, nil); !errors.Is(err, cli.ErrExplained) {
