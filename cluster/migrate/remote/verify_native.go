@@ -78,7 +78,7 @@ func (c *pairChunk) add(before, after *rowfile.Row) {
 	c.bytes += max(rowBytes(before), rowBytes(after))
 }
 
-// compareChunk compares the tags of a chunk's data keys and records the results.
+// compareChunk compares the tags of a chunk's data keys and records the results. The chunk must not be empty.
 func (v *nativeVerifier) compareChunk(ctx context.Context, c pairChunk) error {
 	var found []*rowfile.RowError
 	err := v.method.withTransportKey(ctx, func(t nativeTransport) (err error) {

@@ -16,9 +16,10 @@ import (
 	"meridian/store/textfile"
 )
 
-// findCredentials sets the target's CA and access key, and may read the secret from in. This host's node supplies those
-// that no other source does, unless the target is a region from a file. The error is ErrNoAccessKey if no source has a
-// key.
+// findCredentials sets the target's CA and access key, and may read the secret from in. If the target is this host's
+// node and neither the flags nor the environment select a key, it uses the node's root access key, even if a profile
+// exists, and trusts only the node's CA. Other endpoints without a key get the same only if all use TLS, no other CA is
+// set, and the target is not a region from a file. The error is ErrNoAccessKey if no source has a key.
 func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 	if err := t.readCA(); err != nil {
 		return err

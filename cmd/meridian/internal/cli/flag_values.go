@@ -35,7 +35,7 @@ func checkFlagValue(f *pflag.Flag) error {
 			if strings.TrimSpace(value) == "" {
 				return clierr.UsageError("--%s is empty: pass a value or omit the flag", f.Name)
 			}
-		case "DIR", "FOLDER", "FILE":
+		case "DIR", "FILE":
 			if err := config.CheckPath(value); err != nil {
 				return clierr.UsageError("--%s: %w", f.Name, err)
 			}

@@ -42,7 +42,7 @@ func newVerifyCommand() *cobra.Command {
 	v := &cli.APICommand{}
 	checkpointFiles := []string{}
 	c := &cobra.Command{
-		Use:   "verify FOLDER... [--checkpoint FILE]",
+		Use:   "verify DIR... [--checkpoint FILE]",
 		Short: "Verify that audit log files have not been modified",
 		Long: `Verifies the audit logs of one region in the given directories and their
 subdirectories. It needs no server and writes nothing. It reports records that

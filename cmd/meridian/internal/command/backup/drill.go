@@ -47,7 +47,7 @@ running. The temporary files are removed afterwards.`,
 		}
 		return o.Value(view, view.write)
 	})
-	c.Flags().StringVar(&scratch, "scratch", "", "`FOLDER` for temporary files, with free space for three times the "+
+	c.Flags().StringVar(&scratch, "scratch", "", "`DIR` for temporary files, with free space for three times the "+
 		"backup's size (default: TMPDIR)")
 	return c
 }

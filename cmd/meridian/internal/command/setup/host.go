@@ -51,7 +51,7 @@ func (h *host) addFlags(c *cobra.Command) {
 		"`HOST` name or IP address at which other nodes and clients reach this host")
 	f.StringVar(&h.name, "name", "", "permanent `ID` of the node (default: the host name)")
 	f.StringVar(&h.dir, "dir", "",
-		"`FOLDER` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, "+
+		"`DIR` for configuration and keys (MERIDIAN_DIR; default /etc/meridian for root, "+
 			"otherwise ~/.config/meridian)")
 	f.IntVar(&h.port, "port", 0,
 		"`PORT` of the API (default 9410); the next two ports are for cluster traffic and health checks")
