@@ -132,8 +132,9 @@ func (g *Guard) voterLimit(ctx context.Context, id string) int64 {
 	return 0
 }
 
-// CheckEntries returns an error if entries carry a timestamp that neither this node nor a majority accepts. It may wait
-// for the voters, so that one slow clock does not stop replication. Below store.GuardLevel it accepts any timestamp.
+// CheckEntries returns an error if entries carry a timestamp that is too far ahead. A timestamp up to clockLimit passes
+// immediately, and a later one needs a majority of the voters. It may wait for them, so that one slow clock does not
+// stop replication. Below store.GuardLevel it accepts any timestamp.
 func (g *Guard) CheckEntries(ctx context.Context, entries []*raft.Log) error {
 	var latest int64
 	for _, e := range entries {

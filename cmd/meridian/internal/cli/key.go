@@ -69,7 +69,7 @@ func (m KeyMetadata) View(r client.Response) Key {
 	}
 }
 
-// Write prints all fields of the key for people.
+// Write prints the fields of the key that are set, for people.
 func (k Key) Write(w io.Writer) {
 	rotation := k.Rotation
 	if k.RotationInterval != "" {

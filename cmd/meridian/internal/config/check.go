@@ -97,6 +97,7 @@ func (c *checker) checkIdentityAndLog() {
 	}
 }
 
+// checkListeners validates the listen section, except for port conflicts, which checkPorts finds.
 func (c *checker) checkListeners() {
 	l := &c.l.Config.Listen
 	if l.API.Address == "" && l.HTTP.Address == "" {
