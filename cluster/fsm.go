@@ -233,7 +233,7 @@ func (m *fsm) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore replaces the state with a snapshot, unless the state has already reached the snapshot's index. It first
 // cancels the snapshots and backups in progress, because the store waits for all readers of the old state. An error
-// that leaves the old state usable is only returned, and any other error stops the node.
+// that leaves the old state usable is only returned. Any other error, and store.ErrFeatureLevel, stops the node.
 func (m *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	if m.failed.Load() {
