@@ -1,13 +1,19 @@
 package process
 
 import (
+	_ "embed"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"sync"
 )
 
-// Release is the version number of this source tree.
-const Release = "0.1.0"
+//go:embed VERSION
+var versionFile string
+
+// Release is the version number of this source tree. The file VERSION is its only source, also for the packages and
+// the image.
+var Release = strings.TrimSpace(versionFile)
 
 // Build identifies the source from which this binary was built. "go build" records the commit in a checkout, but "go
 // run" does so only with -buildvcs=true.

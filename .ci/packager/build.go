@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+)
+
+// source holds everything that is the same for all architectures.
+type source struct {
+	root    string
+	release string    // the content of the file VERSION
+	version string    // as "meridian version" prints it: the release and the commit
+	date    time.Time // the commit's time, which every packed file gets
+	license []byte
+}
+
+// build is the program for one architecture.
+type build struct {
+	*source
+	arch       string
+	binary     []byte
+	thirdParty []byte // the licences of the linked modules
+}
+
+// name returns the name of the build's output files, without a suffix.
+func (b *build) name() string { return fmt.Sprintf("meridian_%s_linux_%s", b.release, b.arch) }
+
+// buildAll compiles the checkout at root for each architecture, with work as its temporary directory.
+func buildAll(ctx context.Context, root, work string, architectures []string) ([]*build, error) {
+	src, err := describeSource(ctx, root, work)
+	if err != nil {
+		return nil, err
+	}
+	var builds []*build
+	for _, arch := range architectures {
+		b := &build{source: src, arch: arch}
+		path, err := compile(ctx, root, work, "linux", arch)
+		if err != nil {
+			return nil, err
+		}
+		b.binary, err = os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		b.thirdParty, err = output(ctx, root, goEnv("linux", arch), "bash", "deploy/packaging/licenses")
+		if err != nil {
+			return nil, err
+		}
+		builds = append(builds, b)
+	}
+	return builds, nil
+}
+
+// describeSource builds the program for this machine and asks it, so that a package cannot disagree with its binary.
+func describeSource(ctx context.Context, root, work string) (*source, error) {
+	program, err := compile(ctx, root, work, runtime.GOOS, runtime.GOARCH)
+	if err != nil {
+		return nil, err
+	}
+	printed, err := output(ctx, root, nil, program, "version", "--output", "json")
+	if err != nil {
+		return nil, err
+	}
+	info := struct {
+		Version string    `json:"version"`
+		Date    time.Time `json:"commit_date"`
+	}{Date: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)} // A source tree without git has no commit.
+	if err := json.Unmarshal(printed, &info); err != nil {
+		return nil, fmt.Errorf("meridian version: %w", err)
+	}
+	src := &source{root: root, version: info.Version, date: info.Date}
+	src.release, _, _ = strings.Cut(info.Version, "+")
+	src.license, err = os.ReadFile(filepath.Join(root, "LICENSE"))
+	return src, err
+}
+
+// compile builds a static binary and returns its path. The compiler flags are those of .ci/lib.sh, so that both use
+// the same entries of Go's build cache. The Dockerfile repeats the command.
+func compile(ctx context.Context, root, work, goos, goarch string) (string, error) {
+	path := filepath.Join(work, goos+"-"+goarch, "meridian")
+	_, err := output(ctx, root, goEnv(goos, goarch), "go", "build", "-trimpath", "-ldflags=-s", "-o", path, "./cmd/meridian")
+	return path, err
+}
+
+// goEnv returns the environment of the go command. It overrides the user's settings that would change the binary.
+func goEnv(goos, goarch string) []string {
+	return append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0", "GOFLAGS=-buildvcs=auto",
+		"GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off")
+}
+
+// output runs a command in dir with exactly the given environment, and returns its standard output.
+func output(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append([]string{}, env...)
+	cmd.Stderr = os.Stderr
+	printed, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", strings.Join(args, " "), err)
+	}
+	return printed, nil
+}
