@@ -2,9 +2,13 @@ package crypto
 
 import "io/fs"
 
-// IsPrivateFile reports whether a file's permissions are safe for a secret. Either only the owner has access, whoever
-// that is, or root owns the file and one of the process's groups has read-only access. The second case is how
-// Kubernetes provides secrets to pods, and counts only if the process does not run as root.
+// IsPrivateFile reports whether the permissions of a file or directory are safe for a secret. They are in three cases:
+//
+//   - Only the owner has access, whoever that is.
+//   - Root owns the file, one of the process's groups may read it, and the process does not run as root. Kubernetes
+//     mounts a Secret in this way.
+//   - One of the process's groups has the same access as the owner, and no other account of the host is in that group.
+//     The fsGroup of a pod does this to the files of a volume. This case applies only on Linux.
 func IsPrivateFile(info fs.FileInfo) bool {
-	return info.Mode().Perm()&0o077 == 0 || isSharedByRoot(info)
+	return info.Mode().Perm()&0o077 == 0 || isSharedSafely(info)
 }

@@ -4,5 +4,5 @@ package crypto
 
 import "io/fs"
 
-// isSharedByRoot always returns false, because this platform has no Unix file owners.
-func isSharedByRoot(fs.FileInfo) bool { return false }
+// isSharedSafely always returns false, because this platform has no Unix file owners.
+func isSharedSafely(fs.FileInfo) bool { return false }

@@ -167,7 +167,7 @@ func TestOpenFileEveryTruncationIsRefused(t *testing.T) {
 }
 
 func TestOpenFileRefusesModes(t *testing.T) {
-	for mode, allowed := range map[fs.FileMode]bool{0o600: true, 0o400: true, 0o640: false, 0o604: false, 0o644: false, 0o660: false, 0o620: false, 0o601: false, 0o777: false} {
+	for mode, allowed := range map[fs.FileMode]bool{0o600: true, 0o400: true, 0o640: false, 0o604: false, 0o644: false, 0o664: false, 0o620: false, 0o601: false, 0o777: false} {
 		path := place(t, readGolden(t))
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)

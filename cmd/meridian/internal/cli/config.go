@@ -2,7 +2,10 @@ package cli
 
 import (
 	"errors"
+	"io/fs"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -38,6 +41,44 @@ func (f *ConfigFlags) Load() (*config.Loaded, error) {
 		return nil, clierr.UsageError("%w", err)
 	}
 	return l, err
+}
+
+// DefaultToHost selects the configuration of this host's node unless a file was given. f.File stays empty if the
+// environment alone configures the node. The error matches fs.ErrNotExist if the host has no node.
+func (f *ConfigFlags) DefaultToHost() (err error) {
+	if f.File != "" {
+		return nil
+	}
+	f.File, err = HostConfig()
+	if errors.Is(err, fs.ErrNotExist) && config.DefinesNode(os.Environ()) {
+		return nil
+	}
+	return err
+}
+
+// LoadHostConfig loads the configuration of this host's node for a client command, and returns it with the path of its
+// file, which is empty if the environment alone configures the node. The configuration is nil if the host has no node.
+//
+// Settings in the environment apply as they do to the server, because a command in a container shares the server's
+// environment. Variables without __ are left out: in a user's shell they may belong to anything.
+func LoadHostConfig() (cfg *config.Config, path string, err error) {
+	var flags ConfigFlags
+	err = flags.DefaultToHost()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, "", nil
+	}
+	if err != nil {
+		return nil, "", hostError(err)
+	}
+	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return !strings.Contains(name, "__")
+	})
+	loaded, err := config.Load(config.Options{File: flags.File, Environ: environ})
+	if err != nil {
+		return nil, "", hostError(err)
+	}
+	return &loaded.Config, flags.File, nil
 }
 
 // SetFileFromArgs accepts the configuration file as a positional argument instead of --config.

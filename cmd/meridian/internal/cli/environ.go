@@ -87,7 +87,7 @@ func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 		return nil, err
 	}
 	t := s.Target
-	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.Endpoints}
+	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.advertised(t.Endpoints...)}
 	if t.IsHostNode() { // the target names only one of the region's nodes
 		if all, err := s.currentEndpoints(ctx); err == nil {
 			r.Endpoints = all

@@ -32,24 +32,17 @@ func HostConfig() (path string, err error) {
 // hostNode holds what a client needs in order to call this host's node.
 type hostNode struct {
 	config.Config
-	path string // the configuration file
-	ca   []byte // the API listener's CA in PEM, or empty without TLS
+	source string // where the configuration is, for messages
+	ca     []byte // the API listener's CA in PEM, or empty without TLS
 }
 
 // loadHostNode loads the configuration and CA of this host's node. It returns nil if the host has no node.
 func loadHostNode() (*hostNode, error) {
-	path, err := HostConfig()
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	cfg, path, err := LoadHostConfig()
+	if cfg == nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, hostError(err)
-	}
-	loaded, err := config.Load(config.Options{File: path})
-	if err != nil {
-		return nil, hostError(err)
-	}
-	h := &hostNode{Config: loaded.Config, path: path}
+	h := &hostNode{Config: *cfg, source: cmp.Or(path, "the environment of this host's node")}
 	h.ca, err = listenerCA(h.Listen.API)
 	if err != nil {
 		return nil, hostError(err)
@@ -97,10 +90,14 @@ func hostError(err error) error {
 	return clierr.UsageError("this host's node: %w", err)
 }
 
-// findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR, then the dev
-// instance, then, unless MERIDIAN_DIR is set, a node in a default directory. A dev file whose process has died ends the
-// search with an error. On success, exactly one of the results is not nil.
+// findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR or in the
+// environment, then the dev instance, then, unless MERIDIAN_DIR is set, a node in a default directory. A dev file whose
+// process has died ends the search with an error. On success, exactly one of the results is not nil.
 func findLocal() (*hostNode, *ReadyFile, error) {
+	if config.DefinesNode(os.Environ()) {
+		h, err := loadHostNode()
+		return h, nil, err
+	}
 	dir := firstEnv(DirVariable)
 	if dir != "" {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -141,7 +138,19 @@ func (t *Target) useHost(h *hostNode) {
 	}
 }
 
-// IsHostNode reports whether the target is this host's node and was found through its directory.
+// advertised returns endpoints in the form in which other hosts use them: the local endpoint of this host's node is
+// replaced by its outside address.
+func (t *Target) advertised(endpoints ...string) []string {
+	endpoints = slices.Clone(endpoints)
+	for i, e := range endpoints {
+		if t.IsHostNode() && e == t.host.Endpoint() {
+			endpoints[i] = t.host.AdvertisedEndpoint()
+		}
+	}
+	return endpoints
+}
+
+// IsHostNode reports whether the target is this host's node and was found through its configuration.
 func (t *Target) IsHostNode() bool { return t.host != nil }
 
 // HostNode returns the configuration of this host's node. IsHostNode must be true.
@@ -156,7 +165,7 @@ func (t *Target) useHostCredentials(h *hostNode) error {
 	}
 	t.AccessKeyID = h.Access.Root.ID
 	t.Secret = secret
-	t.KeySource = h.path
+	t.KeySource = h.source
 	t.CA = h.ca
 	t.OnlyCA = true
 	return nil

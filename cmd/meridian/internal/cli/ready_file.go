@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/textfile"
@@ -82,6 +83,10 @@ func SharedDevFile() string {
 	}
 	return filepath.Join(os.TempDir(), "meridian-"+strconv.Itoa(os.Getuid()), "dev.json")
 }
+
+// StartingDevFile returns the path of the file that a dev instance keeps while it starts. It has the format of a dev
+// file. The servers are ready before alias/demo exists, so a health check must not ask them yet.
+func StartingDevFile() string { return SharedDevFile() + ".starting" }
 
 // ReadDevFile reads the dev file of the running dev instance. The error matches fs.ErrNotExist if there is no file, and
 // is errDevDied if the file's process has exited. A file or directory that another user could have written is rejected,
@@ -154,9 +159,9 @@ func checkPrivate(path string) error {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Getuid() {
 		return fmt.Errorf("%s is rejected because it belongs to another user", path)
 	}
-	if perm := info.Mode().Perm(); perm&0o077 != 0 {
+	if !crypto.IsPrivateFile(info) {
 		return fmt.Errorf(
-			"%s is accessible to other users (mode %04o); make it private: chmod go= %s", path, perm, path)
+			"%s is accessible to other users (mode %04o); make it private: chmod go= %s", path, info.Mode().Perm(), path)
 	}
 	return nil
 }

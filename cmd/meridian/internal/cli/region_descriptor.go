@@ -75,9 +75,9 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	endpoints := []string{s.Client.Endpoint()}
+	endpoints := s.Target.advertised(s.Client.Endpoint())
 	if slices.ContainsFunc(members.Nodes, func(m Member) bool { return m.Endpoint == "" }) {
-		endpoints = slices.Clone(s.Target.Endpoints)
+		endpoints = s.Target.advertised(s.Target.Endpoints...)
 	}
 	for _, m := range members.Nodes {
 		if !LacksTLS(m.Endpoint) && !slices.Contains(endpoints, m.Endpoint) {

@@ -89,6 +89,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 	)
 	addGroup(root, "Operate a region",
 		region.NewStatusCommand(),
+		server.NewHealthCommand(),
 		region.NewClusterCommand(),
 		backup.NewCommand(setup.NewRestoreCommand(server.Run)),
 		setup.NewRecoverCommand(server.Run),

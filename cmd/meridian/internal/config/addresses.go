@@ -38,7 +38,16 @@ func cannotMatchListener(address, listener string) bool {
 	return err == nil && listenErr == nil && (port != listenPort || differentIP)
 }
 
-// Endpoint returns the URL of this node's API, preferring the TLS listener.
+// AdvertisedEndpoint returns the URL of the API that the node reports to other nodes and to clients:
+// listen.api.advertise, else Endpoint. It need not be reachable from the node's own host.
+func (c *Config) AdvertisedEndpoint() string {
+	if c.Listen.API.Advertise != "" {
+		return "https://" + c.Listen.API.Advertise
+	}
+	return c.Endpoint()
+}
+
+// Endpoint returns the URL at which the node's own host reaches the API, preferring the TLS listener.
 func (c *Config) Endpoint() string {
 	return cmp.Or(c.listenerURL("https", c.Listen.API.Address), c.listenerURL("http", c.Listen.HTTP.Address))
 }
@@ -50,7 +59,11 @@ func (c *Config) OpsURL() string { return c.listenerURL("http", c.Listen.Ops.Add
 func (c *Config) Hosts() []string {
 	advertised, _, _ := net.SplitHostPort(c.Advertised()) // validated by Load
 	host, _ := c.reachableAddress(c.Listen.API.Address)
-	return slices.Compact(slices.Sorted(slices.Values(append([]string{advertised, host}, c.Listen.Names...))))
+	hosts := append([]string{advertised, host}, c.Listen.Names...)
+	if outside, _, err := net.SplitHostPort(c.Listen.API.Advertise); err == nil {
+		hosts = append(hosts, outside)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(hosts)))
 }
 
 func (c *Config) listenerURL(scheme, listener string) string {

@@ -107,6 +107,7 @@ func (c *checker) checkListeners() {
 		c.require("listen.api.tls.cert", l.API.TLS.Cert, "a certificate for listen.api")
 		c.require("listen.api.tls.key", l.API.TLS.Key, "the key of listen.api.tls.cert")
 	}
+	c.checkAPIAdvertise()
 	c.checkAddress("listen.http.address", l.HTTP.Address)
 	c.checkAddress("listen.ops.address", l.Ops.Address)
 	c.checkSocket("listen.pprof.socket", l.Pprof.Socket)

@@ -2,8 +2,36 @@ package config
 
 import (
 	"net"
+	"regexp"
+	"strconv"
 	"strings"
 )
+
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
+
+// ValidHost reports whether host is a host name or a specific IP address, which clients can dial and a certificate can
+// cover.
+func ValidHost(host string) bool {
+	return !isWildcardHost(host) && (net.ParseIP(host) != nil || hostNamePattern.MatchString(host))
+}
+
+// checkAPIAdvertise validates the API's outside address.
+func (c *checker) checkAPIAdvertise() {
+	const path = "listen.api.advertise"
+	api := &c.l.Config.Listen.API
+	if api.Advertise == "" {
+		return
+	}
+	host, port, splitErr := net.SplitHostPort(api.Advertise)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	switch {
+	case splitErr != nil || portErr != nil || number == 0 || !ValidHost(host):
+		c.fail(path, "is %q; must be a host:port that clients can connect to, such as kms.example.com:9410",
+			api.Advertise)
+	case api.Address == "":
+		c.fail(path, "is set, but listen.api.address is empty: nothing would serve that address")
+	}
+}
 
 // checkPorts rejects two listeners that would bind the same port.
 func (c *checker) checkPorts() {

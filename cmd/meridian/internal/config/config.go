@@ -75,9 +75,10 @@ type Listen struct {
 
 // APIListener configures the API over TLS.
 type APIListener struct {
-	Address string   `key:"address" help:"host:port of the API over TLS; empty disables it"`
-	TLS     TLS      `key:"tls"`
-	Proxies []string `key:"proxies" help:"networks of load balancers, such as 10.0.0.0/24; connections from these networks, and only these, must use the PROXY protocol"`
+	Address   string   `key:"address" help:"host:port of the API over TLS; empty disables it"`
+	Advertise string   `key:"advertise" help:"host:port at which clients reach this node's API from outside, such as a published port; defaults to the address"`
+	TLS       TLS      `key:"tls"`
+	Proxies   []string `key:"proxies" help:"networks of load balancers, such as 10.0.0.0/24; connections from these networks, and only these, must use the PROXY protocol"`
 }
 
 // TLS names the PEM files of a certificate, its key and its CA.

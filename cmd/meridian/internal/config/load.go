@@ -97,6 +97,9 @@ func (r *layer) failSyntax(err error) {
 func readEnviron(o Options, dir string) []*layer {
 	found := map[string]string{}
 	for _, variable := range o.Environ {
+		if injectedVariable.MatchString(variable) {
+			continue
+		}
 		name, value, ok := strings.Cut(variable, "=")
 		if ok && strings.HasPrefix(name, EnvPrefix) && !slices.Contains(o.Ignore, name) {
 			found[name] = strings.TrimRight(value, "\r\n") // the value may come from a file with Windows line endings

@@ -18,7 +18,7 @@ func From(c *config.Config) cluster.Config {
 		NodeID:   c.Node.ID,
 		Region:   c.Region.ID,
 		Account:  c.Region.Account,
-		Endpoint: c.Endpoint(),
+		Endpoint: c.AdvertisedEndpoint(),
 		DataDir:  c.Node.Data,
 		Voters:   c.Voters(),
 	}

@@ -11,7 +11,6 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto/seal"
 	"meridian/store/textfile"
 )
@@ -79,10 +78,8 @@ func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error
 // If the host has no usable node configuration, it reads the backup's header to return an error that says which root
 // key is needed.
 func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
-	if path, err := cli.HostConfig(); err == nil {
-		if l, err := config.Load(config.Options{File: path}); err == nil {
-			return l.Config.Seal.Path, nil
-		}
+	if cfg, _, err := cli.LoadHostConfig(); err == nil && cfg != nil {
+		return cfg.Seal.Path, nil
 	}
 	r, err := backup.NewReader(ctx, b.File)
 	if err != nil {

@@ -95,6 +95,12 @@ func (d *devRun) prepare(dir string) error {
 func (d *devRun) serve(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+	if len(d.o.command) == 0 {
+		if err := d.announceStart(); err != nil {
+			return err
+		}
+		defer os.Remove(cli.StartingDevFile()) // a leftover is harmless once this process has exited
+	}
 	if err := d.start(ctx); err != nil {
 		return err
 	}
@@ -116,6 +122,22 @@ func (d *devRun) serve(ctx context.Context) error {
 		writeBanner(d.out, d.layout, keys, d.o.persist != "", time.Since(d.started))
 	}
 	return nil
+}
+
+// announceStart tells `meridian health` that this instance is starting. It also removes a dev file that has this
+// process's id, which an earlier run in the same container has left behind.
+func (d *devRun) announceStart() error {
+	old, err := cli.ReadPrivateFile(cli.SharedDevFile())
+	if err == nil && old.PID == os.Getpid() {
+		if err := os.Remove(cli.SharedDevFile()); err != nil {
+			return err
+		}
+	}
+	f := &cli.ReadyFile{PID: os.Getpid()}
+	for _, r := range d.layout.Regions {
+		f.Regions = append(f.Regions, cli.ReadyRegion{ID: r.ID})
+	}
+	return f.WriteDevFile(cli.StartingDevFile())
 }
 
 // announce writes the dev file and, with --ready-file, the ready file. It is called again whenever a server is

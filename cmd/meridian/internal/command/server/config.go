@@ -1,7 +1,10 @@
 package server
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +26,19 @@ func NewConfigCommand() *cobra.Command {
 	return c
 }
 
+// loadConfig loads the configuration that the server would use with the same flags. advice ends the error if there is
+// none.
+func loadConfig(flags *cli.ConfigFlags, advice string) (*config.Loaded, error) {
+	err := flags.DefaultToHost()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, clierr.UsageError("no configuration file given, and this host has no node: %s", advice)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return flags.Load()
+}
+
 func newConfigCheckCommand() *cobra.Command {
 	var flags cli.ConfigFlags
 	c := &cobra.Command{
@@ -30,24 +46,22 @@ func newConfigCheckCommand() *cobra.Command {
 		Short: "Check a configuration and report every error",
 		Long: `Load a configuration as the server would, including environment variables and
 the certificates, secrets and keys that it refers to, and print every error with
-its location. Nothing is changed.`,
+its location. Nothing is changed. Without FILE, the command checks the
+configuration of this host's node, which may be the environment alone.`,
 		Example: "  meridian config check /etc/meridian/meridian.yaml",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := flags.SetFileFromArgs(args); err != nil {
 				return err
 			}
-			if flags.File == "" {
-				return clierr.UsageError("no configuration file given: run meridian config check FILE")
-			}
-			l, err := flags.Load()
+			l, err := loadConfig(&flags, "run meridian config check FILE")
 			if err != nil {
 				return err
 			}
 			if err := daemon.CheckFiles(l); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", flags.File)
+			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", cmp.Or(flags.File, "environment"))
 			return nil
 		},
 	}
@@ -75,10 +89,7 @@ func newConfigShowCommand() *cobra.Command {
 				}
 				return config.WriteDefaults(c.OutOrStdout())
 			}
-			if flags.File == "" {
-				return clierr.UsageError("no configuration file given: run meridian config show FILE, or pass --defaults")
-			}
-			l, err := flags.Load()
+			l, err := loadConfig(&flags, "run meridian config show FILE, or pass --defaults")
 			if err != nil {
 				return err
 			}

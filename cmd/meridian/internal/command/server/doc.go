@@ -1,3 +1,3 @@
-// Package server implements the commands `meridian server` and `meridian config`. It holds their flags and output;
-// package daemon runs the node.
+// Package server implements the commands `meridian server`, `meridian config` and `meridian health`. It holds their
+// flags and output; package daemon runs the node.
 package server

@@ -24,7 +24,8 @@ func NewCommand() *cobra.Command {
 		Short: "Run one node of a region",
 		Long: `Run one node of a region. SIGTERM or SIGINT stops it cleanly. SIGHUP reloads
 certificates, secrets, the root key and parts of the configuration. Without
---config, the server runs the node that init or join created on this host.
+--config, the server runs the node that init or join created on this host. If
+there is none, the environment can hold every setting (MERIDIAN_NODE__ID, ...).
 
 Health, metrics and status are served on listen.ops: /healthz, /readyz (succeeds
 only while the node can decrypt), /metrics and /status.
@@ -44,14 +45,13 @@ exits with code 78 if a restart would fail in the same way.`,
 			return cli.NoArgs(c, args)
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
-			if flags.File == "" {
-				var err error
-				flags.File, err = cli.HostConfig()
-				if errors.Is(err, fs.ErrNotExist) {
-					return clierr.UsageError("no configuration file found: run meridian server --config FILE")
-				} else if err != nil {
-					return err
-				}
+			err := flags.DefaultToHost()
+			if errors.Is(err, fs.ErrNotExist) {
+				return clierr.UsageError("no configuration file found: run meridian server --config FILE, or set " +
+					"MERIDIAN_NODE__ID and the other settings in the environment")
+			}
+			if err != nil {
+				return err
 			}
 			opts := daemon.Options{LoadConfig: flags.Load, Restored: restored, Log: c.ErrOrStderr()}
 			return daemon.Run(c.Context(), opts)
