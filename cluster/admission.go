@@ -25,6 +25,12 @@ func newGate(n *Node) *members.Admitter {
 		Log:           n.raftLog,
 		Logger:        n.log,
 		Connect:       n.transport.Connect,
+		Search: func(ctx context.Context) (found []protocol.Peer) {
+			for _, node := range n.cfg.Probe(ctx, n.cfg.Peers) {
+				found = append(found, protocol.Peer{ID: node.ID, Address: node.Address})
+			}
+			return found
+		},
 		Leader: func() protocol.Peer {
 			if !n.life.Running.Load() {
 				return protocol.Peer{}

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
 	"meridian/cluster/join"
+	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
@@ -44,6 +45,11 @@ type Config struct {
 	// Settings returns the settings that a joining node receives and that a backup stores in addition to the state. It
 	// may be nil.
 	Settings func(withRootKey bool) (join.Settings, error)
+	// JoinSecret reads the node's copy of the join secret, for each host that presents one. If it is nil, the node admits
+	// only hosts with a token.
+	JoinSecret func() (joinsecret.Secret, error)
+	// Peers are addresses at which the node looks for members that it cannot reach at their known addresses.
+	Peers []string
 	// RootKeys returns a digest of the access keys that the node accepts for root, which Status shows. It may be nil.
 	RootKeys func() []byte
 	// Seal holds the root key. If it is nil, the node replicates but stays sealed.

@@ -142,13 +142,14 @@ func (l *leadership) closeTerm() {
 func (l *leadership) newReconciler(t *openTerm) *membership.Reconciler {
 	n := l.node
 	cfg := membership.LeaderConfig{
-		Term:          t.ctx,
-		IsTermOpen:    func() bool { return l.current() == t },
-		Changed:       n.membershipChanged,
-		IdleInterval:  n.cfg.Timing.Jobs,
-		Leases:        n.leases.layer,
-		BootTime:      n.cfg.BootTime,
-		LimitedLogger: n.limitedLog,
+		Term:           t.ctx,
+		IsTermOpen:     func() bool { return l.current() == t },
+		Changed:        n.membershipChanged,
+		IdleInterval:   n.cfg.Timing.Jobs,
+		Leases:         n.leases.layer,
+		BootTime:       n.cfg.BootTime,
+		LimitedLogger:  n.limitedLog,
+		CreateFirstKey: l.newJobs(t).CreateFirstKey,
 	}
 	if n.cfg.Recorder != nil {
 		cfg.RecordStep = n.cfg.Recorder.Steps
@@ -194,6 +195,7 @@ func (l *leadership) newJobs(t *openTerm) *jobs.Jobs {
 	n := l.node
 	return jobs.New(t.ctx, jobs.Config{
 		Region:       n.cfg.Region,
+		Account:      n.cfg.Account,
 		KeyVersions:  n.cfg.KeyVersions,
 		KeyLimit:     n.cfg.Keys,
 		WriteTimeout: n.cfg.Timing.Hold,

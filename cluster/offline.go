@@ -18,7 +18,17 @@ import (
 // for nodeKey and apiKey. cfg.Seal must not be nil. Bootstrap fails if a node has ever started on the data directory.
 func Bootstrap(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
-	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey)
+	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey, nil)
+}
+
+// BootstrapUnattended is Bootstrap for a region that forms without an operator. The region accepts the join secret,
+// gets a first key, and is formed once all its peers have joined. The caller must not serve from any node before
+// Membership().WaitUntilFormed has returned.
+func BootstrapUnattended(
+	ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey, founding join.Founding,
+) error {
+	cfg.setDefaults()
+	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey, &founding)
 }
 
 // PrepareJoin prepares this host for the first start of a node that a member has admitted with the given response. It
@@ -119,4 +129,17 @@ func QueryMemberStatuses(ctx context.Context, cfg Config) ([]protocol.MemberStat
 		return nil, err
 	}
 	return cfg.dialer().Statuses(ctx, memberStore, memberStore.All())
+}
+
+// KnownMembers returns the members of the region according to the list that a node left in its data directory. It
+// returns none if no node has run there.
+func KnownMembers(dir string) ([]protocol.Peer, error) {
+	if datadir.CheckUnused(dir) == nil {
+		return nil, nil
+	}
+	memberStore, err := datadir.ReadMembersFile(dir)
+	if err != nil {
+		return nil, err
+	}
+	return memberStore.All(), nil
 }

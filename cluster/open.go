@@ -128,7 +128,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)
 	n.life.Go(n.stateCheck.Run)
-	n.life.Go(func() { n.backups.service.Scheduler.Run(n.life.Ctx) })
+	n.goOrFail(n.backups.run(n.membership))
 	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().ReportForeignNode) })
 	n.life.Go(n.data.MaintainMembersFile)
 	return nil

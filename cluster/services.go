@@ -18,6 +18,18 @@ func (n *Node) Backups() *Backups { return n.backups }
 // Schedule replaces the schedule of automatic backups.
 func (b *Backups) Schedule(s backup.Schedule) { b.service.Scheduler.SetSchedule(s) }
 
+// run returns the task that makes the scheduled backups. It begins once the region has been formed, because a backup of
+// an unfinished region would keep its hosts from starting over.
+func (b *Backups) run(m *Membership) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := m.WaitUntilFormed(ctx, func(string) {}); err != nil && ctx.Err() == nil {
+			return err
+		}
+		b.service.Scheduler.Run(ctx)
+		return nil
+	}
+}
+
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
 // Cancelling ctx does not end the stream, so the caller must close it.

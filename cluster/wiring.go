@@ -102,6 +102,9 @@ func (n *Node) wireParts() {
 	n.membership = membership.New(membership.Config{
 		NodeID:       n.cfg.NodeID,
 		Region:       n.cfg.Region,
+		Account:      n.cfg.Account,
+		JoinSecret:   n.cfg.JoinSecret,
+		Identity:     n.identity,
 		Heartbeat:    n.cfg.Timing.Heartbeat,
 		Hold:         n.cfg.Timing.Hold,
 		LeaseMargin:  n.cfg.Timing.LeaseMargin,
@@ -136,7 +139,7 @@ func newCertRotator(n *Node) *certs.Rotator {
 	return certs.NewRotator(n.cfg.certConfig(), n.Material, certs.Env{
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
-		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership, n.identity, n.cfg.Seal) },
+		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership, n.cfg.Seal) },
 		ReadDesired:   readDesired,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,

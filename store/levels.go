@@ -25,7 +25,7 @@ import (
 //	5  defenses against a stolen certificate: minimum deletion window, confirmed timestamps, soft deletion, node
 //	   revocation, keyed join tokens
 //	6  users with access keys and policies; enforced key policies
-//	7  more conditions and system policies; the history of user imports; write rates
+//	7  more conditions and system policies; the history of user imports; write rates; the join secret
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -40,6 +40,8 @@ const (
 	AccessLevel = 6
 	// PolicyLevel is the first level with the extended policy language and the history of user imports.
 	PolicyLevel = 7
+	// JoinSecretLevel is the first level at which hosts can join with a shared secret.
+	JoinSecretLevel = 7
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 7
 )
@@ -173,6 +175,10 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.NamedPolicy.imported_revision": 7,
 	"meridian.store.DeletedUser.transfers":         7,
 	"meridian.store.Rates.writes":                  7,
+
+	"meridian.store.Roster.join_secret": 7,
+	"meridian.store.Roster.founders":    7,
+	"meridian.store.Seat.host":          7,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

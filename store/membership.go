@@ -40,7 +40,8 @@ func findMemberSpec(r *storepb.Roster, id string) *storepb.Seat {
 	return nil
 }
 
-// revokeNode marks a node as removed, even one that was never a member, and invalidates all join tokens. Unlike
+// revokeNode marks a node as removed, even one that was never a member, and invalidates all join tokens and
+// the join secret, which the node may know. Unlike
 // SetRoster it takes no expected revision, because the holder of a stolen certificate could otherwise cause conflicts
 // forever. The entry keeps the hash of the node's public key, so that the key cannot be used to join again.
 func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
@@ -53,6 +54,7 @@ func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
 	r.Seats = append(slices.DeleteFunc(r.Seats, func(s *storepb.Seat) bool { return s.Id == c.Id }), revoked)
 	r.Revision++
 	r.Tokens = nil
+	r.JoinSecret = nil
 	return a.setMembership(&storepb.SetRoster{Roster: r})
 }
 

@@ -131,3 +131,29 @@ func (d Dir) putList(l *RevocationList, node string, ring keys.Ring) (err error)
 	}
 	return p.Commit(path)
 }
+
+// FindBackup returns the path of a file that shows that a region has existed: its newest backup, or else its list of
+// destroyed keys. It considers all regions if region is empty, and returns "" if there is no such file. A backup counts
+// even if only its name is intact.
+func (d Dir) FindBackup(region string) (string, error) {
+	entries, err := os.ReadDir(string(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	list := ""
+	for _, e := range slices.Backward(entries) {
+		path := d.path(e.Name())
+		if name, isList := strings.CutSuffix(e.Name(), listSuffix); isList && (region == "" || name == region) {
+			list = path
+		}
+		if !strings.HasSuffix(e.Name(), backupSuffix) {
+			continue
+		}
+		m, errManifest := ReadManifest(path)
+		if region == "" || errManifest == nil && m.Region == region ||
+			errManifest != nil && strings.HasPrefix(e.Name(), region+"-") {
+			return path, nil
+		}
+	}
+	return list, err
+}

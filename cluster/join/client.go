@@ -18,6 +18,7 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/transport"
+	"meridian/cluster/wait"
 )
 
 const (
@@ -54,9 +55,9 @@ func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
 	defer callbacks.Wait()
 	defer cancel()
 	defer h.Listener.Close()
-	callbacks.Go(func() { h.serveCallbacks(ctx, &callbacks) })
+	callbacks.Go(func() { h.accept(ctx, &callbacks, func(*tls.Conn) {}) })
 
-	conn, err := h.connect(ctx, t)
+	conn, err := h.connect(ctx, t.Address, t.verifyMember)
 	if errors.Is(err, errOtherRegion) {
 		return nil, fmt.Errorf("the token belongs to a different region than the node at %s, or the CA of %s has been "+
 			"rotated since; create a new token on a member: meridian cluster token",
@@ -73,23 +74,40 @@ func (h Host) Send(ctx context.Context, t Token, r Request) (*Response, error) {
 		return nil, TemporaryError{fmt.Errorf("this host cannot reach the member at %s (%s): open that port to this "+
 			"host, or choose another member with --via HOST:PORT", t.Address, reason)}
 	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	r.Secret = t.Secret[:]
-	resp := new(Response)
-	if err = json.NewEncoder(conn).Encode(r); err == nil {
-		err = json.NewDecoder(io.LimitReader(conn, maxResponseBytes)).Decode(resp)
-	}
-	switch {
-	case err != nil:
+	resp, err := exchange(ctx, conn, r)
+	if err != nil {
 		return nil, TemporaryError{
 			fmt.Errorf("the member at %s did not respond (%w); run the same command again to resume", t.Address, err),
 		}
-	case resp.Passing:
-		return nil, TemporaryError{errors.New(resp.Refusal)}
-	case resp.Refusal != "":
-		return nil, errors.New(resp.Refusal)
+	}
+	if err := resp.rejection(); err != nil {
+		return nil, err
 	}
 	return resp, nil
+}
+
+// exchange sends a request, reads the response and closes conn.
+func exchange(ctx context.Context, conn *tls.Conn, r Request) (*Response, error) {
+	closeConn := func() { _ = conn.NetConn().Close() } // the response is complete, or no longer needed
+	defer closeConn()
+	defer context.AfterFunc(ctx, closeConn)()
+	if err := json.NewEncoder(conn).Encode(r); err != nil {
+		return nil, err
+	}
+	resp := new(Response)
+	return resp, json.NewDecoder(io.LimitReader(conn, maxResponseBytes)).Decode(resp)
+}
+
+// rejection returns the response's rejection as an error, or nil if the request was accepted.
+func (r *Response) rejection() error {
+	switch {
+	case r.Passing:
+		return TemporaryError{errors.New(r.Refusal)}
+	case r.Refusal != "":
+		return errors.New(r.Refusal)
+	}
+	return nil
 }
 
 func (h Host) tlsConfig() *tls.Config {
@@ -100,17 +118,18 @@ func (h Host) tlsConfig() *tls.Config {
 	}
 }
 
-// connect opens a TLS connection to the token's member, which is authenticated by verifyMember and not by host name.
-func (h Host) connect(ctx context.Context, t Token) (net.Conn, error) {
+// connect opens a TLS connection to address. The server is authenticated by verify, and not by its host name. If verify
+// is nil, the caller must authenticate the server itself.
+func (h Host) connect(ctx context.Context, address string, verify func(tls.ConnectionState) error) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	raw, err := h.Dial(ctx, "tcp", t.Address)
+	raw, err := h.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
 	config := h.tlsConfig()
 	config.InsecureSkipVerify = true
-	config.VerifyConnection = t.verifyMember
+	config.VerifyConnection = verify
 	conn := tls.Client(raw, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
@@ -133,17 +152,29 @@ func (t Token) verifyMember(state tls.ConnectionState) error {
 	return nil
 }
 
-// serveCallbacks completes a TLS handshake with every caller until the listener is closed. This lets the member verify
-// that the host's key is reachable at the requested address.
-func (h Host) serveCallbacks(ctx context.Context, callbacks *sync.WaitGroup) {
+// accept completes a TLS handshake with every caller until the listener is closed, and passes the connection to handle.
+// The handshake lets a member verify that the host's key is reachable at the requested address. Each connection ends
+// after connectTimeout at the latest.
+func (h Host) accept(ctx context.Context, handlers *sync.WaitGroup, handle func(*tls.Conn)) {
 	for {
-		conn, err := h.Listener.Accept()
-		if err != nil {
+		raw, err := h.Listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		callbacks.Go(func() {
-			defer conn.Close()
-			_ = tls.Server(conn, h.tlsConfig()).HandshakeContext(ctx) // the caller evaluates the result
+		if err != nil { // such as too many open files
+			if wait.Sleep(ctx, retryInterval, nil) != nil {
+				return
+			}
+			continue
+		}
+		handlers.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+			defer cancel()
+			context.AfterFunc(ctx, func() { _ = raw.Close() })
+			conn := tls.Server(raw, h.tlsConfig())
+			if conn.HandshakeContext(ctx) == nil { // the caller reports a failure
+				handle(conn)
+			}
 		})
 	}
 }

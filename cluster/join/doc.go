@@ -5,5 +5,8 @@
 // authenticates with the token's secret. Its TLS certificate serves as a certificate request, because it proves that
 // the host has the private key.
 //
-// The package may import authority, roster and transport. It does not depend on cluster.Node.
+// Instead of a token, both sides may have the join secret (see package joinsecret). A [Starter] then finds out from the
+// other hosts whether to join their region or to found it.
+//
+// The package may import authority, joinsecret, roster and transport. It does not depend on cluster.Node.
 package join

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/wait"
 )
 
 const (
@@ -37,7 +38,12 @@ func (a *Admitter) WaitForAdmission(ctx context.Context, onWait func(why string)
 	if err != nil {
 		return err
 	}
+	searching, stopSearch := context.WithCancel(ctx)
+	if attempt.hasMoved() { // a node that has not moved is found by the others
+		a.cfg.Go(func(context.Context) { a.searchMovedMembers(searching) })
+	}
 	basis, err := a.collectReplies(ctx, attempt, onWait)
+	stopSearch()
 	if err != nil {
 		return err
 	}
@@ -58,6 +64,19 @@ func (a *Admitter) WaitForAdmission(ctx context.Context, onWait func(why string)
 	})
 	_, err = a.handshakeAll(ctx, responders)
 	return err
+}
+
+// searchMovedMembers looks for members among the configured peers until ctx is done, and keeps new addresses as pending.
+// That is how nodes find each other after all of them have moved. The findings are unauthenticated, but the handshake
+// verifies them.
+func (a *Admitter) searchMovedMembers(ctx context.Context) {
+	for a.cfg.Search != nil && wait.Sleep(ctx, a.cfg.Heartbeat, nil) == nil {
+		for _, m := range a.cfg.Search(ctx) {
+			if m.ID != a.cfg.Self && a.cfg.Peers.Has(m.ID) && m.Address != a.cfg.Peers.AddressOf(m.ID) {
+				a.pendingAddresses.LoadOrStore(m.ID, m.Address)
+			}
+		}
+	}
 }
 
 // newAttempt starts an admission attempt from the log position, term and run history on disk.

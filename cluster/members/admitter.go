@@ -20,7 +20,8 @@ var ErrDuplicateNode = errors.New("cluster: another process is running as this n
 
 // ErrRemoved means that this node has been removed from the region.
 var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id cannot be reused. To add this " +
-	"host again, run meridian join TOKEN --rejoin with a token from `meridian cluster token` on a member")
+	"host again, run meridian join TOKEN --rejoin with a token from `meridian cluster token` on a member; with " +
+	"meridian start, delete its data directory")
 
 // Config connects an Admitter to its node.
 type Config struct {
@@ -37,6 +38,8 @@ type Config struct {
 	// Connect opens a new connection to node id at address, or at the member's usual address if address is empty.
 	// Handshakes avoid shared connections, which may lead to a dead process or be in reconnect backoff.
 	Connect func(id, address string) (*grpc.ClientConn, error)
+	// Search returns the nodes that claim to listen at the addresses of the configured peers. It may be nil.
+	Search func(context.Context) []protocol.Peer
 	// Go runs f in a goroutine, with a context that is cancelled when the node stops.
 	Go func(f func(context.Context))
 	// Leader returns the leader known to the local Raft, or the zero value if there is none or Raft has not started.
@@ -60,7 +63,7 @@ type Admitter struct {
 	notReady          atomic.Pointer[NotReady]
 	notified          sync.Map      // ids of the members that have recorded this run
 	renewed           sync.Map      // ids of the members that have renewed a lease since Maintain last checked
-	pendingAddresses  sync.Map      // id -> new address at which that member waits for admission
+	pendingAddresses  sync.Map      // id -> new address at which that member waits for admission, or was found
 	handshakeReceived chan struct{} // signaled on an incoming handshake: a peer may have just come up
 
 	rolledBackAt atomic.Int64 // Unix seconds

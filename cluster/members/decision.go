@@ -101,6 +101,11 @@ func (a *admissionAttempt) setMembers(members []protocol.Peer) {
 	}
 }
 
+// hasMoved reports whether this node's address differs from that of its last run, or else from the one it joined with.
+func (a *admissionAttempt) hasMoved() bool {
+	return a.cfg.Address != cmp.Or(a.history.Address, a.cfg.Peers.AddressOf(a.cfg.Self))
+}
+
 func (a *admissionAttempt) isOtherVoter(m protocol.Peer) bool { return m.Voter && m.ID != a.cfg.Self }
 
 // findReply returns the first reply that matches. A member that has not replied is represented by the zero reply.
@@ -142,6 +147,10 @@ func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *NotReady) {
 		return byMajority, nil
 	}
 	text := "there is no leader, and too few voters respond. Start " + strings.Join(missing, " or ")
+	if a.hasMoved() {
+		text += ". This node's address has changed; if theirs have too, give their new addresses in cluster.dial, " +
+			"or in --peers of meridian start"
+	}
 	return notAdmitted, a.notReady(Waiting, text)
 }
 

@@ -3,6 +3,7 @@ package roster
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,8 @@ type Application struct {
 	NonVoter bool   `json:"non_voter"`
 	Replaces string `json:"replaces"` // the id of a member that this host replaces
 	Former   string `json:"former"`   // the host's previous id; replaced if that member is unresponsive
+	// Peers are the addresses of all hosts that this host knows. Only a host with the join secret sends them.
+	Peers []string `json:"peers,omitempty"`
 }
 
 // Admit adds the host with the given key fingerprint to the desired membership, records the use of its token, and
@@ -110,26 +113,25 @@ func (r *Region) FreeName(a Application) (string, error) {
 		return "", Reject("the name %s is taken by a current or former node, and ids cannot be reused. Choose another "+
 			"with --name, or in the certificate that you supply", a.Name)
 	}
-	id := a.Name
 	stem := a.Name
-	if first, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), "-"); numbered && r.isIDTaken(first) {
+	if first, numbered := strings.CutSuffix(strings.TrimRight(a.Name, "0123456789"), "-"); numbered && r.isIDTaken(first) {
 		stem = first // after hz-3-2 comes hz-3-3
 	}
+	return r.numberedID(a.Name, stem), nil
+}
+
+// numberedID returns id if it is free, and otherwise the first free one of stem-2, stem-3 and so on.
+func (r *Region) numberedID(id, stem string) string {
 	for i := 2; r.isIDTaken(id); i++ {
 		id = fmt.Sprintf("%.58s-%d", stem, i)
 	}
-	return id, nil
+	return id
 }
 
 // checkAddressAndSize returns an error if the applicant's address belongs to a node that stays in the region, or if the
 // region is full. Nodes that are still being added count too.
 func (r *Region) checkAddressAndSize(a Application) error {
-	staying := r.filterMembers(func(n Node) bool { return !r.isLeaving(n.ID) && n.ID != a.Replaces })
-	for _, s := range r.Seats {
-		if !r.isLeaving(s.Id) && r.Member(s.Id).ID == "" {
-			staying = append(staying, Node{ID: s.Id, Address: s.Address})
-		}
-	}
+	staying := slices.DeleteFunc(r.stayingNodes(), func(n Node) bool { return n.ID == a.Replaces })
 	for _, n := range staying {
 		if n.Address == a.Address {
 			return Reject("%s is the address of %s. If this host replaces that node, pass --replace %[2]s",
@@ -140,4 +142,16 @@ func (r *Region) checkAddressAndSize(a Application) error {
 		return Reject("the region already has the maximum of %d members: remove one first (meridian cluster remove NODE)", MaxMembers)
 	}
 	return nil
+}
+
+// stayingNodes returns the members that are not leaving and the nodes that are still being added, in the order of their
+// admission.
+func (r *Region) stayingNodes() []Node {
+	staying := r.filterMembers(func(n Node) bool { return !r.isLeaving(n.ID) })
+	for _, s := range r.Seats {
+		if !r.isLeaving(s.Id) && r.Member(s.Id).ID == "" {
+			staying = append(staying, Node{ID: s.Id, Address: s.Address})
+		}
+	}
+	return staying
 }

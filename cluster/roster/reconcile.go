@@ -21,9 +21,9 @@ const (
 )
 
 // Settled reports whether reconciliation is complete, whatever the members' health: every node has reached its role,
-// and no join or replacement is in progress.
+// no join or replacement is in progress, and the region has been formed.
 func (r *Region) Settled() bool {
-	return !slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool {
+	return !r.Forming() && !slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool {
 		return !r.Reached(s.Id) || s.ArriveByMs != 0 || s.Replaces != ""
 	})
 }
@@ -90,12 +90,13 @@ func (r *Region) Next() (Step, string) {
 
 func (r *Region) voters() []Node { return r.filterMembers(func(n Node) bool { return n.Voter }) }
 
-// nextPromotion picks a healthy non-voter that has caught up and should vote, or returns Wait if there is none.
+// nextPromotion picks a healthy non-voter that has caught up and should vote, or returns Wait if there is none. While
+// the region is forming, a node need not have been healthy for long.
 func (r *Region) nextPromotion() (Step, string) {
 	ready := r.filterMembers(func(n Node) bool {
 		s := r.findSpec(n.ID)
 		caughtUp := !n.Voter && n.Unfit == "" && s != nil && s.ArriveByMs == 0
-		return caughtUp && (s.Role == Voter || s.Role == Joiner && n.Steady)
+		return caughtUp && (s.Role == Voter || s.Role == Joiner && (n.Steady || r.Forming()))
 	})
 	for _, n := range ready {
 		if r.whyNotPromoted(n.ID, len(ready)) == "" {

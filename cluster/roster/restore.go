@@ -8,8 +8,8 @@ import (
 )
 
 // ResetToSingleNode rewrites the membership for a restored or recovered region whose only member is the given node, and
-// drops all join tokens. Every other node is marked as removed. Those nodes keep their address for FormerAddresses, and
-// their key so that they can connect and learn why they are rejected.
+// drops all join tokens and the join secret, which may have been revoked since. Every other node is marked as removed.
+// Those nodes keep their address for FormerAddresses, and their key so that they can connect and learn why they are rejected.
 func (r *Region) ResetToSingleNode(id, address string) {
 	for _, n := range r.Members {
 		r.EnsureSpec(n.ID).Address = n.Address
@@ -22,6 +22,8 @@ func (r *Region) ResetToSingleNode(id, address string) {
 	spec.Address = address
 	r.Revision++
 	r.Tokens = nil
+	r.JoinSecret = nil
+	r.Founders = nil
 	r.Members = []Node{{ID: id, Address: address, Voter: true}}
 }
 

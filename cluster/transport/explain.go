@@ -56,3 +56,13 @@ func Explain(err error) (reason, repair string) {
 	}
 	return text, "check that node's log"
 }
+
+// KnownReason returns the short reason for a failed connection, if the cause is a known one.
+func KnownReason(err error) (reason string, ok bool) {
+	for _, f := range knownFailures {
+		if strings.Contains(err.Error(), f.text) {
+			return f.reason, true
+		}
+	}
+	return "", false
+}

@@ -1120,10 +1120,13 @@ type Roster struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // starts at 1
 	// The members, including removed ones. A voter that bootstrapped the region has no entry until one is needed.
-	Seats         []*Seat      `protobuf:"bytes,2,rep,name=seats,proto3" json:"seats,omitempty"`
-	Tokens        []*JoinToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	Nodes         *Authority   `protobuf:"bytes,4,opt,name=nodes,proto3" json:"nodes,omitempty"` // the CA for node certificates; unset: the operator provides them
-	Api           *Authority   `protobuf:"bytes,5,opt,name=api,proto3" json:"api,omitempty"`     // the CA for API certificates
+	Seats      []*Seat      `protobuf:"bytes,2,rep,name=seats,proto3" json:"seats,omitempty"`
+	Tokens     []*JoinToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	Nodes      *Authority   `protobuf:"bytes,4,opt,name=nodes,proto3" json:"nodes,omitempty"`                             // the CA for node certificates; unset: the operator provides them
+	Api        *Authority   `protobuf:"bytes,5,opt,name=api,proto3" json:"api,omitempty"`                                 // the CA for API certificates
+	JoinSecret []byte       `protobuf:"bytes,6,opt,name=join_secret,json=joinSecret,proto3" json:"join_secret,omitempty"` // the verifier of the join secret that admits hosts; empty: none does
+	// The addresses of the hosts that form a new region. The region does not serve until this list has been cleared.
+	Founders      []string `protobuf:"bytes,7,rep,name=founders,proto3" json:"founders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1193,6 +1196,20 @@ func (x *Roster) GetApi() *Authority {
 	return nil
 }
 
+func (x *Roster) GetJoinSecret() []byte {
+	if x != nil {
+		return x.JoinSecret
+	}
+	return nil
+}
+
+func (x *Roster) GetFounders() []string {
+	if x != nil {
+		return x.Founders
+	}
+	return nil
+}
+
 // Seat is one member's entry in the desired membership.
 type Seat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1204,6 +1221,7 @@ type Seat struct {
 	Key           []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                    // SHA-256 of the node's public key, accepted in place of a certificate
 	ArriveByMs    int64  `protobuf:"varint,5,opt,name=arrive_by_ms,json=arriveByMs,proto3" json:"arrive_by_ms,omitempty"` // the node is removed if it is unreachable after this; 0: it has caught up
 	Replaces      string `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                          // id of the node that this node replaces
+	Host          string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`                                  // the name under which a host joined with the join secret; empty: the id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1276,6 +1294,13 @@ func (x *Seat) GetArriveByMs() int64 {
 func (x *Seat) GetReplaces() string {
 	if x != nil {
 		return x.Replaces
+	}
+	return ""
+}
+
+func (x *Seat) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -2949,13 +2974,16 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
 	"NodeRecord\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\fR\vincarnation\x12#\n" +
-	"\rregistered_ms\x18\x02 \x01(\x03R\fregisteredMs\"\xe1\x01\n" +
+	"\rregistered_ms\x18\x02 \x01(\x03R\fregisteredMs\"\x9e\x02\n" +
 	"\x06Roster\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12*\n" +
 	"\x05seats\x18\x02 \x03(\v2\x14.meridian.store.SeatR\x05seats\x121\n" +
 	"\x06tokens\x18\x03 \x03(\v2\x19.meridian.store.JoinTokenR\x06tokens\x12/\n" +
 	"\x05nodes\x18\x04 \x01(\v2\x19.meridian.store.AuthorityR\x05nodes\x12+\n" +
-	"\x03api\x18\x05 \x01(\v2\x19.meridian.store.AuthorityR\x03api\"\xf7\x01\n" +
+	"\x03api\x18\x05 \x01(\v2\x19.meridian.store.AuthorityR\x03api\x12\x1f\n" +
+	"\vjoin_secret\x18\x06 \x01(\fR\n" +
+	"joinSecret\x12\x1a\n" +
+	"\bfounders\x18\a \x03(\tR\bfounders\"\x8b\x02\n" +
 	"\x04Seat\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x19.meridian.store.Seat.RoleR\x04role\x12\x18\n" +
@@ -2963,7 +2991,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\x12 \n" +
 	"\farrive_by_ms\x18\x05 \x01(\x03R\n" +
 	"arriveByMs\x12\x1a\n" +
-	"\breplaces\x18\x06 \x01(\tR\breplaces\"F\n" +
+	"\breplaces\x18\x06 \x01(\tR\breplaces\x12\x12\n" +
+	"\x04host\x18\a \x01(\tR\x04host\"F\n" +
 	"\x04Role\x12\t\n" +
 	"\x05VOTER\x10\x00\x12\n" +
 	"\n" +

@@ -32,6 +32,8 @@ type DescribeClusterResponse struct {
 	Nodes []ClusterNode
 	// RemovedNodes lists the ids of former members, which can never be used again.
 	RemovedNodes []string
+	// JoinSecretID identifies the join secret that the region accepts. It is empty if the region accepts none.
+	JoinSecretID string
 }
 
 // UnmarshalJSON decodes the body of a DescribeCluster response, in which each list is wrapped in an object.
@@ -39,10 +41,12 @@ func (r *DescribeClusterResponse) UnmarshalJSON(data []byte) error {
 	var body struct {
 		Nodes        struct{ Node []ClusterNode }
 		RemovedNodes nodeIDList
+		JoinSecretID string `json:"JoinSecretId"`
 	}
 	err := json.Unmarshal(data, &body)
 	r.Nodes = body.Nodes.Node
 	r.RemovedNodes = body.RemovedNodes.IDs
+	r.JoinSecretID = body.JoinSecretID
 	return err
 }
 

@@ -101,6 +101,8 @@ const (
 	ActionDescribeCluster      = "DescribeCluster"
 	ActionSaveBackup           = "SaveBackup"
 	ActionCreateJoinToken      = "CreateJoinToken"
+	ActionSetJoinSecret        = "SetJoinSecret"
+	ActionRevokeJoinSecret     = "RevokeJoinSecret"
 	ActionSetNodeRole          = "SetNodeRole"
 	ActionRevokeNode           = "RevokeNode"
 	ActionTransferLeadership   = "TransferLeadership"

@@ -223,6 +223,11 @@ var meridianActions = []Action{
 		Name: ActionCreateJoinToken, Kind: KindWrite,
 		Permissions: []Permission{{"meridian:CreateJoinToken", ResourceRegion}},
 	},
+	{Name: ActionSetJoinSecret, Kind: KindWrite, Permissions: []Permission{{"meridian:SetJoinSecret", ResourceRegion}}},
+	{
+		Name: ActionRevokeJoinSecret, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:RevokeJoinSecret", ResourceRegion}},
+	},
 	{Name: ActionSetNodeRole, Kind: KindWrite, Permissions: []Permission{{"meridian:SetNodeRole", ResourceRegion}}},
 	{Name: ActionRevokeNode, Kind: KindWrite, Permissions: []Permission{{"meridian:RevokeNode", ResourceRegion}}},
 	{

@@ -40,6 +40,7 @@ const (
 	KeySnapshotFloor = "meridian.floor"    // highest index of a quarantined snapshot
 	keyBuild         = "meridian.build"    // a buildRecord
 	KeyBootstrapCAs  = "meridian.founding" // the CAs of a new region, until its state has them
+	KeyFounding      = "meridian.founders" // a join.Founding, if the node is one of the founders of its region
 	keyPeerPrefix    = "meridian.peer."    // followed by a voter's id; holds its incarnation
 )
 

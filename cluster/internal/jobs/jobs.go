@@ -1,5 +1,5 @@
 // Package jobs runs the periodic jobs of a region's leader. They delete and purge keys whose waiting period has passed,
-// remove expired key material, rotate keys, finish abandoned rotations, and create the first transport key.
+// remove expired key material, rotate keys, finish abandoned rotations, and create the first key and transport key.
 //
 // Nothing irreversible is done on the word of this node's clock alone, and no key is destroyed while the disk is nearly
 // full. A command that turns out to be too early or already done is not an error, because the next pass rereads the
@@ -26,6 +26,7 @@ const BatchSize = 64
 // Config connects the jobs to the leader's node.
 type Config struct {
 	Region       string
+	Account      string
 	KeyVersions  int           // the maximum number of key versions in the region; 0 for no limit
 	KeyLimit     int           // the maximum number of keys in the region; 0 for no limit
 	WriteTimeout time.Duration // how long a write may be pending before its caller gives up

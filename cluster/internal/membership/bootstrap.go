@@ -7,15 +7,17 @@ import (
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/featurelevel"
+	"meridian/cluster/join"
 	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
-// FinishBootstrap raises a new region to store.MembershipLevel, and moves its CAs from the first node's data directory
-// into the replicated state. That node is the only member until then. On any other node, and once it has succeeded, it
+// FinishBootstrap raises the feature level of a new region, and moves its CAs and its join.Founding from the first node's
+// data directory into the replicated state. That node is the only member until then. On any other node, and once it has succeeded, it
 // does nothing.
-func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) error {
+func FinishBootstrap(m *Membership, root seal.Provider) error {
+	id := m.cfg.Identity
 	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped
 	if err := id.Stable.Load(datadir.KeyBootstrapCAs, &wrapped); err != nil || wrapped == nil {
@@ -30,24 +32,34 @@ func FinishBootstrap(m *Membership, id *datadir.Identity, root seal.Provider) er
 	if err := json.Unmarshal(plain, &f); err != nil {
 		return err
 	}
-	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(store.MembershipLevel)}); err != nil {
+	var founding join.Founding
+	if err := id.Stable.Load(datadir.KeyFounding, &founding); err != nil {
 		return err
 	}
-	if err := m.edit(ctx, false, func(s *View) error { return m.addBootstrapCAs(s, &f) }); err != nil {
+	level := uint32(store.MembershipLevel)
+	if len(founding.Peers) > 0 {
+		level = store.JoinSecretLevel
+	}
+	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(level)}); err != nil {
+		return err
+	}
+	if err := m.edit(ctx, false, func(s *View) error { return m.initMembership(s, &f, founding) }); err != nil {
 		return err
 	}
 	return id.Stable.Save(datadir.KeyBootstrapCAs, nil)
 }
 
-// addBootstrapCAs adds the CAs and this node's address and key to the desired membership, unless it already has a CA
-// for nodes.
-func (m *Membership) addBootstrapCAs(s *View, f *certs.BootstrapCAs) error {
+// initMembership adds the CAs, the founders, the join secret and this node's address and key to the desired membership,
+// unless it already has a CA for nodes.
+func (m *Membership) initMembership(s *View, f *certs.BootstrapCAs, founding join.Founding) error {
 	if s.Nodes != nil {
 		return nil
 	}
 	spec := s.EnsureSpec(m.cfg.NodeID)
 	spec.Address = m.cfg.Members.AddressOf(spec.Id)
 	spec.Key = m.cfg.Members.Key(spec.Id)
+	s.Founders = founding.Peers
+	s.JoinSecret = founding.JoinSecret
 	var errNodes, errAPI error
 	s.Nodes, errNodes = f.Nodes.Wrap(m.cfg.Certificates.CAs)
 	s.Api, errAPI = f.API.Wrap(m.cfg.Certificates.CAs)

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/join"
+	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
@@ -43,13 +44,14 @@ type joinRequest struct {
 	join.Request
 	certificates []*x509.Certificate
 	skew         time.Duration // how far the host's clock is ahead of this node's
+	// verifier identifies the join secret that the host has proved. It is nil for a host with a token.
+	verifier joinsecret.Verifier
 }
 
 // key returns the fingerprint of the host's public key.
 func (a *joinRequest) key() []byte { return authority.Fingerprint(a.certificates[0]) }
 
-// Serve reads one join request from conn and writes the response. A rejection by the membership rules is final; any
-// other error is reported to the host as temporary. Serve also returns either kind of error.
+// Serve reads one request from conn and writes the response. It returns the reason for a rejection too.
 func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	a := &joinRequest{certificates: conn.ConnectionState().PeerCertificates}
 	if err := json.NewDecoder(conn).Decode(&a.Request); err != nil {
@@ -58,39 +60,114 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	a.skew = a.Time.Sub(j.cfg.Now())
 	ctx, cancel := context.WithTimeout(ctx, join.ResponseTimeout)
 	defer cancel()
+	var response *join.Response
+	proof, err := j.authenticate(a, conn)
+	switch {
+	case err != nil:
+		response = &join.Response{Refusal: "the join secret is not accepted"}
+	case a.Query:
+		response = &join.Response{Status: &join.PeerStatus{State: join.Member, Region: j.cfg.Region, Account: j.cfg.Account}}
+	default:
+		response, err = j.respond(ctx, a)
+	}
+	response.Proof = proof
+	errDeadline := conn.SetWriteDeadline(time.Now().Add(join.ResponseTimeout))
+	return cmp.Or(errDeadline, json.NewEncoder(conn).Encode(response), err)
+}
+
+// authenticate checks the host's proof against this node's own copy of the join secret, sets a.verifier, and returns
+// the proof for the response. For a host that joins with a token it does nothing.
+func (j *JoinServer) authenticate(a *joinRequest, conn *tls.Conn) (proof []byte, err error) {
+	if a.Proof == nil && !a.Query {
+		return nil, nil
+	}
+	if j.cfg.JoinSecret == nil {
+		return nil, errors.New("the host uses a join secret, but this node was started without one")
+	}
+	secret, err := j.cfg.JoinSecret()
+	if err != nil {
+		return nil, err
+	}
+	proof, ok := join.Authenticate(secret, &a.Request, conn)
+	if !ok {
+		return nil, errors.New("the host has a different join secret")
+	}
+	a.verifier = secret.Verifier()
+	return proof, nil
+}
+
+// respond admits the host, or returns both an error and the response that explains it. A rejection by the membership
+// rules is final unless it is a retryable one; any other error is reported to the host as temporary.
+func (j *JoinServer) respond(ctx context.Context, a *joinRequest) (*join.Response, error) {
 	response, err := j.admit(ctx, a)
-	if rejection, ok := errors.AsType[*roster.RejectedError](err); ok {
-		response = &join.Response{Refusal: rejection.Text}
-	} else if err != nil {
-		response = &join.Response{
-			Passing: true,
-			Refusal: fmt.Sprintf(
-				"%s cannot accept a join now (%v): check `meridian status` there, then run the same command again to resume",
-				j.cfg.NodeID, err,
-			),
-		}
-	} else {
+	if err == nil {
 		j.cfg.Logger.Info(
 			"a node is joining", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
 		)
+		return response, nil
 	}
-	return cmp.Or(conn.SetWriteDeadline(time.Now().Add(join.ResponseTimeout)), json.NewEncoder(conn).Encode(response), err)
+	if rejection, ok := errors.AsType[*roster.RejectedError](err); ok {
+		return &join.Response{Refusal: rejection.Text, Passing: errors.As(err, new(retryable))}, err
+	}
+	advice := "check `meridian status` there"
+	if a.verifier == nil {
+		advice += ", then run the same command again to resume"
+	} else if forming, _ := j.membership.formingReason(); forming != "" { // after an error, the general advice is enough
+		advice += ". If the region has never served and one of its hosts has lost its data, delete the data of all hosts"
+	}
+	text := fmt.Sprintf("%s cannot accept a join now (%v): %s", j.cfg.NodeID, err, advice)
+	return &join.Response{Passing: true, Refusal: text}, err
+}
+
+// retryable marks a rejection that may end without any change on the joining host.
+type retryable struct{ error }
+
+func (r retryable) Unwrap() error { return r.error }
+
+// retryIfUnattended marks err as retryable for a host with the join secret, which no operator will start again.
+func (a *joinRequest) retryIfUnattended(err error) error {
+	if err == nil || a.verifier == nil {
+		return err
+	}
+	return retryable{err}
+}
+
+// checkCredential returns an error unless the region accepts the host's join secret or token. For a token, it replaces
+// a.Secret with its digest.
+func (j *JoinServer) checkCredential(s *View, a *joinRequest) (err error) {
+	if a.verifier != nil {
+		if forming, err := j.membership.formingReason(); s.Revision == 0 && (forming != "" || err != nil) {
+			return cmp.Or(err, errors.New("the region is being created")) // and does not know its secret yet
+		}
+		return a.retryIfUnattended(s.CheckJoinSecret(a.verifier))
+	}
+	a.Secret, err = j.membership.tokenDigest(a.Secret)
+	if err == nil {
+		_, err = s.Token(a.Secret, a.key())
+	}
+	return err
+}
+
+// addTo adds the host to the desired membership in s, and returns its node id.
+func (a *joinRequest) addTo(s *View) (string, error) {
+	if a.verifier == nil {
+		return s.Admit(a.Application, a.key())
+	}
+	id, err := s.AdmitWithSecret(a.Application, a.verifier, a.key())
+	return id, a.retryIfUnattended(err)
 }
 
 // admit validates a request, adds the host to the desired membership, and waits until the leader has added it to Raft's
-// configuration. If that wait fails, the host stays in the desired membership. admit replaces a.Secret with its digest.
+// configuration. If that wait fails, the host stays in the desired membership.
 func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Response, err error) {
 	if !j.cfg.Life.Running.Load() {
 		return nil, errors.New("the node is starting")
 	}
 	s, err := j.membership.readSurvey(ctx)
 	if err == nil {
-		a.Secret, err = j.membership.tokenDigest(a.Secret)
-	}
-	if err == nil {
-		// The token is checked first, so that a caller without one learns nothing and cannot make this node dial an
-		// address.
-		_, err = s.Token(a.Secret, a.key())
+		// The credential is checked first, so that a caller without one learns nothing and cannot make this node dial
+		// an address.
+		err = j.checkCredential(s, a)
 	}
 	if err == nil {
 		err = j.checkHost(ctx, a)
@@ -100,7 +177,7 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 	}
 	err = j.membership.edit(ctx, false, func(s *View) error {
 		j.membership.addStatuses(ctx, s)
-		id, err := s.Admit(a.Application, a.key())
+		id, err := a.addTo(s)
 		if err == nil {
 			response, err = j.buildResponse(s, a, id)
 		}
@@ -150,18 +227,18 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	}
 	if err := j.cfg.Transport.VerifyJoinerAddress(ctx, a.Address, a.key()); err != nil {
 		reason, _ := transport.Explain(err)
-		return roster.Reject(
+		return a.retryIfUnattended(roster.Reject(
 			"this host can reach %s, but %[1]s cannot reach this host at %s (%s): open that port to the other nodes, "+
 				"or pass the correct --address",
 			j.cfg.NodeID, a.Address, reason,
-		)
+		))
 	}
 	return nil
 }
 
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
 func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Response, error) {
-	response := &join.Response{Node: id}
+	response := &join.Response{Node: id, Forming: s.Forming()}
 	var errNode, errAPI, errSettings error
 	response.Nodes, errNode = j.nodeCertificate(s, a, id)
 	response.API, errAPI = j.apiCertificate(s, a, id)

@@ -22,12 +22,14 @@ import (
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/featurelevel"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/join"
+	"meridian/cluster/joinsecret"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"
@@ -49,6 +51,7 @@ type Membership struct {
 type Config struct {
 	NodeID      string
 	Region      string
+	Account     string
 	Heartbeat   time.Duration // Raft's heartbeat timeout
 	Hold        time.Duration // longest wait for a leader
 	LeaseMargin time.Duration // also the interval at which waits poll
@@ -59,6 +62,10 @@ type Config struct {
 	Applied     func() uint64                                 // returns the applied index of the FSM
 	WaitApplied func(ctx context.Context, index uint64) error // waits until the FSM has applied index
 
+	// JoinSecret reads this node's copy of the join secret. It is nil if the node has none.
+	JoinSecret func() (joinsecret.Secret, error)
+
+	Identity     *datadir.Identity
 	Life         *lifecycle.State
 	Raft         *raftnode.Replica
 	Store        *store.Store
@@ -207,6 +214,22 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 		return err
 	})
 	return token, end, err
+}
+
+// SetJoinSecret makes the region admit hosts with the join secret that has this verifier, instead of any earlier one.
+// An empty verifier revokes the secret. Members are not affected.
+func (m *Membership) SetJoinSecret(ctx context.Context, verifier joinsecret.Verifier, dryRun bool) error {
+	return m.edit(ctx, dryRun, func(s *View) error {
+		s.JoinSecret = verifier
+		if len(verifier) == 0 {
+			return nil
+		}
+		if s.Nodes == nil || s.Api == nil {
+			return roster.Reject("%s does not issue certificates, which a host that joins unattended needs: join hosts "+
+				"with a token, %s", m.cfg.Region, ImportCAHint)
+		}
+		return m.cfg.Levels.Require(ctx, store.JoinSecretLevel)
+	})
 }
 
 // Assign sets the desired role of a member: voter, non-voter or leaving. It returns once that is committed; the leader

@@ -33,6 +33,8 @@ type LeaderConfig struct {
 	IdleInterval time.Duration   // wait between checks while there is nothing to do
 	Leases       *lease.Node
 	BootTime     func() time.Duration
+	// CreateFirstKey creates the key that a new region has before it serves. It is idempotent.
+	CreateFirstKey func() error
 	// RecordStep writes the audit record of a step before it runs, and returns a function that records its outcome. It
 	// may be nil.
 	RecordStep    func(step, member string) (ended func(error), err error)
@@ -74,6 +76,9 @@ func (r *Reconciler) reconcileOnce() (time.Duration, error) {
 	s.Update()
 	if s.isEdited() {
 		return 0, m.commit(r.leader.Term, s)
+	}
+	if s.isReadyToServe() {
+		return 0, r.finishForming(s)
 	}
 	step, id := s.Next()
 	if step == roster.Wait {

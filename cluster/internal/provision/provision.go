@@ -36,8 +36,9 @@ type Host struct {
 }
 
 // Bootstrap creates the CAs of a new region and prepares its first node, whose certificates are issued for nodeKey and
-// apiKey. cfg.Seal must not be nil. Bootstrap fails if a node has ever started on the data directory.
-func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) error {
+// apiKey. cfg.Seal must not be nil. founding is nil for a region that serves at once and has no first key. Bootstrap
+// fails if a node has ever started on the data directory.
+func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, founding *join.Founding) error {
 	var cas certs.BootstrapCAs
 	node, api := cfg.Certs.Renewers()
 	nodeCert, errNode := cas.Nodes.Generate(cfg.Certs, node, nodeKey)
@@ -57,6 +58,7 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) 
 	return prepareNode(&cfg, nodeCert, apiCert, func(values raftlog.Values, memberStore *members.PeerList) error {
 		return errors.Join(
 			values.Save(datadir.KeyBootstrapCAs, wrapped),
+			values.Save(datadir.KeyFounding, founding),
 			memberStore.ApplyDesiredMembership(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}),
 		)
 	})
@@ -65,8 +67,12 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey) 
 // Join prepares a node that a member has admitted with the given response. It fails if a node has ever started on the
 // data directory.
 func Join(cfg Host, response *join.Response) error {
-	return prepareNode(&cfg, response.Nodes, response.API, func(_ raftlog.Values, memberStore *members.PeerList) error {
-		return memberStore.Merge(response.Book)
+	return prepareNode(&cfg, response.Nodes, response.API, func(values raftlog.Values, memberStore *members.PeerList) error {
+		var founding *join.Founding
+		if response.Forming {
+			founding = new(join.Founding) // only its presence matters on a node that joins
+		}
+		return errors.Join(values.Save(datadir.KeyFounding, founding), memberStore.Merge(response.Book))
 	})
 }
 

@@ -13,6 +13,8 @@ func Actions() []actions.Action {
 		saveBackupAction,
 		describeClusterAction,
 		createJoinTokenAction,
+		setJoinSecretAction,
+		revokeJoinSecretAction,
 		setNodeRoleAction,
 		revokeNodeAction,
 		transferLeadershipAction,

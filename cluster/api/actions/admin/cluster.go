@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/authority"
+	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
 	"meridian/store/storepb"
 )
@@ -52,6 +53,7 @@ var describeClusterAction = actions.Action{
 		{Path: "Nodes.Node[].Trouble", Type: "string", Note: "why the node is unhealthy; empty if it is keeping up"},
 		{Path: "Nodes.Node[].Pending", Type: "string", Note: "the pending membership change"},
 		{Path: "RemovedNodes.NodeId[]", Type: "string", Note: "ids that can never be reused"},
+		{Path: "JoinSecretId", Type: "string", Note: "identifies the join secret that the region accepts; empty if none"},
 	}),
 	Handle: handleDescribeCluster,
 }
@@ -75,6 +77,7 @@ func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 		}
 	}
 	c.WriteNodeIDs("RemovedNodes", removed)
+	c.Response.Text("JoinSecretId", joinsecret.Verifier(s.JoinSecret).ID())
 	return nil
 }
 
@@ -193,8 +196,8 @@ var revokeNodeAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRevokeNode,
 	DryRun:  true,
-	Summary: "Revokes a node's certificates, closes its connections and invalidates all join tokens. The leader then " +
-		"removes the node. The node to be revoked responds to this call with 503.",
+	Summary: "Revokes a node's certificates, closes its connections and invalidates all join tokens and the join " +
+		"secret. The leader then removes the node. The node to be revoked responds to this call with 503.",
 	Params: []actions.ParamSpec{
 		actions.Required(nodeParam),
 		{

@@ -1,0 +1,47 @@
+package admin
+
+import (
+	"context"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/joinsecret"
+)
+
+var setJoinSecretAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionSetJoinSecret,
+	DryRun:  true,
+	Summary: "Sets the join secret with which hosts may join, replacing any earlier one. Such a host receives the root " +
+		"key and root's access key.",
+	Params: []actions.ParamSpec{
+		{Name: "Verifier", Required: true, Max: 64, Note: "64 hex digits that identify the secret without revealing it"},
+		actions.DryRunParam,
+	},
+	Errors: clusterErrors,
+	Handle: membershipHandler(setJoinSecret),
+}
+
+func setJoinSecret(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	verifier, err := joinsecret.ParseVerifier(c.Param("Verifier"))
+	if err != nil {
+		return actions.AsDryRunError(c.Action, c.Params, wire.Invalid("Verifier", err.Error()))
+	}
+	return m.SetJoinSecret(ctx, verifier, c.IsDryRun())
+}
+
+var revokeJoinSecretAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRevokeJoinSecret,
+	DryRun:  true,
+	Summary: "Stops hosts from joining with the join secret. Members and join tokens are not affected.",
+	Params:  []actions.ParamSpec{actions.DryRunParam},
+	Errors:  clusterErrors,
+	Handle:  membershipHandler(revokeJoinSecret),
+}
+
+func revokeJoinSecret(ctx context.Context, c *actions.Call, m *cluster.Membership) error {
+	return m.SetJoinSecret(ctx, nil, c.IsDryRun())
+}
