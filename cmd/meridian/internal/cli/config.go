@@ -34,9 +34,15 @@ func (f *ConfigFlags) AddTo(c *cobra.Command) {
 
 // Load reads the configuration from the file, the environment and --set. An invalid configuration is a usage error.
 func (f *ConfigFlags) Load() (*config.Loaded, error) {
-	l, err := config.Load(config.Options{
-		File: f.File, Environ: os.Environ(), Set: f.Set, Ignore: clientVariables,
-	})
+	return LoadWithEnvironment(config.Options{File: f.File, Set: f.Set})
+}
+
+// LoadWithEnvironment adds this process's environment to the sources of a configuration and loads it. An invalid
+// configuration is a usage error.
+func LoadWithEnvironment(o config.Options) (*config.Loaded, error) {
+	o.Environ = os.Environ()
+	o.Ignore = clientVariables
+	l, err := config.Load(o)
 	if errors.As(err, new(config.Problems)) {
 		return nil, clierr.UsageError("%w", err)
 	}

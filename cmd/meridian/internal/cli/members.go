@@ -28,6 +28,8 @@ type Member struct {
 type Members struct {
 	Nodes   []Member `json:"nodes"`
 	Removed []string `json:"removed"`
+	// JoinSecretID identifies the join secret that the region accepts, if any.
+	JoinSecretID string `json:"join_secret_id,omitempty"`
 	ResponseInfo
 }
 
@@ -43,7 +45,7 @@ func (m *Members) Find(id string) Member {
 func (s *Session) Members(ctx context.Context) (*Members, error) {
 	var cluster client.DescribeClusterResponse
 	resp, err := s.CallMeridian(ctx, protocol.ActionDescribeCluster, nil, &cluster)
-	all := &Members{Removed: cluster.RemovedNodes, ResponseInfo: NewResponseInfo(resp)}
+	all := &Members{Removed: cluster.RemovedNodes, JoinSecretID: cluster.JoinSecretID, ResponseInfo: NewResponseInfo(resp)}
 	for _, n := range cluster.Nodes {
 		all.Nodes = append(all.Nodes, Member{
 			ID:                 n.ID,

@@ -81,6 +81,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		migrate.NewCommand(),
 	)
 	addGroup(root, "Set up a region",
+		setup.NewStartCommand(server.Run),
 		setup.NewInitCommand(server.Run),
 		setup.NewJoinCommand(server.Run),
 		server.NewCommand(),

@@ -41,6 +41,7 @@ func (l *Loaded) check(file string, unparsed map[string]bool) Problems {
 	c.checkPorts()
 	c.checkBootstrap()
 	c.checkDial()
+	c.checkClusterPeers()
 	c.checkAccessAndSeal()
 	c.checkLimits()
 	c.checkPeers()

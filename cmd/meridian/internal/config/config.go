@@ -145,7 +145,9 @@ type Voter struct {
 
 // Cluster configures how this node reaches the other nodes of its region.
 type Cluster struct {
-	Dial map[string]string `key:"dial" help:"map of NODE: host:port, for nodes that this node cannot reach at their advertised address, for example behind a tunnel"`
+	Dial       map[string]string `key:"dial" help:"map of NODE: host:port, for nodes that this node cannot reach at their advertised address, for example behind a tunnel"`
+	Peers      []string          `key:"peers" help:"host[:port] of every node of the region, as --peers of meridian start sets it. A node looks there for members that have moved"`
+	JoinSecret SecretRef         `key:"join_secret" help:"location of the secret with which hosts join through this node, as --join-secret of meridian start sets it: file://PATH or env://NAME"`
 }
 
 // Access holds the identities that are defined in the configuration.

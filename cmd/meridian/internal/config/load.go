@@ -23,6 +23,7 @@ const EnvPrefix = "MERIDIAN_"
 type Options struct {
 	File    string   // the YAML file; optional
 	Dir     string   // the base of relative paths if File is empty; defaults to the working directory
+	Base    []string // PATH=VALUE settings that override only the file
 	Environ []string // in the format of os.Environ
 	Set     []string // PATH=VALUE settings, which override all other layers
 	Ignore  []string // variables that start with EnvPrefix but are not settings
@@ -68,7 +69,7 @@ func Load(o Options) (*Loaded, error) {
 	l.dir = dir
 	var problems Problems
 	unparsed := map[string]bool{}
-	for _, r := range slices.Concat(layers, readEnviron(o, dir), readSettings(o.Set, dir)) {
+	for _, r := range slices.Concat(layers, readSettings(o.Base, dir), readEnviron(o, dir), readSettings(o.Set, dir)) {
 		problems = append(problems, r.problems...)
 		maps.Copy(unparsed, r.unparsed)
 		maps.Copy(l.origins, r.origins)

@@ -30,6 +30,10 @@ func CheckFiles(l *config.Loaded) error {
 	cfg := &l.Config
 	report("access.root.secret", checkSecret(cfg.Access.Root.Secret))
 	report("access.root.previous.secret", checkSecret(cfg.Access.Root.Previous.Secret))
+	if cfg.Cluster.JoinSecret != "" {
+		_, err := cfg.Cluster.JoinSecret.ReadJoinSecret()
+		report("cluster.join_secret", err)
+	}
 	provider, err := seal.OpenFile(cfg.Seal.Path)
 	if err == nil {
 		err = provider.Close()

@@ -79,9 +79,9 @@ type server struct {
 	listeners      []*apiListener
 }
 
-// runServer sets up logging and runs the server until ctx is done. Unless the log goes to a terminal, a failure is
-// written to the log and the returned error carries only the exit code. Once ctx is done, any error is discarded,
-// including one from the shutdown.
+// runServer sets up logging, ignores SIGPIPE and runs the server until ctx is done. A failure is reported to systemd.
+// Unless the log goes to a terminal, the failure is also logged, and the returned error carries only the exit code. Once
+// ctx is done, runServer returns nil, and an error such as one from the shutdown is only logged.
 func runServer(ctx context.Context, l *config.Loaded, opts Options, hangup <-chan os.Signal) error {
 	s := &server{
 		cfg:        &l.Config,
@@ -156,11 +156,14 @@ func (s *server) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
+	defer func() { err = errors.Join(err, s.stop()) }()
+	if err := s.waitUntilFormed(ctx); err != nil {
+		return err
+	}
 	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootKeyUsage {
 		return queryRootUse(ctx, s.node.QueryPeers, s.identities.IDs())
 	}))
 	s.ops.setOpenNode(s.node)
-	defer func() { err = errors.Join(err, s.stop()) }()
 
 	if err := s.openAPI(); err != nil {
 		return err
@@ -181,6 +184,7 @@ func (s *server) serve(ctx context.Context) error {
 		s.log.Info("Serving the API.", "event", "listening", "listener", l.name, "address", l.Addr().String())
 	}
 	s.serving.Store(true)
+	background.Go(func() { s.checkJoinSecret(ctx) })
 	if s.certificate != nil {
 		background.Go(func() {
 			if err := s.certificate.Watch(ctx); err != nil {

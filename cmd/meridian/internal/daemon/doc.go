@@ -7,7 +7,8 @@
 //  1. The ops endpoints are served first and closed last, so that they can always report on the node.
 //  2. The other ports are bound and the configured files are read, so that a port conflict or a mistake in the
 //     configuration fails immediately.
-//  3. The node is opened, which may wait a long time for the other members.
+//  3. The node is opened, which may wait a long time for the other members. In a new region it then waits
+//     until all of the first hosts have joined.
 //  4. Only then do the API ports start listening. Until that point connections are refused, and clients fail over
 //     to another node.
 //

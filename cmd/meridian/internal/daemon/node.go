@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"net"
 	"time"
 
@@ -9,10 +10,13 @@ import (
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/join"
+	"meridian/cluster/roster"
+	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto/seal"
+	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
@@ -106,4 +110,39 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.MaxConfigBytes)
 	}
 	return settings, err
+}
+
+// waitUntilFormed keeps a node of a new region from serving until all of the region's first hosts have joined.
+func (s *server) waitUntilFormed(ctx context.Context) error {
+	defer s.ops.setPhase("")
+	return s.node.Membership().WaitUntilFormed(ctx, func(reason string) {
+		s.ops.setPhase(reason)
+		s.log.Warn("The node is not serving yet.", "event", "region_forming", "reason", reason)
+	})
+}
+
+// checkJoinSecret logs a warning if the node has a join secret with which no host could join. Otherwise the operator
+// would find that out only when a host has lost its data. It first waits until the node can read the region's state.
+func (s *server) checkJoinSecret(ctx context.Context) {
+	ref := s.cfg.Cluster.JoinSecret
+	if ref == "" {
+		return
+	}
+	var region roster.Region
+	read := func(v *store.View) (err error) {
+		region.Roster, err = v.DesiredMembership()
+		return err
+	}
+	for s.node.Read(ctx, read) != nil {
+		if wait.Sleep(ctx, time.Second, nil) != nil {
+			return
+		}
+	}
+	secret, err := ref.ReadJoinSecret()
+	if err == nil {
+		err = region.CheckJoinSecret(secret.Verifier())
+	}
+	if err != nil {
+		s.log.Warn("No host can join with this node's join secret.", "event", "join_secret_unusable", "error", err.Error())
+	}
 }

@@ -22,6 +22,12 @@ func From(c *config.Config) cluster.Config {
 		DataDir:  c.Node.Data,
 		Voters:   c.Voters(),
 	}
+	if len(c.Cluster.Peers) > 0 {
+		m.Peers = c.ClusterPeers()
+	}
+	if c.Cluster.JoinSecret != "" {
+		m.JoinSecret = c.Cluster.JoinSecret.ReadJoinSecret
+	}
 	t := &m.Transport
 	listener := &c.Listen.Cluster
 	t.Address = listener.Address

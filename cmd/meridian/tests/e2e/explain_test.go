@@ -62,6 +62,8 @@ var explained = []struct{ line, actions string }{
 	{"backup diff JSON", "SaveBackup"},
 	{"cluster status", "DescribeCluster"},
 	{"cluster token", "CreateJoinToken"},
+	{"cluster secret set MATERIAL", "SetJoinSecret"},
+	{"cluster secret revoke", "RevokeJoinSecret"},
 	{"cluster promote n1", "SetNodeRole"},
 	{"cluster demote n1", "SetNodeRole"},
 	{"cluster revoke n1", "RevokeNode"},
@@ -221,8 +223,8 @@ func TestEveryCallingVerbIsExplained(t *testing.T) {
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		calls := c.Flags().Lookup("explain-api") != nil || c.InheritedFlags().Lookup("explain-api") != nil
-		if calls && !isGroup(c) && c.CommandPath() != "meridian key census" && // which makes none
-			!c.Hidden && !slices.Contains(tried, c.CommandPath()) {
+		isLocal := slices.Contains([]string{"meridian key census", "meridian cluster secret generate"}, c.CommandPath())
+		if calls && !isGroup(c) && !isLocal && !c.Hidden && !slices.Contains(tried, c.CommandPath()) {
 			t.Errorf("%s has --explain-api and is not tried", c.CommandPath())
 		}
 		for _, sub := range c.Commands() {

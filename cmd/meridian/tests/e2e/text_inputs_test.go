@@ -44,6 +44,8 @@ var textInputs = map[string]string{
 	"--api-cert":               restoreLine + "--api-cert <node/a-api.crt> --api-key node/a-api.key --api-ca node/ca.crt",
 	"--api-key":                restoreLine + "--api-cert node/a-api.crt --api-key <node/a-api.key> --api-ca node/ca.crt",
 	"--api-ca":                 restoreLine + "--api-cert node/a-api.crt --api-key node/a-api.key --api-ca <node/ca.crt>",
+	"--root-secret":            startLine + "--dir first --root-secret <node/root.secret>",
+	"--join-secret":            startLine + "--dir second --join-secret <node/root.secret>",
 	"--node-cert":              joinLine + "--node-cert <node/a-node.crt> --node-key node/a-node.key",
 	"--node-key":               joinLine + "--node-cert node/a-node.crt --node-key <node/a-node.key>",
 	"--cert":                   "cluster authority import --cert <node/a-api.crt> --key node/a-api.key",
@@ -52,6 +54,7 @@ var textInputs = map[string]string{
 
 const (
 	restoreLine = "backup restore one.backup --root-key node/root.key --address 127.0.0.1 --dir other --dry-run "
+	startLine   = "start --address 127.0.0.1 --port $B --no-start "
 	joinLine    = "join $TOKEN --address 127.0.0.1 --dir other --no-start "
 )
 

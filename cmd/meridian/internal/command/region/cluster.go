@@ -29,6 +29,7 @@ func NewClusterCommand() *cobra.Command {
 	c.AddCommand(
 		newMembersCommand(v),
 		newTokenCommand(v),
+		newSecretCommand(v),
 		newPromoteCommand(v),
 		newDemoteCommand(v),
 		newRemoveCommand(v),

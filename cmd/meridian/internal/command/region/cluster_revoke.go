@@ -23,7 +23,8 @@ func newRevokeCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Revoke a node's certificates and disconnect it",
 		Long: `Permanently revokes every certificate of a node and closes the connections that
 use them. Unlike "remove", it does not wait for the node to hand over and leave.
-All join tokens become invalid. The command fails if the other voters are not a
+All join tokens and the join secret become invalid.
+The command fails if the other voters are not a
 quorum. In a terminal, you must retype the node id to confirm.
 
 The revoked node exits. To add its host again with a new key and a new id, run

@@ -58,6 +58,9 @@ func certificateExpiryText(m cli.Member) string {
 // it gives no advice on single members, because membership cannot change then.
 func writeAdvice(w io.Writer, members *cli.Members) {
 	fmt.Fprintf(w, "\n%s\n", quorumSummary(members))
+	if members.JoinSecretID != "" {
+		fmt.Fprintf(w, "Hosts may join with the join secret %s.\n", cliout.Printable(members.JoinSecretID))
+	}
 	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Reachable })
 	if reachable <= voters/2 {
 		fmt.Fprintf(w,

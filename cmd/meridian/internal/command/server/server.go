@@ -63,13 +63,12 @@ exits with code 78 if a restart would fail in the same way.`,
 	return c
 }
 
-// Run does the work of `meridian server --config FILE` on behalf of another command, until ctx is done. If log is a
+// Run does the work of `meridian server` with the given flags on behalf of another command, until ctx is done. If log is a
 // terminal, the log level is warn. Like daemon.Run, it changes process-wide state and exits the process on a fatal
 // error.
-func Run(ctx context.Context, file string, log io.Writer) error {
-	flags := &cli.ConfigFlags{File: file}
+func Run(ctx context.Context, flags cli.ConfigFlags, log io.Writer) error {
 	if cliout.IsTerminal(log) { // keep the calling command's output from scrolling away
-		flags.Set = []string{"log.level=warn"}
+		flags.Set = append([]string{"log.level=warn"}, flags.Set...)
 	}
 	return daemon.Run(ctx, daemon.Options{LoadConfig: flags.Load, Log: log})
 }

@@ -8,15 +8,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
-	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 )
-
-const rootKeyFile = "root.key"
 
 // stagingPath returns a path in the staging directory, which holds the state of a command that has not finished yet.
 func (h *host) stagingPath(name ...string) string {
@@ -41,35 +40,58 @@ func (h *host) stagedKey(name string) (install.Key, error) {
 	return install.LoadOrCreateKey(h.stagingPath(name + ".key"))
 }
 
-// readRootKey returns the content of the --root-key file and the ID of the key in it.
-func (h *host) readRootKey(ctx context.Context) (text []byte, id string, err error) {
-	k, err := backupfile.ReadRootKey(h.rootKey)
-	if err != nil {
-		return nil, "", err
-	}
-	defer k.Close()
-	wrapped, err := k.Wrap(ctx, []byte("probe"), nil)
-	return k.Text, wrapped.KeyID, err
-}
-
 // isResuming reports whether the existing configuration was written by the same command with the same flags. It also
 // sets h.configHeader, the configuration's first line, which holds a hash of the flags for this comparison.
 func (h *host) isResuming(command string, flags ...any) bool {
 	sum := sha256.Sum256(fmt.Appendln(nil, h.address, h.name, h.port, h.set, flags))
-	h.configHeader = fmt.Sprintf("# Written by meridian %s (%x). Every setting: meridian config show --defaults\n",
-		command, sum[:6])
+	h.setConfigHeader(fmt.Sprintf("%s (%x)", command, sum[:6]))
+	return h.configStartsWith(h.configHeader)
+}
+
+const configHeaderPrefix = "# Written by meridian "
+
+func (h *host) setConfigHeader(command string) {
+	h.configHeader = configHeaderPrefix + command + ". Every setting: meridian config show --defaults\n"
+}
+
+// configStartsWith reports whether the host has a configuration file that begins with prefix.
+func (h *host) configStartsWith(prefix string) bool {
 	text, err := bounded.ReadFile(h.configFile, bounded.MaxConfigBytes)
-	return err == nil && bytes.HasPrefix(text, []byte(h.configHeader))
+	return err == nil && bytes.HasPrefix(text, []byte(prefix))
+}
+
+// reconfigured returns the configuration of the host's existing node with the flags applied, and the paths of the
+// stored settings that they change.
+func (h *host) reconfigured() (l *nodeConfig, changed []string, err error) {
+	l, err = h.loadConfig(config.Options{File: h.configFile, Base: h.listenSettings()})
+	if err != nil {
+		return nil, nil, err
+	}
+	changed = config.Changed(h.node, &l.stored.Config)
+	if h.node.Listen.Cluster.Advertise == "" && l.stored.Config.Advertised() == h.node.Advertised() {
+		changed = slices.DeleteFunc(changed, func(path string) bool { return path == "listen.cluster.advertise" })
+	}
+	if slices.Contains(changed, "node.data") {
+		return nil, nil, clierr.UsageError("--set node.data: %s has its data in %s; to move it, stop the node, move the "+
+			"directory and edit %s", h.node.Node.ID, h.node.Node.Data, h.configFile)
+	}
+	return l, changed, nil
+}
+
+// writeConfig writes l to h.configFile and makes it h.node. It keeps a copy of a file that it replaces.
+func (h *host) writeConfig(l *nodeConfig) error {
+	text := bytes.NewBufferString(h.configHeader)
+	if err := l.stored.WriteExplicit(text); err != nil {
+		return err
+	}
+	h.node = &l.Config
+	return install.Files{h.configFile: text.Bytes()}.Write()
 }
 
 // commitConfig writes the configuration, which is the commit point of a setup command, and makes h.node the new node.
 // If the host had a node, its audit log is moved first. Its configuration file is then replaced atomically, and
 // finishInstall renames that file afterwards.
-func (h *host) commitConfig(l *config.Loaded) error {
-	text := bytes.NewBufferString(h.configHeader)
-	if err := l.WriteExplicit(text); err != nil {
-		return err
-	}
+func (h *host) commitConfig(l *nodeConfig) error {
 	if err := h.moveAuditLog(&l.Config); err != nil {
 		return err
 	}
@@ -79,7 +101,7 @@ func (h *host) commitConfig(l *config.Loaded) error {
 	if err := cmp.Or(durable.RemoveTempFiles(h.dir), durable.RemoveTempFiles(h.node.Node.Data)); err != nil {
 		return err
 	}
-	return install.Files{h.configFile: text.Bytes()}.Write()
+	return h.writeConfig(l)
 }
 
 // nodeConfigPath returns the final path of the configuration file, which is named after the node.

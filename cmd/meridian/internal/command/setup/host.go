@@ -8,9 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,11 +27,13 @@ const defaultPort = 9410
 // host is the state that all setup commands share: the common flags, and the node that the configuration directory
 // holds, if any.
 type host struct {
-	address, name, dir, rootKey string
-	port                        int
-	set                         []string
-	noStart                     bool
-	output                      cliout.PrinterFlags
+	address, name, dir  string
+	rootKey, rootSecret string
+	inPlace             bool // rootKey is used where it is
+	port                int
+	set                 []string
+	noStart             bool
+	output              cliout.PrinterFlags
 
 	*cliout.Printer
 	server       ServerFunc
@@ -42,7 +41,9 @@ type host struct {
 	systemd      bool           // the node is run by systemd
 	configFile   string         // the configuration file in dir; empty if there is none
 	node         *config.Config // the content of configFile; nil if there is none
-	oldDataDir   string         // where the old node's data was archived
+	// runtime is set by a command whose node also gets the environment and further settings, none of which are stored.
+	runtime    *cli.ConfigFlags
+	oldDataDir string // where the old node's data was archived
 }
 
 func (h *host) addFlags(c *cobra.Command) {
@@ -55,18 +56,30 @@ func (h *host) addFlags(c *cobra.Command) {
 			"otherwise ~/.config/meridian)")
 	f.IntVar(&h.port, "port", 0,
 		"`PORT` of the API (default 9410); the next two ports are for cluster traffic and health checks")
-	f.StringVar(&h.rootKey, "root-key", "",
-		"`FILE` with the region's root key, which is copied into the configuration directory")
+	if h.inPlace {
+		f.StringVar(&h.rootKey, "root-key", "", "`FILE` with the region's root key, which is used in place")
+	} else {
+		f.StringVar(&h.rootKey, "root-key", "",
+			"`FILE` with the region's root key, which is copied into the configuration directory")
+		f.BoolVar(&h.inPlace, "in-place", false, "use the file of --root-key where it is, and make no copy")
+	}
+	f.StringVar(&h.rootSecret, "root-secret", "", "`FILE` with the secret of root's access key, which is used in place")
 	f.StringArrayVar(&h.set, "set", nil, "set a configuration value, as `PATH=VALUE`; may be repeated")
 	f.BoolVar(&h.noStart, "no-start", false, "write the files, but do not start the node")
 	h.output.AddTo(c)
 }
 
-var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
-
-func (h *host) checkFlags() error {
-	switch ip := net.ParseIP(h.address); {
-	case h.address != "" && (ip.IsUnspecified() || ip == nil && !hostNamePattern.MatchString(h.address)):
+func (h *host) checkFlags(c *cobra.Command) error {
+	// An unset variable in a script must not lead to a new root key, or to a region of one.
+	for _, name := range []string{"root-key", "root-secret", "account", "peers", "join-secret"} {
+		if f := c.Flags().Lookup(name); f != nil && f.Changed && strings.Trim(f.Value.String(), "[], ") == "" {
+			return clierr.UsageError("--%s is empty: pass a value or omit the flag", name)
+		}
+	}
+	switch {
+	case c.Flags().Changed("in-place") && h.rootKey == "":
+		return clierr.UsageError("--in-place needs --root-key FILE")
+	case h.address != "" && !config.ValidHost(h.address):
 		return clierr.UsageError("--address %q: expected only the name or IP address at which other hosts reach this "+
 			"one; set the port with --port", h.address)
 	case h.name != "" && !settings.ValidNodeID(h.name):
@@ -85,14 +98,14 @@ func (h *host) checkFlags() error {
 func (h *host) open(c *cobra.Command) (err error) {
 	h.Printer = h.output.Printer(c)
 	h.address = strings.Trim(h.address, "[]")
-	if err := cmp.Or(h.output.Check(c), h.checkFlags()); err != nil {
+	if err := cmp.Or(h.output.Check(c), h.checkFlags(c)); err != nil {
 		return err
 	}
 	h.dir, err = filepath.Abs(cmp.Or(h.dir, cli.NodeDirs()[0]))
 	if err != nil {
 		return err
 	}
-	h.systemd = canUseSystemd(h.dir)
+	h.systemd = h.runtime == nil && canUseSystemd(h.dir)
 	h.configFile, err = cli.FindConfig(h.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -123,66 +136,29 @@ func (h *host) systemctlHint(action string) string {
 	return ": systemctl " + action + " " + string(h.unit())
 }
 
-// nodeName returns the node name to request: --name, else the name of the host's old node, else the first label of the
-// host name.
+// nodeName returns the node name to request: --name, else the name of the host's old node, else hostName.
 func (h *host) nodeName() string {
+	if h.node != nil && h.name == "" {
+		return h.node.Node.ID
+	}
+	return h.hostName()
+}
+
+// hostName returns --name, or else the first label of the machine's name.
+func (h *host) hostName() string {
 	name, err := os.Hostname()
 	name, _, _ = strings.Cut(name, ".")
 	if err != nil || !settings.ValidNodeID(name) {
 		name = "node"
 	}
-	if h.node != nil {
-		name = h.node.Node.ID
-	}
 	return cmp.Or(h.name, name)
 }
 
-// buildConfig returns the configuration of a new node. In rising order of precedence it combines the standard file
-// names, regionSettings, the host-specific settings of the old node, the listen addresses and --set.
-func (h *host) buildConfig(id string, regionSettings ...string) (*config.Loaded, error) {
-	var hostSettings []string
-	if h.node != nil {
-		var err error
-		hostSettings, err = h.node.Settings(
-			"listen.api.address", "listen.http", "listen.cluster.address", "listen.cluster.advertise", "listen.ops",
-			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log")
-		if err != nil {
-			return nil, err
-		}
-	}
-	files := []string{
-		"node.data=" + h.dataDir(id), "seal.path=" + rootKeyFile, "access.root.secret=file://root.secret",
-		"listen.api.tls.cert=" + id + "-api.crt", "listen.api.tls.key=" + id + "-api.key", "listen.api.tls.ca=ca.crt",
-		"listen.cluster.tls.cert=" + id + "-node.crt", "listen.cluster.tls.key=" + id + "-node.key",
-		"listen.cluster.tls.ca=nodes.crt",
-	}
-	settings := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings(), h.set)
-	l, err := config.Load(config.Options{Dir: h.dir, Set: settings})
-	if err != nil {
-		return nil, clierr.UsageError("%w", err)
-	}
-	return l, nil
-}
-
-// reservedSettings are the settings that --set must not change, each with advice on what to do instead.
-var reservedSettings = []struct{ prefix, advice string }{
-	{"node.id", "use --name instead"},
-	{"region.", "only init sets this, with --region and --account"},
-	{"bootstrap.", "this setting is only for regions that are set up manually"},
-	{"seal.", "use --root-key instead"},
-	{"access.root.secret", "change it in the configuration afterwards"},
-	{"listen.api.tls.", "use --api-cert with join or restore, or change it in the configuration afterwards"},
-	{"listen.cluster.tls.", "use --node-cert with join instead"},
-}
-
 // checkStartable looks for reasons why a node with this configuration could not start, and briefly binds its ports to
-// test them. It also rejects a --set of any of reservedSettings. It runs before any file is written or a join token is
-// used up.
+// test them. It runs before any file is written or a join token is used up.
 func (h *host) checkStartable(cfg *config.Config) error {
-	for _, r := range reservedSettings {
-		if i := slices.IndexFunc(h.set, func(s string) bool { return strings.HasPrefix(s, r.prefix) }); i >= 0 {
-			return clierr.UsageError("--set %s: %s", h.set[i], r.advice)
-		}
+	if err := h.checkFilesInPlace(cfg); err != nil {
+		return err
 	}
 	if cfg.Listen.API.Address == "" || cfg.Listen.Ops.Address == "" {
 		return clierr.UsageError(
@@ -203,48 +179,4 @@ func (h *host) checkStartable(cfg *config.Config) error {
 		return install.CheckUnitCanRun(cfg)
 	}
 	return nil
-}
-
-// dataDir returns the data directory for a new node. If the host has an old node, this is a sibling of that node's
-// directory. The old directory itself is reused if it is not named after its node or is a mount point.
-func (h *host) dataDir(id string) string {
-	switch {
-	case h.node != nil && filepath.Base(h.node.Node.Data) == h.node.Node.ID && !install.IsMountPoint(h.node.Node.Data):
-		return filepath.Join(filepath.Dir(h.node.Node.Data), id)
-	case h.node != nil:
-		return h.node.Node.Data
-	case h.dir == cli.SystemDir:
-		return filepath.Join(install.SystemDataDir, id)
-	}
-	return filepath.Join("data", id)
-}
-
-// listenSettings returns the listen addresses of a new node as PATH=VALUE settings. The API and cluster listeners bind
-// all addresses, so that the host's address can change. A loopback address is bound specifically, so that several nodes
-// can share a machine. An old node's addresses are kept unless the flags change them.
-func (h *host) listenSettings() []string {
-	address := h.address
-	port := cmp.Or(h.port, defaultPort)
-	if h.node != nil {
-		// validated when the configuration was loaded
-		formerHost, formerPort, _ := net.SplitHostPort(h.node.Advertised())
-		address = cmp.Or(address, formerHost)
-		if address == formerHost && h.port == 0 {
-			return []string{"listen.cluster.advertise=" + h.node.Advertised()}
-		}
-		if next, err := strconv.Atoi(formerPort); err == nil {
-			port = cmp.Or(h.port, next-1)
-		}
-	}
-	at := func(host string, offset int) string { return net.JoinHostPort(host, strconv.Itoa(port+offset)) }
-	bindHost := ""
-	if address == "localhost" || net.ParseIP(address).IsLoopback() {
-		bindHost = address
-	}
-	return []string{
-		"listen.api.address=" + at(bindHost, 0),
-		"listen.cluster.address=" + at(bindHost, 1),
-		"listen.cluster.advertise=" + at(address, 1),
-		"listen.ops.address=" + at(cmp.Or(bindHost, "127.0.0.1"), 2),
-	}
 }

@@ -3,10 +3,12 @@ package setup
 import (
 	"cmp"
 	"context"
+	stdcrypto "crypto"
 	"crypto/rand"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,15 +24,38 @@ import (
 	"meridian/crypto/seal"
 )
 
-const (
-	defaultAccount = "100000000000001"
-	firstAlias     = "alias/default"
-)
+const defaultAccount = "100000000000001"
 
 // bootstrapper implements `meridian init`: it makes this host the first node of a new region.
 type bootstrapper struct {
 	host
-	region, account string
+	regionFlags
+	neverStarted bool // an earlier init has written the files, but no node has run on them
+}
+
+// regionFlags are the flags that describe a new region. Each is empty unless the operator has set it.
+type regionFlags struct{ region, account string }
+
+func (r *regionFlags) addRegionFlags(c *cobra.Command) {
+	c.Flags().StringVar(&r.region, "region", "",
+		"permanent `ID` of the region, which every ciphertext contains (default: generated, such as region-k3x9qa)")
+	c.Flags().StringVar(&r.account, "account", "", "`ID` of the account, as used in ARNs (default "+defaultAccount+")")
+}
+
+// regionSettings returns the settings of a new region.
+func (r *regionFlags) regionSettings() ([]string, error) {
+	// The default name is random, because two regions with the same name could not transfer data keys to each other.
+	region := cmp.Or(r.region, "region-"+strings.ToLower(rand.Text()[:6]))
+	if !crypto.ValidRegion(region) {
+		return nil, clierr.UsageError("--region %q: use 1 to %d lower-case letters, digits or hyphens",
+			region, crypto.MaxRegionBytes)
+	}
+	return []string{"region.id=" + region, "region.account=" + cmp.Or(r.account, defaultAccount), "access.root.id=root"}, nil
+}
+
+// allowsRegion reports whether a node's region is one that the flags could have created.
+func (r *regionFlags) allowsRegion(region config.Region) bool {
+	return cmp.Or(r.region, region.ID) == region.ID && cmp.Or(r.account, region.Account) == region.Account
 }
 
 // NewInitCommand returns the `meridian init` command.
@@ -41,7 +66,10 @@ func NewInitCommand(server ServerFunc) *cobra.Command {
 		Short: "Create a region with this host as its first node",
 		Long: `Creates the region's CAs, root key and access key, and this node's certificates and
 configuration. It then starts the node, waits until the node can decrypt, creates a
-first key (` + firstAlias + `), and prints the command that joins two more hosts.
+first key (` + protocol.FirstAlias + `), and prints the command that joins two more hosts.
+
+Run again, the command starts the same node. While the region has one member, it
+also applies a corrected --address, --port or --set.
 
 ` + startHelp,
 		Example: "  meridian init --address 10.0.1.11 --region cn-hangzhou-self",
@@ -55,28 +83,21 @@ first key (` + firstAlias + `), and prints the command that joins two more hosts
 		},
 	}
 	b.addFlags(c)
-	c.Flags().StringVar(&b.region, "region", "",
-		"permanent `ID` of the region, which every ciphertext contains (default: generated, such as region-k3x9qa)")
-	c.Flags().StringVar(&b.account, "account", defaultAccount, "`ID` of the account, as used in ARNs")
+	b.addRegionFlags(c)
 	return c
 }
 
-// write creates all files of the new region, unless an interrupted run of the same command has already done so.
+// write creates all files of the new region, unless an earlier init has done so.
 func (b *bootstrapper) write(ctx context.Context) error {
-	if b.isResuming("init", b.region, b.account) && install.Exists(b.stagingPath("node.key")) {
-		return nil
-	}
+	sameFlags := b.isResuming("init", b.region, cmp.Or(b.account, defaultAccount))
 	if b.node != nil {
-		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
-			"with --dir to create a new region", b.dir, b.node.Node.ID, b.node.Region.ID, b.startCommand())
+		return b.repeat(ctx, sameFlags)
 	}
-	// The default name is random, because two regions with the same name could not transfer data keys to each other.
-	region := cmp.Or(b.region, "region-"+strings.ToLower(rand.Text()[:6]))
-	if !crypto.ValidRegion(region) {
-		return clierr.UsageError("--region %q: use 1 to %d lower-case letters, digits or hyphens",
-			region, crypto.MaxRegionBytes)
+	settings, err := b.regionSettings()
+	if err != nil {
+		return err
 	}
-	l, err := b.buildConfig(b.nodeName(), "region.id="+region, "region.account="+b.account, "access.root.id=root")
+	l, err := b.buildConfig(b.nodeName(), settings...)
 	if err == nil {
 		err = cmp.Or(cluster.CheckUnused(l.Config.Node.Data), b.checkStartable(&l.Config))
 	}
@@ -88,52 +109,106 @@ func (b *bootstrapper) write(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	if err := b.bootstrap(ctx, &l.Config); err != nil {
-		return err
-	}
-	return b.commitConfig(l)
+	return b.bootstrap(ctx, l, cluster.Bootstrap)
 }
 
-// bootstrap writes everything that the first node needs except its configuration. A root key or root secret that is
-// already in the directory is reused.
-func (b *bootstrapper) bootstrap(ctx context.Context, cfg *config.Config) error {
-	node, errNode := b.stagedKey("node")
-	api, errAPI := b.stagedKey("api")
+// repeat checks that the host's node is the one that this command would have created. If the flags differ from those of
+// the earlier init, it applies them, provided that the node is the only member.
+func (b *bootstrapper) repeat(ctx context.Context, sameFlags bool) error {
+	node := b.node
+	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(node.Region) || b.nodeName() != node.Node.ID {
+		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
+			"with --dir to create a new region", b.dir, node.Node.ID, node.Region.ID, b.startCommand())
+	}
+	if err := cmp.Or(cluster.RequireLog(node.Node.Data), b.checkSameRootKey(ctx)); err != nil {
+		return err
+	}
+	b.neverStarted = cluster.CheckUnused(node.Node.Data) == nil
+	l, changed, err := b.reconfigured()
+	if sameFlags { // the operator may have edited the file since, and only the files in place are not part of sameFlags
+		changed = slices.DeleteFunc(changed, func(path string) bool {
+			return path != "seal.path" && path != "access.root.secret"
+		})
+	}
+	if err != nil || len(changed) == 0 {
+		return err
+	}
+	members, err := cluster.KnownMembers(node.Node.Data)
+	if err != nil {
+		return err
+	}
+	if len(members) > 1 {
+		return fmt.Errorf("region %s has %d members, so init does not change %s any more: edit %s, then start the node "+
+			"with `%s`", node.Region.ID, len(members), strings.Join(changed, " and "), b.configFile, b.startCommand())
+	}
+	if err := b.checkStartable(&l.Config); err != nil {
+		return err
+	}
+	return b.writeConfig(l)
+}
+
+// checkSameRootKey returns an error if --root-key is set to another key than the existing node's.
+func (b *bootstrapper) checkSameRootKey(ctx context.Context) error {
+	if b.rootKey == "" {
+		return nil
+	}
+	_, given, errGiven := readRootKey(ctx, b.rootKey)
+	_, current, errCurrent := readRootKey(ctx, b.node.Seal.Path)
+	if err := cmp.Or(errGiven, errCurrent); err != nil || given == current {
+		return err
+	}
+	return clierr.UsageError("--root-key: region %s already exists, with the root key in %s: omit the flag",
+		b.node.Region.ID, b.node.Seal.Path)
+}
+
+// bootstrapFunc creates a region's CAs and the data directory of its first node, like cluster.Bootstrap.
+type bootstrapFunc func(ctx context.Context, cfg cluster.Config, nodeKey, apiKey stdcrypto.PublicKey) error
+
+// bootstrap writes everything that the first node needs, and its configuration last. A root key or root secret that is
+// already in the directory is reused. The caller must have locked the staging directory.
+func (h *host) bootstrap(ctx context.Context, l *nodeConfig, create bootstrapFunc) error {
+	cfg := &l.Config
+	node, errNode := h.stagedKey("node")
+	api, errAPI := h.stagedKey("api")
 	all := install.Files{cfg.Listen.Cluster.TLS.Key: node.PEM, cfg.Listen.API.TLS.Key: api.PEM}
-	if path := filepath.Join(b.dir, "root.secret"); !install.Exists(path) {
+	if path := filepath.Join(h.dir, rootSecretFile); !install.Exists(path) {
 		all[path] = []byte(rand.Text() + rand.Text() + "\n")
 	}
 	var err error
-	if b.rootKey != "" {
-		all[cfg.Seal.Path], _, err = b.readRootKey(ctx)
+	if path := h.suppliedRootKey(cfg); path != "" {
+		all[cfg.Seal.Path], _, err = readRootKey(ctx, path)
 	} else if !install.Exists(cfg.Seal.Path) {
 		err = seal.GenerateFile(cfg.Seal.Path)
 	}
 	if err = cmp.Or(errNode, errAPI, err); err == nil {
-		err = all.Write()
+		err = h.writeFiles(cfg, all)
 	}
-	nodeConfig := nodeconfig.From(cfg)
+	clusterConfig := nodeconfig.From(cfg)
 	if err == nil {
-		nodeConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
+		clusterConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
 	}
 	if err != nil {
 		return err
 	}
-	defer nodeConfig.Seal.Close()
-	return cluster.Bootstrap(ctx, nodeConfig, node.Public(), api.Public())
+	defer clusterConfig.Seal.Close()
+	if err := create(ctx, clusterConfig, node.Public(), api.Public()); err != nil {
+		return err
+	}
+	return h.commitConfig(l)
 }
 
-// createFirstKey creates a key with the alias firstAlias, unless that alias exists. An interruption between the two
+// createFirstKey creates a key with the alias protocol.FirstAlias, unless that alias exists. An interruption between the two
 // steps leaves a key without an alias.
 func createFirstKey(ctx context.Context, s *cli.Session) error {
-	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
+	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": protocol.FirstAlias}, nil)
 	if clierr.ExitCode(err) != clierr.ExitNotFound {
 		return err
 	}
 	var created struct{ KeyMetadata struct{ KeyId string } }
-	_, err = s.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": "the region's first key"}, &created)
+	params := map[string]string{"Description": protocol.FirstKeyDescription}
+	_, err = s.Send(ctx, protocol.ActionCreateKey, params, &created)
 	if err == nil {
-		params := map[string]string{"KeyId": created.KeyMetadata.KeyId, "AliasName": firstAlias}
+		params = map[string]string{"KeyId": created.KeyMetadata.KeyId, "AliasName": protocol.FirstAlias}
 		_, err = s.Send(ctx, protocol.ActionCreateAlias, params, nil)
 	}
 	return err
@@ -146,20 +221,28 @@ func createJoinToken(ctx context.Context, s *cli.Session) (string, error) {
 	return response.Token, err
 }
 
-// report prints the result of init. If the node is running, it first creates a join token and the first key.
+// finish creates the first key and a join token, and adds them to view. When a completed init is repeated, it creates
+// no key, because the operator may have deleted the alias, and a token only while the region has one member.
+func (b *bootstrapper) finish(ctx context.Context, s *cli.Session, view *nodeView) error {
+	members, err := s.Members(ctx)
+	if err == nil && len(members.Nodes) == 1 {
+		view.Token, err = createJoinToken(ctx, s)
+	}
+	if err == nil && (install.Exists(b.stagingPath()) || b.neverStarted) {
+		view.Key = protocol.FirstAlias
+		err = createFirstKey(ctx, s)
+	}
+	return err
+}
+
+// report prints the result of init. If the node is running, it first calls finish.
 func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 	view := b.view()
 	if s != nil {
-		token, err := createJoinToken(ctx, s)
-		if err == nil {
-			err = createFirstKey(ctx, s)
-		}
-		if err != nil {
+		if err := b.finish(ctx, s, &view); err != nil {
 			return clierr.Wrap(err,
 				"the region was created; run the same command again to create its first key and join token: ")
 		}
-		view.Token = token
-		view.Key = firstAlias
 	}
 	return b.Value(view, func(w io.Writer) {
 		if b.Quiet {
@@ -167,14 +250,14 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			return
 		}
 		view.write(w, b.dir)
-		fmt.Fprintf(w, "\n! Keep a copy of %s outside these hosts: without it, every key in the region is lost.\n\n",
-			view.RootKeyFile)
-		if s == nil {
-			fmt.Fprintf(w, "Start the node with: %s\nTo let other hosts join: meridian cluster token --uses 2\nTo "+
-				"create a first key: meridian key create --alias %s\n", b.startCommand(), firstAlias)
-			return
+		view.writeRootKeyAdvice(w)
+		switch {
+		case s == nil:
+			fmt.Fprintf(w, "\nStart the node with: %s\nTo let other hosts join: meridian cluster token --uses 2\nTo "+
+				"create a first key: meridian key create --alias %s\n", b.startCommand(), protocol.FirstAlias)
+		case view.Token != "":
+			fmt.Fprintf(w, "\nRun this on two more hosts within 15 minutes, adding --address HOST:\n\nmeridian join %s\n",
+				view.Token)
 		}
-		fmt.Fprintf(w, "Run this on two more hosts within 15 minutes, adding --address HOST:\n\nmeridian join %s\n",
-			view.Token)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -137,7 +138,7 @@ func (j *joiner) write(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	req, err := j.buildRequest(ctx, &draft.Config)
+	req, err := j.buildRequest(ctx, draft)
 	if err != nil {
 		return err
 	}
@@ -170,6 +171,7 @@ func (j *joiner) detectAddress() error {
 // installNode retires the host's old node, and writes the new node's files from the member's response.
 func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *join.Response) error {
 	all, values := install.SharedSettings(j.dir, response.Settings)
+	values = slices.DeleteFunc(values, req.isSetByEnvironment)
 	if response.API.Trusted == nil && req.apiCA == nil {
 		values = append(values, "listen.api.tls.ca=")
 	}
@@ -188,7 +190,8 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	all[api.Cert] = req.api.chainPEM
 	all[api.CA] = req.apiCA
 	all[l.Config.Seal.Path] = append(req.rootKey, response.Settings.RootKey...) // only one of the two is set
-	if err := all.Write(); err != nil {
+	j.warnIfOtherRootSecret(&l.Config, response.Settings)
+	if err := j.writeFiles(&l.Config, all); err != nil {
 		return err
 	}
 	if err := cluster.PrepareJoin(nodeconfig.From(&l.Config), response); err != nil {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"meridian/cluster/authority"
@@ -26,19 +27,29 @@ type joinRequest struct {
 	request        join.Request
 	node, api      keyPair
 	apiCA, rootKey []byte
+	draft          *nodeConfig // the node's configuration without the region's settings
 }
 
-// buildRequest prepares the join request for a node with the draft configuration. It may create private keys in the
+// isSetByEnvironment reports whether the environment overrides one of the region's PATH=VALUE settings. Such a setting
+// is not stored, so that removing the variable has the same effect on every host. The region's identity always is.
+func (req *joinRequest) isSetByEnvironment(setting string) bool {
+	path, _, _ := strings.Cut(setting, "=")
+	isIdentity := strings.HasPrefix(path, "region.") || path == "access.root.id"
+	return !isIdentity && strings.HasPrefix(req.draft.Origin(path), config.EnvPrefix)
+}
+
+// buildRequest prepares the join request for a node with the draft configuration l. It may create private keys in the
 // staging directory, which the caller must have locked.
-func (j *joiner) buildRequest(ctx context.Context, draft *config.Config) (*joinRequest, error) {
-	req := new(joinRequest)
+func (j *joiner) buildRequest(ctx context.Context, l *nodeConfig) (*joinRequest, error) {
+	req := &joinRequest{draft: l}
+	draft := &l.Config
 	var errNode, errAPI, errCA, errRoot error
 	req.node, errNode = j.loadOrCreatePair("node", j.nodeCert.cert, j.nodeCert.key)
 	req.api, errAPI = j.loadOrCreatePair("api", j.api.cert, j.api.key)
 	req.apiCA, errCA = j.api.readCA()
 	r := &req.request
-	if j.rootKey != "" {
-		req.rootKey, r.RootKey, errRoot = j.readRootKey(ctx)
+	if path := j.suppliedRootKey(draft); path != "" {
+		req.rootKey, r.RootKey, errRoot = readRootKey(ctx, path)
 	}
 	if err := cmp.Or(errNode, errAPI, errCA, errRoot); err != nil {
 		return nil, err

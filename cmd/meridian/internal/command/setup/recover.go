@@ -171,13 +171,13 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 // rebuild opens the stopped node's data, calls checkAndConfirm, waits for all leases to expire and writes the files of
 // the recovered region, which recover then moves into place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	nodeConfig := nodeconfig.From(r.node)
+	clusterConfig := nodeconfig.From(r.node)
 	rootKey, errKey := backupfile.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
-	nodeConfig.Seal = rootKey.Provider
+	clusterConfig.Seal = rootKey.Provider
 	if errKey == nil {
 		defer rootKey.Close()
 	}
-	source, err := cluster.OpenRecoverySource(nodeConfig, r.withoutLog)
+	source, err := cluster.OpenRecoverySource(clusterConfig, r.withoutLog)
 	if err != nil {
 		return err
 	}

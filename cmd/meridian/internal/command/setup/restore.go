@@ -176,6 +176,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	if err != nil {
 		return err
 	}
+	r.warnIfOtherRootSecret(&l.Config, b.Settings)
 	if r.dryRun {
 		r.node = &l.Config
 		return r.printDryRun(restoredNodeView{Succession: &plan.Report})
@@ -189,7 +190,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 		file.Rewind,
 		func() error { return r.retireOldNode(ctx) },
 		func() error { return plan.Do(ctx, file.File) },
-		all.Write,
+		func() error { return r.writeFiles(&l.Config, all) },
 		func() error { return r.commitConfig(l) },
 		func() error { return cluster.InstallStaged(r.node.Node.Data) },
 	} {
@@ -202,7 +203,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 }
 
 // configure chooses the restored node's name and builds its configuration on top of the backup's settings in values.
-func (r *restorer) configure(b *backup.Checked, values []string) (*config.Loaded, error) {
+func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, error) {
 	if r.node != nil && r.node.Region.ID != b.Region {
 		return nil, fmt.Errorf(
 			"the backup is from another region, %s: this host has node %s of region %s. Use another "+

@@ -3,211 +3,330 @@ package setup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
+	"crypto"
 	"fmt"
 	"io"
-	"net/http"
+	"io/fs"
+	"net"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
-	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/wait"
+	"meridian/cluster/backup"
+	"meridian/cluster/join"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/store/bounded"
-	"meridian/store/durable"
-	"meridian/store/textfile"
+	"meridian/cmd/meridian/internal/config"
 )
 
-const startHelp = `When run as root on a systemd host with the default directory, the command creates
-the user meridian and starts the unit meridian@NODE. Otherwise the node runs in the
-foreground; start it later with "meridian server". If the command is interrupted,
-run it again to resume.`
-
-// startTimeout is how long a starting node may be unreachable or blocked before the command fails with the reason. Time
-// spent catching up with the leader does not count.
-const startTimeout = 15 * time.Second
-
-// ServerFunc runs the node that a configuration file describes until ctx is done.
-type ServerFunc func(ctx context.Context, file string, log io.Writer) error
-
-// reportFunc prints the result of a setup command. The session is nil if the node was not started.
-type reportFunc func(context.Context, *cli.Session) error
-
-// run is the sequence that init, join and restore share: open the directory, write the node's files, install the unit,
-// start the node, report, and remove the staging directory.
-func (h *host) run(c *cobra.Command, write func(context.Context) error, report reportFunc) error {
-	open := func(context.Context) error { return h.open(c) }
-	reportAndClean := func(ctx context.Context, s *cli.Session) error {
-		if err := report(ctx, s); err != nil {
-			return err
-		}
-		return os.RemoveAll(h.stagingPath())
-	}
-	start := func(ctx context.Context) error { return h.start(ctx, reportAndClean) }
-	return runSteps(c, open, write, h.finishInstall, start)
+// starter implements `meridian start`: it runs this host's node, after founding or joining a region if the host has no
+// data. join.Starter has the rules for that choice.
+type starter struct {
+	joiner
+	regionFlags
+	peers      []string
+	joinSecret string
+	founded    bool
 }
 
-// errDryRun makes runSteps stop successfully after a step has printed what it would do.
-var errDryRun = errors.New("dry run")
+// NewStartCommand returns the `meridian start` command.
+func NewStartCommand(server ServerFunc) *cobra.Command {
+	s := &starter{joiner: joiner{host: host{server: server, inPlace: true, runtime: new(cli.ConfigFlags)}}}
+	c := &cobra.Command{
+		Use:   "start --address HOST [--peers HOST[:PORT],...] [--join-secret FILE]",
+		Short: "Run a node, and create or join its region if needed",
+		Long: `Runs this host's node in the foreground. The same command line works for every
+start, so it suits containers. Give all hosts the same --peers and --join-secret.
 
-// runSteps runs the steps in order until one fails. A step that returns errDryRun ends the run without an error. SIGINT
-// and SIGTERM cancel the steps' context.
-func runSteps(c *cobra.Command, steps ...func(context.Context) error) error {
-	ctx, stop := process.Interruptible(c.Context())
-	defer stop()
-	for _, step := range steps {
-		switch err := step(ctx); {
-		case err == errDryRun:
-			return nil
-		case err != nil && ctx.Err() != nil:
-			return clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted; run the same command again to resume"))
-		case err != nil:
-			return err
-		}
+With data, the node resumes, also under a new address. Without data, it joins the
+region of any peer, and replaces this host's former node. If no peer has a region,
+the host that sorts first creates one, with the key ` + protocol.FirstAlias + `. That region
+serves once every peer has joined. Without --peers, the region has one node.
+
+The join secret gives what a join token gives: the root key and root's access key.
+Settings in the environment apply to this start only; --set is stored.`,
+		Example: `  meridian start --address localhost
+  meridian start --address hz-1 --peers hz-1,hz-2,hz-3 --join-secret join.secret`,
+		Args: cli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			open := func(context.Context) error { return s.open(c) }
+			clean := func(context.Context) error { return os.RemoveAll(s.stagingPath()) }
+			return runSteps(c, open, s.prepare, s.finishInstall, clean, s.serve)
+		},
 	}
-	return nil
+	s.addFlags(c)
+	s.addRegionFlags(c)
+	c.Flags().StringSliceVar(&s.peers, "peers", nil,
+		"comma-separated `HOSTS` of the region, each as its --address; PORT is the cluster port, one above --port")
+	c.Flags().StringVar(&s.joinSecret, "join-secret", "",
+		"`FILE` with the secret that all hosts share (meridian cluster secret generate FILE)")
+	return c
 }
 
-// finishInstall renames the configuration file after its node and, under systemd, installs the unit.
-func (h *host) finishInstall(ctx context.Context) error {
-	if err := errors.Join(os.Rename(h.configFile, h.nodeConfigPath()), durable.SyncDir(h.dir)); err != nil {
+// open validates the flags and the environment, and loads the configuration of the host's node if it has one.
+func (s *starter) open(c *cobra.Command) error {
+	if s.address == "" {
+		return clierr.UsageError("the address at which other hosts reach this one is required: meridian start --address HOST")
+	}
+	if os.Getenv(config.EnvPrefix+"NODE__ID") != "" {
+		return clierr.UsageError("%sNODE__ID is set, but start chooses the node's id: use --name instead", config.EnvPrefix)
+	}
+	for _, setting := range []struct {
+		flag     *string
+		variable string
+	}{{&s.region, "REGION__ID"}, {&s.account, "REGION__ACCOUNT"}} {
+		value := strings.TrimSpace(os.Getenv(config.EnvPrefix + setting.variable))
+		if value != "" && *setting.flag != "" && value != *setting.flag {
+			return clierr.UsageError("%s%s is %s, but a flag says %s: remove one of them",
+				config.EnvPrefix, setting.variable, value, *setting.flag)
+		}
+		*setting.flag = cmp.Or(*setting.flag, value)
+	}
+	for i, peer := range s.peers {
+		s.peers[i] = strings.TrimSpace(peer)
+		if _, err := config.PeerAddress(s.peers[i], "1"); err != nil {
+			return clierr.UsageError("--peers: %w", err)
+		}
+	}
+	if len(s.peers) > 0 {
+		s.runtime.Set = append(s.runtime.Set, `cluster.peers=["`+strings.Join(s.peers, `","`)+`"]`)
+	}
+	if s.joinSecret != "" {
+		path, err := filepath.Abs(s.joinSecret)
+		if err != nil {
+			return err
+		}
+		s.runtime.Set = append(s.runtime.Set, "cluster.join_secret=file://"+path)
+	}
+	s.setConfigHeader("start")
+	return s.host.open(c)
+}
+
+// prepare leaves the host with a node that can start: it applies the flags to the node that has its data here, or else
+// creates one.
+func (s *starter) prepare(ctx context.Context) error {
+	if s.node == nil {
+		return s.createNode(ctx)
+	}
+	if !s.allowsRegion(s.node.Region) {
+		return clierr.UsageError("%s contains node %s of region %s in account %s: correct --region and --account, or "+
+			"choose another directory with --dir", s.dir, s.node.Node.ID, s.node.Region.ID, s.node.Region.Account)
+	}
+	l, changed, err := s.reconfigured()
+	if err != nil {
 		return err
 	}
-	h.configFile = h.nodeConfigPath()
-	if h.systemd {
-		return h.unit().Install(ctx, h.dir, h.node, func(err error) {
-			fmt.Fprintln(h.Err, "! scheduled backups will not work on this host:", err)
-		})
+	// A node with only a part of its data is resumed too, so that the server can say what is missing.
+	data := l.Config.Node.Data
+	if cluster.RequireLog(data) != nil && cluster.CheckUnused(data) == nil {
+		s.regionFlags = regionFlags{s.node.Region.ID, s.node.Region.Account}
+		return s.createNode(ctx)
+	}
+	if err := cmp.Or(checkPeers(&l.Config), s.checkStartable(&l.Config)); err != nil {
+		return err
+	}
+	if id := s.node.Node.ID; s.name != "" && !strings.HasPrefix(id+"-", s.name+"-") {
+		s.WarnAlways("this host's node is %s, and --name %s applies only to its replacement", id, s.name)
+	}
+	if len(changed) > 0 {
+		return s.writeConfig(l)
+	}
+	s.node = &l.Config
+	return nil
+}
+
+// checkPeers returns an error if the peers or the join secret cannot work.
+func checkPeers(cfg *config.Config) error {
+	peers := cfg.ClusterPeers()
+	host, _, _ := net.SplitHostPort(cfg.Advertised()) // validated when the configuration was loaded
+	_, apiPort, _ := net.SplitHostPort(cfg.Listen.API.Address)
+	if api := net.JoinHostPort(host, apiPort); slices.Contains(peers, api) {
+		return clierr.UsageError("--peers has %s, this host's API port: give each peer's cluster port, here %s",
+			api, cfg.Advertised())
+	}
+	if cfg.Cluster.JoinSecret == "" {
+		if len(peers) > 1 {
+			return clierr.UsageError("--peers needs --join-secret FILE, with the same secret on every host; create one " +
+				"with: meridian cluster secret generate FILE")
+		}
+		return nil
+	}
+	if _, err := cfg.Cluster.JoinSecret.ReadJoinSecret(); err != nil {
+		return clierr.UsageError("--join-secret: %w", err)
 	}
 	return nil
 }
 
-// startCommand returns the shell command with which the operator starts the node.
-func (h *host) startCommand() string {
-	if h.systemd {
-		return "systemctl enable --now " + string(h.unit())
+// createNode joins or founds the region, and writes the new node's files.
+func (s *starter) createNode(ctx context.Context) error {
+	settings, err := s.regionSettings()
+	if err != nil {
+		return err
 	}
-	return "meridian server --config " + cliout.ShellQuote(h.configFile)
+	draft, err := s.buildConfig(s.hostName(), settings...)
+	if err != nil {
+		return err
+	}
+	cfg := &draft.Config
+	if err := cmp.Or(checkPeers(cfg), s.checkNoOtherData(cfg), s.checkStartable(cfg)); err != nil {
+		return err
+	}
+	release, err := s.lockStaging()
+	if err != nil {
+		return err
+	}
+	defer release()
+	req, err := s.buildRequest(ctx, draft)
+	if err != nil {
+		return err
+	}
+	search, err := s.newSearch(cfg, req)
+	if err != nil {
+		return err
+	}
+	response, err := s.findRegion(ctx, search, cfg)
+	if err != nil {
+		return err
+	}
+	if response != nil {
+		return s.installNode(ctx, req, response)
+	}
+	s.founded = true
+	founding := join.Founding{Peers: search.Status.Peers}
+	if cfg.Cluster.JoinSecret != "" {
+		founding.JoinSecret = search.Secret.Verifier()
+	}
+	return s.bootstrap(ctx, draft, func(ctx context.Context, c cluster.Config, nodeKey, apiKey crypto.PublicKey) error {
+		return cluster.BootstrapUnattended(ctx, c, nodeKey, apiKey, founding)
+	})
 }
 
-// start starts the node through systemd or in the foreground, unless it is already running, and calls report once it is
-// ready. In the foreground it returns only when the node stops. With --no-start it only calls report, with a nil
-// session.
-func (h *host) start(ctx context.Context, report reportFunc) error {
-	switch {
-	case h.noStart:
-		return report(ctx, nil)
-	case h.systemd:
-		if err := h.unit().Enable(ctx); err != nil {
-			return h.unit().ExplainFailure(ctx, err)
+// checkNoOtherData returns an error if the directory has a node's data although no configuration names it. That data
+// may be all that is left of a region.
+func (s *starter) checkNoOtherData(cfg *config.Config) error {
+	dirs := []string{cfg.Node.Data}
+	if parent := filepath.Dir(cfg.Node.Data); s.node == nil && parent == filepath.Join(s.dir, "data") {
+		siblings, err := fs.Glob(os.DirFS(parent), "*")
+		if err != nil {
+			return err
 		}
-	case !cluster.InUse(h.node.Node.Data):
-		return h.runInForeground(ctx, report)
+		for _, name := range siblings {
+			dirs = append(dirs, filepath.Join(parent, name))
+		}
 	}
-	return h.reportWhenReady(ctx, report)
+	for _, dir := range dirs {
+		if cluster.CheckUnused(dir) != nil {
+			return fmt.Errorf("%s contains a node's data, but %s has no configuration for it: put the node's files "+
+				"back, or move the data away", dir, s.dir)
+		}
+	}
+	return nil
 }
 
-// runInForeground runs the node in this process and calls report once it is ready. It returns when the node has
-// stopped, which a failed report also causes, so the node and the command always exit together.
-func (h *host) runInForeground(ctx context.Context, report reportFunc) error {
+// newSearch returns the search for the region of a host without data.
+func (s *starter) newSearch(cfg *config.Config, req *joinRequest) (search *join.Starter, err error) {
+	search = &join.Starter{
+		Host:    join.Host{Certificate: req.node.tlsCert, Dial: new(net.Dialer).DialContext},
+		Request: req.request,
+		Status: join.PeerStatus{
+			Region:   s.region,
+			Account:  s.account,
+			Address:  cfg.Advertised(),
+			Peers:    cfg.ClusterPeers(),
+			Evidence: s.evidenceOfRegion(cfg),
+		},
+	}
+	if cfg.Cluster.JoinSecret != "" {
+		search.Secret, err = cfg.Cluster.JoinSecret.ReadJoinSecret()
+	}
+	return search, err
+}
+
+// evidenceOfRegion returns a sentence that says why the region must have existed before and what to do, or "" if
+// nothing on this host shows that. A backup directory that cannot be read counts as evidence, which prevents founding
+// but not joining.
+func (s *starter) evidenceOfRegion(cfg *config.Config) string {
+	if cfg.Backups.To != "" {
+		switch file, err := backup.Dir(cfg.Backups.To).FindBackup(s.region); {
+		case err != nil:
+			return fmt.Sprintf("backups.to may hold backups of the region, but cannot be read: %v", err)
+		case file != "":
+			return file + " shows that the region has existed. Restore it with `meridian backup restore`, or move the " +
+				"region's files out of that directory to start anew"
+		}
+	}
+	if s.node != nil {
+		return fmt.Sprintf("%s describes a node of region %s, whose data is missing from %s. Mount the data, restore "+
+			"the region with `meridian backup restore`, or move %s away to start anew",
+			s.configFile, s.node.Region.ID, s.node.Node.Data, s.dir)
+	}
+	return ""
+}
+
+// findRegion runs the search. Meanwhile it responds to health checks, and prints each new reason for waiting.
+func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *config.Config) (*join.Response, error) {
+	probes, err := startWaitingProbes(cfg.Listen.Ops.Address)
+	if err != nil {
+		return nil, err
+	}
+	defer probes.Close()
+	search.OnWait = func(reason string) {
+		probes.setReason(reason)
+		s.Warn("waiting: %s", reason)
+	}
+	search.Listener, err = net.Listen("tcp", cfg.Listen.Cluster.Address)
+	if err != nil {
+		return nil, err
+	}
+	return search.Run(ctx)
+}
+
+// serve runs the node until it stops, and prints the result once the node is ready. Unlike init and join, it never
+// gives up on a node that is waiting for others.
+func (s *starter) serve(ctx context.Context) error {
+	if s.noStart {
+		return s.printResult()
+	}
+	overrides, err := s.overrides()
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	serverErr := make(chan error, 1)
-	go func() {
-		defer cancel()
-		serverErr <- h.server(ctx, h.configFile, h.Err)
-	}()
-	err := h.reportWhenReady(ctx, report)
-	if err != nil {
-		cancel()
-	} else {
-		h.Hint("\nThe node runs in the foreground until Ctrl-C. To start it later: %s", h.startCommand())
-	}
-	return cmp.Or(<-serverErr, err)
-}
-
-// reportWhenReady waits until the node is ready and calls report with a session of the root user.
-func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
-	if err := h.waitUntilReady(ctx); err != nil {
-		return clierr.Fail(clierr.ExitUnavailable, err)
-	}
-	t := &cli.Target{
-		Config:    client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID},
-		KeySource: h.dir,
-	}
-	var errSecret, errCA error
-	t.Secret, errSecret = h.node.Access.Root.Secret.Read(os.LookupEnv)
-	t.CA, errCA = textfile.ReadFile(cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert), bounded.MaxConfigBytes)
-	s, err := (&cli.Session{Printer: h.Printer}).WithTarget(t)
-	if err = cmp.Or(errSecret, errCA, err); err != nil {
-		return err
-	}
-	defer s.Client.Close()
-	return report(ctx, s)
-}
-
-// waitUntilReady polls the node's status until it can decrypt. It fails once the node has been unreachable or blocked
-// for startTimeout, and prints progress while the node catches up.
-func (h *host) waitUntilReady(ctx context.Context) error {
-	for lastProgress, lastHint := time.Now(), time.Now(); ; {
-		status, err := h.fetchStatus(ctx)
-		switch {
-		case err != nil:
-		case status.Ready:
-			return nil
-		case isBlocked(status.Status):
-			err = errors.New(cmp.Or(status.Status.Obstacle, status.Status.LeaderError, status.NotReady))
-		default:
-			lastProgress = time.Now()
-			if time.Since(lastHint) > 5*time.Second {
-				lastHint = time.Now()
-				h.Hint("%s is catching up: at index %d", h.node.Node.ID, status.Status.Applied)
+	var reporter sync.WaitGroup
+	var errPrint error
+	reporter.Go(func() {
+		for ctx.Err() == nil {
+			if s.waitUntilReady(ctx) == nil { // the server logs the reasons
+				errPrint = s.printResult()
+				return
 			}
 		}
-		if time.Since(lastProgress) > startTimeout {
-			if status == nil && h.systemd {
-				return h.unit().ExplainFailure(ctx, err)
-			}
-			return fmt.Errorf("%s is not serving: %s. Then run the same command again to resume",
-				h.node.Node.ID, strings.TrimSuffix(err.Error(), "."))
-		}
-		if err := wait.Sleep(ctx, 100*time.Millisecond, nil); err != nil {
-			return err
-		}
-	}
+	})
+	err = s.server(ctx, cli.ConfigFlags{File: s.configFile, Set: slices.Concat(overrides, s.runtime.Set)}, s.Err)
+	cancel()
+	reporter.Wait()
+	return cmp.Or(err, errPrint)
 }
 
-// isBlocked reports whether a node that is not ready has a problem, as opposed to merely catching up.
-func isBlocked(s *protocol.NodeStatus) bool {
-	return s.LeaderID == "" || s.LeaderError != "" || s.SealError != "" || s.APIError != ""
-}
-
-// fetchStatus gets /status from the node's ops listener, never through a proxy. It fails unless the response is from
-// this host's node, so the result's Status is never nil.
-func (h *host) fetchStatus(ctx context.Context) (*cli.OpsStatus, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.node.OpsURL()+"/status", nil)
-	if err != nil {
-		return nil, err
+func (s *starter) printResult() error {
+	view := s.view()
+	if s.founded && !s.noStart {
+		view.Key = protocol.FirstAlias
 	}
-	httpClient := &http.Client{Timeout: startTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := httpClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	status := new(cli.OpsStatus)
-	err = json.NewDecoder(response.Body).Decode(status)
-	if err != nil || status.Status == nil || status.Status.NodeID != h.node.Node.ID {
-		return nil, fmt.Errorf("another process is responding at %s; stop it", h.node.OpsURL())
-	}
-	return status, nil
+	return s.Value(view, func(w io.Writer) {
+		if s.Quiet {
+			fmt.Fprintln(w, view.Node)
+			return
+		}
+		view.write(w, s.dir)
+		if s.founded {
+			view.writeRootKeyAdvice(w)
+		}
+	})
 }

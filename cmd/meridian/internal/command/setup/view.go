@@ -10,7 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// nodeView is the output of init and join, and part of the output of restore and recover.
+// nodeView is the output of init, join and start, and part of the output of restore and recover.
 type nodeView struct {
 	Region      string   `json:"region"`
 	Node        string   `json:"node"`
@@ -21,7 +21,7 @@ type nodeView struct {
 	AccessKeyID string   `json:"access_key_id"`
 	SecretFile  string   `json:"access_key_secret_file"`
 	RootKeyFile string   `json:"root_key_file"`
-	Key         string   `json:"key,omitempty"`         // init only: the alias of the first key
+	Key         string   `json:"key,omitempty"`         // the alias of the key that this command has created
 	Token       string   `json:"token,omitempty"`       // lets two hosts join; not set by join
 	FormerData  string   `json:"former_data,omitempty"` // where the old node's data is kept
 	Problems    []string `json:"problems,omitempty"`
@@ -29,7 +29,11 @@ type nodeView struct {
 
 // Results returns an example of each command's JSON output, keyed by command names, for generating the schema.
 func Results() map[string]any {
-	return map[string]any{"init, join": nodeView{}, "backup restore, recover": restoredNodeView{}}
+	return map[string]any{
+		"init, join":              nodeView{},
+		"start":                   nodeView{},
+		"backup restore, recover": restoredNodeView{},
+	}
 }
 
 func (h *host) view() nodeView {
@@ -66,4 +70,10 @@ func (v *nodeView) write(w io.Writer, dir string) {
 		"old data", v.FormerData,
 		"for other commands", shell,
 	)
+}
+
+// writeRootKeyAdvice tells the operator of a new region to keep a copy of the root key.
+func (v *nodeView) writeRootKeyAdvice(w io.Writer) {
+	fmt.Fprintf(w, "\n! Keep a copy of %s outside these hosts: without it, every key in the region is lost.\n",
+		v.RootKeyFile)
 }
