@@ -2,6 +2,8 @@ package main
 
 import (
 	"archive/tar"
+	"compress/gzip"
+	"errors"
 	"io"
 	"strings"
 	"time"
@@ -15,6 +17,33 @@ type file struct {
 	content []byte
 }
 
+func (f file) isDir() bool { return strings.HasSuffix(f.path, "/") }
+
+// below returns a copy of the list with the prefix added to each path.
+func below(prefix string, list []file) []file {
+	var moved []file
+	for _, f := range list {
+		f.path = prefix + f.path
+		moved = append(moved, f)
+	}
+	return moved
+}
+
+// writeArchive writes the archive for hosts without a package manager. It has no unit, because the binary embeds that.
+func writeArchive(w io.Writer, b *build) error {
+	list := []file{
+		{path: "meridian", mode: 0o755, content: b.binary},
+		{path: "LICENSE", mode: 0o644, content: b.license},
+		{path: "THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
+	}
+	for _, shell := range shells {
+		list = append(list, file{path: "completions/meridian." + shell, mode: 0o644, content: b.completions[shell]})
+	}
+	list = append(list, below("man1/", b.manPages)...)
+	compressed := gzip.NewWriter(w)
+	return errors.Join(writeTar(compressed, below(b.name()+"/", list), b.date), compressed.Close())
+}
+
 // writeTar writes the files in the given order, all with the same modification time.
 func writeTar(w io.Writer, files []file, date time.Time) error {
 	archive := tar.NewWriter(w)
@@ -23,7 +52,7 @@ func writeTar(w io.Writer, files []file, date time.Time) error {
 			Typeflag: tar.TypeReg, Name: f.path, Size: int64(len(f.content)),
 			Mode: f.mode, Uid: f.owner, Gid: f.owner, ModTime: date,
 		}
-		if strings.HasSuffix(f.path, "/") {
+		if f.isDir() {
 			header.Typeflag = tar.TypeDir
 		}
 		if err := archive.WriteHeader(header); err != nil {

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +15,8 @@ import (
 	"time"
 )
 
+var shells = []string{"bash", "fish", "zsh"}
+
 // source holds everything that is the same for all architectures.
 type source struct {
 	root    string
@@ -19,6 +24,9 @@ type source struct {
 	version string    // as "meridian version" prints it: the release and the commit
 	date    time.Time // the commit's time, which every packed file gets
 	license []byte
+
+	manPages    []file
+	completions map[string][]byte // by shell
 }
 
 // build is the program for one architecture.
@@ -77,22 +85,56 @@ func describeSource(ctx context.Context, root, work string) (*source, error) {
 	}
 	src := &source{root: root, version: info.Version, date: info.Date}
 	src.release, _, _ = strings.Cut(info.Version, "+")
+	src.manPages, err = manPages(ctx, program, filepath.Join(work, "man"))
+	if err != nil {
+		return nil, err
+	}
+	src.completions = map[string][]byte{}
+	for _, shell := range shells {
+		src.completions[shell], err = output(ctx, root, nil, program, "completion", shell)
+		if err != nil {
+			return nil, err
+		}
+	}
 	src.license, err = os.ReadFile(filepath.Join(root, "LICENSE"))
 	return src, err
 }
 
-// compile builds a static binary and returns its path. The compiler flags are those of .ci/lib.sh, so that both use
-// the same entries of Go's build cache. The Dockerfile repeats the command.
+// manPages has the program write its manual to dir, and returns the compressed pages, sorted by name.
+func manPages(ctx context.Context, program, dir string) ([]file, error) {
+	if _, err := output(ctx, "", nil, program, "man", "--dir", dir); err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var pages []file
+	for _, entry := range entries {
+		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		if err != nil {
+			return nil, err
+		}
+		var page bytes.Buffer
+		compressor := gzip.NewWriter(&page)
+		_, err = compressor.Write(text)
+		if err := errors.Join(err, compressor.Close()); err != nil {
+			return nil, err
+		}
+		pages = append(pages, file{path: entry.Name() + ".gz", mode: 0o644, content: page.Bytes()})
+	}
+	return pages, nil
+}
+
+// compile builds a static binary and returns its path. It uses the same script as the Dockerfile.
 func compile(ctx context.Context, root, work, goos, goarch string) (string, error) {
 	path := filepath.Join(work, goos+"-"+goarch, "meridian")
-	_, err := output(ctx, root, goEnv(goos, goarch), "go", "build", "-trimpath", "-ldflags=-s", "-o", path, "./cmd/meridian")
+	_, err := output(ctx, root, goEnv(goos, goarch), "bash", "deploy/packaging/compile", path)
 	return path, err
 }
 
-// goEnv returns the environment of the go command. It overrides the user's settings that would change the binary.
 func goEnv(goos, goarch string) []string {
-	return append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0", "GOFLAGS=-buildvcs=auto",
-		"GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off")
+	return append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch)
 }
 
 // output runs a command in dir with exactly the given environment, and returns its standard output.

@@ -30,6 +30,9 @@ var formats = []struct {
 	suffix string
 	write  func(io.Writer, *build) error
 }{
+	{".tar.gz", writeArchive},
+	{".deb", writeDeb},
+	{".rpm", writeRPM},
 	{".image.tar", writeImage},
 }
 
@@ -92,7 +95,7 @@ func run(ctx context.Context, opts options) error {
 	}
 	defer os.RemoveAll(work)
 
-	// All compiling comes first, because Go marks a build as modified once DIR adds a file to the checkout.
+	// All compiling comes first, because a build counts as modified once DIR adds a file to the checkout.
 	builds, err := buildAll(ctx, opts.root, work, opts.architectures)
 	if err != nil {
 		return err

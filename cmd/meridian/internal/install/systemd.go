@@ -28,6 +28,13 @@ const (
 	unitUser   = "meridian"
 )
 
+// The paths at which the .deb and .rpm install the unit template and the executable. unitFile and unitBinary would hide
+// them, and with them every upgrade of the package.
+const (
+	packageUnitFile = "/usr/lib/systemd/system/meridian@.service"
+	packageBinary   = "/usr/bin/meridian"
+)
+
 // maxBinarySize bounds reads of the executable. It is many times the actual size.
 const maxBinarySize = 512 << 20
 
@@ -43,7 +50,12 @@ func UnitFor(configFile string) Unit {
 func CanManageSystemd() bool { return os.Geteuid() == 0 && Exists("/run/systemd/system") }
 
 // UnitFileExists reports whether the unit template is installed.
-func UnitFileExists() bool { return Exists(unitFile) }
+func UnitFileExists() bool { return Exists(unitFile) || Exists(packageUnitFile) }
+
+// hasPackage reports whether the package is installed in the file system at root.
+func hasPackage(root string) bool {
+	return Exists(filepath.Join(root, packageUnitFile)) && Exists(filepath.Join(root, packageBinary))
+}
 
 // CheckUnitCanRun returns an error if a different build of the program is installed, or if the data or audit directory
 // is outside SystemDataDir. The directories are not checked if the unit template has a drop-in directory, whatever that
@@ -55,52 +67,91 @@ func CheckUnitCanRun(cfg *config.Config) error {
 				"ReadWritePaths=%s in %s.d/", SystemDataDir, dir, unitFile)
 		}
 	}
-	_, err := binaryToInstall()
+	_, err := binaryToInstall("/")
 	return err
 }
 
-// binaryToInstall returns the content of the running executable if unitBinary does not exist, and nil if unitBinary
-// is the same build. A different build is an error.
-func binaryToInstall() ([]byte, error) {
-	running, err := bounded.ReadFile("/proc/self/exe", maxBinarySize)
+// binaryToInstall returns the content of the running executable if the file system at root has none for the unit to
+// start, and nil if it has the same build. A different build is an error, and so is a copy that hides the package's.
+func binaryToInstall(root string) ([]byte, error) {
+	running, err := bounded.ReadFile(filepath.Join(root, "/proc/self/exe"), maxBinarySize)
 	if err != nil {
 		return nil, err
 	}
-	switch installed, err := bounded.ReadFile(unitBinary, maxBinarySize); {
+	path := unitBinary
+	advice := "replace it with this one"
+	if hasPackage(root) {
+		if err := checkPackageNotHidden(root); err != nil {
+			return nil, err
+		}
+		path = packageBinary
+		advice = "install the package of this build"
+	}
+	switch installed, err := bounded.ReadFile(filepath.Join(root, path), maxBinarySize); {
 	case errors.Is(err, fs.ErrNotExist):
 		return running, nil
 	case err != nil || bytes.Equal(running, installed):
 		return nil, err
 	}
-	return nil, fmt.Errorf("the systemd unit starts %s, which is a different build from this one: run that binary, or "+
-		"replace it with this one", unitBinary)
+	return nil, fmt.Errorf("the systemd unit starts %s, which is a different build from this one: run that binary, or %s",
+		path, advice)
 }
 
-// Install installs the executable, the system user and the unit template, and gives that user ownership of configDir
-// and of the node's data. It does not start the unit, and fails if a different build is already installed. A backup
-// directory that cannot be created is no reason not to serve, so that error goes to onBackupDirError and the
-// installation continues.
-func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config, onBackupDirError func(error)) error {
-	binary, err := binaryToInstall()
-	if binary != nil {
-		err = durable.WriteFile(unitBinary, binary, 0o755)
+// checkPackageNotHidden returns an error if unitBinary exists and is not a link to the package's executable.
+func checkPackageNotHidden(root string) error {
+	local, err := os.Stat(filepath.Join(root, unitBinary))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
 	}
+	packaged, err := os.Stat(filepath.Join(root, packageBinary))
+	if err != nil || os.SameFile(local, packaged) {
+		return err
+	}
+	return fmt.Errorf("%s hides the package's %s, so upgrades of the package would not reach it: delete it, and run "+
+		"this command again", unitBinary, packageBinary)
+}
+
+// Install installs the executable and the unit template, unless the package provides them. It creates the system user,
+// and gives that user ownership of configDir and of the node's data. It does not start the unit, and fails if a
+// different build is already installed. A backup directory that cannot be created is no reason not to serve, so that
+// error goes to onBackupDirError and the installation continues.
+func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config, onBackupDirError func(error)) error {
+	err := installProgram("/")
 	if err == nil && runCommand(ctx, "id", unitUser) != nil {
 		err = runCommand(ctx, "useradd", "--system", "--user-group", "--home-dir", SystemDataDir,
 			"--shell", "/usr/sbin/nologin", unitUser)
 	}
 	if err == nil {
-		err = cmp.Or(Files{unitFile: systemd.Unit}.Write(), u.allowBackups(ctx, cfg.Backups.To, onBackupDirError))
+		err = u.allowBackups(ctx, cfg.Backups.To, onBackupDirError)
 	}
 	if err != nil {
 		return err
 	}
 	return errors.Join(
-		os.Chmod(unitBinary, 0o755),
-		os.Chmod(unitFile, 0o644),
 		runCommand(ctx, "chown", "-hR", unitUser+":"+unitUser, configDir+"/", cfg.Node.Data+"/"),
 		runCommand(ctx, "systemctl", "daemon-reload"),
 	)
+}
+
+// installProgram writes unitBinary and unitFile to the file system at root, unless that has the package.
+func installProgram(root string) error {
+	binary, err := binaryToInstall(root)
+	if err != nil || hasPackage(root) {
+		return err
+	}
+	binaryPath := filepath.Join(root, unitBinary)
+	unitPath := filepath.Join(root, unitFile)
+	if binary != nil {
+		if err := durable.WriteFile(binaryPath, binary, 0o755); err != nil {
+			return err
+		}
+	}
+	if err := (Files{unitPath: systemd.Unit}).Write(); err != nil {
+		return err
+	}
+	return errors.Join(os.Chmod(binaryPath, 0o755), os.Chmod(unitPath, 0o644))
 }
 
 // allowBackups writes a drop-in that lets the unit write to the backup directory, and creates that directory if

@@ -15,6 +15,9 @@ var versionFile string
 // the image.
 var Release = strings.TrimSpace(versionFile)
 
+// The linker sets these in the builds of deploy/package, in place of the settings that Go records.
+var linkedCommit, linkedDate, linkedModified string
+
 // Build identifies the source from which this binary was built. "go build" records the commit in a checkout, but "go
 // run" does so only with -buildvcs=true.
 type Build struct {
@@ -26,9 +29,13 @@ type Build struct {
 
 // ThisBuild returns the Build of the running binary.
 var ThisBuild = sync.OnceValue(func() Build {
-	var settings []debug.BuildSetting
+	settings := []debug.BuildSetting{
+		{Key: "vcs.revision", Value: linkedCommit},
+		{Key: "vcs.time", Value: linkedDate},
+		{Key: "vcs.modified", Value: linkedModified},
+	}
 	if info, ok := debug.ReadBuildInfo(); ok {
-		settings = info.Settings
+		settings = append(settings, info.Settings...)
 	}
 	return buildFromSettings(settings)
 })

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/goreleaser/nfpm/v2"
+	"github.com/goreleaser/nfpm/v2/deb"
+	"github.com/goreleaser/nfpm/v2/files"
+	"github.com/goreleaser/nfpm/v2/rpm"
+)
+
+const description = `Self-hosted, multi-region key management service
+Meridian replicates its keys with Raft and serves the RPC API of Alibaba
+Cloud KMS. This package has the server, the command line and a systemd unit.`
+
+func writeDeb(w io.Writer, b *build) error {
+	return writePackage(w, b, deb.Default, "passwd", []file{
+		{path: "usr/share/doc/meridian/copyright", mode: 0o644, content: b.license},
+		{path: "usr/share/doc/meridian/THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
+		{path: "usr/share/zsh/vendor-completions/_meridian", mode: 0o644, content: b.completions["zsh"]},
+	})
+}
+
+func writeRPM(w io.Writer, b *build) error {
+	return writePackage(w, b, rpm.DefaultRPM, "/usr/sbin/useradd", []file{
+		{path: "usr/share/licenses/meridian/", mode: 0o755},
+		{path: "usr/share/licenses/meridian/LICENSE", mode: 0o644, content: b.license},
+		{path: "usr/share/licenses/meridian/THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
+		{path: "usr/share/zsh/site-functions/_meridian", mode: 0o644, content: b.completions["zsh"]},
+	})
+}
+
+// writePackage writes a package in one format. useradd names the dependency that provides that program, and own lists
+// the files whose paths depend on the format.
+func writePackage(w io.Writer, b *build, format nfpm.Packager, useradd string, own []file) error {
+	common, err := packageFiles(b)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "meridian-package-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	contents, err := stage(dir, append(common, own...))
+	if err != nil {
+		return err
+	}
+	scripts := filepath.Join(b.root, "deploy", "packaging")
+	info := &nfpm.Info{
+		Name: "meridian", Version: b.version, Arch: b.arch, MTime: b.date, DisableGlobbing: true,
+		Description: description, License: "Apache-2.0", Maintainer: "The Meridian authors",
+		Section: "admin", Priority: "optional",
+		Overridables: nfpm.Overridables{
+			Contents: contents,
+			Depends:  []string{useradd},
+			Scripts: nfpm.Scripts{
+				PostInstall: filepath.Join(scripts, "postinstall"),
+				PreRemove:   filepath.Join(scripts, "preremove"),
+				PostRemove:  filepath.Join(scripts, "postremove"),
+			},
+			RPM: nfpm.RPM{BuildHost: "localhost"}, // The default is this machine's name.
+		},
+	}
+	return format.Package(nfpm.WithDefaults(info), w)
+}
+
+// packageFiles returns the files that both formats have. The package internal/install recognizes a package by the
+// paths of the binary and the unit.
+func packageFiles(b *build) ([]file, error) {
+	unit, err := os.ReadFile(filepath.Join(b.root, "deploy", "systemd", "meridian@.service"))
+	if err != nil {
+		return nil, err
+	}
+	unit = bytes.ReplaceAll(unit, []byte("/usr/local/bin/meridian"), []byte("/usr/bin/meridian"))
+	list := []file{
+		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
+		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: unit},
+		{path: "usr/share/bash-completion/completions/meridian", mode: 0o644, content: b.completions["bash"]},
+		{path: "usr/share/fish/vendor_completions.d/meridian.fish", mode: 0o644, content: b.completions["fish"]},
+	}
+	return append(list, below("usr/share/man/man1/", b.manPages)...), nil
+}
+
+// stage writes the files to dir, because nfpm reads them from disk, and returns their descriptions.
+func stage(dir string, list []file) (files.Contents, error) {
+	var contents files.Contents
+	for i, f := range list {
+		content := &files.Content{Destination: "/" + f.path, FileInfo: &files.ContentFileInfo{Mode: fs.FileMode(f.mode)}}
+		contents = append(contents, content)
+		if f.isDir() {
+			content.Type = files.TypeDir
+			continue
+		}
+		content.Source = filepath.Join(dir, fmt.Sprint(i))
+		if err := os.WriteFile(content.Source, f.content, 0o600); err != nil {
+			return nil, err
+		}
+	}
+	return contents, nil
+}
