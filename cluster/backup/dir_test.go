@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -115,6 +116,28 @@ func TestWhoseTurn(t *testing.T) {
 	} {
 		if got := nextBackupNode(map[string]protocol.BackupStatus{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
 			t.Errorf("a %s: %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestFindBackup(t *testing.T) {
+	for _, tc := range []struct{ files, region, want string }{
+		{"", "", ""},
+		{"notes.txt r1.n1.backup.partial", "", ""},
+		{"r1-20260101T000000Z.backup r1-20260102T000000Z.backup r1.destroyed", "r1", "r1-20260102T000000Z.backup"},
+		{"r1-20260101T000000Z.backup r1.destroyed", "r2", ""},
+		{"r1-20260101T000000Z.backup", "", "r1-20260101T000000Z.backup"},
+		{"r1.destroyed r2.destroyed", "r1", "r1.destroyed"},
+	} {
+		dir := filepath.Join(t.TempDir(), "backups")
+		for _, name := range strings.Fields(tc.files) {
+			if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, name), nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		path, err := Dir(dir).FindBackup(tc.region)
+		if got := strings.TrimPrefix(path, dir+"/"); got != tc.want || err != nil {
+			t.Errorf("region %q in %q: got %q, %v; want %q", tc.region, tc.files, got, err, tc.want)
 		}
 	}
 }

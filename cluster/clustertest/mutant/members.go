@@ -20,6 +20,9 @@ var Members = map[string][]Edit{
 	"dates count":              {{"cluster/transport", "case known == nil:", "case true:"}},
 	"no reprieve":              {{"store", "until := c.At.Add(RestoreDeletionDelay)", "until := c.At"}},
 	"the list is not kept up":  {{"cluster", "m.backups.Scheduler.NotifyRevocation()", ""}},
+	"silent peers are empty":   {{"cluster/join", "case r.err != nil:\n\t\treturn r.err", "case r.err != nil:"}},
+	"serves while forming":     {{"cluster/internal/membership", "desired.Revision > 0 && len(desired.Founders) == 0", "true"}},
+	"lists are not compared":   {{"cluster/join", "case !slices.Equal(peer.Peers, self.Peers):", "case slices.Equal(peer.Peers, nil):"}},
 
 	"no memory": {
 		{"cluster/members", "a.history.lacks(remembered) || a.logEnd.Index < r.GetApplied()", "false"},

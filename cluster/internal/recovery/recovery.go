@@ -164,6 +164,10 @@ func (s *newRegion) makeSoleMember(r *roster.Region) {
 			s.Former = append(s.Former, m.ID)
 		}
 	}
+	if len(r.JoinSecret) > 0 {
+		s.Warnings = append(s.Warnings, "The region no longer accepts its join secret. Before hosts can join with "+
+			"meridian start, run here: meridian cluster secret set FILE")
+	}
 	r.ResetToSingleNode(s.cfg.NodeID, s.cfg.Address)
 }
 

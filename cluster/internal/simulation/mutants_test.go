@@ -39,6 +39,9 @@ var catches = map[string]struct{ test, failure string }{
 	"no reprieve":                   {"TestRestoreAfterACancelledDeletion", "answers without an acknowledged write|due .*; told"},
 	"the survivor's log is dropped": {"TestRecoverTakesAll", "answers without an acknowledged write"},
 	"the list is not kept up":       {"TestRestoreByTheList", "enabled again:"},
+	"silent peers are empty":        {"TestStartDoesNotFoundBehindAPartition", "two regions exist"},
+	"serves while forming":          {"TestStartDoesNotServeBeforeAllHaveJoined", "a region has served too early"},
+	"lists are not compared":        {"TestStartWithDifferentLists", "two regions exist"},
 	"every snapshot is installed":   {"TestSnapshotBelowWhatWasAcknowledged/in_the_log", "log ends before the state"},
 }
 

@@ -81,9 +81,7 @@ func (r *region) prepare(nodes int) {
 	ca, err := transport.NewCA(regionName)
 	r.must(err)
 	r.must(os.WriteFile(r.file("ca.crt"), ca.CertPEM(), 0o600))
-	r.must(seal.GenerateFile(r.file("root.key")))
-	r.seal, err = seal.OpenFile(r.file("root.key"))
-	r.must(err)
+	r.prepareRootKey()
 	if r.ca = ca; nodes == byInit {
 		r.bootstrap()
 	}
@@ -96,6 +94,13 @@ func (r *region) prepare(nodes int) {
 		r.must(os.WriteFile(r.file(id+".crt"), cert, 0o600))
 		r.must(os.WriteFile(r.file(id+".key"), key, 0o600))
 	}
+}
+
+func (r *region) prepareRootKey() {
+	r.must(seal.GenerateFile(r.file("root.key")))
+	var err error
+	r.seal, err = seal.OpenFile(r.file("root.key"))
+	r.must(err)
 }
 
 func (r *region) tearDown() {

@@ -73,7 +73,8 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, er
 	if h.node != nil {
 		var err error
 		hostSettings, err = h.node.Settings(
-			"listen.api.address", "listen.http", "listen.cluster.address", "listen.cluster.advertise", "listen.ops",
+			"listen.api.address", "listen.api.advertise", "listen.http",
+			"listen.cluster.address", "listen.cluster.advertise", "listen.ops",
 			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log")
 		if err != nil {
 			return nil, err

@@ -42,7 +42,7 @@ func (h *host) view() nodeView {
 		Region:      c.Region.ID,
 		Node:        c.Node.ID,
 		Started:     !h.noStart,
-		Endpoint:    c.Endpoint(),
+		Endpoint:    c.AdvertisedEndpoint(),
 		Config:      h.configFile,
 		CAFile:      c.Listen.API.TLS.CA,
 		AccessKeyID: c.Access.Root.ID,

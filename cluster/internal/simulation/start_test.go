@@ -1,0 +1,299 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/joinsecret"
+	"meridian/store"
+)
+
+var allStarts = flag.Bool("simulation.starts", false, "try each fault at each step of a start, and many random schedules")
+
+// startSteps is the number of steps in which three hosts form a region: three on each host, two additions and two
+// promotions.
+const startSteps = 13
+
+func TestStartFormsARegion(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts[:2]...)
+		f.hosts[0].awaitWaiting("cannot reach h3:1")
+		f.checkNoneServes()
+		f.startHosts(f.hosts[2])
+		f.await("a host serves", f.hasServed)
+		// No time has passed since, so all of this was done before the region served.
+		first := f.hosts[0].node.open.Load()
+		voters := slices.DeleteFunc(first.Status().Peers, func(p protocol.Peer) bool { return !p.Voter })
+		if len(voters) != 3 || len(f.steps) != startSteps {
+			f.Errorf("the region serves with the voters %v, after the steps %q", voters, f.steps)
+		}
+		f.checkFirstKey()
+		f.awaitRegion(f.hosts...)
+	})
+}
+
+// checkFirstKey checks that the region has the first key, and no others except the acknowledged ones.
+func (f *fleet) checkFirstKey() {
+	f.Helper()
+	f.must(f.hosts[0].node.open.Load().Read(f.Context(), func(v *store.View) error {
+		if keys := int(v.Totals().Keys); keys != 1+len(f.keys) {
+			return fmt.Errorf("the region has %d keys; want %d", keys, 1+len(f.keys))
+		}
+		_, err := v.Alias(protocol.FirstAlias)
+		return err
+	}))
+}
+
+func TestStartWithOtherNumbersOfHosts(t *testing.T) {
+	for _, hosts := range []int{1, 5} {
+		t.Run(fmt.Sprint(hosts), func(t *testing.T) {
+			simulateStart(t, hosts, func(f *fleet) {
+				f.startHosts(f.hosts...)
+				f.awaitRegion(f.hosts...)
+			})
+		})
+	}
+	t.Run("2", func(t *testing.T) {
+		simulateStart(t, 2, func(f *fleet) {
+			f.startHosts(f.hosts...)
+			f.await("h2 serves as a non-voter", f.hosts[1].isServing)
+			f.startHosts(f.addHost("h3"))
+			f.awaitRegion(f.hosts...)
+		})
+	})
+}
+
+// A fault strikes after each step; with -simulation.starts, each of them does. The region must then form, if need be
+// after the operator has deleted the data of a region that has never served.
+func TestStartWithAFaultAtEveryStep(t *testing.T) {
+	for i, fault := range []struct {
+		name string
+		do   func(*fleet)
+	}{
+		{"all killed", func(f *fleet) { f.killHosts(f.hosts...) }},
+		{"founder wiped", func(f *fleet) { f.wipe(f.hosts[0]) }},
+		{"a joiner wiped", func(f *fleet) { f.wipe(f.hosts[1]) }},
+	} {
+		for step := 1; step <= startSteps; step++ {
+			if !*allStarts && step%3 != i {
+				continue
+			}
+			t.Run(fmt.Sprint(fault.name, " after step ", step), func(t *testing.T) {
+				simulateStart(t, 3, func(f *fleet) {
+					heal := f.stopAtStep(step)
+					fault.do(f)
+					heal()
+					f.startHosts(f.hosts...)
+					f.startOverIfStuck()
+					f.awaitRegion(f.hosts...)
+					f.checkFirstKey()
+				})
+			})
+		}
+	}
+}
+
+// stopAtStep starts all hosts and returns once they have taken a number of steps. A leader does not pause between its
+// steps, so it is cut off at that step, until heal is called.
+func (f *fleet) stopAtStep(step int) (heal func()) {
+	heal = func() {}
+	f.beforeSteps(func(leader, name string) {
+		f.recordStep(leader + " " + name)
+		f.locked(func() {
+			if len(f.steps) == step {
+				heal = f.hosts[0].partition(f.hosts[1:]...)
+			}
+		})
+	})
+	f.startHosts(f.hosts...)
+	f.await(fmt.Sprint("step ", step), func() (reached bool) {
+		f.locked(func() { reached = len(f.steps) >= step })
+		return reached
+	})
+	f.beforeSteps(nil)
+	return heal
+}
+
+// startOverIfStuck follows the advice for a region that lost a voter's data while it was forming.
+func (f *fleet) startOverIfStuck() {
+	f.Helper()
+	for end := time.Now().Add(severalElections); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if f.hasServed() {
+			return
+		}
+	}
+	i := slices.IndexFunc(f.hosts, func(h *host) (empty bool) {
+		f.locked(func() { empty = h.node == nil && h.volume > 1 })
+		return empty
+	})
+	if i < 0 {
+		return
+	}
+	f.hosts[i].awaitWaiting("If the region has never served")
+	f.wipe(f.hosts...)
+	f.startHosts(f.hosts...)
+}
+
+func TestStartReplacesALostVolumeAnyNumberOfTimes(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		for i, lost := range []struct {
+			host int
+			id   string
+		}{{0, "h1-2"}, {0, "h1-3"}, {1, "h2-2"}, {0, "h1-4"}} {
+			h := f.hosts[lost.host]
+			f.wipe(h)
+			if i == 3 { // the host's name alone identifies its former node
+				h.address = "h1-moved:1"
+				h.peers = f.addresses()
+			}
+			f.startHosts(h)
+			f.awaitRegion(f.hosts...)
+			if h.node.id != lost.id {
+				f.Errorf("the new node is %s; want %s", h.node.id, lost.id)
+			}
+		}
+	})
+}
+
+// The first host loses its volume while it cannot reach the only host that still has the region.
+func TestStartDoesNotFoundBehindAPartition(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		h1, h2, h3 := f.hosts[0], f.hosts[1], f.hosts[2]
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		heal := h3.partition(h1, h2)
+		f.wipe(h1, h2)
+		f.startHosts(h1, h2)
+		time.Sleep(severalElections)
+		h1.awaitWaiting("cannot reach h3:1")
+		heal()
+		h1.awaitWaiting("h3 cannot accept a join now")
+	})
+}
+
+// The founder is cut off before anyone has joined, and then loses its volume.
+func TestStartDoesNotServeBeforeAllHaveJoined(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.stopAtStep(1)
+		heal := f.hosts[0].partition(f.hosts[1:]...)
+		f.checkNoneServes()
+		f.hosts[0].awaitWaiting("h2:1 and h3:1")
+		f.wipe(f.hosts[0])
+		heal()
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+	})
+}
+
+func TestStartWithAWrongSecret(t *testing.T) {
+	for _, wrong := range []int{0, 2} {
+		t.Run(fmt.Sprint("h", wrong+1), func(t *testing.T) {
+			simulateStart(t, 3, func(f *fleet) {
+				h := f.hosts[wrong]
+				restartWith := func(secret joinsecret.Secret) {
+					f.wipe(h)
+					h.setWaiting("")
+					h.secret = secret
+					f.startHosts(f.hosts...)
+				}
+				restartWith(f.newSecret())
+				h.awaitWaiting("does not have this join secret")
+				f.hosts[1].awaitWaiting(h.address + " does not have this join secret")
+				f.checkNoneServes()
+				restartWith(f.secret)
+				f.awaitRegion(f.hosts...)
+
+				restartWith(f.newSecret())
+				time.Sleep(severalElections)
+				h.awaitWaiting("does not have this join secret")
+				restartWith(f.secret)
+				f.awaitRegion(f.hosts...)
+			})
+		})
+	}
+}
+
+func TestStartWithARevokedSecret(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		f.must(f.hosts[0].node.members().SetJoinSecret(f.Context(), nil, false))
+		h4 := f.addHost("h4")
+		f.startHosts(h4)
+		h4.awaitWaiting("does not accept this join secret")
+		f.must(f.hosts[1].node.members().SetJoinSecret(f.Context(), f.secret.Verifier(), false))
+		f.awaitRegion(f.hosts...)
+	})
+}
+
+// Two hosts each sort first in their own list.
+func TestStartWithDifferentLists(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.hosts[0].peers = []string{"h1:1", "h3:1"}
+		f.hosts[1].peers = []string{"h2:1", "h3:1"}
+		f.startHosts(f.hosts...)
+		f.checkNoneServes()
+		f.hosts[0].awaitWaiting("give every host the same --peers")
+		f.hosts[1].awaitWaiting("give every host the same --peers")
+	})
+}
+
+func TestStartAfterAllAddressesHaveChanged(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		for _, addresses := range [][]string{{"a:1", "b:1", "c:1"}, {"b:1", "c:1", "a:1"}} {
+			f.killHosts(f.hosts...)
+			for i, h := range f.hosts {
+				h.address = addresses[i]
+				h.peers = slices.Sorted(slices.Values(addresses))
+			}
+			f.startHosts(f.hosts...)
+			f.awaitRegion(f.hosts...)
+		}
+	})
+}
+
+// Hosts are killed, cut off and wiped at random. At most one host is without its data at a time, once the region serves.
+func TestStartWithRandomFaults(t *testing.T) {
+	seeds := 2
+	if *allStarts {
+		seeds = 100
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulateStart(t, 3, func(f *fleet) {
+				random := rand.New(rand.NewPCG(uint64(seed), 0))
+				pause := func() { time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond) }
+				unlucky := f.hosts[random.IntN(3)] // the only one that loses volumes
+				for range 8 {
+					f.startHosts(f.hosts...)
+					pause()
+					h := f.hosts[random.IntN(3)]
+					switch random.IntN(3) {
+					case 0:
+						f.killHosts(h)
+					case 1:
+						f.wipe(unlucky)
+					case 2:
+						heal := h.partition(f.hosts[random.IntN(3)])
+						pause()
+						heal()
+					}
+					pause()
+				}
+				f.startHosts(f.hosts...)
+				f.startOverIfStuck()
+				f.awaitRegion(f.hosts...)
+				f.checkFirstKey()
+			})
+		})
+	}
+}

@@ -1,0 +1,82 @@
+package join
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestDecide(t *testing.T) {
+	peers := []string{"a:1", "b:1", "c:1"}
+	member := func(region string) func(*peerReply) {
+		return func(r *peerReply) { r.status = PeerStatus{State: Member, Region: region, Account: "1"} }
+	}
+	unreachable := func(r *peerReply) { r.err = errors.New("cannot reach " + r.address) }
+	backups := func(r *peerReply) { r.status.Evidence = "has backups" }
+	for _, tc := range []struct {
+		name    string
+		self    string
+		changes map[string]func(*peerReply) // to the status of empty hosts that agree
+		want    string                      // a prefix
+	}{
+		{"first", "a:1", nil, "found"},
+		{"not first", "b:1", nil, "wait: no peer has the region yet, and a:1"},
+		{"unreachable", "a:1", map[string]func(*peerReply){"c:1": unreachable}, "wait: cannot reach c:1"},
+		{"one member is enough", "a:1", map[string]func(*peerReply){"b:1": unreachable, "c:1": member("r")}, "join c:1"},
+		{"two members", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("r")}, "join b:1 c:1"},
+		{"two regions", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("s")}, "fail: b:1 belongs to"},
+		{"another region", "a:1", map[string]func(*peerReply){
+			"a:1": func(r *peerReply) { r.status.Region = "s" }, "b:1": member("r"),
+		}, "fail: b:1 belongs to region r, but this host"},
+		{"another account", "a:1", map[string]func(*peerReply){
+			"a:1": func(r *peerReply) { r.status.Account = "2" }, "b:1": member("r"),
+		}, "fail: the region of b:1 has the account 1"},
+		{"joining", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.State = Joining },
+		}, "wait: b:1 is joining"},
+		{"a state of a later build", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.State = "new" },
+		}, "wait"},
+		{"one host under two names", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.Address = "c:1" },
+		}, "wait: the host at b:1 calls itself c:1"},
+		{"another list", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.Peers = peers[1:] },
+		}, "wait: b:1 has the peers b:1,c:1"},
+		{"a peer wants a region", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.Region = "r" },
+		}, "wait: b:1 has --region r"},
+		{"a peer wants an account", "a:1", map[string]func(*peerReply){
+			"b:1": func(r *peerReply) { r.status.Account = "2" },
+		}, "wait: b:1 has --account 2"},
+		{"own backups", "a:1", map[string]func(*peerReply){"a:1": backups}, "fail: refusing to create a new region: has"},
+		{"a peer's backups", "a:1", map[string]func(*peerReply){"c:1": backups}, "fail: refusing to create a new region: on c:1"},
+		{"backups, not first", "b:1", map[string]func(*peerReply){"b:1": backups}, "wait: no peer has the region, and none"},
+		{"backups do not prevent joining", "a:1", map[string]func(*peerReply){"a:1": backups, "b:1": member("r")}, "join b:1"},
+	} {
+		var all []peerReply
+		for _, address := range peers {
+			r := peerReply{address: address, status: PeerStatus{State: Empty, Address: address, Peers: peers}}
+			if change := tc.changes[address]; change != nil {
+				change(&r)
+			}
+			all = append(all, r)
+		}
+		i := slices.Index(peers, tc.self)
+		self := all[i].status
+		members, err := decide(self, slices.Delete(all, i, i+1))
+		got := "found"
+		switch {
+		case errors.As(err, new(TemporaryError)):
+			got = "wait: " + err.Error()
+		case err != nil:
+			got = "fail: " + err.Error()
+		case len(members) > 0:
+			got = "join " + strings.Join(members, " ")
+		}
+		if !strings.HasPrefix(got, tc.want) {
+			t.Errorf("%s: got %q; want %q", tc.name, got, tc.want)
+		}
+	}
+}

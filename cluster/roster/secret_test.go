@@ -1,0 +1,90 @@
+package roster
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+
+	"meridian/store/storepb"
+)
+
+var verifier = []byte("verifier")
+
+func TestWhichMemberAHostWithTheSecretReplaces(t *testing.T) {
+	all := []string{"n1:1", "n2:1", "n3:1"}
+	for _, tc := range []struct {
+		name string
+		host string // the name under which all three nodes have joined; empty: each under its id
+		dead string
+		a    Application
+		want string // the new id and the replaced one, or a part of the error
+	}{
+		{"same name and address", "", "n2", Application{Name: "n2", Address: "n2:1"}, "n2-2 replaces n2"},
+		{"same name", "", "n2", Application{Name: "n2", Address: "x:1"}, "n2-2 replaces n2"},
+		{"same address", "", "n2", Application{Name: "x", Address: "n2:1"}, "x replaces n2"},
+		{"old configuration", "", "n2", Application{Name: "x", Address: "x:1", Former: "n2"}, "x replaces n2"},
+		{"another host", "", "n2", Application{Name: "x", Address: "x:1"}, "x replaces none"},
+		{"the name responds", "", "", Application{Name: "n2", Address: "x:1"}, "still responds at n2:1"},
+		{"the address responds", "", "", Application{Name: "x", AnyName: true, Address: "n2:1"}, "still responds"},
+		{"a default name responds", "", "", Application{Name: "n2", AnyName: true, Address: "x:1"}, "n2-2 replaces none"},
+		{"the last of a name", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces n3"},
+		{"not an earlier one", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces none"},
+		{"unless at its address", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "n1:1"}, "vm replaces n1"},
+		{"not another peer", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1", Peers: all}, "vm replaces none"},
+	} {
+		r := regionOf(3, tc.dead)
+		r.JoinSecret = verifier
+		for _, n := range r.Members {
+			r.EnsureSpec(n.ID).Host = tc.host
+		}
+		id, err := r.AdmitWithSecret(tc.a, verifier, []byte("key"))
+		got := id + " replaces " + cmp.Or(r.findSpec(id).GetReplaces(), "none")
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, tc.want) {
+			t.Errorf("%s: got %q; want %q", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestHostWithTheSecretIsRejected(t *testing.T) {
+	for want, change := range map[string]func(*Region){
+		"does not accept this join secret": func(r *Region) { r.JoinSecret = []byte("another") },
+		"revoked, replaced or never set":   func(r *Region) { r.ResetToSingleNode("n1", "n1:1") },
+		"still forming":                    func(r *Region) { r.Founders = []string{"n1:1", "n2:1"} },
+		"key was revoked": func(r *Region) {
+			r.Seats = append(r.Seats, &storepb.Seat{Id: "old", Role: Removed, Key: []byte("key")})
+		},
+	} {
+		r := regionOf(1)
+		r.JoinSecret = verifier
+		change(r)
+		_, err := r.AdmitWithSecret(Application{Name: "x", Address: "x:1"}, verifier, []byte("key"))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v; want %q", err, want)
+		}
+	}
+}
+
+// A host may be down for any time between its admission and its first start.
+func TestInterruptedJoinWithTheSecretKeepsItsID(t *testing.T) {
+	r := regionOf(3)
+	r.JoinSecret = verifier
+	r.Nodes = new(storepb.Authority)
+	admit := func() string {
+		id, err := r.AdmitWithSecret(Application{Name: "x", Address: "x:1"}, verifier, []byte("key"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	admit()
+	r.step()
+	r.Members[3].setDead(true)
+	r.Now = r.Now.AddDate(1, 0, 0)
+	r.step()
+	if id := admit(); id != "x" || r.Role(id) != Joiner {
+		t.Errorf("got %s with the role %v; want the joiner x", id, r.Role(id))
+	}
+}
