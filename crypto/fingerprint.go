@@ -61,6 +61,8 @@ func (k *Keyring) SameMaterial(b Binding, fingerprint, material []byte) (bool, e
 	return hmac.Equal(fingerprint, computed), nil
 }
 
+// fingerprint returns the format byte, the KEK's epoch and an HMAC-SHA256 of the binding and the material, under a key
+// derived from the KEK.
 func (e kek) fingerprint(b Binding, material []byte) ([]byte, error) {
 	derived, err := hkdf.Key(sha256.New, e.raw, nil, fingerprintDomain, sha256.Size)
 	if err != nil {

@@ -76,6 +76,8 @@ func newRSAPublic(a Algorithm, key *rsa.PublicKey) (*PublicKey, error) {
 	return newPublicKey(a, &rsaPublic{key}, oidRSA, asn1.NullBytes, x509.MarshalPKCS1PublicKey(key))
 }
 
+// parseRSAPublic parses an RSA public key. It requires an odd modulus of exactly the algorithm's size, and an odd
+// exponent from rsaExponent to maxExponent.
 func parseRSAPublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 	if !info.Algorithm.Algorithm.Equal(oidRSA) {
 		return nil, badPublicKey("not an RSA key")

@@ -54,6 +54,8 @@ func parseSecp256k1Public(point []byte) (publicKeyImpl, error) {
 
 func (k *secp256k1Private) marshal() (Secret, error) { return k.key.Serialize(), nil }
 
+// sign returns an ECDSA signature of digest. The nonce follows RFC 6979 with extra random input, so signatures are not
+// deterministic.
 func (k *secp256k1Private) sign(_ SignatureScheme, digest []byte) ([]byte, error) {
 	var e secp256k1.ModNScalar
 	e.SetByteSlice(digest) // 32 bytes, as long as the order of the curve

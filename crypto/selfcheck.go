@@ -93,6 +93,8 @@ func checkKeyPair(a Algorithm, material []byte) error {
 	return nil
 }
 
+// checkSignature signs a random digest, and checks that the signature verifies for that digest but not for an altered
+// one.
 func checkSignature(private *PrivateKey, public *PublicKey, s SignatureScheme) error {
 	digest := randomBytes(DigestBytes)
 	signature, err := private.Sign(s, digest)
@@ -109,6 +111,7 @@ func checkSignature(private *PrivateKey, public *PublicKey, s SignatureScheme) e
 	return nil
 }
 
+// checkEncryption checks that private decrypts a random plaintext that was encrypted with public.
 func checkEncryption(private *PrivateKey, public *PublicKey, s EncryptionScheme) error {
 	text := randomBytes(DigestBytes)
 	ciphertext, err := public.Encrypt(s, text)

@@ -96,6 +96,7 @@ func (x *XGCM) Seal(dst, plaintext, aad []byte) []byte {
 	return x.seal(w, dst, plaintext, aad)
 }
 
+// seal encrypts plaintext under a random nonce, and appends the nonce, the ciphertext and the tag to dst.
 func (x *XGCM) seal(w *workspace, dst, plaintext, aad []byte) []byte {
 	start := len(dst)
 	dst = slices.Grow(dst, len(plaintext)+Overhead)
@@ -120,6 +121,7 @@ func (x *XGCM) Open(dst, sealed, aad []byte) ([]byte, error) {
 	return x.open(w, dst, sealed, aad)
 }
 
+// open authenticates and decrypts the output of seal, and appends the plaintext to dst. Every failure is ErrOpen.
 func (x *XGCM) open(w *workspace, dst, sealed, aad []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
 		return nil, ErrOpen

@@ -32,6 +32,7 @@ var imageConfig = v1.Config{
 	},
 }
 
+// imageFiles returns the files and directories of the container image.
 func imageFiles(b *build) []file {
 	return []file{
 		{path: "data/", mode: 0o700, owner: 65532},

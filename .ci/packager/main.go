@@ -85,6 +85,7 @@ func parseArgs(args []string) (options, error) {
 	return opts, nil
 }
 
+// run builds the binary for each architecture, and writes a package in every format and a SHA256SUMS file to opts.dir.
 func run(ctx context.Context, opts options) error {
 	if err := os.MkdirAll(opts.dir, 0o755); err != nil {
 		return err

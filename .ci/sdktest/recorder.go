@@ -85,6 +85,8 @@ func (r *Recorder) Call(request *http.Request, transport *http.Transport) (*http
 
 var errorCode = regexp.MustCompile(`"Code":"([^"]+)"|<Code>([^<]+)</Code>`)
 
+// send performs the request and records its node, action and error code, if any. The response body is read into memory,
+// so the caller can still read it.
 func (r *Recorder) send(request *http.Request, transport *http.Transport) (*http.Response, error) {
 	response, err := transport.RoundTrip(request)
 	if err != nil {

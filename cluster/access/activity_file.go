@@ -94,6 +94,7 @@ func (u lastUsedFile) hasValidTimes() bool {
 	return slices.Min(times) > 0 && slices.Max(times) < year9999
 }
 
+// snapshot returns the time of last use of each access key, in the form in which it is saved.
 func (m *Activity) snapshot() lastUsedFile {
 	u := lastUsedFile{m.since, map[string]int64{}}
 	for id := range m.lastUsed.Range {

@@ -64,6 +64,7 @@ func (u *Users) Find(ctx context.Context, accessKeyID string) (*Identity, error)
 	return u.read(ctx, cluster.ReadOptions{AtOnce: true}, accessKeyID)
 }
 
+// read looks up the identity of an access key on a view that is read with the options o.
 func (u *Users) read(ctx context.Context, o cluster.ReadOptions, accessKeyID string) (id *Identity, err error) {
 	err = u.state.ReadWith(ctx, o, func(v *store.View) (err error) {
 		id, err = u.findInView(v, accessKeyID)
@@ -148,6 +149,8 @@ func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error)
 	return all, nil
 }
 
+// attachedPolicy returns the compiled policy that an attachment names: a custom policy from v, or a system policy from
+// this build.
 func attachedPolicy(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
 	if !a.System {
 		return v.AttachedPolicy(a.Name)

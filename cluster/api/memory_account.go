@@ -41,6 +41,8 @@ type memoryAccount struct {
 	rejection       *wire.Error // set once the request has been rejected
 }
 
+// init binds the account to s and creates its callbacks, which abort the connection, reserve memory for a request body
+// and interrupt the reading of that body.
 func (a *memoryAccount) init(s *Server) {
 	a.server = s
 	a.hangUp = func() { go a.conn.Abort() }
@@ -130,6 +132,8 @@ func (a *memoryAccount) reserveRejection(bytes int) {
 	}
 }
 
+// release returns the request's claims to the server's pools and drops the references to the response writer and the
+// connection.
 func (a *memoryAccount) release() {
 	a.server.memory.Release(&a.claim)
 	if a.rejection != nil {

@@ -135,6 +135,8 @@ func (s *Server) CloseForOlder() {
 	time.Sleep(min(time.Unix(now.Unix()+1, 0).Sub(now), time.Second))
 }
 
+// close drains the service, saves the nonces, stops saving access key activity and closes the usage counter. Set older
+// if the next process may be the first release, which needs the nonces in its own format.
 func (s *Server) close(now time.Time, older bool) {
 	s.service.Drain()
 	s.nonces.Close(now, older)

@@ -41,6 +41,7 @@ type memberCheckpoint struct {
 	isLocal bool // that member stores the checkpoint's chain
 }
 
+// decodeSignResponse parses the checkpoints in a member's response, and marks those whose chain the response lists.
 func decodeSignResponse(response []byte) (held []memberCheckpoint, err error) {
 	var a signResponse
 	if err := json.Unmarshal(response, &a); err != nil {

@@ -128,6 +128,7 @@ func (r *PendingRecord) encode(event string, digests *digestKey) {
 	r.body = m
 }
 
+// appendTo appends the key's id to m, and also the version and the row counts if they are set.
 func (u *KeyUse) appendTo(m auditlog.Fields) auditlog.Fields {
 	m = append(u.Key.AppendTo(append(m.Name("key"), '"')), '"')
 	if !u.Version.IsZero() {

@@ -153,6 +153,7 @@ func (r *Recorder) keys() *derivedKeys {
 	return r.cachedKeys.Load()
 }
 
+// signingKey returns the signing key, or nil while the recorder has no keys.
 func (r *Recorder) signingKey() *auditlog.SigningKey {
 	if k := r.keys(); k != nil {
 		return k.signing
@@ -160,6 +161,7 @@ func (r *Recorder) signingKey() *auditlog.SigningKey {
 	return nil
 }
 
+// digestKey returns the key for digests, or nil while the recorder has no keys.
 func (r *Recorder) digestKey() *digestKey {
 	if k := r.keys(); k != nil {
 		return &k.digests

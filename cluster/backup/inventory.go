@@ -95,6 +95,8 @@ func inventoryItems(decoded any) (items []Item) {
 	return items
 }
 
+// userItems returns the inventory items of a user: its status, id, rate limits if it has any, attached policies, and
+// access keys with their status.
 func userItems(u *storepb.User) []Item {
 	user := Item{Kind: kindUser, Name: u.Name, Value: "Enabled"}
 	if u.Disabled {
@@ -118,6 +120,8 @@ func userItems(u *storepb.User) []Item {
 	return items
 }
 
+// accessKeyStatus returns "Inactive", or "Active" followed by the access key's signature restriction and expiry if it
+// has them.
 func accessKeyStatus(k *storepb.AccessKey) string {
 	if k.Inactive {
 		return "Inactive"

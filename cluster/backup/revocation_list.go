@@ -139,6 +139,8 @@ func normalizeListFile(file []byte) ([]byte, error) {
 	return text, nil
 }
 
+// parseRevocationFile parses the first revocation list in file and the earlier lists that follow it. It rejects a file
+// that is truncated or has trailing data. The name identifies the file in errors.
 func parseRevocationFile(name string, file []byte) (*RevocationFile, error) {
 	text, err := normalizeListFile(file)
 	if err != nil {

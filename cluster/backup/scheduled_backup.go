@@ -50,6 +50,7 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	return cmp.Or(dir.prune(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
 }
 
+// writeBackup checks for free space, opens a backup stream and copies it to p, reporting the progress to the scheduler.
 func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
 	if err := p.checkSpace(); err != nil {
 		return err

@@ -129,6 +129,8 @@ func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 	return r, nil
 }
 
+// readManifest reads a manifest of size bytes into r.Manifest and verifies the checksum. It rejects a manifest that is
+// too long or invalid, or whose feature level is above that of this build.
 func (r *Reader) readManifest(size uint32) error {
 	if size > maxManifestBytes {
 		return r.corruptError("its manifest is too long")

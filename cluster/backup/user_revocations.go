@@ -19,6 +19,8 @@ type userList struct {
 	statusIfAbsent string
 }
 
+// newUserList indexes the users of l by id. A user that l does not list counts as deleted if l and state have the same
+// data epoch, and as disabled otherwise.
 func newUserList(l *RevocationList, state Origin) userList {
 	s := userList{make(map[string]store.UserStatus, len(l.Users)), l.Time, store.StatusDisabled}
 	if l.DataEpoch == state.DataEpoch {

@@ -281,6 +281,8 @@ func (r *Cluster) runningAndStarting() (running int, starts []chan struct{}) {
 	return running, starts
 }
 
+// open opens a node with the configuration c, using the cluster's root key unless c has a seal. It stores the node or
+// the error in m, and closes m.opened in either case.
 func (r *Cluster) open(m *testNode, c cluster.Config) error {
 	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()

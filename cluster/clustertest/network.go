@@ -104,6 +104,8 @@ type linkListener struct {
 	link *link
 }
 
+// Accept returns the next connection, tracked by the link. While inbound connections are blocked, Accept closes each
+// new one and keeps waiting.
 func (l linkListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
@@ -120,6 +122,7 @@ func (l linkListener) Accept() (net.Conn, error) {
 	}
 }
 
+// add wraps conn so that the link's delays and cuts apply to it, and tracks the connection until it is closed.
 func (l *link) add(conn net.Conn, incoming bool) net.Conn {
 	c := &linkConn{Conn: conn, link: l, incoming: incoming, closed: make(chan struct{})}
 	l.mu.Lock()
@@ -152,6 +155,8 @@ type linkConn struct {
 	closed   chan struct{}
 }
 
+// Read reads from the connection and then applies the link's delay. If the link is cut, Read discards the data, blocks
+// until the link is reconnected or the connection is closed, and fails.
 func (c *linkConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err == nil {
@@ -163,6 +168,8 @@ func (c *linkConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Write writes to the connection, and closes it if that write fails. If the link is cut, Write sends nothing, blocks
+// until the link is reconnected or the connection is closed, and fails.
 func (c *linkConn) Write(p []byte) (int, error) {
 	if cut := c.link.waitIfCut(c.closed); cut != nil {
 		return 0, cut

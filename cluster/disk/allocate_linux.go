@@ -19,6 +19,8 @@ func allocate(f *os.File, size int64) error { return fallocate(f, 0, size) }
 // if the file system supports that. Otherwise the file is filled with zeros.
 func Preallocate(f *os.File, size int64) error { return fallocate(f, unix.FALLOC_FL_KEEP_SIZE, size) }
 
+// fallocate calls fallocate(2) for the first size bytes of f and retries on EINTR. If the file system does not support
+// the call, it falls back to WriteZeros.
 func fallocate(f *os.File, mode uint32, size int64) error {
 	for {
 		switch err := unix.Fallocate(int(f.Fd()), mode, 0, size); {

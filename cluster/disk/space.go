@@ -152,6 +152,7 @@ func probeDisk(ctx context.Context, dir string, limit time.Duration) error {
 	return nil
 }
 
+// writePage tests that the disk accepts writes: it writes 4 KiB to a file at path, syncs the file and removes it.
 func writePage(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {

@@ -94,6 +94,7 @@ func (f *Files) matchOutputHeader(head rowfile.HeaderFormat) error {
 	)
 }
 
+// openInput wraps the source in a feed that hashes the input, and opens the row format on that feed.
 func (f *Files) openInput() (err error) {
 	f.input = rowfile.HashedFeed(f.source)
 	f.format, err = f.open(f.input)

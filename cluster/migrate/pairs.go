@@ -31,6 +31,8 @@ func PairFormats(before, after rowfile.Format) Pairs {
 	return &formatPairs{before: before, after: after}
 }
 
+// Next returns the next input row and its output row, or io.EOF when both files end. It returns ErrRowMismatch if only
+// one file ends, the ids differ, or a malformed row was not copied unchanged.
 func (p *formatPairs) Next(context.Context) (before, after *rowfile.Row, err error) {
 	before, err = p.before.Next()
 	after, afterErr := p.after.Next()

@@ -46,6 +46,7 @@ type shardRows struct {
 	shard Shard
 }
 
+// Next returns the next row that belongs to the shard, skipping all others.
 func (s *shardRows) Next() (*rowfile.Row, error) {
 	for {
 		if row, err := s.Format.Next(); err != nil || s.shard.Has(row) {

@@ -153,6 +153,7 @@ func (p *hashPart) grow() error {
 	return old.release()
 }
 
+// release unmaps the part's memory, if it is mapped.
 func (p *hashPart) release() error {
 	if p.mapped == nil {
 		return nil
@@ -160,6 +161,7 @@ func (p *hashPart) release() error {
 	return unix.Munmap(p.mapped)
 }
 
+// close releases the memory of all parts and leaves the set empty.
 func (s *hashSet) close() error {
 	for i := range s.parts {
 		if err := s.parts[i].release(); err != nil {

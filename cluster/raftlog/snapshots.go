@@ -179,6 +179,7 @@ func (s *Snapshots) Create(
 	return &spaceCheckingSink{SnapshotSink: sink, snapshots: s, file: file}, nil
 }
 
+// checkSpace fails if the volume of the snapshots has fewer than minFree bytes free.
 func (s *Snapshots) checkSpace() error {
 	free, err := s.freeBytes(s.dir)
 	if err != nil {
@@ -215,6 +216,7 @@ func (s *spaceCheckingSink) Write(p []byte) (int, error) {
 	return s.SnapshotSink.Write(p)
 }
 
+// Close completes the snapshot and then removes the snapshots that are no longer retained.
 func (s *spaceCheckingSink) Close() error {
 	_ = s.file.Close() // nothing was written through it
 	if err := s.SnapshotSink.Close(); err != nil {

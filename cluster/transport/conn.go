@@ -49,6 +49,8 @@ type raftConn struct {
 	awaitingFirstRead atomic.Bool
 }
 
+// Read reads from the connection. If the connection is awaiting its first read, the first bytes clear the read
+// deadline.
 func (c *raftConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 && c.awaitingFirstRead.Load() && c.awaitingFirstRead.Swap(false) {

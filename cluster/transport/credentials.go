@@ -31,6 +31,8 @@ type credentials struct {
 	cert     *tls.Certificate
 }
 
+// loadCredentials returns the credentials for cfg with the CA loaded. It fails if the node's own certificate does not
+// verify against that CA, unless the node has a pinned key.
 func loadCredentials(cfg *Config) (*credentials, error) {
 	c := &credentials{
 		region:    cfg.Region,

@@ -54,6 +54,8 @@ func (t *Transport) admitCall(ctx context.Context, method string) (context.Conte
 	return context.WithValue(ctx, senderKey{}, info), nil
 }
 
+// interceptUnary authorizes a unary RPC, runs its handler with the sender in the context, and recovers from a panic in
+// the handler.
 func (t *Transport) interceptUnary(
 	ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
 ) (resp any, err error) {
@@ -65,6 +67,8 @@ func (t *Transport) interceptUnary(
 	return handle(ctx, request)
 }
 
+// interceptStream authorizes a streaming RPC, runs its handler with the sender in the stream's context, and recovers
+// from a panic in the handler.
 func (t *Transport) interceptStream(
 	server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
 ) (err error) {

@@ -109,6 +109,8 @@ func (sendWatcher) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Co
 	return ctx
 }
 func (sendWatcher) HandleConn(context.Context, stats.ConnStats) {}
+
+// HandleRPC marks the call's SendTracker, if it has one, as sent once gRPC reports an outgoing header or payload.
 func (sendWatcher) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	switch event.(type) {
 	case *stats.OutHeader, *stats.OutPayload:
@@ -130,6 +132,8 @@ func newRPCListener(address net.Addr) *rpcListener {
 	return &rpcListener{address: address, conns: make(chan *peerConn), done: make(chan struct{})}
 }
 
+// deliver hands conn to Accept. It blocks until the listener takes the connection, or returns net.ErrClosed if the
+// listener closes first.
 func (l *rpcListener) deliver(conn *peerConn) error {
 	select {
 	case l.conns <- conn:
@@ -181,6 +185,8 @@ func (h *preAuthenticated) ClientHandshake(
 	return conn, h.info(h.nodeID), nil
 }
 
+// ServerHandshake performs no handshake: it passes the identity of an already authenticated peer on to gRPC, and
+// rejects any other connection.
 func (h *preAuthenticated) ServerHandshake(conn net.Conn) (net.Conn, grpccredentials.AuthInfo, error) {
 	p, ok := conn.(*peerConn)
 	if !ok {

@@ -30,6 +30,8 @@ func Throttle(ctx context.Context, w io.Writer, burst int, idle func() bool) io.
 	return &throttledWriter{ctx: ctx, w: w, burst: burst, idle: idle, burstStart: time.Now()}
 }
 
+// Write writes b and, after each full burst, pauses in proportion to the time that the burst took, unless idle reports
+// true. It checks the context only at the end of a burst.
 func (t *throttledWriter) Write(b []byte) (int, error) {
 	n, err := t.w.Write(b)
 	t.written += n

@@ -163,6 +163,8 @@ func (f *Form) joinLines(text []byte) (joined []byte, ok bool) {
 	return bytes.Join(lines, nil), true
 }
 
+// parseHex decodes digits into buf and records in f whether they are upper or lower case. It returns ErrForm if they
+// are not hex or do not fit.
 func (f *Form) parseHex(digits, buf []byte) ([]byte, error) {
 	f.encoding = lowerHex
 	if bytes.ContainsAny(digits, "ABCDEF") {
@@ -178,6 +180,8 @@ func (f *Form) parseHex(digits, buf []byte) ([]byte, error) {
 	return buf[:n:n], nil
 }
 
+// parseBase64 decodes digits into buf and records their Base64 variant in f: standard or URL-safe, padded or not. It
+// returns ErrForm if they are empty or invalid.
 func (f *Form) parseBase64(digits, buf []byte) ([]byte, error) {
 	unpadded := bytes.TrimRight(digits, "=")
 	padded := len(unpadded) < len(digits) || len(digits)%4 == 0

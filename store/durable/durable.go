@@ -34,6 +34,8 @@ func WriteSecret(path string, content []byte) error {
 	return replace(path, content, renameio.WithPermissions(0o600))
 }
 
+// replace writes content to a temporary file beside path, renames that file over path, and syncs the directory if it
+// has permission to. The umask is ignored.
 func replace(path string, content []byte, mode ...renameio.Option) error {
 	dir := filepath.Dir(path)
 	file, err := renameio.NewPendingFile(path, append(mode, renameio.WithTempDir(dir), renameio.IgnoreUmask())...)

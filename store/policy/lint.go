@@ -48,6 +48,8 @@ type linter struct {
 	number    int
 }
 
+// lint checks the principals, actions, resources and conditions of each statement in p, and returns the findings.
+// Conditions are checked only in a statement that can apply to some target.
 func (l *linter) lint(p *Policy) []Finding {
 	for i := range p.Statements {
 		l.statement = &p.Statements[i]

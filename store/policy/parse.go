@@ -154,6 +154,8 @@ func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
 	return checkSid(o["Sid"])
 }
 
+// checkSid accepts a missing Sid, or a string of at most maxSidChars characters that has no ASCII control characters
+// other than tabs and line breaks, and neither U+FFFE nor U+FFFF.
 func checkSid(raw json.RawMessage) error {
 	var sid string
 	control := func(r rune) bool {

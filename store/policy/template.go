@@ -37,6 +37,7 @@ var variableChars = map[string]string{
 	"NAME":       alphanumeric + "_/-",
 }
 
+// newTemplate splits text into literal parts and variables.
 func newTemplate(text string) *template {
 	t := &template{text: text}
 	done := 0

@@ -162,6 +162,8 @@ func (f *filler) put(id record.Bucket, b *bbolt.Bucket, key []byte, m proto.Mess
 	return b.Put(key, value)
 }
 
+// load reads the record under key in bucket id, verifies its checksum and decodes it into m. A missing record is an
+// error.
 func load(tx *bbolt.Tx, id record.Bucket, key []byte, m proto.Message) error {
 	b := bucket(tx, id)
 	if b == nil {

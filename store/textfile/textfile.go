@@ -44,6 +44,7 @@ func ReadFileIndented(path string, limit int) ([]byte, error) {
 	return fromFile(ReadIndented, path, limit)
 }
 
+// fromFile opens path and returns the result of calling read with the file, its path and limit.
 func fromFile(read func(io.Reader, string, int) ([]byte, error), path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -155,6 +156,7 @@ func utf16Order(data []byte) binary.ByteOrder {
 	return nil
 }
 
+// fromUTF16 converts UTF-16 data of even length to UTF-8. An unpaired surrogate becomes U+FFFD.
 func fromUTF16(data []byte, order binary.ByteOrder) []byte {
 	text := make([]byte, 0, len(data)/2*3) // growing would leave copies
 	for i := 0; i < len(data); i += 2 {

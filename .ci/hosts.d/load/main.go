@@ -72,6 +72,7 @@ type caller struct {
 	endpoints []string
 }
 
+// newCaller returns a caller that signs as root, with ca.crt and root.secret from the working directory.
 func newCaller(endpoints []string) caller {
 	return caller{must(client.New(client.Config{
 		Endpoints: endpoints, CA: must(os.ReadFile("ca.crt")), OnlyCA: true,
@@ -86,6 +87,7 @@ type answer struct {
 	KeyMetadata               struct{ KeyId string }
 }
 
+// call calls an action and returns its response. Any error ends the program.
 func (c caller) call(action string, p params) (a answer) {
 	if _, err := c.Call(context.Background(), action, p, &a); err != nil {
 		log.Fatalf("%s at %s FAILED: %v", action, c.endpoints, err)
@@ -93,6 +95,8 @@ func (c caller) call(action string, p params) (a answer) {
 	return a
 }
 
+// verify ends the program unless the row's key exists or, for a row without a key, its ciphertext decrypts to a
+// plaintext with the recorded digest.
 func (c caller) verify(r row) {
 	if r.Key != "" {
 		c.call("DescribeKey", params{"KeyId": r.Key})
@@ -110,6 +114,8 @@ func (c caller) use(file *os.File) {
 	}
 }
 
+// seal encrypts a random plaintext under key, appends a row with the ciphertext and the plaintext's digest to file, and
+// returns that row.
 func (c caller) seal(file *os.File, key string) row {
 	plaintext := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
 	r := row{ID: digest(plaintext), Under: key, Ciphertext: c.call("Encrypt", params{"KeyId": key, "Plaintext": plaintext}).CiphertextBlob}
@@ -125,6 +131,8 @@ func (c caller) write(file *os.File) {
 	time.Sleep(rounds * pause)
 }
 
+// run generates load until SIGTERM: every caller repeats use, and every caller with a single endpoint also repeats
+// write. It prints "begun" once each of these loops has completed one round.
 func run(file *os.File, callers []caller) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -150,6 +158,7 @@ func run(file *os.File, callers []caller) {
 	ended.Wait()
 }
 
+// makeDataKeys generates data keys under firstKey through the first caller, and appends a row for each to file.
 func makeDataKeys(file *os.File, callers []caller) {
 	for range dataKeys {
 		a := callers[0].call("GenerateDataKey", params{"KeyId": firstKey})
@@ -157,6 +166,8 @@ func makeDataKeys(file *os.File, callers []caller) {
 	}
 }
 
+// check verifies every row of file through every caller and prints the totals. It ends the program if a row fails or
+// the file has no ciphertext.
 func check(file *os.File, callers []caller) {
 	var rows []row
 	ciphertexts := map[string]bool{}

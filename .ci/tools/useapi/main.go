@@ -59,6 +59,8 @@ func (g *generator) qualifier(pkg *types.Package) string {
 	return g.imports[pkg.Path()]
 }
 
+// useObject writes a declaration that refers to an exported type, constant, variable or function. A generic type gets
+// no declaration.
 func (g *generator) useObject(object types.Object) {
 	name := g.qualifier(object.Pkg()) + "." + object.Name()
 	switch object.(type) {
@@ -126,6 +128,7 @@ func (g *generator) visit(t types.Type) (nameable bool) {
 	return true
 }
 
+// useMembers writes a use of each exported field and method of t.
 func (g *generator) useMembers(t *types.Named) {
 	parameter := "x " + types.TypeString(t, g.qualifier)
 	label := t.Obj().Pkg().Name() + "." + t.Obj().Name() + "."

@@ -46,6 +46,7 @@ func appendList(m auditlog.Fields, name string, items []string) auditlog.Fields 
 	return m.Text(name, audit.Truncate(strings.Join(items, ","), maxListBytes))
 }
 
+// appendPolicyDigest appends the document's SHA-256 as the field PolicySHA256, unless the document is empty.
 func appendPolicyDigest(m auditlog.Fields, document string) auditlog.Fields {
 	if document == "" {
 		return m
@@ -91,6 +92,7 @@ func appendTagKeys(m auditlog.Fields, tags []*storepb.Tag) auditlog.Fields {
 	return appendList(m, "TagKeys", keys)
 }
 
+// appendImportedUser appends the names of the user's policies and the ids of its access keys.
 func appendImportedUser(m auditlog.Fields, u *storepb.User) auditlog.Fields {
 	var policies, accessKeys []string
 	for _, a := range u.GetPolicies() {

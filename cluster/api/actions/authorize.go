@@ -17,8 +17,12 @@ import (
 	"meridian/store/storepb"
 )
 
+// A request is authorized in two places. Call.Run checks the permissions that are not on a key, before it calls the
+// handler. The handler then checks the permissions on a key, by finding the key with Call.FindKey, Call.FindKeyByID or
+// Call.ReadKey, or for a write with Call.AuthorizeKeyWrite.
+//
 // A user is authorized against one view, which supplies its access key, its policies, and the key's tags and policy.
-// The root user is always allowed and needs no view. The package documentation says where these checks run.
+// The root user is always allowed and needs no view.
 
 // WithAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view. For other
 // users f may run more than once, and c.Denial is cleared before each run.

@@ -122,6 +122,8 @@ func TextProblem(value string, limit int64) string {
 	return lengthProblem(int(chars), limit, "characters")
 }
 
+// lengthProblem returns the reason for rejecting a length n above limit, or "" if n is allowed. A limit of 0 allows any
+// length.
 func lengthProblem(n int, limit int64, unit string) string {
 	if limit > 0 && int64(n) > limit {
 		return "it has more than " + Decimal(limit) + " " + unit

@@ -94,6 +94,7 @@ func (t *nonceTable) firstProbe(hash uint64) int {
 	return int(at)
 }
 
+// nextProbe returns the index of the slot after i, wrapping around at the end of the table.
 func (t *nonceTable) nextProbe(i int) int {
 	i++
 	if i < len(t.slots) {

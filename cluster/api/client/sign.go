@@ -230,6 +230,8 @@ func (c *Client) ExplainRows(action string, params map[string]string) (string, e
 	return c.explain(&apiCall{action: action, version: MeridianVersion, params: params, rows: []byte("{rows}")})
 }
 
+// explain signs the call for the current endpoint without sending it. It returns the HTTP request as text, followed by
+// the canonical request, if there is one, and the string to sign.
 func (c *Client) explain(call *apiCall) (string, error) {
 	s := c.sign(c.endpoints[c.current.Load()], call)
 	var b bytes.Buffer

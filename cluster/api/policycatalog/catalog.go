@@ -21,6 +21,8 @@ var policyCatalog = sync.OnceValue(buildPolicyCatalog)
 // being created, and for a search by tags.
 var authorizedOnAllKeys = []string{"kms:TagResource", "kms:SetKeyPolicy", "kms:ListTagResources"}
 
+// buildPolicyCatalog derives the policy catalog from the table of actions: the permissions that a policy can grant,
+// those that only root has, the actions that need none, and the permissions that each action name stands for.
 func buildPolicyCatalog() policy.Catalog {
 	c := policy.Catalog{Synonyms: map[string][]string{ // the names that other key services use
 		"kms:deletekey":    {"kms:ScheduleKeyDeletion"},

@@ -273,6 +273,7 @@ func (r *Response) writeComma() {
 	}
 }
 
+// writeString appends value as escaped XML text or as a JSON string, depending on the response's format.
 func (r *Response) writeString(value string) {
 	if r.xml {
 		r.buf = appendXMLText(r.buf, value)

@@ -127,6 +127,7 @@ func (l *Log) LatestCheckpoints() []Checkpoint {
 	return l.latestCheckpointsLocked()
 }
 
+// latestCheckpointsLocked returns the stored checkpoints, except those of removals, sorted by their notes.
 func (l *Log) latestCheckpointsLocked() (all []Checkpoint) {
 	for slot, c := range l.checkpoints {
 		if !slot.removal {

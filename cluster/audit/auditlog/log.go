@@ -113,6 +113,8 @@ func Open(cfg Config) (*Log, error) {
 	return l, nil
 }
 
+// lockDir locks dir without waiting, and fails if another node holds the lock. Closing the returned file releases the
+// lock.
 func lockDir(dir string) (*os.File, error) {
 	locked, err := os.Open(dir)
 	if err == nil && !disk.TryLock(locked) {

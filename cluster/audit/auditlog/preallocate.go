@@ -42,6 +42,7 @@ func (s *preallocator) ensure(kind Kind) error {
 	return s.ensureLocked(kind)
 }
 
+// ensureLocked creates the preallocated file for kind, unless that file exists.
 func (s *preallocator) ensureLocked(kind Kind) error {
 	if _, err := os.Stat(s.path(kind)); !errors.Is(err, fs.ErrNotExist) {
 		return err

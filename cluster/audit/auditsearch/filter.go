@@ -73,6 +73,8 @@ func ParseOutcome(text string) (string, error) {
 	)
 }
 
+// unknownName returns the error for a name that is not in known. The error suggests the closest known name if that is
+// at most two typos away.
 func unknownName(kind, name string, known []string) error {
 	const maxTypos = 2
 	if nearest, ok := typo.Nearest(name, known, maxTypos); ok {

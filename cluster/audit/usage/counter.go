@@ -174,6 +174,7 @@ func (c *Counter) runExclusive(ctx context.Context, f func() error) error {
 // markGap records that uses before now may be missing.
 func (c *Counter) markGap() { c.meta.since = max(c.meta.since, c.cfg.Now().UnixMilli()) }
 
+// logError warns that usage statistics may be lost, unless err is nil.
 func (c *Counter) logError(err error) {
 	if err != nil {
 		c.cfg.Logger.Warn("Key usage statistics may be lost.",

@@ -339,6 +339,7 @@ func (r *streamVerifier) matchCheckpoints(number uint64, hashes ...auditlog.Hash
 	}
 }
 
+// addFault adds a finding that counts as a fault, about the given records of the file at path.
 func (r *streamVerifier) addFault(kind Kind, records recordRange, path, format string, args ...any) {
 	r.findings = append(r.findings, Finding{
 		Kind:   kind,
@@ -351,6 +352,7 @@ func (r *streamVerifier) addFault(kind Kind, records recordRange, path, format s
 	})
 }
 
+// addNote adds a finding about the given records that does not count as a fault.
 func (r *streamVerifier) addNote(kind Kind, records recordRange, format string, args ...any) {
 	r.findings = append(r.findings, Finding{
 		Kind:   kind,

@@ -80,6 +80,8 @@ func (c *Checker) Levels(ctx context.Context) (Levels, error) {
 	return l, nil
 }
 
+// summarize computes Levels from the region's feature level and the members' statuses: the lowest and highest level
+// that the responding members support, the members that did not respond, and whether a quorum of voters responded.
 func summarize(region uint32, members []protocol.MemberStatus) Levels {
 	l := Levels{Region: region, Common: math.MaxUint32, supported: make(map[string]uint32), minBuildAge: math.MaxInt64}
 	voters := 0

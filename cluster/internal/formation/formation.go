@@ -128,6 +128,7 @@ func (f *Formation) Form(ctx context.Context) error {
 	return nil
 }
 
+// initialServers returns every known member as a Raft voter.
 func (f *Formation) initialServers() (servers []raft.Server) {
 	for _, m := range f.cfg.Members.All() {
 		servers = append(servers, raft.Server{

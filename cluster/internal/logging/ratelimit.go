@@ -57,6 +57,9 @@ func NewRateLimited(l *slog.Logger, now func() time.Time, stopping func() bool) 
 	})
 }
 
+// Handle passes r on unless the same message has been repeated too often; the next one that passes has the number of
+// dropped records in held_back. Debug records are never limited. While the node is stopping, warnings and errors are
+// lowered to debug level.
 func (h *rateLimitHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level > slog.LevelInfo && h.limiter.stopping() {
 		r.Level = slog.LevelDebug

@@ -57,6 +57,8 @@ func (c *Clients) Statuses(ctx context.Context, known []protocol.Peer) []protoco
 	return statuses
 }
 
+// fillStatus gets the status of member m, locally for this node and by RPC for a peer. It stores the status or the
+// error in m, with the time that the query took.
 func (c *Clients) fillStatus(ctx context.Context, m *protocol.MemberStatus) {
 	started := time.Now()
 	var err error

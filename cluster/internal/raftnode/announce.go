@@ -76,6 +76,8 @@ func (a *Announcer) sendUntilCurrent(s raft.Server, p *followerState) {
 	}
 }
 
+// send tells follower s of the commit index with an AppendEntries request that has no entries. It does nothing unless
+// this node is the leader, and ignores failures.
 func (a *Announcer) send(s raft.Server, c commit) {
 	term := a.raft.CurrentTerm()
 	if !a.raft.Leads(term) {

@@ -110,6 +110,7 @@ func (q *CheckQuorum) RestoreTimeouts() {
 	}
 }
 
+// setTimeouts sets both Raft's heartbeat timeout and its election timeout. A failure is only logged.
 func (q *CheckQuorum) setTimeouts(timeout time.Duration) {
 	c := q.cfg.Raft.ReloadableConfig()
 	c.HeartbeatTimeout = timeout

@@ -129,6 +129,8 @@ func (r *Replica) WatchPeers(down *prometheus.GaugeVec) {
 	})
 }
 
+// handleObservation updates the set of unreachable peers and the gauge down from one Raft observation, and logs when a
+// peer stops or resumes responding. A change of leader refreshes the known leader and clears the set.
 func (r *Replica) handleObservation(data any, unreachable map[raft.ServerID]bool, down *prometheus.GaugeVec) {
 	switch seen := data.(type) {
 	case raft.LeaderObservation:

@@ -96,6 +96,7 @@ func newMemberLog(m protocol.MemberStatus) MemberLog {
 	return h
 }
 
+// markNewest sets Newest on each node that has a log and is not behind any other node.
 func (c *Preflight) markNewest() {
 	for i, h := range c.Nodes {
 		c.Nodes[i].Newest = !h.isMissing() &&
@@ -103,6 +104,7 @@ func (c *Preflight) markNewest() {
 	}
 }
 
+// find returns the entry of the node with the given id, or the zero MemberLog if there is none.
 func (c *Preflight) find(id string) MemberLog {
 	if i := slices.IndexFunc(c.Nodes, func(h MemberLog) bool { return h.ID == id }); i >= 0 {
 		return c.Nodes[i]

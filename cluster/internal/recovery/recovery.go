@@ -114,7 +114,9 @@ func formerMembership(desired *storepb.Roster, all []protocol.Peer) *roster.Regi
 	return r
 }
 
-// recordSource records in the report how far the source data goes, and the revocations known to have happened later.
+// recordSource records in the report how far the source data goes, and the revocations known to have happened later. If
+// the region was restored or recovered again after the data was written, it adds a warning that a later backup may
+// contain newer data.
 func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, later backup.Revocations) {
 	s.Index = m.Index
 	s.Complete = m.CompleteUntil()

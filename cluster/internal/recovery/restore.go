@@ -62,6 +62,9 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 	return planRestore(&cfg, b, formerMembership(new(storepb.Roster), nil), nodeKey, nil)
 }
 
+// planRestore prepares the restore of b as a region whose only member is this node. It fills in the report, edits
+// former to drop the other members, and issues the node certificate and, unless apiKey is nil, the API certificate. A
+// secret in the backup that cannot be unwrapped is only a warning.
 func planRestore(
 	cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey,
 ) (*Restore, error) {

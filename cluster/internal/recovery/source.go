@@ -82,6 +82,7 @@ func (s *Source) open() (err error) {
 	return s.findMembers()
 }
 
+// openLog opens the Raft log in dir offline, and stores the log, its end and the list of peers in s.
 func (s *Source) openLog(dir string) (err error) {
 	var id *datadir.Identity
 	s.log, id, err = datadir.OpenOfflineLog(&s.cfg.Config, dir)

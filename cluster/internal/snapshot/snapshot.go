@@ -25,6 +25,8 @@ type stateSnapshot struct {
 	idle func() bool     // turns throttling off while it returns true
 }
 
+// Persist writes the view to sink, throttled unless the node is idle. It closes the sink on success and cancels it on
+// failure.
 func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.view.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle)); err != nil {
 		return errors.Join(err, sink.Cancel())

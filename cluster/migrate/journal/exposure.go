@@ -19,6 +19,7 @@ type Exposures struct {
 	Last  time.Time `json:"last"`
 }
 
+// add counts e and keeps the time of the latest exposure.
 func (o *Exposures) add(e Exposure) {
 	o.Times++
 	if e.At.After(o.Last) {

@@ -88,6 +88,7 @@ func (e *Exec) Begin(ctx context.Context, h journal.History) (err error) {
 	return nil
 }
 
+// startRead starts the program with the argument "read", and sets e.rows to parse its output as JSON lines.
 func (e *Exec) startRead() (err error) {
 	e.reader, err = e.launcher.start("read", false)
 	if err != nil {

@@ -71,6 +71,8 @@ func (l *launcher) kill() {
 	}
 }
 
+// startLocked runs the command through /bin/sh in its own process group, with arg as its last argument and a pipe from
+// its stdout. If input is set, the process also gets a pipe to its stdin.
 func (l *launcher) startLocked(arg string, input bool) (*process, error) {
 	p := &process{name: fmt.Sprintf("%q %s", l.command, arg)}
 	p.cmd = exec.Command("/bin/sh", "-c", l.command+` "$@"`, "sh", arg)

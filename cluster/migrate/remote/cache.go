@@ -24,6 +24,7 @@ func (r *boundedCache[K, V]) get(key K) (V, bool) {
 	return v, ok
 }
 
+// put stores v under key. If the cache is full, it first evicts an arbitrary entry.
 func (r *boundedCache[K, V]) put(key K, v V) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

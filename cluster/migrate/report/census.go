@@ -63,6 +63,8 @@ func (c *Census) Add(rows rowfile.Format) error {
 	return nil
 }
 
+// count adds a row to the census: under its ciphertext's region, key and version, or under NotBlobs if it has no
+// Meridian ciphertext. An unreadable row is also counted in Unreadable, and a row with Skip set is ignored.
 func (c *Census) count(row *rowfile.Row) {
 	if row.Skip { // the row has no value at all
 		return

@@ -137,6 +137,7 @@ func (p *markdownDoc) keys(list []KeyCount, outcomes bool) {
 	p.table(header, rows)
 }
 
+// failures writes a table of the failure counts by code and a table of the failed rows, or "None." if no row failed.
 func (p *markdownDoc) failures(r Report) {
 	if len(r.Codes) == 0 {
 		p.line("None.")
@@ -158,6 +159,7 @@ func (p *markdownDoc) failures(r Report) {
 	}
 }
 
+// starts writes a table with one row for each start of the run, including its first and last request id in each region.
 func (p *markdownDoc) starts(list []journal.Start) {
 	var rows [][]string
 	for i, s := range list {
@@ -175,6 +177,7 @@ func (p *markdownDoc) starts(list []journal.Start) {
 	)
 }
 
+// traffic writes a table of each region's calls, throttled calls and calls that reached no node.
 func (p *markdownDoc) traffic(list []journal.Traffic) {
 	var rows [][]string
 	for _, t := range list {

@@ -26,6 +26,9 @@ type dirPairs struct {
 	shard         migrate.Shard
 }
 
+// Next returns the shard's next input file and its output file, or io.EOF when both directories end. An input file
+// without content is paired with itself. Next returns ErrRowMismatch if only one side has a file, or if a file is
+// readable only in the input.
 func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for before, err = p.before.Next(ctx); err == nil && !p.shard.Has(before); {
 		before, err = p.before.Next(ctx)

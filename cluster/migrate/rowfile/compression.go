@@ -78,6 +78,8 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Read returns decompressed data, and opens the decoder on the first call. After an error or EOF, every later call
+// returns the same error.
 func (u *decompressor) Read(p []byte) (n int, err error) {
 	if u.err != nil {
 		return 0, u.err

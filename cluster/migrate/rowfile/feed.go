@@ -198,6 +198,7 @@ const byteOrderMark = "\xef\xbb\xbf"
 // arena allocates small byte slices from large blocks, for data with similar lifetimes.
 type arena struct{ free []byte }
 
+// alloc returns n bytes from the current chunk, and starts a new chunk of at least 64 KiB if too few are left.
 func (a *arena) alloc(n int) []byte {
 	if n > len(a.free) {
 		a.free = make([]byte, max(n, 64<<10))

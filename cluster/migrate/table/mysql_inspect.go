@@ -151,6 +151,8 @@ type mySQLIndex struct {
 	partial bool // covers only a column prefix, or is not a B-tree
 }
 
+// uniqueIndexes returns the table's unique indexes with their columns in order. An index is marked partial if it covers
+// only a prefix of a column or is not a B-tree.
 func (i *mySQLInspector) uniqueIndexes(ctx context.Context) (found []mySQLIndex, err error) {
 	err = eachRow(ctx, i.db, func(rows *sql.Rows) error {
 		var index, column string

@@ -204,6 +204,8 @@ func (p *postgres) checkWritable(ctx context.Context) error {
 	return nil
 }
 
+// explain runs EXPLAIN on query and discards the plan, to learn whether the database accepts the query without
+// executing it.
 func (p *postgres) explain(ctx context.Context, query string, args ...any) error {
 	tx, end, err := p.begin(ctx)
 	if err != nil {

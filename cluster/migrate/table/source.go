@@ -89,6 +89,9 @@ func HasPassword(text string) bool {
 	return false
 }
 
+// parsePostgres parses a PostgreSQL URL. If the connection could fall back to plaintext and neither the URL nor
+// PGSSLMODE sets a mode, it uses sslmode=verify-full. It also sets the encoding, and defaults for the query mode and
+// the application name.
 func parsePostgres(text string) (*Source, error) {
 	cfg, err := pgx.ParseConfig(text)
 	if err == nil && mayFallBackToPlaintext(cfg) && !strings.Contains(text, "sslmode=") && os.Getenv("PGSSLMODE") == "" {
@@ -126,6 +129,7 @@ func mayFallBackToPlaintext(cfg *pgx.ConnConfig) bool {
 	)
 }
 
+// withParameter appends a NAME=VALUE parameter to the query of the URL in text.
 func withParameter(text, parameter string) string {
 	if strings.Contains(text, "?") {
 		return text + "&" + parameter
@@ -156,6 +160,8 @@ func setEncoding(params map[string]string) error {
 // applicationName identifies our connections to the database administrator.
 const applicationName = "meridian migrate"
 
+// parseMySQL parses a mysql:// URL, which must name a database. Besides the driver's parameters it accepts socket (a
+// Unix socket) and ssl-ca (a CA file). TLS is on by default, except for a socket or the local host.
 func parseMySQL(text string) (*Source, error) {
 	u, err := url.Parse(text)
 	if err != nil {

@@ -253,6 +253,8 @@ func (u *Log) appendAndSync(l logLine) error {
 	return u.Sync()
 }
 
+// append encodes l and adds it to the pending bytes, without writing to the file. It rejects a key that is not UTF-8
+// and a line longer than maxLineBytes.
 func (u *Log) append(l logLine) error {
 	if l.Change != nil && !utf8.ValidString(l.Change.Key) {
 		return fmt.Errorf("the key of row %d is not UTF-8", l.Change.Row)

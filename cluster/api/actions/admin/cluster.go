@@ -81,6 +81,7 @@ func handleDescribeCluster(ctx context.Context, c *actions.Call) error {
 	return nil
 }
 
+// writeMember writes the response fields of one member: its id, certificates, role, addresses and health.
 func writeMember(c *actions.Call, s *cluster.MembershipView, m roster.Node, status *protocol.NodeStatus) {
 	role := "non-voter"
 	if m.ID == s.Leader {
@@ -99,6 +100,8 @@ func writeMember(c *actions.Call, s *cluster.MembershipView, m roster.Node, stat
 	c.Response.Text("Pending", s.Pending(m.ID))
 }
 
+// writeCertificates writes a node's id, the expiry times of its node and API certificates, and its certificate error to
+// the response.
 func writeCertificates(c *actions.Call, id string, node, api time.Time, problem string) {
 	c.Response.Text("NodeId", id)
 	c.Response.Time("CertificateEnd", node)

@@ -73,6 +73,9 @@ func runBatch(ctx context.Context, c *actions.Call, work func(*batchCall) error)
 	return c.RunLargeRead(ctx, func() error { return runBatchOnView(ctx, c, work) })
 }
 
+// runBatchOnView refreshes the caller's identity on a view and runs work on that view. If the view was stale, work runs
+// again with an empty cipher cache and new row counts. The counts go into the audit record, and the scratch buffer is
+// wiped at the end.
 func runBatchOnView(ctx context.Context, c *actions.Call, work func(*batchCall) error) error {
 	cc := c.Crypto
 	b := &batchCall{CryptoCall: cc, buffer: c.Scratch(protocol.MaxPlaintextBytes)}

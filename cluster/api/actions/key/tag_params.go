@@ -98,6 +98,7 @@ func parseTag(row map[string]any) (*storepb.Tag, string) {
 	return &storepb.Tag{Key: key, Value: value}, ""
 }
 
+// isTagText reports whether text has only letters, marks, digits, spaces and the characters /\_-.+=:@.
 func isTagText(text string) bool {
 	for _, r := range text {
 		if !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune(` /\_-.+=:@`, r) {

@@ -88,6 +88,7 @@ func countFunc[T any](items []T, counts func(T) bool) (n int) {
 	return n
 }
 
+// findAccessKey returns the access key of u that the request names, or an API error if u has no such access key.
 func findAccessKey(c *actions.Call, u *storepb.User) (*storepb.AccessKey, error) {
 	if k := u.AccessKey(c.Param(actions.ParamAccessKeyID)); k != nil {
 		return k, nil

@@ -83,6 +83,8 @@ func handleExplainRefusal(ctx context.Context, c *actions.Call) error {
 	return e
 }
 
+// writeRejection writes a node's record of a rejected request to the response, with the details of the denial if the
+// record has one.
 func writeRejection(ctx context.Context, c *actions.Call, node string, r *access.RejectedRequest) error {
 	resp := c.Response
 	resp.Text("NodeId", node)

@@ -121,6 +121,8 @@ func handleDescribeKeyUse(ctx context.Context, c *actions.Call) error {
 	return respond()
 }
 
+// write writes the response of DescribeKeyUse: the key's calls, last use, callers, versions and policies, and the
+// coverage of the statistics. Withheld lists the permissions that the caller lacks to see the rest.
 func (u *keyUsageWriter) write() error {
 	var calls uint64
 	for _, use := range u.report.Uses {

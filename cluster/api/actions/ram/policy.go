@@ -226,6 +226,8 @@ func listNoTags(_ context.Context, c *actions.Call) error {
 
 func policyVersionID(number uint32) string { return "v" + actions.Decimal(int64(number)) }
 
+// findPolicyVersion returns the version of p that the parameter VersionId names, or an API error if p has no such
+// version.
 func findPolicyVersion(c *actions.Call, p *storepb.NamedPolicy) (*storepb.PolicyVersion, error) {
 	for _, version := range p.Versions {
 		if policyVersionID(version.Number) == c.Param("VersionId") {

@@ -330,6 +330,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	return named, next, nil
 }
 
+// listKeys passes one page of keys, starting at the cursor, to readKey. It sets pc.more if the page was full.
 func (pc *policyCheck) listKeys(v *store.View, at listCursor) error {
 	keys, _, err := v.Keys(at.offset, resourcesPerStep, nil)
 	pc.more = len(keys) == resourcesPerStep

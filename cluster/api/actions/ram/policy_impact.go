@@ -44,6 +44,8 @@ type affectedUser struct {
 // maxCachedComparisons bounds affectedUser.rows.
 const maxCachedComparisons = 64
 
+// addUser registers the user's policies before and after the change with the comparer, and appends the user to
+// im.users.
 func (im *policyImpact) addUser(user affectedUser) {
 	user.statements = im.comparer.AddSubject(user.user.Id, user.user.Name, user.before, user.after)
 	user.principal = policy.UserARN(im.call.Config().Account, user.user.Name)

@@ -50,6 +50,8 @@ func (row *impactRow) addUse(use usage.KeyUsage) {
 	row.uses = row.uses[:min(len(row.uses), maxExamples)]
 }
 
+// writeUses writes to the response how many keys the row covers, how many of them were used, and each of the row's
+// uses.
 func (im *policyImpact) writeUses(v *store.View, row *impactRow) (err error) {
 	c := im.call
 	c.Response.Number("KeyCount", int64(row.keys))

@@ -57,6 +57,7 @@ var (
 	}
 )
 
+// userProfileParams returns the specs of a user's four profile parameters, each with prefix before its name.
 func userProfileParams(prefix string) (all []actions.ParamSpec) {
 	for _, name := range []string{"DisplayName", "MobilePhone", "Email", "Comments"} {
 		all = append(all, actions.ParamSpec{Name: prefix + name, Max: 128})

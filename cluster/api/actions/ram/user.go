@@ -15,6 +15,8 @@ import (
 	"meridian/store/storepb"
 )
 
+// rateParam returns the spec of a rate limit parameter. The text in calls tells the documentation which calls the limit
+// applies to.
 func rateParam(name, calls string) actions.ParamSpec {
 	return actions.ParamSpec{
 		Name: name,

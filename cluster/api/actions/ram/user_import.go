@@ -187,6 +187,7 @@ func isValidBundle(p *storepb.Parcel) bool {
 	})
 }
 
+// bundlePolicy returns the policy in p that has the given name, or nil.
 func bundlePolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 	for _, named := range p.Policies {
 		if named.Name == name {

@@ -40,6 +40,7 @@ func (v *APICommand) CompleteKeyFlag(
 	return v.CompleteKeys(c, nil, toComplete)
 }
 
+// completeKeys completes a key as the command's first argument, and offers nothing for later arguments.
 func (v *APICommand) completeKeys(
 	c *cobra.Command, args []string, toComplete string, withIDs bool,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {

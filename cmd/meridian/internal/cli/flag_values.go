@@ -22,6 +22,8 @@ func checkFlagValues(c *cobra.Command) (err error) {
 	return err
 }
 
+// checkFlagValue checks a flag's values according to the placeholder in its usage text. A time, number or similar value
+// must not be blank, and a DIR or FILE must pass config.CheckPath.
 func checkFlagValue(f *pflag.Flag) error {
 	values := []string{f.Value.String()}
 	if list, ok := f.Value.(pflag.SliceValue); ok {

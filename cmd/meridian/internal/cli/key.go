@@ -101,6 +101,7 @@ func (k Key) Write(w io.Writer) {
 	)
 }
 
+// protectionText returns "protected", followed by the reason if there is one, or "" if deletion protection is off.
 func (k Key) protectionText() string {
 	switch {
 	case k.DeletionProtection != "Enabled":

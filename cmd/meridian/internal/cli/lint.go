@@ -114,6 +114,8 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 	return findings, incomplete
 }
 
+// lint returns the findings for the document, which is a key policy if it has no name. A document that cannot be parsed
+// has no findings.
 func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
 	if d.Name == "" {
 		p, err := policy.ParseKey(d.Text)

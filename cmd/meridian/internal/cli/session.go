@@ -179,6 +179,8 @@ func (s *Session) CallRAM(
 	return s.callVersion(ctx, client.RAMVersion, action, params, out)
 }
 
+// callVersion calls an action of the given API version, retries if the call is throttled, and decodes the response into
+// out. The raw body is wiped before it returns. With --explain it prints the request instead of sending it.
 func (s *Session) callVersion(
 	ctx context.Context, version, action string, params map[string]string, out any,
 ) (client.Response, error) {

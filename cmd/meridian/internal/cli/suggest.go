@@ -52,6 +52,8 @@ func Suggestions(c *cobra.Command, word string) []string {
 	return likely
 }
 
+// findCommandsNamed returns the full paths of the available commands at any depth below c whose name is word, ignoring
+// case.
 func findCommandsNamed(c *cobra.Command, word string) (found []string) {
 	for _, sub := range c.Commands() {
 		if strings.EqualFold(sub.Name(), word) && sub.IsAvailableCommand() {

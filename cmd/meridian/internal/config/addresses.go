@@ -66,6 +66,7 @@ func (c *Config) Hosts() []string {
 	return slices.Compact(slices.Sorted(slices.Values(hosts)))
 }
 
+// listenerURL returns the URL at which a listener can be reached, or "" if the listener's address is empty.
 func (c *Config) listenerURL(scheme, listener string) string {
 	if listener == "" {
 		return ""

@@ -169,6 +169,8 @@ func (c *checker) checkAddress(path, address string) bool {
 	return true
 }
 
+// checkBootstrap checks that bootstrap.voters can form a region. It checks this node's address only while the node has
+// no data.
 func (c *checker) checkBootstrap() {
 	const path = "bootstrap.voters"
 	for _, err := range settings.CheckVoters(c.l.Config.Node.ID, c.l.Config.Voters()) {
@@ -255,6 +257,7 @@ func (c *checker) checkNetworks(path string, networks []string) {
 	}
 }
 
+// checkLimits checks the sections limits and memory.
 func (c *checker) checkLimits() {
 	l := &c.l.Config.Limits
 	c.checkRange("limits.keys", l.Keys, 1, 100_000_000)
@@ -291,6 +294,7 @@ func (c *checker) checkOneOf(path, value, one, other string) {
 	}
 }
 
+// checkPeers checks the region and transport key of each peer, and also export.allow.
 func (c *checker) checkPeers() {
 	seen := map[string]bool{}
 	for i, p := range c.l.Config.Peers {
@@ -339,6 +343,7 @@ func (c *checker) checkBackups() {
 	}
 }
 
+// checkTimings checks the section raft, disk.stall_limit and shutdown.grace.
 func (c *checker) checkTimings() {
 	r := &c.l.Config.Raft
 	const floor = 50 * time.Millisecond

@@ -166,6 +166,8 @@ func (r *layer) readLeaf(f *field, path string, n *yaml.Node) (any, bool) {
 	return v, true
 }
 
+// readStringList returns the YAML sequence n as a []string. If n is not a list of scalars, it records a problem and
+// returns false.
 func (r *layer) readStringList(path string, n *yaml.Node) (any, bool) {
 	if n.Kind != yaml.SequenceNode {
 		r.fail(n.Line, "%q must be a list", path)
@@ -239,6 +241,7 @@ func resolveAlias(n *yaml.Node) *yaml.Node {
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
+// describePath returns a setting's path in quotes for an error message, or "the configuration" for the empty path.
 func describePath(path string) string {
 	if path == "" {
 		return "the configuration"

@@ -19,6 +19,7 @@ type SecretRef string
 // maxSecretBytes is the size limit of a secret file.
 const maxSecretBytes = 64 << 10
 
+// parseSecretRef accepts file://PATH, env://NAME, or the empty string for no secret. It does not read the secret.
 func parseSecretRef(text string) (SecretRef, error) {
 	if text == "" {
 		return "", nil // none

@@ -74,6 +74,8 @@ func (c *Conn) Do(request []byte, timeout time.Duration) (status int, body []byt
 	return c.readResponse()
 }
 
+// readResponse reads one HTTP/1.1 response, which must be chunked or have a Content-Length. The body is valid until the
+// next read. If the server announces that it will close the connection, the response comes with errClosing.
 func (c *Conn) readResponse() (status int, body []byte, err error) {
 	line, err := c.readLine()
 	if err != nil {
@@ -143,6 +145,7 @@ func (c *Conn) readLine() ([]byte, error) {
 	return bytes.TrimSuffix(line[:len(line)-1], []byte("\r")), nil
 }
 
+// readBody reads exactly n bytes into c.body, reusing that buffer if it is large enough.
 func (c *Conn) readBody(n int) error {
 	if cap(c.body) < n {
 		c.body = make([]byte, n)

@@ -24,6 +24,7 @@ func escape(s string) string {
 	return string(appendEscaped(make([]byte, 0, len(s)+len(s)/4), []byte(s)))
 }
 
+// appendEscaped appends text to dst, percent-encoding every byte that is not an unreserved character.
 func appendEscaped(dst, text []byte) []byte {
 	const digits = "0123456789ABCDEF"
 	for _, c := range text {
@@ -36,6 +37,7 @@ func appendEscaped(dst, text []byte) []byte {
 	return dst
 }
 
+// escapedLen returns the number of bytes that appendEscaped would append for text.
 func escapedLen(text []byte) int {
 	n := len(text)
 	for _, c := range text {

@@ -131,6 +131,8 @@ func (s *Signer) newTemplate(now time.Time, n int) *requestTemplate {
 // occurs nowhere else.
 const noncePlaceholder = "~nonce~meridian~nonce~nonce~~~~~"
 
+// templateV1 precomputes a request with a V1 signature, dated now, so that only the parts that depend on the nonce
+// remain. The template's MAC has already consumed the string to sign up to the nonce.
 func (s *Signer) templateV1(now time.Time) *requestTemplate {
 	method := "HMAC-SHA1"
 	newHash := sha1.New
@@ -161,6 +163,8 @@ func (s *Signer) templateV1(now time.Time) *requestTemplate {
 	return t
 }
 
+// templateV3 precomputes a request with a V3 signature, dated now, so that only the parts that depend on the nonce
+// remain.
 func (s *Signer) templateV3(now time.Time) *requestTemplate {
 	body := encodeParams(s.call.Params)
 	sum := sha256.Sum256([]byte(body))

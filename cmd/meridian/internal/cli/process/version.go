@@ -40,6 +40,8 @@ var ThisBuild = sync.OnceValue(func() Build {
 	return buildFromSettings(settings)
 })
 
+// buildFromSettings describes the build from the VCS settings that Go recorded. The version is the release, followed by
+// the short commit hash if it is known, and by ".modified" if the source had uncommitted changes.
 func buildFromSettings(settings []debug.BuildSetting) Build {
 	b := Build{Version: Release}
 	for _, s := range settings {

@@ -72,6 +72,8 @@ func parseRecord(text string) (auditRecord, error) {
 	return l, nil
 }
 
+// row returns the record's table cells: time, caller, source, action, key, outcome, request id and details. An event of
+// the log itself shows its node as the caller and its name as the action.
 func (l *auditRecord) row() []string {
 	when := strings.Replace(l.Time[:min(len(l.Time), len(time.DateTime))], "T", " ", 1)
 	if l.Request == "" { // an event of the log itself, such as a checkpoint

@@ -47,6 +47,8 @@ func (v *verifyView) write(p *cliout.Printer, w io.Writer) {
 	}
 }
 
+// streamRow returns a stream's table cells: name, range of records, start time, the Proved and Covered positions, and
+// the numbers of uncovered records and faults.
 func streamRow(s verify.StreamResult) []string {
 	line := func(n uint64) string {
 		if n == 0 {

@@ -81,7 +81,8 @@ func serveBaseline(in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// sumCPU returns the total CPU time that the processes have used.
+// sumCPU returns the total CPU time that the processes have used, as measured by loadgen.ProcessCPUTime. It fails if
+// one of the processes is not running or cannot be measured.
 func sumCPU(pids []int) (total time.Duration, err error) {
 	for _, pid := range pids {
 		d, err := loadgen.ProcessCPUTime(pid)

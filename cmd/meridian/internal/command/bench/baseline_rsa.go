@@ -22,6 +22,7 @@ import (
 // the linker's layout of a binary changes the speed of the arithmetic by up to a tenth.
 const baselineRSACommand = "ceiling-rsa"
 
+// newBaselineRSACommand returns a hidden command that measures NUMBER RSA decryptions and prints the result.
 func newBaselineRSACommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    baselineRSACommand + " NUMBER",

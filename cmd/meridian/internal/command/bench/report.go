@@ -106,6 +106,7 @@ func (r *benchReport) addCase(i int, result *loadgen.CaseResult, elapsed time.Du
 	r.Seconds += elapsed.Seconds()
 }
 
+// add merges the latencies, error counts and duration of one measurement into the report.
 func (c *caseReport) add(result *loadgen.CaseResult, elapsed time.Duration) {
 	c.latency.Merge(&result.Latency)
 	for code, n := range result.Errors {
@@ -136,6 +137,8 @@ func (r *benchReport) finish() {
 	}
 }
 
+// finish computes the totals, the rate of successful calls, the latency quantiles and the baseline's summary. Call it
+// only once, because it adds the errors to Failed.
 func (c *caseReport) finish() {
 	ok := int64(c.latency.Count())
 	for _, n := range c.Errors {
@@ -154,6 +157,7 @@ func (c *caseReport) finish() {
 	}
 }
 
+// finish computes the medians over all rounds, and the lowest and highest ratio. It needs at least one round.
 func (c *baselineReport) finish() {
 	column := func(f func(roundReport) float64) []float64 {
 		var all []float64

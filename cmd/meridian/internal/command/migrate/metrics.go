@@ -110,6 +110,7 @@ func (m *metricsFile) update(c journal.Checkpoint) {
 	}
 }
 
+// write updates each region's counts of throttled and unreached calls, and writes all metrics to the file.
 func (m *metricsFile) write() error {
 	for _, r := range m.regions {
 		t := r.Traffic()

@@ -137,6 +137,7 @@ func checkWriteAccess(path string) error {
 	return accessError(dir, unix.Access(dir, unix.W_OK|unix.X_OK))
 }
 
+// accessError wraps err as a failure to write path. It returns nil if err is nil.
 func accessError(path string, err error) error {
 	if err == nil {
 		return nil

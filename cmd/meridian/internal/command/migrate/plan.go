@@ -65,6 +65,8 @@ Exits with code 7 if any row would fail.`,
 	return c
 }
 
+// run implements "migrate plan": it reads the rows and prints what a run would do with them. It fails with
+// ExitFailedRows if any row would fail.
 func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if err := errors.Join(f.check(c), f.method.check(false), f.output.Check(c)); err != nil {
 		return err
@@ -154,6 +156,8 @@ func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func(
 	return dir.Rows(ctx), dir.Close, nil
 }
 
+// table prints the plan for a human reader: the totals, a table of the rows by source key and version, the failures and
+// the estimated calls and time.
 func (v planView) table(w io.Writer) {
 	skipped := ""
 	if v.Skipped > 0 {

@@ -63,6 +63,8 @@ type rollbackFlags struct {
 	output  cliout.PrinterFlags
 }
 
+// run implements "migrate rollback": it restores the old ciphertexts from the journal's undo file, or only counts them
+// in a dry run, and prints the result.
 func (f *rollbackFlags) run(c *cobra.Command) error {
 	if err := f.output.Check(c); err != nil {
 		return err
@@ -155,6 +157,7 @@ func (f *rollbackFlags) report(p *cliout.Printer, r *undo.Result) error {
 	return nil
 }
 
+// table prints the rollback's counts on one line, followed by the failures.
 func (v rollbackView) table(w io.Writer) {
 	done := "restored"
 	if v.DryRun {

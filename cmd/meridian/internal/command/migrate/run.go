@@ -143,6 +143,8 @@ Exits with code 7 if any row failed.`,
 // often when many bytes are in flight. The set of ids for duplicate detection is outside the heap.
 func runMemory() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 20} }
 
+// run implements "migrate run": it opens the regions and the rows (a table, a program, a directory or the file at
+// path), starts or resumes the migration, and prints the result. If the rows go to stdout, the result goes to stderr.
 func (f *runFlags) run(c *cobra.Command, path string) error {
 	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
 		return err

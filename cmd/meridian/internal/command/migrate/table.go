@@ -204,6 +204,8 @@ type tableFlag struct {
 	value        *string
 }
 
+// named returns the flags that describe the table, all but --db, each with its name, a label and a pointer to its
+// value.
 func (f *tableFlags) named() []tableFlag {
 	return []tableFlag{
 		{"table", "table", &f.spec.Table}, {"key", "key column", &f.spec.Key},

@@ -95,6 +95,9 @@ Exits with code 6 if any data key differs.`,
 	return c
 }
 
+// run implements "migrate verify": it compares the data keys of all rows, or of a sample, before and after a run, and
+// prints the result. The standard method exposes data keys in plaintext, so it requires --open and first tries to
+// record the exposure in the journal.
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	if err := f.check(c); err != nil {
 		return err

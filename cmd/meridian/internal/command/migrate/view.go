@@ -58,6 +58,7 @@ func newRunView(journalPath string, header journal.Header, last journal.Checkpoi
 	return v
 }
 
+// table prints the run's counts and state on one line, followed by the failures.
 func (v runView) table(w io.Writer) {
 	fmt.Fprintf(
 		w, "rows %s: moved %s, kept %s, ", cliout.FormatNumber(uint64(v.Rows)), cliout.FormatNumber(uint64(v.Moved)),

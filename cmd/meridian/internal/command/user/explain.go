@@ -102,6 +102,8 @@ func fetchExplanation(ctx context.Context, s *cli.Session, id string) (explanati
 	return e, err
 }
 
+// write prints the rejected request and the cause: why authentication failed, or the permission that was needed and the
+// statement that decided, if there is one.
 func (e explanation) write(w io.Writer) {
 	pairs := []string{
 		"request", strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node),

@@ -251,6 +251,8 @@ func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f
 	})
 }
 
+// write prints the permission differences, the unknown users that pending key policies name, and a notice if the result
+// was truncated.
 func (c *checkResult) write(w io.Writer) {
 	c.PermissionDiff.Write(w)
 	for _, k := range c.PendingKeys {

@@ -59,6 +59,8 @@ type userImport struct {
 	digest string
 }
 
+// newUserImportCommand returns "user import", which imports the users named by the arguments after FILE, or all users
+// in the file if none is named. Without --yes or a terminal to confirm on, the command is a dry run.
 func newUserImportCommand(v *cli.APICommand) *cobra.Command {
 	var im userImport
 	c := &cobra.Command{
@@ -291,6 +293,7 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 	return result, nil
 }
 
+// write prints, for each user, either the conflict that rejects it or its changes and skipped items.
 func (im importResult) write(w io.Writer) {
 	for _, u := range im.Users {
 		line := func(label, text string) { fmt.Fprintf(w, "  %-9s %s\n", label, cliout.Printable(text)) }
