@@ -45,8 +45,8 @@ type Config struct {
 }
 
 // Open opens a node's state file, or creates an empty one. It takes constant time because it does not verify the
-// records; [Store.Check] does that. It removes the temporary files of an interrupted restore or check, and does so
-// before it locks the state file.
+// records; [Store.Check] does that. Once it has locked the state file, it removes the temporary files of an
+// interrupted restore or check.
 //
 // Open returns ErrCorrupt if the file should be moved away and the state rebuilt. It can also return ErrFeatureLevel,
 // ErrLocked or an operating system error.
@@ -71,6 +71,9 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.removeTemporaryFiles(); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
 	if err := catchCorruption(func() error { return addMissingBuckets(db) }); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -80,14 +83,32 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// prepareFile removes temporary files left by a crash and creates the state file if it does not exist. The file is
-// created under another name and renamed once it is synced, because bbolt's own initialization is not safe against
-// power loss.
+// prepareFile creates the state file if it does not exist. The file is created under another name and renamed once it
+// is synced, because bbolt's own initialization is not safe against power loss.
 func (s *Store) prepareFile() error {
 	dir := filepath.Dir(s.cfg.Path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
+	switch _, err := os.Stat(s.cfg.Path); {
+	case err == nil:
+		return nil
+	case !errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("store: %w", err)
+	}
+	// Without a state file there is no lock to take, and no restore or check can be in progress.
+	if err := s.removeTemporaryFiles(); err != nil {
+		return err
+	}
+	if err := s.createFile(s.newPath()); err != nil {
+		return err
+	}
+	return s.moveIntoPlace()
+}
+
+// removeTemporaryFiles removes the files of a restore or check that a crash interrupted. If the state file exists, the
+// caller must hold its lock, because the files may otherwise belong to a running process.
+func (s *Store) removeTemporaryFiles() error {
 	if err := removeFile(s.cfg.Path + checkSuffix); err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
@@ -97,16 +118,7 @@ func (s *Store) prepareFile() error {
 	case !errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("store: %w", err)
 	}
-	switch _, err := os.Stat(s.cfg.Path); {
-	case err == nil:
-		return nil
-	case !errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("store: %w", err)
-	}
-	if err := s.createFile(s.newPath()); err != nil {
-		return err
-	}
-	return s.moveIntoPlace()
+	return nil
 }
 
 // removeFile removes a file. A missing file is not an error.

@@ -58,6 +58,25 @@ func TestOpenRefusesAFileInUse(t *testing.T) {
 	}
 }
 
+// The temporary files of a store that is open belong to a restore or check in progress.
+func TestOpenKeepsTheTemporaryFilesOfAFileInUse(t *testing.T) {
+	r := newRegion(t)
+	paths := []string{r.path + newSuffix, r.path + checkSuffix}
+	for _, path := range paths {
+		if err := os.WriteFile(path, []byte("in progress"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := Open(Config{Path: r.path}); !errors.Is(err, ErrLocked) {
+		t.Fatalf("error %v, want ErrLocked", err)
+	}
+	for _, path := range paths {
+		if _, err := os.Stat(path); err != nil {
+			t.Errorf("Open removed a file without holding the lock: %v", err)
+		}
+	}
+}
+
 func TestOpenNeedsAPath(t *testing.T) {
 	if _, err := Open(Config{}); err == nil {
 		t.Error("no error")
