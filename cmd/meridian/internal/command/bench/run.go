@@ -57,8 +57,8 @@ func (b *benchRun) loadError(err error) error {
 	return cli.CallError(err, "", b.Target.KeySource, time.Now())
 }
 
-// warmUpAndPresign sends real calls for warmUpTime, as fast as possible whatever cfg.Rate and cfg.Count say. It then
-// presigns as many requests as the run is expected to send, up to maxPresigned.
+// warmUpAndPresign sends real calls for warmUpTime, at cfg.Rate if that is set; they do not count towards cfg.Count.
+// It then presigns as many requests as the run is expected to send, up to maxPresigned.
 func warmUpAndPresign(ctx context.Context, cfg loadgen.Config) error {
 	total := 0
 	for _, c := range cfg.Cases {
@@ -67,7 +67,6 @@ func warmUpAndPresign(ctx context.Context, cfg loadgen.Config) error {
 	warm := cfg
 	warm.Duration = warmUpTime
 	warm.Count = 0
-	warm.Rate = 0
 	warm.Done = nil
 	result, err := loadgen.Run(ctx, warm)
 	if err != nil {
