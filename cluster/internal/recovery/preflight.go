@@ -19,6 +19,8 @@ type Preflight struct {
 	Self      string // the node that collected the positions
 	DataEpoch string // of that node; empty if unknown
 	Nodes     []MemberLog
+
+	selfCannotStart bool // Self cannot simply be started, so it does not count towards a quorum even as a voter
 }
 
 // MemberLog is the log position and condition of one member.
@@ -124,9 +126,14 @@ func (c *Preflight) selectIDs(matches func(MemberLog) bool) (ids []string) {
 // Own returns the entry of the node that collected the positions, or the zero value if that node is not listed.
 func (c *Preflight) Own() MemberLog { return c.find(c.Self) }
 
+// countsTowardsQuorum reports whether a member could take part in an election if it were running.
+func (c *Preflight) countsTowardsQuorum(h MemberLog) bool {
+	return h.Voter && (h.ID != c.Self || !c.selfCannotStart)
+}
+
 // Missing returns the voters that are unreachable or have no data, which a recovery must give up.
 func (c *Preflight) Missing() []string {
-	return c.selectIDs(func(h MemberLog) bool { return h.Voter && h.isMissing() })
+	return c.selectIDs(func(h MemberLog) bool { return c.countsTowardsQuorum(h) && h.isMissing() })
 }
 
 // Allows returns nil if this node may continue alone, and otherwise an error that says why not. lost lists the nodes
@@ -146,11 +153,11 @@ func (c *Preflight) checkQuorumLost() error {
 				h.ID, h.State,
 			)
 		}
-		if h.Voter && !h.isMissing() {
+		if c.countsTowardsQuorum(h) && !h.isMissing() {
 			states = append(states, h.ID+" "+h.State)
 		}
 	}
-	if len(states) == 1 && len(c.Missing()) == 0 && c.Own().Voter {
+	if len(states) == 1 && len(c.Missing()) == 0 && c.countsTowardsQuorum(c.Own()) {
 		return fmt.Errorf(
 			"1 of 1 voters is available: just start %s, which loses nothing. If it fails to start because of its log, "+
 				"run: meridian recover --without-log",

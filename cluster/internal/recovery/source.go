@@ -163,8 +163,6 @@ func (s *Source) Preflight(ctx context.Context) (*Preflight, error) {
 	}
 	for i := range statuses {
 		if own := &statuses[i]; own.ID == s.cfg.NodeID {
-			// A node that cannot simply be started does not count towards a majority.
-			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack
 			own.Status = &protocol.NodeStatus{
 				Role:      "stopped",
 				DataEpoch: datadir.DataEpoch(s.memberStore),
@@ -173,7 +171,9 @@ func (s *Source) Preflight(ctx context.Context) (*Preflight, error) {
 			own.Error = ""
 		}
 	}
-	return NewPreflight(ctx, s.cfg.Dialer, statuses), ctx.Err()
+	preflight := NewPreflight(ctx, s.cfg.Dialer, statuses)
+	preflight.selfCannotStart = s.withoutLog || s.resetTime || s.rolledBack
+	return preflight, ctx.Err()
 }
 
 // ResetTime makes Recover set the region's time back to this host's clock. This is the only remedy after the clock of a

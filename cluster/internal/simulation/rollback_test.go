@@ -72,6 +72,11 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 				}
 				s, err := cluster.OpenRecoverySource(n.configured(), false)
 				r.must(err)
+				preflight, err := s.Preflight(r.Context())
+				r.must(err)
+				if !preflight.Own().Voter {
+					r.Error("the preflight shows the only voter as a non-voter")
+				}
 				r.must(errors.Join(s.Recover(r.Context(), nil, r.lists()), s.Close()))
 				r.continueWith(n)
 				if state := r.key(n, r.keys[0]).State; state != store.Disabled {
