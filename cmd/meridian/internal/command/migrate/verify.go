@@ -174,8 +174,12 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 }
 
 // applyJournal takes the settings of a run over files from its journal, and warns if the run is not done. A missing
-// journal is an error only if --journal names it. For a table or a directory applyJournal does nothing.
+// journal is an error only if --journal names it. A run from one directory to another supplies only its shard.
+// For a table or an in-place run applyJournal does nothing.
 func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Printer) error {
+	if f.dir.given() && f.out != "" {
+		return f.applyDirShard(c)
+	}
 	if f.table.given() || f.dir.given() {
 		return nil
 	}
@@ -201,6 +205,22 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cliout.Pr
 			p.Err, "the run is not done: it has processed %s rows so far\n", cliout.FormatNumber(uint64(last.Rows)),
 		)
 	}
+	return nil
+}
+
+// applyDirShard takes the shard of a run from one directory to another from its journal, unless --shard is set.
+func (f *verifyFlags) applyDirShard(c *cobra.Command) error {
+	if f.shard != "" {
+		return nil
+	}
+	header, _, err := journal.Read(f.journalPath())
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !c.Flags().Changed("journal"):
+		return nil // the output may have come from another machine
+	case err != nil:
+		return journalError(f.journalPath(), err)
+	}
+	f.shard = header.Options[journal.OptionShard]
 	return nil
 }
 
