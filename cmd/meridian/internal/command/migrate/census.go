@@ -124,6 +124,9 @@ func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) e
 	if err == nil {
 		err = census.Add(rows)
 	}
+	if errors.Is(err, rowfile.ErrHeader) && !errors.Is(err, rowfile.ErrNoField) {
+		err = fmt.Errorf("%w; for files that hold one ciphertext each, use --dir DIR --glob PATTERN", err)
+	}
 	if err != nil {
 		return clierr.Wrap(err, "%s: ", path)
 	}

@@ -38,6 +38,7 @@ type retirement struct {
 	DryRun    bool          `json:"dry_run,omitempty"`
 	Use       *cli.KeyUsage `json:"use,omitempty"` // of the key
 	cli.ResponseInfo
+	onlyVersion bool     // the key has no other version, so retiring this one deletes the key
 	hasNonFiles bool     // Census includes a directory or a table
 	empty       []string // entries of Census that had no rows
 }
@@ -147,7 +148,8 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	}
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
-	if len(versions) > 1 {
+	r.onlyVersion = len(versions) == 1
+	if !r.onlyVersion {
 		return s.Value(r, r.statement)
 	}
 	return deleteRetired(ctx, s, f, ref, k, r)
@@ -338,11 +340,14 @@ func (r *retirement) censusSummary() string {
 
 // statement prints the retirement as text.
 func (r *retirement) statement(w io.Writer) {
-	is := "is"
-	if r.DryRun {
-		is = "would be"
+	outcome := "is not needed by the ciphertexts that were checked"
+	switch {
+	case r.Destroyed:
+		outcome = "is retired"
+	case r.DryRun && r.onlyVersion:
+		outcome = "would be retired"
 	}
-	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
+	fmt.Fprintf(w, "Version %d of key %s %s.\n\n", r.Number, r.Key, outcome)
 	cliout.Fields(
 		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
 		strings.Join(r.Census, ", "), "  last use", r.Use.FormatVersionUse(r.Version),
@@ -360,9 +365,8 @@ func (r *retirement) statement(w io.Writer) {
 	default:
 		fmt.Fprintf(
 			w,
-			"\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nThe region can "+
-				"still decrypt ciphertexts that were not in these files, until you delete the key: "+
-				"meridian key delete %s\n",
+			"\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.\n"+
+				"Only deleting the key, with all its versions, ends that: meridian key delete %s\n",
 			r.Key,
 		)
 	}
