@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -19,8 +21,8 @@ import (
 // renewBefore is the remaining validity below which existing certificates are reissued.
 const renewBefore = 30 * 24 * time.Hour
 
-// writeFiles writes the region's files. It keeps an existing root key. If any certificate is missing or about to
-// expire, it replaces all of them and their CAs.
+// writeFiles writes the region's files. It keeps an existing root key. If any certificate is missing, is about to
+// expire or lacks a host name, it replaces all of them and their CAs.
 func (r *Region) writeFiles(l *Layout) error {
 	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
 		return err
@@ -36,8 +38,9 @@ func (r *Region) writeFiles(l *Layout) error {
 	if err := writeFile(filepath.Join(r.Dir, "root.secret"), []byte(AccessKeySecret+"\n")); err != nil {
 		return err
 	}
-	if !r.certificatesValid() {
-		if err := r.issueCertificates(); err != nil {
+	hosts := append([]string{"127.0.0.1", "::1", "localhost"}, l.hosts...)
+	if !r.certificatesValid(hosts) {
+		if err := r.issueCertificates(hosts); err != nil {
 			return err
 		}
 	}
@@ -74,13 +77,17 @@ func (l *Layout) PinTransportKeys() error {
 	return l.save()
 }
 
-// certificatesValid reports whether every node has certificates that are valid for at least renewBefore.
-func (r *Region) certificatesValid() bool {
+// certificatesValid reports whether every node has certificates that cover hosts and are valid for at least
+// renewBefore.
+func (r *Region) certificatesValid(hosts []string) bool {
 	for _, n := range r.Nodes {
 		for _, kind := range []string{".api", ".cluster"} {
 			base := filepath.Join(r.Dir, n.ID+kind)
 			pair, err := transport.LoadPair(base+".crt", base+".key")
 			if err != nil || time.Until(pair.Leaf.NotAfter) < renewBefore {
+				return false
+			}
+			if slices.ContainsFunc(hosts, func(host string) bool { return pair.Leaf.VerifyHostname(host) != nil }) {
 				return false
 			}
 		}
@@ -90,7 +97,7 @@ func (r *Region) certificatesValid() bool {
 
 // issueCertificates creates two CAs, one for the API and one for traffic between nodes, and issues each node a
 // certificate from both. The CAs' private keys are discarded.
-func (r *Region) issueCertificates() error {
+func (r *Region) issueCertificates(hosts []string) error {
 	for _, kind := range []struct{ name, ca string }{{"api", "ca.pem"}, {"cluster", "cluster-ca.pem"}} {
 		ca, err := transport.NewCA(r.ID)
 		if err != nil {
@@ -105,7 +112,7 @@ func (r *Region) issueCertificates() error {
 			}
 		}
 		for _, n := range r.Nodes {
-			cert, key, err := ca.Issue(n.ID, []string{"127.0.0.1", "::1", "localhost"})
+			cert, key, err := ca.Issue(n.ID, hosts)
 			if err != nil {
 				return err
 			}
@@ -128,6 +135,14 @@ func writeFile(path string, text []byte) error {
 
 // object is a YAML mapping in the configuration file.
 type object = map[string]any
+
+// listenAddress returns the address on which an API listener with this loopback address listens.
+func (l *Layout) listenAddress(address string) string {
+	if len(l.hosts) == 0 {
+		return address
+	}
+	return strings.TrimPrefix(address, "127.0.0.1")
+}
 
 // renderConfig returns the content of the node's configuration file.
 func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
@@ -154,12 +169,13 @@ func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
 		"node":   object{"id": n.ID, "data": filepath.Join("data", n.ID)},
 		"region": object{"id": r.ID, "account": Account},
 		"listen": object{
-			"api":  object{"address": n.API, "tls": object{"cert": n.ID + ".api.crt", "key": n.ID + ".api.key"}},
-			"http": object{"address": n.HTTP},
+			"api":  object{"address": l.listenAddress(n.API), "tls": object{"cert": n.ID + ".api.crt", "key": n.ID + ".api.key"}},
+			"http": object{"address": l.listenAddress(n.HTTP)},
 			"cluster": object{"address": n.Cluster, "tls": object{
 				"cert": n.ID + ".cluster.crt", "key": n.ID + ".cluster.key", "ca": "cluster-ca.pem",
 			}},
-			"ops": object{"address": n.Ops},
+			"ops":   object{"address": n.Ops},
+			"names": l.hosts,
 		},
 		"bootstrap": object{"voters": voters},
 		"access":    object{"root": object{"id": AccessKeyID, "secret": "file://root.secret"}},

@@ -42,6 +42,8 @@ type Options struct {
 	Regions int
 	Nodes   int // per region
 	Port    int // the first of consecutive ports, four per node; 0 picks free ports
+	// Hosts are names under which other hosts reach the API. If there are any, the API listens on all addresses.
+	Hosts []string
 }
 
 // Layout describes the regions in a directory. It is stored there as layout.json.
@@ -50,6 +52,7 @@ type Layout struct {
 	Port    int       `json:"port"` // Options.Port of the first run
 	Regions []*Region `json:"regions"`
 
+	hosts    []string // Options.Hosts of this run
 	reserved reservations
 	lock     *os.File // the locked directory
 }
@@ -161,6 +164,7 @@ func Prepare(o Options) (l *Layout, err error) {
 		return nil, err
 	}
 	l.Dir = dir
+	l.hosts = o.Hosts
 	l.lock = lockFile
 	l.setPaths()
 	for _, r := range l.Regions {

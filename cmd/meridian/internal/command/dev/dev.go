@@ -9,12 +9,14 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/config"
 )
 
 // devOptions are the flags of `meridian dev`.
 type devOptions struct {
 	regions, nodes int
 	port           int
+	hosts          []string      // names under which other hosts reach the API; empty for loopback only
 	persist        string        // directory to keep; empty for a temporary one
 	readyFile      string        // empty: none
 	set            []string      // PATH=VALUE for every node
@@ -33,7 +35,10 @@ a key named alias/demo. Ctrl-C stops them all. With -- COMMAND, it runs COMMAND
 with the endpoint and access key in its environment, and exits with its exit code.
 
 Data is stored in a temporary directory and deleted on exit, unless you pass
---persist. Do not use this in production: the access key is public.`,
+--persist. Do not use this in production: the access key is public.
+
+In a container, pass --host with the container's name, so that a published port
+and other containers reach the API. Everyone who can connect then has root access.`,
 		Example: `  meridian dev
   meridian dev -- aliyun kms Encrypt --KeyId alias/demo --Plaintext aGVsbG8=
   meridian dev --nodes 3 --regions 2 --persist ./state`,
@@ -73,6 +78,8 @@ Data is stored in a temporary directory and deleted on exit, unless you pass
 		"first port of a consecutive range, four per server (default 9410, or free ports with "+
 			"--ready-file or a command)",
 	)
+	f.StringSliceVar(&o.hosts, "host", nil,
+		"serve the API on all addresses, with a certificate for this `NAME` and localhost; may be repeated")
 	f.StringVar(&o.persist, "persist", "", "keep the data in this `DIR`, and reuse any data that is already there")
 	f.StringVar(
 		&o.readyFile, "ready-file", "",
@@ -94,6 +101,12 @@ func (o *devOptions) check() error {
 	}
 	if o.port < 0 || o.port > 65535 {
 		return clierr.UsageError("--port is %d; a port is a number up to 65535", o.port)
+	}
+	for _, host := range o.hosts {
+		if !config.ValidHost(host) {
+			return clierr.UsageError("--host is %q; it must be a host name or an address that clients use, "+
+				"without a port", host)
+		}
 	}
 	if o.restart < 0 {
 		return clierr.UsageError("--restart cannot be negative")

@@ -76,7 +76,7 @@ func (d *devRun) prepare(dir string) error {
 	}
 	var err error
 	d.servers, err = prepareServers(
-		devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...,
+		devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port, Hosts: d.o.hosts}, args...,
 	)
 	if err != nil {
 		return err
