@@ -56,6 +56,14 @@ need() {
   ) 9>"$shared/apt-lock"
 }
 
+# need_conda PACKAGE=VERSION... installs programs from conda-forge for this section, and puts them first in PATH.
+need_conda() {
+  command -v micromamba >/dev/null || skip "needs micromamba, to install $*"
+  echo "installing $*"
+  micromamba create --yes --quiet --prefix "$work/conda" --override-channels --channel conda-forge "$@"
+  PATH=$work/conda/bin:$PATH
+}
+
 # build_meridian builds $meridian, once in a run.
 build_meridian() { [[ -x $meridian ]] || go build -o "$meridian" ./cmd/meridian; }
 

@@ -1,0 +1,289 @@
+# Copied from deploy/alerts by go test ./cmd/meridian/tests/repo -update. Do not edit.
+# Prometheus alerts for a region. Scrape /metrics on listen.ops of every node. Use one job per region, named meridian or
+# meridian-REGION, because region-wide expressions group by job.
+#
+# severity page: requests are failing, or will after one more failure. severity ticket: handle within the working day.
+groups:
+  - name: meridian
+    rules:
+      # Availability as callers see it, evaluated like `meridian status --check`.
+      - alert: MeridianReadsStopped
+        expr: count by (job) (up{job=~"meridian.*"}) unless on (job) meridian_node_ready == 1
+        for: 10s
+        labels: { severity: page }
+        annotations:
+          summary: "No node of {{ $labels.job }} serves reads or cryptographic operations"
+          runbook_url: docs/runbooks/region-refuses.md
+      - alert: MeridianNoRoomForWrites
+        expr: >-
+          count by (job) (meridian_cluster_disk_low == 1 and on (job, instance) meridian_raft_is_leader == 1)
+          or count by (job) (meridian_cluster_disk_low == 1)
+          unless on (job) count by (job) (meridian_cluster_disk_low == 0 and on (job, instance) meridian_lease_remaining_seconds > 0)
+          > count by (job) (up{job=~"meridian.*"}) / 2
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} rejects writes: its leader, or a majority of its nodes, is out of disk space"
+          runbook_url: docs/runbooks/disk-low.md
+      - alert: MeridianOneFaultAway
+        expr: >-
+          (
+            count by (job) (meridian_lease_remaining_seconds > 0 unless on (job, instance) meridian_cluster_disk_low == 1)
+            <= count by (job) (up{job=~"meridian.*"}) / 2 + 1
+            > count by (job) (up{job=~"meridian.*"}) / 2
+            or count by (job) (meridian_node_ready == 1) == 1
+          ) and on (job) count by (job) (up{job=~"meridian.*"}) > 2
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} is serving but cannot tolerate another failure: losing one more node stops writes or reads"
+          runbook_url: docs/runbooks/one-fault-away.md
+      - alert: MeridianNodeDown
+        expr: up{job=~"meridian.*"} == 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is not responding: the region tolerates one failure fewer"
+          runbook_url: docs/runbooks/node-down.md
+      - alert: MeridianMemberDown
+        expr: max by (job, member) (meridian_cluster_member_down) == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} is down but is still a member. If it is lost, run: meridian cluster token, then on a new host: meridian join TOKEN --replace {{ $labels.member }}"
+          runbook_url: docs/runbooks/node-down.md
+      - alert: MeridianNodeRestarts
+        expr: changes(process_start_time_seconds{job=~"meridian.*"}[15m]) > 2
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is restarting repeatedly"
+          runbook_url: docs/runbooks/node-down.md
+      - alert: MeridianNodeNotReady
+        expr: meridian_node_ready == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} rejects reads and cryptographic operations"
+          runbook_url: docs/runbooks/node-not-ready.md
+      - alert: MeridianNoLease
+        expr: meridian_node_refuses{reason="no_lease"} == 1 and on (job, instance) meridian_lease_remaining_seconds == 0
+        for: 10s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has no lease: it has no contact with a leader"
+          runbook_url: docs/runbooks/no-lease.md
+      - alert: MeridianReadsRefused
+        expr: increase(meridian_lease_refused_reads_total[5m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} rejected {{ $value | humanize }} requests because it had no lease"
+          runbook_url: docs/runbooks/no-lease.md
+      - alert: MeridianNodeUnreachable
+        expr: increase(meridian_cluster_unheard_total[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} stepped down as leader because the other nodes cannot connect to it at {{ $labels.address }}"
+          runbook_url: docs/runbooks/no-lease.md
+      - alert: MeridianNodeNotLetIn
+        expr: meridian_node_refuses{reason="waiting"} == 1 or meridian_node_refuses{reason="old_disk"} == 1 or meridian_node_refuses{reason="unreachable"} == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot participate ({{ $labels.reason }}): run meridian status for the next step"
+          runbook_url: docs/runbooks/node-not-let-in.md
+      - alert: MeridianDiskRolledBack
+        expr: meridian_cluster_rolled_back_timestamp_seconds > 0 and time() - meridian_cluster_rolled_back_timestamp_seconds < 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} was started on a rolled-back disk"
+          runbook_url: docs/runbooks/old-disk.md
+      - alert: MeridianNodeCopied
+        expr: max by (job) (meridian_cluster_copies) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "A duplicate of a node of {{ $labels.job }} was started and rejected: meridian status identifies it"
+          runbook_url: docs/runbooks/node-copied.md
+      - alert: MeridianForeignNode
+        expr: max by (job) (meridian_cluster_foreign_nodes) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has contacted a node of another region with the same name: meridian status identifies it"
+          runbook_url: docs/runbooks/foreign-node.md
+      - alert: MeridianNoLeader
+        expr: sum by (job) (meridian_raft_is_leader) == 0
+        for: 15s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has no leader: writes are unavailable"
+          runbook_url: docs/runbooks/no-leader.md
+      - alert: MeridianNodeBehind
+        expr: >-
+          meridian_node_refuses{reason="behind"} == 1
+          or max by (job) (meridian_cluster_applied_index) - on (job) group_right () meridian_cluster_applied_index > 10000
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is lagging behind the region"
+          runbook_url: docs/runbooks/node-behind.md
+      - alert: MeridianNodeSealed
+        expr: meridian_cluster_sealed == 1 and on (job, instance) meridian_node_refuses{reason="sealed"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has no root key: it replicates but rejects cryptographic operations"
+          runbook_url: docs/runbooks/node-sealed.md
+      - alert: MeridianNodeRemoved
+        expr: meridian_node_refuses{reason="removed"} == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is no longer a member of its region"
+          runbook_url: docs/runbooks/node-removed.md
+      - alert: MeridianStorageFault
+        expr: meridian_cluster_healthy == 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} had a fatal storage error and should have exited"
+          runbook_url: docs/runbooks/storage-fault.md
+      - alert: MeridianStorageSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(meridian_cluster_storage_seconds_bucket[5m]))) > 0.05
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its disk at the 99th percentile"
+          runbook_url: docs/runbooks/storage-slow.md
+      - alert: MeridianDiskLow
+        expr: meridian_cluster_disk_low == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is out of disk space; as a leader it rejects writes"
+          runbook_url: docs/runbooks/disk-low.md
+      - alert: MeridianWritesRefused
+        expr: increase(meridian_cluster_writes_total{outcome="unavailable"}[5m]) > 0 or increase(meridian_cluster_writes_total{outcome="throttled"}[5m]) > 0 or increase(meridian_cluster_writes_total{outcome="disk_full"}[5m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} rejected writes: {{ $labels.outcome }}"
+          runbook_url: docs/runbooks/writes-refused.md
+      - alert: MeridianWritesUncertain
+        expr: increase(meridian_cluster_writes_total{outcome="unknown"}[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} could not determine the outcome of {{ $value | humanize }} writes"
+          runbook_url: docs/runbooks/writes-uncertain.md
+      - alert: MeridianStateDiffers
+        expr: meridian_state_differs == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} and another node have different states at the same index"
+          runbook_url: docs/runbooks/states-differ.md
+      - alert: MeridianStateNotCompared
+        expr: time() - meridian_state_compared_timestamp_seconds > 900
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has not confirmed for 15 minutes that its state matches a quorum's"
+          runbook_url: docs/runbooks/state-not-compared.md
+      - alert: MeridianStateSeeding
+        expr: meridian_state_seeding == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has lost its state and cannot fetch it from the other nodes"
+          runbook_url: docs/runbooks/state-seeding.md
+      - alert: MeridianStateRebuilt
+        expr: time() - meridian_state_rebuilt_timestamp_seconds < 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} found its state corrupt or missing and rebuilt it"
+          runbook_url: docs/runbooks/state-rebuilt.md
+      - alert: MeridianClocksDisagree
+        expr: meridian_cluster_clock_alarm == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The clocks of {{ $labels.job }} disagree: scheduled key destruction is paused"
+          runbook_url: docs/runbooks/clocks-disagree.md
+      - alert: MeridianRotationsHeld
+        expr: meridian_cluster_rotations_held == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} is running out of key versions: scheduled rotations are paused"
+          runbook_url: docs/runbooks/rotations-held.md
+      - alert: MeridianBadKeyVersion
+        expr: increase(meridian_cluster_bad_versions_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} found a new key version that failed its self-check before it was used"
+          runbook_url: docs/runbooks/bad-key-version.md
+      - alert: MeridianCertificateEnds
+        expr: 0 < meridian_certificate_not_after_seconds - time() < 14 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          runbook_url: docs/runbooks/certificate-ends.md
+      - alert: MeridianCertificateEnded
+        expr: meridian_certificate_not_after_seconds > 0 and meridian_certificate_not_after_seconds < time() + 86400
+        labels: { severity: page }
+        annotations:
+          summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} has expired or expires within a day"
+          runbook_url: docs/runbooks/certificate-ends.md
+      - alert: MeridianCallersThrottled
+        expr: sum by (job, instance) (rate(meridian_api_requests_total{code="Rejected.Throttling"}[5m])) > 0 or sum by (job, instance) (rate(meridian_api_connections_refused_total[5m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps throttling a caller that exceeds its share"
+          runbook_url: docs/runbooks/callers-throttled.md
+      - alert: MeridianHandlerPanicked
+        expr: increase(meridian_api_panics_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} failed {{ $value | humanize }} requests with InternalFailure after a panic"
+          runbook_url: docs/runbooks/handler-panicked.md
+      - alert: MeridianBackupTooOld
+        expr: min by (job) (meridian_backup_age_seconds) > 2 * max by (job) (meridian_backup_interval_seconds > 0) + 600
+        for: 10m # the age is +Inf until the first backup is complete
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has missed two scheduled backups, or has none"
+          runbook_url: docs/runbooks/backups-fail.md
+      - alert: MeridianBackupFailing
+        expr: meridian_backup_failing == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is failing to write its backups or the list of destroyed keys"
+          runbook_url: docs/runbooks/backups-fail.md
+      - alert: MeridianAuditFailing
+        expr: max by (job, instance) (meridian_audit_failing) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log and is rejecting requests"
+          runbook_url: docs/runbooks/audit-trail.md
+      - alert: MeridianAuditGivesWay
+        expr: increase(meridian_audit_gave_way_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is evicting key usage records from its audit log because it is low on space"
+          runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianAuditHistoryShort
+        expr: meridian_audit_oldest_record_age_seconds{file="uses"} < 86400 and increase(meridian_audit_evicted_files_total{file="uses"}[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} evicts audit records that are less than a day old"
+          runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianAuditFileLost
+        expr: sum by (job, instance) (increase(meridian_audit_lost_files_total[1h])) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "Another program removed or replaced an open audit file of {{ $labels.instance }}"
+          runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianKeyVersionsHigh
+        expr: max by (job) (meridian_cluster_key_versions) >= 0.8 * min by (job) (meridian_cluster_key_versions_limit > 0)
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} uses 80 % or more of limits.key_versions: rotation stops before the limit"
+          runbook_url: docs/runbooks/rotations-held.md

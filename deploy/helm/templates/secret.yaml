@@ -1,0 +1,41 @@
+{{- /*
+A new root key cannot unseal an existing region. The chart therefore generates secrets only if it sees that the cluster
+has neither the Secret nor a data volume of this release. The Secret is also immutable, and outlives the release.
+*/ -}}
+{{- if not .Values.existingSecret -}}
+{{- $name := include "meridian.name" . -}}
+
+{{- /* With a connection to the cluster, a lookup without a name returns a list object, even if it has no items. */ -}}
+{{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" -}}
+{{- if not $claims -}}
+{{- fail "without access to the cluster (helm template, Argo CD), each rendering would generate a new root key: create the Secret yourself and set existingSecret, as docs/operations/kubernetes.md shows" -}}
+{{- end -}}
+
+{{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data -}}
+{{- if not $data -}}
+{{- $used := .Release.IsUpgrade -}}
+{{- range $claims.items -}}
+{{- $used = or $used (regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name) -}}
+{{- end -}}
+{{- if $used -}}
+{{- fail (printf "the Secret %s is missing, and a new root key cannot unseal the existing region: create a Secret from your offline copy and set existingSecret" $name) -}}
+{{- end -}}
+
+{{- /* docs/reference/formats.md describes the root key file. */ -}}
+{{- $key := randBytes 32 -}}
+{{- $id := print "meridian/root-key/fingerprint/1" (b64dec $key) | sha256sum | trunc 32 -}}
+{{- $data = dict "root.key" (printf "meridian-root-key: 1\nid: %s\nkey: %s\n" $id $key | b64enc) -}}
+{{- $_ := set $data "root.secret" (randAlphaNum 40 | b64enc) -}}
+{{- $_ = set $data "join.secret" (randBytes 32 | b64enc) -}}
+{{- end -}}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  {{- include "meridian.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+immutable: true
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- end }}

@@ -1,0 +1,93 @@
+{{- $name := include "meridian.name" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "meridian.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ empty .Values.maintenance.args | ternary .Values.replicas 0 }}
+  serviceName: {{ $name }}-peers
+  # No node is ready without the others, so they must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "meridian.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "meridian.nodeLabels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "meridian.pod" . | nindent 6 }}
+      # The preStop delay, twice shutdown.grace, and a margin.
+      terminationGracePeriodSeconds: 35
+      affinity:
+        podAntiAffinity:
+          {{- $selector := dict "matchLabels" (include "meridian.nodeLabels" . | fromYaml) }}
+          {{- $term := dict "labelSelector" $selector "topologyKey" .Values.antiAffinity.topologyKey }}
+          {{- if .Values.antiAffinity.required }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toYaml $term | indent 14 | trim }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                {{- toYaml $term | nindent 16 }}
+          {{- end }}
+      containers:
+        - {{ include "meridian.container" . | indent 10 | trim }}
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: PEERS
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-peers, key: peers }
+          args:
+            - start
+            - --address=$(POD_NAME).{{ include "meridian.peerDomain" . }}
+            - --peers=$(PEERS)
+            - --region={{ .Values.region }}
+            - --account={{ .Values.account }}
+            - --root-key=/secrets/root.key
+            - --root-secret=/secrets/root.secret
+            - --join-secret=/secrets/join.secret
+          ports:
+            - { name: api, containerPort: 9410 }
+            - { name: cluster, containerPort: 9411 }
+            - { name: ops, containerPort: 9412 }
+          # Checking or rebuilding a large state can take minutes.
+          startupProbe:
+            httpGet: { path: /healthz, port: ops }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: { path: /healthz, port: ops }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: ops }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          lifecycle:
+            # The node serves until the Service has stopped sending it new connections.
+            preStop:
+              sleep: { seconds: 5 }
+      volumes:
+        {{- include "meridian.volumes" . | nindent 8 }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }

@@ -1,0 +1,90 @@
+# docs/operations/kubernetes.md explains how to install and operate the chart.
+
+# Permanent id of the region, which every ciphertext contains, such as cn-hangzhou-self. Required.
+region: ""
+# Permanent account number, as used in ARNs. Write it in quotes.
+account: "100000000000001"
+# Number of nodes: 1, 3, 5, 7 or 9. Demote nodes before you lower it.
+replicas: 3
+
+image:
+  repository: meridian
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets with credentials for the registry.
+  pullSecrets: []
+
+# Name of a Secret with the files root.key, root.secret and join.secret. If it is empty, the first install generates
+# a Secret. Tools that only render the chart, such as helm template and Argo CD, must set it.
+existingSecret: ""
+
+# The data volume of each node. Kubernetes does not let an upgrade change these values.
+storage:
+  size: 10Gi
+  # The default is the cluster's default class.
+  className: ""
+
+# Scheduled backups, on one ReadWriteMany volume that all nodes share.
+backups:
+  enabled: false
+  every: 1h
+  keep: 48
+  # Name of a PersistentVolumeClaim. If it is empty, the chart creates a claim with the size and class below.
+  existingClaim: ""
+  size: 10Gi
+  className: ""
+
+# The Service through which applications call the API.
+service:
+  type: ClusterIP
+  port: 9410
+  annotations: {}
+  # Additional host names that clients use, such as a load balancer's. The API's certificate includes them.
+  names: []
+clusterDomain: cluster.local
+
+# Further settings of the server by path, such as log.level: debug. See docs/reference/configuration.md.
+settings: {}
+
+resources:
+  requests: { cpu: 250m, memory: 256Mi }
+  limits: { memory: 2Gi }
+
+antiAffinity:
+  # Whether two nodes must (true) or only should (false) run in different places. Use false on a test cluster.
+  required: true
+  # The label that defines a place. Use topology.kubernetes.io/zone to spread the nodes across zones.
+  topologyKey: kubernetes.io/hostname
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+# The pod's user and groups. Set them to null on OpenShift, which assigns its own.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+
+# Only the region's own pods reach the cluster port. The lists name the other sources (NetworkPolicyPeer) that may
+# reach the API and the ops port. An empty list admits every source.
+networkPolicy:
+  enabled: true
+  apiFrom: []
+  opsFrom: []
+
+# These objects need the Prometheus Operator. Use the labels that your Prometheus selects.
+serviceMonitor:
+  enabled: false
+  interval: 10s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# While args is set, all nodes are stopped, and a Job runs "meridian ARGS" on the volume of the pod with this ordinal.
+# Restore and recovery use it.
+maintenance:
+  args: []
+  ordinal: 0
