@@ -1,6 +1,10 @@
 package crypto
 
-import "io/fs"
+import (
+	"io/fs"
+
+	"meridian/crypto/internal/filegroup"
+)
 
 // IsPrivateFile reports whether the permissions of a file or directory are safe for a secret. They are in three cases:
 //
@@ -10,5 +14,5 @@ import "io/fs"
 //   - One of the process's groups has the same access as the owner, and no other account of the host is in that group.
 //     The fsGroup of a pod does this to the files of a volume. This case applies only on Linux.
 func IsPrivateFile(info fs.FileInfo) bool {
-	return info.Mode().Perm()&0o077 == 0 || isSharedSafely(info)
+	return info.Mode().Perm()&0o077 == 0 || filegroup.IsTrusted(info)
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package crypto
+package filegroup
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// isSharedSafely reports whether a file is shared with a group in one of the ways that IsPrivateFile allows.
-func isSharedSafely(info fs.FileInfo) bool {
+// IsTrusted reports whether a file is shared with a group in one of the ways that crypto.IsPrivateFile lists.
+func IsTrusted(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return false
@@ -37,7 +37,7 @@ type processIdentity struct {
 	etc    fs.FS // holds passwd, group and nsswitch.conf; nil if the system keeps its accounts elsewhere
 }
 
-// trustsGroup is the check of isSharedSafely for a file with the given mode, owner and group.
+// trustsGroup is the check of IsTrusted for a file with the given mode, owner and group.
 func (p processIdentity) trustsGroup(mode fs.FileMode, owner, group uint32) bool {
 	if mode&0o007 != 0 || !slices.Contains(p.groups, int(group)) {
 		return false

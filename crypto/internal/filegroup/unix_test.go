@@ -1,6 +1,6 @@
 //go:build unix
 
-package crypto
+package filegroup
 
 import (
 	"io/fs"
