@@ -19,6 +19,7 @@ func newGate(n *Node) *members.Admitter {
 		Self:          n.cfg.NodeID,
 		Address:       n.cfg.address(),
 		DialOverrides: n.cfg.Transport.Via,
+		Listed:        n.cfg.Peers,
 		Restored:      n.cfg.Restored,
 		Heartbeat:     n.cfg.Timing.Heartbeat,
 		Peers:         n.members,

@@ -28,6 +28,7 @@ type Config struct {
 	Self          string            // this node's id
 	Address       string            // the configured address, which may differ from the one in the peer list
 	DialOverrides map[string]string // by node id: addresses to dial instead of the members' own
+	Listed        []string          // the addresses at which the operator expects members (cluster.peers)
 	Restored      bool              // the operator allows a start from a rolled-back disk (--restored)
 	Heartbeat     time.Duration     // Raft's heartbeat timeout; the waits in this package are multiples of it
 

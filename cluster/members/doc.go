@@ -13,7 +13,8 @@
 //  1. Duplicates. Each member calls back the address that it has on record for the starting node, and so does the
 //     starting node itself. If another process responds there, the starting node is a duplicate and exits. A failed
 //     callback is no objection, unless the node claims a new address and is unreachable there too. Without a leader,
-//     more than half of the other voters must accept a new address. (handler.go, decision.go)
+//     more than half of the other voters must accept a new address, unless the operator has configured it on the
+//     members that respond. (handler.go, decision.go)
 //  2. With a leader. The leader commits a barrier while the starting node is still outside Raft. A quorum without
 //     that node then holds every committed entry, so a rollback of its disk does no harm. (handler.go)
 //  3. Without a leader. The node proceeds once all voters have responded. It also proceeds once a majority has been

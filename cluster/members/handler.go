@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -110,7 +111,7 @@ func (a *Admitter) recordRejection(node protocol.DuplicateNode) {
 // It first calls the address on record: if another process with the sender's id responds there, the sender is a
 // duplicate (Copy). If the sender claims a different address, that one is called next. NewAddress means that the sender
 // was reached under its new address, and Moved that it was reached at neither. Expected means that it was reached
-// through a dial override that the operator configured.
+// at an address that the operator configured on this node, as a dial override or in the list of peers.
 func (a *Admitter) verifyAddress(
 	ctx context.Context, claimed protocol.Peer, senderRun processRun,
 ) *clusterpb.EnterResponse {
@@ -127,6 +128,7 @@ func (a *Admitter) verifyAddress(
 		resp.NewAddress = atClaimed.Unreached == "" && !atClaimed.Copy
 		if resp.NewAddress {
 			resp.Unreached = ""
+			resp.Expected = slices.Contains(a.cfg.Listed, claimed.Address)
 		}
 		resp.Moved = resp.Unreached != ""
 	}
