@@ -48,7 +48,8 @@ type Config struct {
 	// JoinSecret reads the node's copy of the join secret, for each host that presents one. If it is nil, the node admits
 	// only hosts with a token.
 	JoinSecret func() (joinsecret.Secret, error)
-	// Peers are addresses at which the node looks for members that it cannot reach at their known addresses.
+	// Peers are addresses at which the node looks for members that it cannot reach at their known addresses. It
+	// accepts a member's move to one of them, and reports a node of another region that responds there.
 	Peers []string
 	// RootKeys returns a digest of the access keys that the node accepts for root, which Status shows. It may be nil.
 	RootKeys func() []byte

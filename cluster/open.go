@@ -130,6 +130,9 @@ func (n *Node) start(ctx context.Context) error {
 	n.life.Go(n.stateCheck.Run)
 	n.goOrFail(n.backups.run(n.membership))
 	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().ReportForeignNode) })
+	n.life.Go(func() {
+		membership.WatchListedPeers(n.membership, n.cfg.dialer(), n.cfg.Peers, n.gate.Load().ReportForeignNode)
+	})
 	n.life.Go(n.data.MaintainMembersFile)
 	return nil
 }

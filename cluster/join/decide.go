@@ -1,6 +1,7 @@
 package join
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -19,17 +20,15 @@ type peerReply struct {
 // the addresses of the members through which the host should join, or none if the host must found the region. A
 // TemporaryError means that the host must wait. decide does no I/O.
 func decide(self PeerStatus, replies []peerReply) (members []string, err error) {
-	var first peerReply // the first member
+	var earlier []peerReply // the members so far
 	for _, r := range replies {
 		if r.err != nil || r.status.State != Member {
 			continue
 		}
-		if len(members) == 0 {
-			first = r
-		}
-		if err := checkMember(self, first, r); err != nil {
+		if err := checkMember(self, earlier, r); err != nil {
 			return nil, err
 		}
+		earlier = append(earlier, r)
 		members = append(members, r.address)
 	}
 	if len(members) > 0 {
@@ -59,13 +58,21 @@ func decide(self PeerStatus, replies []peerReply) (members []string, err error) 
 	return nil, nil
 }
 
-// checkMember returns an error if the member r belongs to another region than the first member, or to one that this
+// checkMember returns an error if the member r belongs to another region than an earlier member, or to one that this
 // host must not join.
-func checkMember(self PeerStatus, first, r peerReply) error {
+func checkMember(self PeerStatus, earlier []peerReply, r peerReply) error {
+	for _, other := range earlier {
+		bothKnown := len(r.status.Identity) > 0 && len(other.status.Identity) > 0
+		switch {
+		case r.status.Region != other.status.Region:
+			return fmt.Errorf("%s belongs to region %s, but %s to region %s: list only the hosts of one region in --peers",
+				other.address, other.status.Region, r.address, r.status.Region)
+		case bothKnown && !bytes.Equal(r.status.Identity, other.status.Identity):
+			return fmt.Errorf("%s and %s belong to two regions that are both named %s but have different data: stop the "+
+				"nodes of the region that should not serve", other.address, r.address, r.status.Region)
+		}
+	}
 	switch {
-	case r.status.Region != first.status.Region:
-		return fmt.Errorf("%s belongs to region %s, but %s to region %s: list only the hosts of one region in --peers",
-			first.address, first.status.Region, r.address, r.status.Region)
 	case self.Region != "" && r.status.Region != self.Region:
 		return fmt.Errorf("%s belongs to region %s, but this host is meant for region %s: correct --region or --peers",
 			r.address, r.status.Region, self.Region)

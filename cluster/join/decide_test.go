@@ -12,6 +12,9 @@ func TestDecide(t *testing.T) {
 	member := func(region string) func(*peerReply) {
 		return func(r *peerReply) { r.status = PeerStatus{State: Member, Region: region, Account: "1"} }
 	}
+	identity := func(id string) func(*peerReply) {
+		return func(r *peerReply) { r.status = PeerStatus{State: Member, Region: "r", Identity: []byte(id)} }
+	}
 	unreachable := func(r *peerReply) { r.err = errors.New("cannot reach " + r.address) }
 	backups := func(r *peerReply) { r.status.Evidence = "has backups" }
 	for _, tc := range []struct {
@@ -26,6 +29,11 @@ func TestDecide(t *testing.T) {
 		{"one member is enough", "a:1", map[string]func(*peerReply){"b:1": unreachable, "c:1": member("r")}, "join c:1"},
 		{"two members", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("r")}, "join b:1 c:1"},
 		{"two regions", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("s")}, "fail: b:1 belongs to"},
+		{"two regions of one name", "a:1", map[string]func(*peerReply){
+			"b:1": identity("x"), "c:1": identity("y"),
+		}, "fail: b:1 and c:1 belong to two regions that are both named r"},
+		{"one identity", "a:1", map[string]func(*peerReply){"b:1": identity("x"), "c:1": identity("x")}, "join b:1 c:1"},
+		{"an unknown identity", "a:1", map[string]func(*peerReply){"b:1": identity(""), "c:1": identity("x")}, "join b:1 c:1"},
 		{"another region", "a:1", map[string]func(*peerReply){
 			"a:1": func(r *peerReply) { r.status.Region = "s" }, "b:1": member("r"),
 		}, "fail: b:1 belongs to region r, but this host"},

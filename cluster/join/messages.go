@@ -36,7 +36,8 @@ type Response struct {
 	API      Issued          `json:"api,omitzero"`   // from the API CA
 	Book     json.RawMessage `json:"book,omitempty"` // the encoded peer list of package members
 	Settings Settings        `json:"settings,omitzero"`
-	Forming  bool            `json:"forming,omitempty"` // the node must not serve before the region has been formed
+	Forming  bool            `json:"forming,omitempty"`  // the node must not serve before the region has been formed
+	Replaces string          `json:"replaces,omitempty"` // the member that is removed in favor of the new node
 
 	Proof  []byte      `json:"proof,omitempty"`  // shows that the receiver of a valid Request.Proof has the secret too
 	Status *PeerStatus `json:"status,omitempty"` // the response to a query
@@ -49,6 +50,9 @@ type PeerStatus struct {
 	// Region is empty if it accepts any.
 	Region  string `json:"region"`
 	Account string `json:"account"`
+	// Identity is the cluster id and data epoch of a member's region, which tell regions of the same name apart. It is
+	// empty if the member does not know them yet.
+	Identity []byte `json:"identity,omitempty"`
 
 	// The remaining fields are set only by a host that is not a member.
 	Address string   `json:"address,omitempty"`

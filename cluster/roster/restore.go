@@ -14,12 +14,14 @@ func (r *Region) ResetToSingleNode(id, address string) {
 	for _, n := range r.Members {
 		r.EnsureSpec(n.ID).Address = n.Address
 	}
+	host := r.findSpec(id).GetHost()
 	for _, s := range r.Seats {
 		*s = storepb.Seat{Id: s.Id, Role: Removed, Address: s.Address, Key: s.Key}
 	}
 	spec := r.EnsureSpec(id)
 	spec.Role = Voter
 	spec.Address = address
+	spec.Host = host
 	r.Revision++
 	r.Tokens = nil
 	r.JoinSecret = nil
@@ -43,4 +45,10 @@ func (r *Region) FormerAddresses() (addresses []string) {
 func (r *Region) HasSpecWithKey(id string, key []byte) bool {
 	s := r.findSpec(id)
 	return s != nil && s.Role != Removed && (s.Key == nil || bytes.Equal(s.Key, key))
+}
+
+// IsStranger reports whether a node with this id and key cannot be a current or former node of the region.
+func (r *Region) IsStranger(id string, key []byte) bool {
+	pinned := r.findSpec(id).GetKey()
+	return !r.isIDTaken(id) || pinned != nil && !bytes.Equal(pinned, key)
 }

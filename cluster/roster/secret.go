@@ -16,8 +16,9 @@ const noDeadline = math.MaxInt64
 // CheckJoinSecret returns an error unless the region accepts the join secret with this verifier.
 func (r *Region) CheckJoinSecret(verifier []byte) error {
 	if len(r.JoinSecret) == 0 || !bytes.Equal(r.JoinSecret, verifier) {
-		return Reject("the region does not accept this join secret, because it was revoked, replaced or never set; " +
-			"to accept it, run on a member: meridian cluster secret set FILE")
+		return Reject("the region does not accept this join secret, because it was revoked, replaced or never set. " +
+			"If a node was revoked, first replace the secret on every host, or that node's host can join again. " +
+			"To accept a secret, run on a member: meridian cluster secret set FILE")
 	}
 	return nil
 }
@@ -43,6 +44,13 @@ func (r *Region) AdmitWithSecret(a Application, verifier, key []byte) (string, e
 	replaces, err := r.memberToReplace(a)
 	if err != nil {
 		return "", err
+	}
+	for _, n := range r.stayingNodes() {
+		if n.Address == a.Address && n.ID != replaces {
+			return "", Reject("%s is the address of %s, which joined under another name than this host's, %s: start "+
+				"%[2]s at its new address, or if it is lost, run on a member: meridian cluster remove %[2]s",
+				a.Address, n.ID, a.Name)
+		}
 	}
 	id := r.numberedID(a.Name, a.Name)
 	spec, err := r.addSpec(Application{Name: id, Address: a.Address, Replaces: replaces}, key)
@@ -75,8 +83,8 @@ func (r *Region) memberToReplace(a Application) (string, error) {
 
 // findPredecessor returns the node that ran on the applicant's host before the host lost its data. In order of
 // preference, that is the node in the host's old configuration, or the last one admitted with both the host's name and
-// address, with its name, or with its address. Several hosts may have the same default name, so such a name does not
-// match a node at the address of another of the host's peers.
+// address, or with its name. An address alone does not match, because it may have been given to another host. Several
+// hosts may have the same default name, so such a name does not match a node at the address of another listed peer.
 func (r *Region) findPredecessor(a Application) (Node, bool) {
 	hasAddress := func(n Node) bool { return n.Address == a.Address }
 	hasName := func(n Node) bool {
@@ -89,7 +97,6 @@ func (r *Region) findPredecessor(a Application) (Node, bool) {
 		func(n Node) bool { return n.ID == a.Former },
 		func(n Node) bool { return hasName(n) && hasAddress(n) },
 		hasName,
-		hasAddress,
 	} {
 		if i := slices.IndexFunc(nodes, matches); i >= 0 {
 			return nodes[i], true

@@ -21,11 +21,12 @@ func TestWhichMemberAHostWithTheSecretReplaces(t *testing.T) {
 	}{
 		{"same name and address", "", "n2", Application{Name: "n2", Address: "n2:1"}, "n2-2 replaces n2"},
 		{"same name", "", "n2", Application{Name: "n2", Address: "x:1"}, "n2-2 replaces n2"},
-		{"same address", "", "n2", Application{Name: "x", Address: "n2:1"}, "x replaces n2"},
+		{"same address", "", "n2", Application{Name: "x", Address: "n2:1"}, "meridian cluster remove n2"},
+		{"another's address", "", "n2", Application{Name: "n2", Address: "n3:1"}, "start n3 at its new address"},
 		{"old configuration", "", "n2", Application{Name: "x", Address: "x:1", Former: "n2"}, "x replaces n2"},
 		{"another host", "", "n2", Application{Name: "x", Address: "x:1"}, "x replaces none"},
 		{"the name responds", "", "", Application{Name: "n2", Address: "x:1"}, "still responds at n2:1"},
-		{"the address responds", "", "", Application{Name: "x", AnyName: true, Address: "n2:1"}, "still responds"},
+		{"the address responds", "", "", Application{Name: "x", AnyName: true, Address: "n2:1"}, "is the address of n2"},
 		{"a default name responds", "", "", Application{Name: "n2", AnyName: true, Address: "x:1"}, "n2-2 replaces none"},
 		{"the last of a name", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces n3"},
 		{"not an earlier one", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces none"},
@@ -86,5 +87,31 @@ func TestInterruptedJoinWithTheSecretKeepsItsID(t *testing.T) {
 	r.step()
 	if id := admit(); id != "x" || r.Role(id) != Joiner {
 		t.Errorf("got %s with the role %v; want the joiner x", id, r.Role(id))
+	}
+}
+
+func TestRecoveredNodeKeepsItsHost(t *testing.T) {
+	r := regionOf(3, "n1")
+	r.EnsureSpec("n1").Host = "vm"
+	r.ResetToSingleNode("n1", "n1:1")
+	r.Members[0].setDead(true)
+	r.JoinSecret = verifier
+	id, err := r.AdmitWithSecret(Application{Name: "vm", Address: "x:1"}, verifier, []byte("key"))
+	if replaced := r.findSpec(id).GetReplaces(); err != nil || replaced != "n1" {
+		t.Errorf("the host replaces %q (%v); want n1", replaced, err)
+	}
+}
+
+func TestIsStranger(t *testing.T) {
+	r := regionOf(2)
+	r.EnsureSpec("n1").Key = []byte("key")
+	r.EnsureSpec("old").Role = Removed
+	for _, tc := range []struct {
+		id, key string
+		want    bool
+	}{{"n1", "key", false}, {"n1", "other", true}, {"n2", "any", false}, {"old", "any", false}, {"x", "key", true}} {
+		if got := r.IsStranger(tc.id, []byte(tc.key)); got != tc.want {
+			t.Errorf("%s with the key %q: got %v; want %v", tc.id, tc.key, got, tc.want)
+		}
 	}
 }

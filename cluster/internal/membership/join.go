@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -10,11 +11,13 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
+	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/join"
 	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
@@ -66,7 +69,9 @@ func (j *JoinServer) Serve(ctx context.Context, conn *tls.Conn) error {
 	case err != nil:
 		response = &join.Response{Refusal: "the join secret is not accepted"}
 	case a.Query:
-		response = &join.Response{Status: &join.PeerStatus{State: join.Member, Region: j.cfg.Region, Account: j.cfg.Account}}
+		response = &join.Response{Status: &join.PeerStatus{
+			State: join.Member, Region: j.cfg.Region, Account: j.cfg.Account, Identity: j.cfg.Members.Identity(),
+		}}
 	default:
 		response, err = j.respond(ctx, a)
 	}
@@ -109,15 +114,46 @@ func (j *JoinServer) respond(ctx context.Context, a *joinRequest) (*join.Respons
 	if rejection, ok := errors.AsType[*roster.RejectedError](err); ok {
 		return &join.Response{Refusal: rejection.Text, Passing: errors.As(err, new(retryable))}, err
 	}
+	reason := err.Error()
 	advice := "check `meridian status` there"
 	if a.verifier == nil {
 		advice += ", then run the same command again to resume"
-	} else if forming, _ := j.membership.formingReason(); forming != "" { // after an error, the general advice is enough
-		advice += ". If the region has never served and one of its hosts has lost its data, delete the data of all hosts"
+	} else if obstacle := j.obstacle(err); obstacle != "" {
+		reason = obstacle
+		advice += j.lostQuorumAdvice(a)
 	}
-	text := fmt.Sprintf("%s cannot accept a join now (%v): %s", j.cfg.NodeID, err, advice)
+	text := fmt.Sprintf("%s cannot accept a join now (%s): %s", j.cfg.NodeID, reason, advice)
 	return &join.Response{Passing: true, Refusal: text}, err
 }
+
+// obstacle says why this node has no leader, or returns "" if err has another cause. The text has no durations, because
+// a waiting host prints each new text.
+func (j *JoinServer) obstacle(err error) string {
+	switch {
+	case errors.Is(err, errStarting):
+		return strings.TrimPrefix(j.cfg.Life.Phase(), "waiting: ")
+	case errors.Is(err, nodeerr.ErrUnavailable):
+		return "it cannot reach a leader"
+	}
+	return ""
+}
+
+// lostQuorumAdvice returns a sentence on what to do if no leader can be elected any more. While the region is forming,
+// only the loss of a node's data leads to that, so a host that has not lost any gets no advice.
+func (j *JoinServer) lostQuorumAdvice(a *joinRequest) string {
+	if forming, _ := j.membership.formingReason(); forming == "" { // after an error, the general advice is enough
+		return ". If too many voters have lost their data, stop that node and run `meridian recover` there"
+	}
+	for _, m := range j.cfg.Members.All() {
+		if m.Address == a.Address && !bytes.Equal(j.cfg.Members.Key(m.ID), a.key()) {
+			return ". This host has lost the data of " + m.ID + " while the region was forming. If the region has " +
+				"never served and this lasts, delete the data of all hosts"
+		}
+	}
+	return ""
+}
+
+var errStarting = errors.New("the node is starting")
 
 // retryable marks a rejection that may end without any change on the joining host.
 type retryable struct{ error }
@@ -161,7 +197,7 @@ func (a *joinRequest) addTo(s *View) (string, error) {
 // configuration. If that wait fails, the host stays in the desired membership.
 func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.Response, err error) {
 	if !j.cfg.Life.Running.Load() {
-		return nil, errors.New("the node is starting")
+		return nil, errStarting
 	}
 	s, err := j.membership.readSurvey(ctx)
 	if err == nil {
@@ -238,7 +274,7 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
 func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Response, error) {
-	response := &join.Response{Node: id, Forming: s.Forming()}
+	response := &join.Response{Node: id, Forming: s.Forming(), Replaces: s.EnsureSpec(id).Replaces}
 	var errNode, errAPI, errSettings error
 	response.Nodes, errNode = j.nodeCertificate(s, a, id)
 	response.API, errAPI = j.apiCertificate(s, a, id)

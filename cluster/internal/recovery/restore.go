@@ -20,8 +20,10 @@ import (
 	"meridian/store/storepb"
 )
 
-// RestoredName returns the id for the node on which a backup is restored, chosen as for a joining node.
+// RestoredName returns the id for the node on which a backup is restored, chosen as for a joining node. In a region
+// that accepted a join secret, hosts keep their names, so a name that is taken gets a number.
 func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
+	a.AnyName = a.AnyName || len(b.Roster.JoinSecret) > 0
 	former := slices.Concat([]protocol.Peer{{ID: a.Former}}, b.Members, b.Sequel.Members)
 	return formerMembership(b.Roster, former).FreeName(a)
 }
@@ -77,6 +79,14 @@ func planRestore(
 	r.setTime()
 	r.makeSoleMember(former)
 	return r, cmp.Or(r.certifyNode(nodeKey), r.certifyAPI(apiKey))
+}
+
+// SetHost records the name of the node's host, by which the host replaces the node if it loses its data and joins with
+// the join secret. It does nothing at a feature level that has no such names.
+func (r *Restore) SetHost(name string) {
+	if r.backup.FeatureLevel >= store.JoinSecretLevel {
+		r.desired.EnsureSpec(r.cfg.NodeID).Host = name
+	}
 }
 
 // certifyNode issues the node's cluster certificate and pins its key in the desired membership.

@@ -34,6 +34,11 @@ func TestStartFormsARegion(t *testing.T) {
 		}
 		f.checkFirstKey()
 		f.awaitRegion(f.hosts...)
+		for _, h := range f.hosts {
+			if h.countReasons("delete the data")+h.countReasons("meridian recover") > 0 {
+				f.Errorf("%s got advice for a lost quorum: %q", h.name, h.reasons)
+			}
+		}
 	})
 }
 
@@ -174,7 +179,17 @@ func TestStartDoesNotFoundBehindAPartition(t *testing.T) {
 		time.Sleep(severalElections)
 		h1.awaitWaiting("cannot reach h3:1")
 		heal()
-		h1.awaitWaiting("h3 cannot accept a join now")
+		const noLeader = "h3 cannot accept a join now (it cannot reach a leader)"
+		h1.awaitWaiting(noLeader)
+		h1.awaitWaiting("meridian recover")
+		time.Sleep(2 * severalElections)
+		if h1.countReasons("h3 cannot accept") != 1 {
+			f.Errorf("h1 did not print the reason once: %q", h1.reasons)
+		}
+		f.killHosts(h3)
+		f.startHosts(h3)
+		h1.awaitWaiting("too few voters respond")
+		h1.awaitWaiting("meridian recover")
 	})
 }
 
@@ -258,6 +273,25 @@ func TestStartAfterAllAddressesHaveChanged(t *testing.T) {
 			f.startHosts(f.hosts...)
 			f.awaitRegion(f.hosts...)
 		}
+	})
+}
+
+func TestStartAfterAllAddressesHaveChangedAndAHostIsLost(t *testing.T) {
+	simulateStart(t, 3, func(f *fleet) {
+		f.startHosts(f.hosts...)
+		f.awaitRegion(f.hosts...)
+		f.killHosts(f.hosts...)
+		f.wipe(f.hosts[2])
+		addresses := []string{"a:1", "b:1", "c:1"}
+		for i, h := range f.hosts {
+			h.address = addresses[i]
+			h.peers = addresses
+		}
+		f.startHosts(f.hosts[:2]...)
+		f.await("h1 serves", f.hosts[0].isServing)
+		f.await("h2 serves", f.hosts[1].isServing)
+		f.startHosts(f.hosts[2])
+		f.awaitRegion(f.hosts...)
 	})
 }
 

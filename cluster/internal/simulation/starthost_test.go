@@ -50,7 +50,8 @@ type host struct {
 	// The host's process.
 	cancel  context.CancelFunc
 	done    chan struct{}
-	waiting string // the last reason for waiting
+	waiting string   // the last reason for waiting
+	reasons []string // all reasons for waiting so far
 	serving bool
 }
 
@@ -184,7 +185,24 @@ func (h *host) run(ctx context.Context) error {
 	return open.Abort()
 }
 
-func (h *host) setWaiting(reason string) { h.locked(func() { h.waiting = reason }) }
+func (h *host) setWaiting(reason string) {
+	h.locked(func() {
+		h.waiting = reason
+		h.reasons = append(h.reasons, reason)
+	})
+}
+
+// countReasons returns how often a host has given a reason for waiting that contains words.
+func (h *host) countReasons(words string) (count int) {
+	h.locked(func() {
+		for _, reason := range h.reasons {
+			if strings.Contains(reason, words) {
+				count++
+			}
+		}
+	})
+	return count
+}
 
 // beginServing fails the test if another region has served before.
 func (h *host) beginServing() {

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -60,7 +61,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	// With O_NONBLOCK a named pipe without a writer reads as empty instead of blocking.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, err
+		return nil, HideSecretInPath(err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
@@ -78,4 +79,37 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 		return nil, fmt.Errorf("%s is empty", path)
 	}
 	return crypto.Secret(text), nil
+}
+
+// A missing file's name, or the whole missing part of its path, may be a secret from these lengths on. They are those of
+// the shortest root secret, and of the shortest join secret.
+const (
+	minHiddenNameBytes = 16
+	minHiddenPathBytes = 32
+)
+
+// HideSecretInPath shortens the path in an error of opening a secret's file, if the part that does not exist is long
+// enough to be the secret itself, as in --root-secret "$(cat FILE)". That part may have slashes, as base64 does.
+func HideSecretInPath(err error) error {
+	failure, ok := errors.AsType[*fs.PathError](err)
+	if !ok {
+		return err
+	}
+	path := filepath.Clean(failure.Path)
+	existing := path
+	for existing != filepath.Dir(existing) {
+		if _, err := os.Lstat(existing); err == nil {
+			break
+		}
+		existing = filepath.Dir(existing)
+	}
+	missing := path[len(existing):]
+	if existing == "." { // the path is relative, and has no such prefix
+		missing = path
+	}
+	if len(missing) < minHiddenPathBytes && len(filepath.Base(missing)) < minHiddenNameBytes {
+		return err
+	}
+	return fmt.Errorf("%s %s: %w (the rest of the path is hidden, because it could be the secret: give the path of a "+
+		"file, not its content)", failure.Op, filepath.Join(existing, "..."), failure.Err)
 }

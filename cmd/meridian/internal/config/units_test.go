@@ -95,6 +95,9 @@ func TestReadSecret(t *testing.T) {
 		{"empty file", write("empty", "\n", 0o600), "", "is empty"},
 		{"long file", write("long", strings.Repeat("x", maxSecretBytes+1), 0o600), "", "longer than"},
 		{"no file", SecretRef("file://" + dir + "/none"), "", "no such file"},
+		{"short name", SecretRef("file://" + dir + "/0123456789abcde"), "", "/0123456789abcde: no such file"},
+		{"secret as name", SecretRef("file://" + dir + "/0123456789abcdef"), "", dir + "/...: no such file"},
+		{"secret with slashes", "file://0123456789/abcdefghij/klmnopqrst", "", "open ...: no such file"},
 		{"none", "", "", "no secret"},
 	}
 	for _, tt := range tests {

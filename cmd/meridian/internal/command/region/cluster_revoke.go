@@ -23,9 +23,11 @@ func newRevokeCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Revoke a node's certificates and disconnect it",
 		Long: `Permanently revokes every certificate of a node and closes the connections that
 use them. Unlike "remove", it does not wait for the node to hand over and leave.
-All join tokens and the join secret become invalid.
-The command fails if the other voters are not a
-quorum. In a terminal, you must retype the node id to confirm.
+The command fails if the other voters are not a quorum. In a terminal, you must
+retype the node id to confirm.
+
+All join tokens and the join secret become invalid. The revoked host knows that
+secret: replace it on every host before you run "meridian cluster secret set".
 
 The revoked node exits. To add its host again with a new key and a new id, run
 "meridian join TOKEN --rejoin" there.`,
@@ -46,6 +48,8 @@ The revoked node exits. To add its host again with a new key and a new id, run
 		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
 		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
 			fmt.Fprintf(w, "%s is revoked. To add its host again, run there: meridian join TOKEN --rejoin\n", view.ID)
+			fmt.Fprintln(w, "If the region had a join secret, that host knows it: replace the secret on every host "+
+				"before you run meridian cluster secret set")
 		})
 	})
 	cli.AddDryRun(c, &flags.DryRun)

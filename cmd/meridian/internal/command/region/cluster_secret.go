@@ -91,7 +91,8 @@ func newSetSecretCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Sends the region a hash of the secret in FILE. Hosts can then join with that secret
 through every member that was started with it too. A region that "meridian start"
 has created needs this command only to change its secret, or after a restore, a
-recovery or the revocation of a node.`,
+recovery or the revocation of a node. After a revocation, first replace the secret
+on every host, or the revoked host can join again.`,
 		Example: "  meridian cluster secret set join.secret",
 		Args:    cobra.ExactArgs(1),
 	}

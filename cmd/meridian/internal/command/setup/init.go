@@ -31,6 +31,7 @@ type bootstrapper struct {
 	host
 	regionFlags
 	neverStarted bool // an earlier init has written the files, but no node has run on them
+	changed      bool // this init has changed the configuration of an earlier one
 }
 
 // regionFlags are the flags that describe a new region. Each is empty unless the operator has set it.
@@ -144,21 +145,13 @@ func (b *bootstrapper) repeat(ctx context.Context, sameFlags bool) error {
 	if err := b.checkStartable(&l.Config); err != nil {
 		return err
 	}
-	return b.writeConfig(l)
-}
-
-// checkSameRootKey returns an error if --root-key is set to another key than the existing node's.
-func (b *bootstrapper) checkSameRootKey(ctx context.Context) error {
-	if b.rootKey == "" {
-		return nil
-	}
-	_, given, errGiven := readRootKey(ctx, b.rootKey)
-	_, current, errCurrent := readRootKey(ctx, b.node.Seal.Path)
-	if err := cmp.Or(errGiven, errCurrent); err != nil || given == current {
+	b.warnIfRootSecretChanges(&l.Config)
+	b.changed = true
+	if err := b.writeConfig(l); err != nil {
 		return err
 	}
-	return clierr.UsageError("--root-key: region %s already exists, with the root key in %s: omit the flag",
-		b.node.Region.ID, b.node.Seal.Path)
+	b.warnAboutUnusedSecrets()
+	return nil
 }
 
 // bootstrapFunc creates a region's CAs and the data directory of its first node, like cluster.Bootstrap.
@@ -222,13 +215,15 @@ func createJoinToken(ctx context.Context, s *cli.Session) (string, error) {
 }
 
 // finish creates the first key and a join token, and adds them to view. When a completed init is repeated, it creates
-// no key, because the operator may have deleted the alias, and a token only while the region has one member.
+// no key, because the operator may have deleted the alias, and a token only if it has changed the configuration: the
+// output of a container that repeats init at each start would otherwise always hold a valid token.
 func (b *bootstrapper) finish(ctx context.Context, s *cli.Session, view *nodeView) error {
+	isFirst := install.Exists(b.stagingPath()) || b.neverStarted
 	members, err := s.Members(ctx)
-	if err == nil && len(members.Nodes) == 1 {
+	if err == nil && len(members.Nodes) == 1 && (isFirst || b.changed) {
 		view.Token, err = createJoinToken(ctx, s)
 	}
-	if err == nil && (install.Exists(b.stagingPath()) || b.neverStarted) {
+	if err == nil && isFirst {
 		view.Key = protocol.FirstAlias
 		err = createFirstKey(ctx, s)
 	}
@@ -258,6 +253,8 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 		case view.Token != "":
 			fmt.Fprintf(w, "\nRun this on two more hosts within 15 minutes, adding --address HOST:\n\nmeridian join %s\n",
 				view.Token)
+		default:
+			fmt.Fprintln(w, "\nTo let other hosts join: meridian cluster token")
 		}
 	})
 }

@@ -237,6 +237,7 @@ func (r *restorer) plan(
 	if err != nil {
 		return nil, err
 	}
+	plan.SetHost(r.hostName())
 	plan.Warnings = append(plan.Warnings,
 		"Root's access key, the settings and the transport key come from the backup: if you changed any of them after "+
 			"the backup, repeat the change",

@@ -2,9 +2,12 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"meridian/cluster/access"
 	"meridian/cluster/join"
@@ -22,6 +25,9 @@ const (
 	rootSecretFile = "root.secret"
 )
 
+// previousSecretFile holds the secret of root's previous access key, if the node has received one from its region.
+const previousSecretFile = "previous.secret"
+
 // isRootKeyInPlace reports whether the node reads a root key that the operator supplies. No command writes that file.
 func (h *host) isRootKeyInPlace(cfg *config.Config) bool {
 	return h.inPlace && h.rootKey != "" || cfg.Seal.Path != filepath.Join(h.dir, rootKeyFile)
@@ -35,6 +41,9 @@ func (h *host) isRootSecretInPlace(cfg *config.Config) bool {
 // checkFilesInPlace returns an error unless the server will accept the secrets that it is to use in place.
 func (h *host) checkFilesInPlace(cfg *config.Config) error {
 	if h.isRootKeyInPlace(cfg) {
+		if _, err := os.Stat(cfg.Seal.Path); err != nil {
+			return clierr.UsageError("--root-key: %w", config.HideSecretInPath(err))
+		}
 		key, err := seal.OpenFile(cfg.Seal.Path)
 		if err == nil {
 			err = key.Close()
@@ -57,13 +66,16 @@ func (h *host) checkFilesInPlace(cfg *config.Config) error {
 	return nil
 }
 
-// writeFiles writes a node's files, except for the root key and the root secret if these are used in place.
+// writeFiles writes a node's files, except for the root key and root's secrets if these are used in place.
 func (h *host) writeFiles(cfg *config.Config, all install.Files) error {
 	if h.isRootKeyInPlace(cfg) {
 		delete(all, cfg.Seal.Path)
 	}
 	if h.isRootSecretInPlace(cfg) {
 		delete(all, filepath.Join(h.dir, rootSecretFile))
+	}
+	if path := filepath.Join(h.dir, previousSecretFile); cfg.Access.Root.Previous.Secret != config.SecretRef("file://"+path) {
+		delete(all, path)
 	}
 	return all.Write()
 }
@@ -79,6 +91,59 @@ func (h *host) warnIfOtherRootSecret(cfg *config.Config, region join.Settings) {
 		h.WarnAlways("the root secret in %s is not the region's: clients that have the region's are rejected by this node",
 			cfg.Access.Root.Secret)
 	}
+}
+
+// warnIfRootSecretChanges warns if --root-secret differs from the secret that the existing node has used so far.
+func (h *host) warnIfRootSecretChanges(cfg *config.Config) {
+	if h.rootSecret == "" {
+		return
+	}
+	old, errOld := h.node.Access.Root.Secret.Read(os.LookupEnv)
+	defer old.Wipe()
+	secret, err := cfg.Access.Root.Secret.Read(os.LookupEnv)
+	defer secret.Wipe()
+	if errOld == nil && err == nil && !bytes.Equal(old, secret) {
+		h.WarnAlways("--root-secret differs from the secret in %s, which this node has used so far: clients that have "+
+			"that secret are rejected by this node", h.node.Access.Root.Secret)
+	}
+}
+
+// warnAboutUnusedSecrets names the secrets in the configuration directory that the node does not read. They remain when
+// the operator switches to files in place.
+func (h *host) warnAboutUnusedSecrets() {
+	root := &h.node.Access.Root
+	used := []string{h.node.Seal.Path, string(root.Secret), string(root.Previous.Secret)}
+	var unused []string
+	for _, name := range []string{rootKeyFile, rootSecretFile, previousSecretFile} {
+		path := filepath.Join(h.dir, name)
+		file, err := os.Stat(path)
+		isFile := func(reference string) bool { // a file in place may be a link to this one
+			other, err := os.Stat(strings.TrimPrefix(reference, "file://"))
+			return err == nil && os.SameFile(file, other)
+		}
+		if err == nil && !slices.ContainsFunc(used, isFile) {
+			unused = append(unused, path)
+		}
+	}
+	if len(unused) > 0 {
+		h.WarnAlways("the node no longer uses %s: to keep secrets off this volume, make sure that you have a copy, "+
+			"then delete each file", strings.Join(unused, " and "))
+	}
+}
+
+// checkSameRootKey returns an error if --root-key is set to another key than the existing node's.
+func (h *host) checkSameRootKey(ctx context.Context) error {
+	if h.rootKey == "" {
+		return nil
+	}
+	_, given, errGiven := readRootKey(ctx, h.rootKey)
+	_, current, errCurrent := readRootKey(ctx, h.node.Seal.Path)
+	if err := cmp.Or(errGiven, errCurrent); err != nil || given == current {
+		return err
+	}
+	return clierr.UsageError("--root-key: region %s already exists, with the root key in %s, and this is another "+
+		"key: correct or omit the flag",
+		h.node.Region.ID, h.node.Seal.Path)
 }
 
 // suppliedRootKey returns the path of the root key that the operator supplies, or "" if there is none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -32,7 +33,11 @@ type starter struct {
 	regionFlags
 	peers      []string
 	joinSecret string
-	founded    bool
+
+	founded  bool
+	replaces string // the member that the new node replaces
+	// pendingConfig has a path of the root key that is stored only once the node has been unsealed with that key.
+	pendingConfig *nodeConfig
 }
 
 // NewStartCommand returns the `meridian start` command.
@@ -76,6 +81,12 @@ func (s *starter) open(c *cobra.Command) error {
 	}
 	if os.Getenv(config.EnvPrefix+"NODE__ID") != "" {
 		return clierr.UsageError("%sNODE__ID is set, but start chooses the node's id: use --name instead", config.EnvPrefix)
+	}
+	// An unset variable in a script or template must not lead to a region of one.
+	for _, name := range []string{"CLUSTER__PEERS", "CLUSTER__JOIN_SECRET"} {
+		if value, set := os.LookupEnv(config.EnvPrefix + name); set && isEmptyList(value) {
+			return clierr.UsageError("%s%s is empty: give it a value or unset it", config.EnvPrefix, name)
+		}
 	}
 	for _, setting := range []struct {
 		flag     *string
@@ -134,11 +145,30 @@ func (s *starter) prepare(ctx context.Context) error {
 	if id := s.node.Node.ID; s.name != "" && !strings.HasPrefix(id+"-", s.name+"-") {
 		s.WarnAlways("this host's node is %s, and --name %s applies only to its replacement", id, s.name)
 	}
+	s.warnIfRootSecretChanges(&l.Config)
+	if slices.Contains(changed, "seal.path") {
+		l, err = s.checkNewRootKey(ctx, l)
+		if err != nil {
+			return err
+		}
+	}
 	if len(changed) > 0 {
 		return s.writeConfig(l)
 	}
 	s.node = &l.Config
 	return nil
+}
+
+// checkNewRootKey compares --root-key with the root key that the node has used so far, and returns the configuration to
+// store now. If that key cannot be read, the result keeps its path, and l becomes s.pendingConfig.
+func (s *starter) checkNewRootKey(ctx context.Context, l *nodeConfig) (*nodeConfig, error) {
+	if _, _, err := readRootKey(ctx, s.node.Seal.Path); err == nil {
+		return l, s.checkSameRootKey(ctx)
+	}
+	s.pendingConfig = l
+	stored := *l.stored
+	stored.Config.Seal.Path = s.node.Seal.Path
+	return &nodeConfig{l.Loaded, &stored}, nil
 }
 
 // checkPeers returns an error if the peers or the join secret cannot work.
@@ -157,6 +187,12 @@ func checkPeers(cfg *config.Config) error {
 		}
 		return nil
 	}
+	if path, isFile := strings.CutPrefix(string(cfg.Cluster.JoinSecret), "file://"); isFile {
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+			return clierr.UsageError("--join-secret: %s must be a regular file, because members read it again at each "+
+				"join", path)
+		}
+	}
 	if _, err := cfg.Cluster.JoinSecret.ReadJoinSecret(); err != nil {
 		return clierr.UsageError("--join-secret: %w", err)
 	}
@@ -174,7 +210,10 @@ func (s *starter) createNode(ctx context.Context) error {
 		return err
 	}
 	cfg := &draft.Config
-	if err := cmp.Or(checkPeers(cfg), s.checkNoOtherData(cfg), s.checkStartable(cfg)); err != nil {
+	if cluster.CheckUnused(cfg.Node.Data) != nil {
+		return errors.New(s.describeOrphanedData(cfg.Node.Data))
+	}
+	if err := cmp.Or(checkPeers(cfg), s.checkStartable(cfg)); err != nil {
 		return err
 	}
 	release, err := s.lockStaging()
@@ -195,6 +234,7 @@ func (s *starter) createNode(ctx context.Context) error {
 		return err
 	}
 	if response != nil {
+		s.replaces = response.Replaces
 		return s.installNode(ctx, req, response)
 	}
 	s.founded = true
@@ -207,26 +247,29 @@ func (s *starter) createNode(ctx context.Context) error {
 	})
 }
 
-// checkNoOtherData returns an error if the directory has a node's data although no configuration names it. That data
-// may be all that is left of a region.
-func (s *starter) checkNoOtherData(cfg *config.Config) error {
-	dirs := []string{cfg.Node.Data}
-	if parent := filepath.Dir(cfg.Node.Data); s.node == nil && parent == filepath.Join(s.dir, "data") {
-		siblings, err := fs.Glob(os.DirFS(parent), "*")
-		if err != nil {
-			return err
-		}
-		for _, name := range siblings {
-			dirs = append(dirs, filepath.Join(parent, name))
+// findOrphanedData returns a directory with a node's data next to the default data directory, or "" if there is none or
+// the operator has put the data elsewhere. On a host without a configuration, that data may be all that is left of a
+// region. It may also belong to another node of the machine, so it must not prevent joining.
+func (s *starter) findOrphanedData(cfg *config.Config) string {
+	parent := filepath.Dir(s.dataDir(cfg.Node.ID))
+	if !filepath.IsAbs(parent) {
+		parent = filepath.Join(s.dir, parent)
+	}
+	if parent != filepath.Dir(cfg.Node.Data) {
+		return ""
+	}
+	siblings, _ := fs.Glob(os.DirFS(parent), "*") // fails only for a malformed pattern
+	for _, name := range siblings {
+		if dir := filepath.Join(parent, name); cluster.CheckUnused(dir) != nil {
+			return dir
 		}
 	}
-	for _, dir := range dirs {
-		if cluster.CheckUnused(dir) != nil {
-			return fmt.Errorf("%s contains a node's data, but %s has no configuration for it: put the node's files "+
-				"back, or move the data away", dir, s.dir)
-		}
-	}
-	return nil
+	return ""
+}
+
+func (s *starter) describeOrphanedData(dir string) string {
+	return fmt.Sprintf("%s contains a node's data, but %s has no configuration for it: put the node's files back, "+
+		"move the data away, or choose another place with --set node.data=DIR", dir, s.dir)
 }
 
 // newSearch returns the search for the region of a host without data.
@@ -266,6 +309,9 @@ func (s *starter) evidenceOfRegion(cfg *config.Config) string {
 			"the region with `meridian backup restore`, or move %s away to start anew",
 			s.configFile, s.node.Region.ID, s.node.Node.Data, s.dir)
 	}
+	if dir := s.findOrphanedData(cfg); dir != "" {
+		return s.describeOrphanedData(dir)
+	}
 	return ""
 }
 
@@ -290,6 +336,7 @@ func (s *starter) findRegion(ctx context.Context, search *join.Starter, cfg *con
 // serve runs the node until it stops, and prints the result once the node is ready. Unlike init and join, it never
 // gives up on a node that is waiting for others.
 func (s *starter) serve(ctx context.Context) error {
+	s.warnAboutUnusedSecrets()
 	if s.noStart {
 		return s.printResult()
 	}
@@ -299,11 +346,11 @@ func (s *starter) serve(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
-	var errPrint error
+	var errReport error
 	reporter.Go(func() {
 		for ctx.Err() == nil {
 			if s.waitUntilReady(ctx) == nil { // the server logs the reasons
-				errPrint = s.printResult()
+				errReport = cmp.Or(s.storePendingConfig(), s.printResult())
 				return
 			}
 		}
@@ -311,11 +358,19 @@ func (s *starter) serve(ctx context.Context) error {
 	err = s.server(ctx, cli.ConfigFlags{File: s.configFile, Set: slices.Concat(overrides, s.runtime.Set)}, s.Err)
 	cancel()
 	reporter.Wait()
-	return cmp.Or(err, errPrint)
+	return cmp.Or(err, errReport)
+}
+
+func (s *starter) storePendingConfig() error {
+	if s.pendingConfig == nil {
+		return nil
+	}
+	return s.writeConfig(s.pendingConfig)
 }
 
 func (s *starter) printResult() error {
 	view := s.view()
+	view.Replaces = s.replaces
 	if s.founded && !s.noStart {
 		view.Key = protocol.FirstAlias
 	}

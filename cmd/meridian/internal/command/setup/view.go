@@ -24,6 +24,7 @@ type nodeView struct {
 	Key         string   `json:"key,omitempty"`         // the alias of the key that this command has created
 	Token       string   `json:"token,omitempty"`       // lets two hosts join; not set by join
 	FormerData  string   `json:"former_data,omitempty"` // where the old node's data is kept
+	Replaces    string   `json:"replaces,omitempty"`    // the member that start has replaced
 	Problems    []string `json:"problems,omitempty"`
 }
 
@@ -62,6 +63,7 @@ func (v *nodeView) write(w io.Writer, dir string) {
 	cliout.Fields(w,
 		"region", v.Region,
 		"node", v.Node,
+		"replaces", v.Replaces,
 		"endpoint", v.Endpoint,
 		"clients trust", v.CAFile,
 		"access key", v.AccessKeyID+", with its secret in "+v.SecretFile,
