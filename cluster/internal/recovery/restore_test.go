@@ -1,0 +1,39 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/backup"
+	"meridian/cluster/roster"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func TestTakenNameGetsANumberOnlyWithAJoinSecret(t *testing.T) {
+	b := &backup.Checked{Roster: new(storepb.Roster)}
+	b.Members = []protocol.Peer{{ID: "n1"}}
+	id, err := RestoredName(b, roster.Application{Name: "n1"})
+	if err == nil || !strings.Contains(err.Error(), "is taken") {
+		t.Errorf("without a join secret: got %q, %v; want an error", id, err)
+	}
+	b.Roster.JoinSecret = []byte("verifier")
+	id, err = RestoredName(b, roster.Application{Name: "n1"})
+	if id != "n1-2" || err != nil {
+		t.Errorf("with a join secret: got %q, %v; want n1-2", id, err)
+	}
+}
+
+func TestHostIsWrittenOnlyAtItsFeatureLevel(t *testing.T) {
+	for level, want := range map[uint32]string{store.JoinSecretLevel - 1: "", store.JoinSecretLevel: "n1"} {
+		r := &Restore{backup: &backup.Checked{Manifest: backup.Manifest{FeatureLevel: level}}}
+		r.cfg = new(Config)
+		r.cfg.NodeID = "n1-2"
+		r.makeSoleMember(formerMembership(new(storepb.Roster), nil))
+		r.SetHost("n1")
+		if got := r.desired.EnsureSpec("n1-2").Host; got != want {
+			t.Errorf("level %d: the host is %q; want %q", level, got, want)
+		}
+	}
+}
