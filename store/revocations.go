@@ -171,8 +171,8 @@ type UserStatus struct {
 	Inactive []string `json:"inactive,omitempty"`
 }
 
-// UserStatuses returns the status of every user. The result is nil only if the region has never had a user or a named
-// policy.
+// UserStatuses returns the status of every user. An empty result means that all users were deleted. A nil result means
+// that access control was never used: the region has never had a user or a named policy.
 func (v *View) UserStatuses() ([]UserStatus, error) {
 	if v.AccessIndex() == 0 {
 		return nil, nil

@@ -36,13 +36,13 @@ func Newest(nodes map[string]protocol.BackupStatus, now time.Time) (newest proto
 }
 
 // nextBackupNode returns the node that should take a backup now, or "" if none is due or a node is busy. Among the
-// eligible nodes, it picks the one whose last attempt is oldest, and then the lowest id.
+// nodes that have a schedule and have not tried recently, it picks the oldest last attempt, then the lowest id.
 //
-// A backup is due early if there is new key material, or if the newest backup predates the membership change at index
-// reconfigured. A restore looks for the region at the addresses in the backup, so they must be current.
-func nextBackupNode(nodes map[string]protocol.BackupStatus, reconfigured uint64, now time.Time) (next string) {
+// A backup is due early if there is new key material, or if the newest backup predates the last membership change,
+// at membershipIndex. A restore looks for the region at the addresses in the backup, so they must be current.
+func nextBackupNode(nodes map[string]protocol.BackupStatus, membershipIndex uint64, now time.Time) (next string) {
 	newest := Newest(nodes, now)
-	if newest.Index < reconfigured {
+	if newest.Index < membershipIndex {
 		newest = protocol.BackupInfo{}
 	}
 	for id, s := range nodes {

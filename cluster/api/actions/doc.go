@@ -22,7 +22,7 @@
 // the log index at which it was authorized. If the user, its policies or the key's tags and policy have changed since,
 // the state machine rejects the command, and the call is authorized and handled again; see [ErrConflict].
 //
-// # Adding an action
+// # How to add an action
 //
 //  1. In package protocol, add the name to action_names.go, and the kind and permissions to action_table.go. The
 //     order there is the order in docs/api.md.

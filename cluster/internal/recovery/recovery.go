@@ -210,7 +210,7 @@ func (s *newRegion) setTime() {
 }
 
 // startEpoch turns the loaded state into that of the new region: it gets a new data epoch, this node as its only voter,
-// and the later revocations.
+// and the revocations that were made after the loaded state was saved.
 func (s *newRegion) startEpoch(state *store.Store) error {
 	s.setTime()
 	_, term := state.Applied()

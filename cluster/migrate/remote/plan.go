@@ -309,8 +309,8 @@ func dryRunResult(err error) error {
 	return err
 }
 
-// checkSize rejects a row whose data key is too long for the standard method. A foreign blob always passes, because its
-// size says nothing about the data key's.
+// checkSize rejects a row whose data key is too long for the standard method. Another KMS's ciphertext always
+// passes, because its size says nothing about the data key's.
 func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil || blob.PlaintextBytes() <= maxExportedBytes {

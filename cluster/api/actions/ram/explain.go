@@ -101,8 +101,8 @@ func writeRejection(ctx context.Context, c *actions.Call, node string, r *access
 	return writeDenial(ctx, c, r.Denial)
 }
 
-// hideStatement removes the statement's text from a denial, unless the caller may read the policy that contains it.
-func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
+// hideUnreadableStatement removes the statement's text from a denial, unless the caller may read its policy.
+func hideUnreadableStatement(c *actions.Call, v *store.View, d *access.Denial) error {
 	var authErr error
 	if d.Policy == "" {
 		authErr = c.AuthorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
@@ -119,7 +119,7 @@ func hideStatement(c *actions.Call, v *store.View, d *access.Denial) error {
 // writeDenial writes the object Permission. It first removes the statement's text from d if the caller may not read
 // that policy.
 func writeDenial(ctx context.Context, c *actions.Call, d *access.Denial) error {
-	if err := c.WithAuthView(ctx, func(v *store.View) error { return hideStatement(c, v, d) }); err != nil {
+	if err := c.WithAuthView(ctx, func(v *store.View) error { return hideUnreadableStatement(c, v, d) }); err != nil {
 		return err
 	}
 	resp := c.Response

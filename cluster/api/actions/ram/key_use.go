@@ -203,8 +203,8 @@ func (u *keyUsageWriter) writeVersions() error {
 	return err
 }
 
-// writeKeyPolicyUsers writes the users that the key's policy names. The list is empty without WithPolicies, or if the
-// caller lacks kms:GetKeyPolicy.
+// writeKeyPolicyUsers writes the users that the key's policy names. The list is empty unless the request has the
+// parameter WithPolicies and the caller has kms:GetKeyPolicy.
 func (u *keyUsageWriter) writeKeyPolicyUsers() (err error) {
 	var names []string
 	defer func() { u.WriteStrings("KeyPolicyUsers", actions.ParamUserName, names) }()

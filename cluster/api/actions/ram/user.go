@@ -109,7 +109,8 @@ func checkNameAvailable(v *store.View, name string) error {
 	return wire.NewError(protocol.CodeEntityAlreadyExistsUser, name)
 }
 
-// copyUserProfile copies the descriptive parameters that were sent, including empty ones, to u.
+// copyUserProfile copies the display name, phone number, email address and comments to u, if they were sent, even
+// empty. The names of the parameters start with prefix.
 func copyUserProfile(c *actions.Call, u *storepb.User, prefix string) {
 	fields := map[string]*string{
 		"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments,

@@ -64,7 +64,8 @@ func migrationHint(e *client.Error) string {
 		" --to " + e.Details.Region
 }
 
-// originHint returns advice for an action that does not support keys of this origin.
+// originHint returns advice for an action that does not support keys of this origin. The origin says whether a key's
+// material was generated or imported.
 func originHint(origin string) string {
 	if origin == OriginExternal {
 		return ". The key's material was imported: create another key, " +
