@@ -159,7 +159,7 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 }
 
 // committedIndex returns the index of the newest command or configuration known to be committed, even if this node has
-// not applied it. A follower may have applied and shown that entry before the leader.
+// not applied it. A read must wait for that entry, because a follower may already have returned its result.
 func (r *readIndex) committedIndex() (uint64, error) {
 	n := r.node
 	committed := n.raft.CommitIndex()

@@ -103,8 +103,8 @@ func describePosition(number uint64) string {
 	return fmt.Sprintf("after record %d", number)
 }
 
-// checkCorruption reports each corrupt range as the records that are missing at its position, and removes those from
-// missing. If no record is missing there, the text was inserted.
+// checkCorruption adds a fault for each stretch of invalid text. If records are missing at that position, it reports
+// them as corrupt and removes them from missing. Otherwise it reports the text as inserted.
 func (r *streamVerifier) checkCorruption(missing *missingRanges) {
 	for _, d := range r.corrupt {
 		// A line feed inserted into the last record splits it in two, but does not add a record.

@@ -261,8 +261,9 @@ func (t nativeTransport) params(side, region string) map[string]string {
 	return map[string]string{side: region, "TransportKeyVersion": strconv.FormatUint(uint64(t.version), 10)}
 }
 
-// export has the source encrypt the rows' data keys, or only the tag key, to the transport key. It returns the
-// encrypted message and a tag for each row. A rejected row has a nil tag, and its failure is stored in results.
+// export asks the source region to encrypt a message to the transport key. carries selects its content: the rows' data
+// keys, or only the MAC key with which their tags are computed. It returns that message and a tag for each row.
+// A rejected row has a nil tag, and its failure is stored in results.
 func (n *Native) export(
 	ctx context.Context, transport nativeTransport, rows []*rowfile.Row, results []*rowfile.Outcome, carries string,
 ) (message []byte, tags [][]byte, err error) {

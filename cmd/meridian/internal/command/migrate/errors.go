@@ -19,7 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// callError gives the error of a call to either region its exit code and a hint for the user.
+// callError adds an exit code and a hint for the user to the error of a call to either region.
 func (f *regionFlags) callError(err error) error {
 	var noResponse *remote.NoResponseError
 	var regionErr *remote.RegionError
