@@ -78,6 +78,19 @@ type Config struct {
 	MinIndex uint64
 	// Now returns the time with which requests are signed. The default is time.Now.
 	Now func() time.Time
+	// Failover, unless nil, is a client for a second region that holds replicas of the keys. It serves Decrypt,
+	// AsymmetricDecrypt and AsymmetricVerify while this region is unreachable, as [ErrUnreachable] defines it, and
+	// never after a denial, a disabled key or any other definite response. The response's Region says which region
+	// served. If both regions fail, the error is a [*FailoverError].
+	//
+	// If a call's context has a deadline, this region's endpoints share the first half of the time, so that a region
+	// that hangs leaves time for the other. After a failover, calls go to the second region first, and to this one
+	// only if they fail there. Every five seconds, one call tries this region first, and all calls return to it once
+	// it responds. A key that must not be used therefore has to be disabled in both regions.
+	//
+	// The second region receives the key id or alias in place of an ARN. The second client's own Failover is not
+	// used, and the caller closes that client.
+	Failover *Client
 
 	// Version is the API version that Call, Do and Explain use. The default is DefaultVersion.
 	//
@@ -85,12 +98,13 @@ type Config struct {
 	Version string
 }
 
-// Client calls one region. It is safe for concurrent use.
+// Client calls one region, and optionally decrypts in a second one: see [Config.Failover]. It is safe for concurrent use.
 type Client struct {
 	cfg       Config
 	endpoints []*url.URL
 	http      *http.Client
 	current   atomic.Uint32 // index of the endpoint that responded last
+	outage    outageTracker // used only with cfg.Failover
 }
 
 // Response holds the headers and the raw body of a response.
@@ -108,7 +122,7 @@ type Response struct {
 // keeps cfg.Secret without copying it, and uses the HTTP proxy that the environment names.
 func New(cfg Config) (*Client, error) {
 	var problems []error
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, outage: outageTracker{now: time.Now}}
 	if len(cfg.Endpoints) == 0 {
 		problems = append(problems, errors.New("client: no endpoint"))
 	}
@@ -214,8 +228,13 @@ func checkProxyResponse(_ context.Context, proxy *url.URL, _ *http.Request, resp
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	return fmt.Errorf("the proxy %s (HTTPS_PROXY) rejected the connection: %s; add the host to NO_PROXY to connect directly",
+	err := fmt.Errorf(
+		"the proxy %s (HTTPS_PROXY) rejected the connection: %s; add the host to NO_PROXY to connect directly",
 		proxy.Redacted(), resp.Status)
+	if isUnavailableStatus(resp.StatusCode) {
+		return &taggedError{errNoRoute, err}
+	}
+	return err
 }
 
 // Endpoint returns the endpoint that the next call tries first. That is the first configured endpoint until a call
@@ -229,8 +248,9 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // has the request id even if the action failed. Prefer a typed method, such as [Client.Encrypt], if the action has one.
 //
 // Call fails over to the next endpoint, with a fresh nonce, if an endpoint is unreachable or returns 503. Reads and
-// cryptographic actions also fail over if the connection breaks before the response arrives. A write does not, because
-// it may have been applied: its error matches [ErrOutcomeUnknown].
+// cryptographic actions also fail over if a gateway returns 502 or 504, or if the connection breaks before the response
+// arrives. A write does not, because it may have been applied: after a broken connection, its error matches
+// [ErrOutcomeUnknown]. For failover to another region, see [Config.Failover].
 //
 // Use errors.As to find an [*Error] for an error response, or a [*TransportError] if no response arrived. If every
 // endpoint fails, the result joins the errors of all attempts.
@@ -272,9 +292,17 @@ type apiCall struct {
 	stream          bool   // return the response body as a stream
 }
 
-// call tries each endpoint at most once, starting with the one that responded last, until an attempt succeeds or fails
-// in a way that rules out failover.
+// call sends a call to the client's region or, where Config.Failover allows it, to the failover region.
 func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, error) {
+	if c.cfg.Failover != nil && call.worksInReplica() {
+		return c.callWithFailover(ctx, call, out)
+	}
+	return c.callRegion(ctx, call, c.cfg.Timeout, out)
+}
+
+// callRegion tries each endpoint at most once, starting with the one that responded last, until an attempt succeeds or
+// fails in a way that rules out failover. timeout limits each attempt.
+func (c *Client) callRegion(ctx context.Context, call *apiCall, timeout time.Duration, out any) (Response, error) {
 	action := call.action
 	first := int(c.current.Load())
 	var failures []error
@@ -282,7 +310,7 @@ func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, er
 	for i := range c.endpoints {
 		index := (first + i) % len(c.endpoints)
 		var err error
-		resp, err = c.attempt(ctx, c.endpoints[index], call, out)
+		resp, err = c.attempt(ctx, c.endpoints[index], call, timeout, out)
 		if err == nil || !shouldFailOver(ctx, action, err) {
 			if index != first {
 				c.current.Store(uint32(index))
@@ -291,7 +319,7 @@ func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, er
 		}
 		failures = append(failures, err)
 	}
-	return resp, errors.Join(failures...)
+	return resp, joinFailures(failures)
 }
 
 // shouldFailOver reports whether a failed attempt may be repeated at another endpoint.
@@ -300,7 +328,7 @@ func shouldFailOver(ctx context.Context, action string, err error) bool {
 		return false
 	}
 	if apiErr, ok := errors.AsType[*Error](err); ok {
-		return apiErr.Status == http.StatusServiceUnavailable
+		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && !IsWrite(action)
 	}
 	canRepeat := !IsWrite(action) && !errors.Is(err, errMalformedResponse)
 	return wasNotSent(err) || canRepeat
@@ -327,12 +355,14 @@ func IsWrite(action string) bool { return protocol.IsWrite(action) }
 // errMalformedResponse is wrapped by the error for a response that arrived but cannot be decoded.
 var errMalformedResponse = errors.New("cannot read the response")
 
-// attempt sends one request to one endpoint, under the configured timeout.
-func (c *Client) attempt(ctx context.Context, endpoint *url.URL, call *apiCall, out any) (Response, error) {
+// attempt sends one request to one endpoint. timeout does not apply to a download, which has its own.
+func (c *Client) attempt(
+	ctx context.Context, endpoint *url.URL, call *apiCall, timeout time.Duration, out any,
+) (Response, error) {
 	if call.stream {
 		return c.attemptStream(ctx, endpoint, call)
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return c.roundTrip(ctx, endpoint, call, out)
 }
@@ -373,6 +403,9 @@ func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall
 		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errMalformedResponse)
 	case err != nil:
 		clear(resp.Body)
+		if httpResp.StatusCode != http.StatusOK && !isUnavailableStatus(httpResp.StatusCode) {
+			err = &taggedError{errRejected, err}
+		}
 		return resp, newTransportError(action, endpoint, err)
 	}
 	if call.rows != nil && out == nil && httpResp.StatusCode == http.StatusOK {

@@ -66,7 +66,8 @@ type DecryptResponse struct {
 	Plaintext []byte
 }
 
-// Decrypt decrypts a ciphertext that Encrypt, GenerateDataKey or ReEncrypt created.
+// Decrypt decrypts a ciphertext that Encrypt, GenerateDataKey or ReEncrypt created. With [Config.Failover], a second
+// region may serve the call.
 //
 // Other clients can pass text that is not Base64 to the Encrypt action. Meridian records that in the ciphertext's
 // authenticated header, and Decrypt then returns the bytes of that text. Another service's ciphertexts have no such

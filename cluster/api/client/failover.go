@@ -1,0 +1,153 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"meridian/cluster/api/protocol"
+)
+
+// probeInterval is how long calls skip an unreachable region before one of them tries it again.
+const probeInterval = 5 * time.Second
+
+// FailoverError is the error of a call that found the client's own region unreachable and also failed in the region of
+// [Config.Failover]. It unwraps to Second, so errors.As finds the failover region's [*Error], and it matches
+// [ErrUnreachable] only if both regions are unreachable. Do not conclude from Second that a key no longer exists: it
+// may just have no replica in the failover region.
+type FailoverError struct {
+	First  error // from the client's own region
+	Second error // from the failover region
+
+	firstEndpoints, secondEndpoints string
+}
+
+// Error returns the endpoints and the error of each region.
+func (e *FailoverError) Error() string {
+	return fmt.Sprintf("the region at %s is unreachable: %v; the failover region at %s also failed: %v",
+		e.firstEndpoints, e.First, e.secondEndpoints, e.Second)
+}
+
+// Unwrap returns e.Second.
+func (e *FailoverError) Unwrap() error { return e.Second }
+
+// worksInReplica reports whether the call has the same result in every region that holds its key.
+func (call *apiCall) worksInReplica() bool {
+	switch call.action {
+	case protocol.ActionDecrypt, protocol.ActionAsymmetricDecrypt, protocol.ActionAsymmetricVerify:
+		return call.version == protocol.KMSVersion
+	}
+	return false
+}
+
+// forReplica returns the call with a key ARN replaced by its key id or alias, because a region rejects the ARNs of
+// other regions. It does not modify the caller's parameters.
+func (call *apiCall) forReplica() *apiCall {
+	other := *call
+	if keyRef, ok := call.params["KeyId"]; ok {
+		other.params = maps.Clone(call.params)
+		other.params["KeyId"] = protocol.WithoutRegion(keyRef)
+	}
+	return &other
+}
+
+// callWithFailover calls the client's own region, and the failover region if that is unreachable. During an outage, it
+// calls them in the opposite order.
+func (c *Client) callWithFailover(ctx context.Context, call *apiCall, out any) (Response, error) {
+	skip, isProbe := c.outage.admit()
+	if skip {
+		return c.callFailoverFirst(ctx, call, out)
+	}
+	resp, firstErr := c.callRegion(ctx, call, c.timeoutWithReserve(ctx), out)
+	c.outage.record(ctx, firstErr, isProbe)
+	if !errors.Is(firstErr, ErrUnreachable) {
+		return resp, firstErr
+	}
+	second := c.cfg.Failover
+	resp, secondErr := second.callRegion(ctx, call.forReplica(), second.cfg.Timeout, out)
+	if secondErr != nil {
+		return resp, c.newFailoverError(firstErr, secondErr)
+	}
+	return resp, nil
+}
+
+// callFailoverFirst calls the failover region, and the client's own region if that fails for any reason. Otherwise a
+// short outage would keep failing the calls that only the client's own region can serve, such as those for a key
+// without a replica.
+func (c *Client) callFailoverFirst(ctx context.Context, call *apiCall, out any) (Response, error) {
+	second := c.cfg.Failover
+	secondResp, secondErr := second.callRegion(ctx, call.forReplica(), second.timeoutWithReserve(ctx), out)
+	if secondErr == nil || ctx.Err() != nil {
+		return secondResp, secondErr
+	}
+	resp, firstErr := c.callRegion(ctx, call, c.cfg.Timeout, out)
+	c.outage.record(ctx, firstErr, false)
+	timedOut := errors.Is(firstErr, context.DeadlineExceeded)
+	if errors.Is(firstErr, ErrUnreachable) || timedOut {
+		return secondResp, c.newFailoverError(firstErr, secondErr)
+	}
+	clear(secondResp.Body)
+	return resp, firstErr
+}
+
+func (c *Client) newFailoverError(first, second error) error {
+	return &FailoverError{
+		First:           first,
+		Second:          second,
+		firstEndpoints:  strings.Join(c.cfg.Endpoints, ", "),
+		secondEndpoints: strings.Join(c.cfg.Failover.cfg.Endpoints, ", "),
+	}
+}
+
+// timeoutWithReserve returns a timeout for one attempt that lets the client try all its endpoints in half of the time
+// until the deadline of ctx. The other half is reserved for another region.
+func (c *Client) timeoutWithReserve(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return c.cfg.Timeout
+	}
+	return min(c.cfg.Timeout, time.Until(deadline)/2/time.Duration(len(c.endpoints)))
+}
+
+// outageTracker is a circuit breaker. It remembers that a region is unreachable, so that only one call at a time, the
+// probe, waits for that region.
+type outageTracker struct {
+	now func() time.Time
+
+	mu        sync.Mutex
+	nextProbe time.Time // zero while the region is reachable
+	probing   bool
+}
+
+// admit decides whether a call skips the region, and whether it is the probe. A probe must call record.
+func (t *outageTracker) admit() (skip, isProbe bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.nextProbe.IsZero():
+		return false, false
+	case t.probing || t.now().Before(t.nextProbe):
+		return true, false
+	}
+	t.probing = true
+	return false, true
+}
+
+// record notes the result of a call to the region. A call that its context ended says nothing about the region.
+func (t *outageTracker) record(ctx context.Context, err error, isProbe bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if isProbe {
+		t.probing = false
+	}
+	switch {
+	case errors.Is(err, ErrUnreachable):
+		t.nextProbe = t.now().Add(probeInterval)
+	case err == nil || ctx.Err() == nil:
+		t.nextProbe = time.Time{}
+	}
+}

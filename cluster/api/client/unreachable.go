@@ -1,0 +1,63 @@
+package client
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/http"
+)
+
+// ErrUnreachable matches the error of a call for which every endpoint of the region was tried and none could serve:
+// each failed to connect, broke the connection, timed out, or responded with status 502, 503 or 504. It does not match
+// after any other response, including throttling, nor after an untrusted certificate or another TLS mistake, nor if the
+// caller's context ended the call.
+var ErrUnreachable = errors.New("the region is unreachable")
+
+var (
+	// errRejected tags the error of a response whose status was a definite rejection, but whose body did not arrive.
+	errRejected = errors.New("the request was rejected")
+	// errNoRoute tags the error of an HTTP proxy that could not connect to the endpoint.
+	errNoRoute = errors.New("the proxy cannot reach the endpoint")
+)
+
+// isUnavailableStatus reports whether an HTTP status says that a node cannot serve, or that a proxy or load balancer
+// cannot reach a node.
+func isUnavailableStatus(status int) bool {
+	return status == http.StatusServiceUnavailable ||
+		status == http.StatusBadGateway ||
+		status == http.StatusGatewayTimeout
+}
+
+// isOutage reports whether the error of one attempt shows that the endpoint is down, as opposed to a definite response
+// or a mistake in the configuration.
+func isOutage(err error) bool {
+	if apiErr, ok := errors.AsType[*Error](err); ok {
+		return isUnavailableStatus(apiErr.Status)
+	}
+	if !errors.As(err, new(*TransportError)) || errors.Is(err, errRejected) || IsTLSMismatch(err) {
+		return false
+	}
+	if opErr, ok := errors.AsType[*net.OpError](err); ok {
+		isTLSAlert := opErr.Op == "remote error" || opErr.Op == "local error" // crypto/tls exports no type for them
+		return !isTLSAlert
+	}
+	if !errors.Is(err, errNotConnected) {
+		return true // an established connection broke or timed out
+	}
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return true
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNoRoute)
+}
+
+// joinFailures joins the errors of the attempts at all endpoints. If each is an outage, the result also matches
+// ErrUnreachable.
+func joinFailures(failures []error) error {
+	joined := errors.Join(failures...)
+	for _, err := range failures {
+		if !isOutage(err) {
+			return joined
+		}
+	}
+	return &taggedError{ErrUnreachable, joined}
+}
