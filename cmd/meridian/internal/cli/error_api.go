@@ -36,7 +36,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		default:
 			text += " (request " + apiErr.RequestID + ")"
 		}
-		return clierr.Fail(apiErrorExitCode(apiErr), &explainedError{text, apiErr})
+		return clierr.Fail(apiErrorExitCode(apiErr), &explainedError{text, err})
 	}
 	if text, ok := wrongPortText(err); ok {
 		return clierr.Fail(clierr.ExitFailed, &explainedError{text, err})

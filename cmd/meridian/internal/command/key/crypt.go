@@ -132,6 +132,7 @@ func NewDecryptCommand() *cobra.Command {
 	var data dataFlags
 	var asymmetric asymmetricFlags
 	var contexts []string
+	var failoverID string
 	var yes, dryRun bool
 	c := &cobra.Command{
 		Use:   "decrypt [CIPHERTEXT]",
@@ -142,10 +143,22 @@ as it was encrypted. The command asks before it prints to a terminal.
 
 A ciphertext of an asymmetric key, whether from Meridian or openssl, does not
 identify the key, so pass --key. Without --version, every key version is tried,
-newest first.`,
+newest first.
+
+With --failover, a second region that holds a replica of the key decrypts if no
+endpoint of the first one can serve: each fails to connect, exceeds --timeout, or
+responds with status 502, 503 or 504. The command then says so on stderr. It never
+fails over after a denial, a disabled key, throttling or a bad certificate.
+
+The second region must be in --regions or the dev instance, or have been trusted
+on this host with "meridian region trust". Its endpoints, CA and access key come
+from there; the access key flags apply only to the first region. An unknown region
+is an error even while the first one is up. With --dry-run, the command succeeds
+only if the second region would decrypt too.`,
 		Example: `  meridian decrypt < card.enc > card.json
   meridian decrypt --in card.enc --out card.json --context app=pay
-  meridian decrypt --key alias/transport --in wrapped.bin --out key.bin`,
+  meridian decrypt --key alias/transport --in wrapped.bin --out key.bin
+  meridian decrypt --in card.enc --out card.json --failover cn-local-2`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -160,6 +173,15 @@ newest first.`,
 					"specify the key with --key",
 			)
 		}
+		var failover *cli.Failover
+		if c.Flags().Changed("failover") {
+			var err error
+			failover, err = v.NewFailover(ctx, s, failoverID)
+			if err != nil {
+				return err
+			}
+			defer failover.Close()
+		}
 		blob, err := data.readBlob(s, args)
 		if err != nil {
 			return err
@@ -170,12 +192,8 @@ newest first.`,
 				return err
 			}
 		}
-		var result cryptoResult
-		if asymmetric.key != "" {
-			result, err = asymmetric.decrypt(ctx, s, params, dryRun)
-		} else {
-			result, err = callCrypto(ctx, s, protocol.ActionDecrypt, params, dryRun)
-		}
+		request := decryptRequest{params: params, asymmetric: asymmetric, dryRun: dryRun}
+		result, err := request.sendWithFailover(ctx, s, failover)
 		defer result.Plaintext.Wipe()
 		switch {
 		case err != nil:
@@ -190,6 +208,7 @@ newest first.`,
 	addContextFlag(c, &contexts)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
+	c.Flags().StringVar(&failoverID, "failover", "", "`REGION` that decrypts if the first region is unreachable")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c

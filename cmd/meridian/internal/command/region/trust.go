@@ -47,7 +47,8 @@ func newRegionTrustCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Allow exporting data keys to another region, and save its endpoints",
 		Long: `Pins another region's transport key, endpoints and CA on all nodes. Afterwards,
 migrate, reencrypt --to-region and --region find that region by its id. Trusting
-it again replaces all three values.
+it again replaces all three values. This host also keeps a copy of them, so that
+decrypt --failover works here while this region is down.
 
 FILE is the output of "meridian region describe" in the other region, or a file in
 the --regions format. A URL is queried if its certificate is signed by --other-ca
@@ -148,6 +149,11 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	if view.AccessKeyFile != "" && !f.dryRun {
 		if err := view.AccessKeyFile.Write(key); err != nil {
 			return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", pins[0].Trusts.ID, err)
+		}
+	}
+	if !f.dryRun && (view.AccessKeyFile != "" || s.Target.IsHostNode()) {
+		if err := cli.SaveTrustedRegion(pins[0].Region, pins[0].Trusts); err != nil {
+			s.WarnAlways("--failover %s may not work on this host: %v", pins[0].Trusts.ID, err)
 		}
 	}
 	return s.Value(view, view.write)

@@ -61,6 +61,11 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 		}
 		view.ResponseInfo = cli.NewResponseInfo(resp)
 	}
+	if !dryRun && !s.Explain {
+		if err := cli.ForgetTrustedRegion(trust.Region, id); err != nil {
+			s.WarnAlways("--failover %s may still work on this host: %v", id, err)
+		}
+	}
 	switch unknown := trust.Find(id) == nil && view.AccessKeyFile == ""; {
 	case s.Explain:
 		return nil

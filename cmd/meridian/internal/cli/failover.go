@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"meridian/cmd/meridian/internal/cli/clierr"
+)
+
+// Failover is the second region of a command, which --failover names.
+type Failover struct {
+	ID      string
+	Session *Session // calls the second region
+	First   string   // names the first region in messages
+}
+
+// Close closes the second region's client.
+func (f *Failover) Close() { f.Session.Client.Close() }
+
+// NewFailover finds the endpoints, CA and access key of the region with this id. It never calls the session's region,
+// so the result is the same whether that is up or down. The caller closes the result.
+func (v *APICommand) NewFailover(ctx context.Context, s *Session, id string) (*Failover, error) {
+	if id == "" {
+		return nil, clierr.UsageError("--failover needs the id of a region")
+	}
+	var t *Target
+	var err error
+	if s.Target.File != nil {
+		t, err = v.failoverFromFile(ctx, s, id)
+	} else {
+		t, err = v.failoverFromHost(s, id)
+	}
+	if err != nil {
+		return nil, clierr.Wrap(err, "--failover %s: ", id)
+	}
+	first := "the region at " + strings.Join(s.Target.Endpoints, ", ")
+	if s.Target.Known != nil {
+		first = "region " + s.Target.Known.ID
+	}
+	inFirst := func(endpoint string) bool { return slices.Contains(s.Target.Endpoints, endpoint) }
+	if slices.ContainsFunc(t.Endpoints, inFirst) || s.Target.Known != nil && s.Target.Known.ID == id {
+		return nil, clierr.UsageError("--failover %s: the command already calls that region; name a second one", id)
+	}
+	second, err := s.WithTarget(t)
+	if err != nil {
+		return nil, clierr.Wrap(err, "--failover %s: ", id)
+	}
+	return &Failover{ID: id, Session: second, First: first}, nil
+}
+
+// forFailover returns the flags that also apply to a second region. An access key, a CA and an index belong to one
+// region.
+func (f *ClientFlags) forFailover() *ClientFlags {
+	return &ClientFlags{Signature: f.Signature, Timeout: f.Timeout, consistency: f.consistency}
+}
+
+// failoverFromFile returns the target for another region of the regions file or dev instance that the session uses.
+// --ca applies only if the file has no CA for that region.
+func (v *APICommand) failoverFromFile(ctx context.Context, s *Session, id string) (*Target, error) {
+	f := v.Flags.forFailover()
+	t, err := f.baseTarget()
+	if err != nil {
+		return nil, err
+	}
+	source := "the regions file"
+	if s.Target.File.isDev {
+		source = "the dev instance"
+	}
+	if err := t.useRegionOfFile(s.Target.File, id, source); err != nil {
+		return nil, err
+	}
+	if t.caFile == "" && len(t.CA) == 0 {
+		t.caFile = v.Flags.ca
+	}
+	err = f.findCredentials(t, s.In)
+	if errors.Is(err, ErrNoAccessKey) {
+		return nil, clierr.UsageError("%w: set access_key_id and access_key_secret for that region in %s", err, source)
+	}
+	if err == nil && !s.Explain {
+		f.preferExplicitKey(ctx, t, s.In)
+	}
+	return t, err
+}
+
+// failoverFromHost returns the target for the region of this host's node, or for a region that `meridian region trust`
+// saved on this host.
+func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
+	h, err := loadHostNode()
+	if err != nil {
+		return nil, err
+	}
+	if h == nil {
+		return nil, clierr.UsageError("the region's endpoints are unknown, because this host has no node: " +
+			"describe both regions in a file, and pass it with --regions in place of the endpoint")
+	}
+	f := v.Flags.forFailover()
+	home, err := f.baseTarget()
+	if err != nil {
+		return nil, err
+	}
+	home.useHost(h)
+	if id == h.Region.ID {
+		return home, f.findCredentials(home, s.In)
+	}
+	d, err := readSavedRegion(h.Region.ID, id)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+			"this host has not saved the endpoints of that region, so it cannot find them while %s is down. "+
+				"Check the id with meridian region list, then pass --regions, or run this here with a HOST in that "+
+				"region, even if it is already trusted: %s", h.Region.ID, TrustCommand))
+	}
+	if err != nil {
+		return nil, hostError(err)
+	}
+	saved := &Trust{Trusted: []RegionDescriptor{d}, ResponseInfo: ResponseInfo{Region: h.Region.ID}}
+	return f.trustedTarget(home, saved, id, s.In)
+}

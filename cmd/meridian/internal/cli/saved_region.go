@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"meridian/store/bounded"
+	"meridian/store/durable"
+	"meridian/store/textfile"
+)
+
+// savedRegionPath returns the file in which this host keeps the descriptor of a region that home trusts. It is next to
+// that region's access key file.
+func savedRegionPath(home, other string) string {
+	return strings.TrimSuffix(string(AccessKeyFileFor(home, other)), ".access-key") + ".region"
+}
+
+// SaveTrustedRegion stores the descriptor of a region that home trusts on this host, without any access key. The
+// original is in home's replicated state, which --failover cannot read during an outage.
+func SaveTrustedRegion(home string, d RegionDescriptor) error {
+	d.AccessKey = AccessKey{}
+	text, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	path := savedRegionPath(home, d.ID)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return durable.WriteSecret(path, append(text, '\n'))
+}
+
+// ForgetTrustedRegion removes the file that SaveTrustedRegion wrote, if this user can see one.
+func ForgetTrustedRegion(home, other string) error {
+	path := savedRegionPath(home, other)
+	_, err := os.Lstat(path)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return os.Remove(path)
+}
+
+// readSavedRegion reads the descriptor that SaveTrustedRegion stored. The error matches fs.ErrNotExist if there is none.
+func readSavedRegion(home, other string) (RegionDescriptor, error) {
+	var d RegionDescriptor
+	path := savedRegionPath(home, other)
+	text, err := textfile.ReadFile(path, bounded.MaxConfigBytes)
+	if err != nil {
+		return d, err
+	}
+	if err := json.Unmarshal(text, &d); err != nil {
+		return d, fmt.Errorf("%s: %s; run meridian region trust to rewrite the file", path, jsonProblem(err))
+	}
+	return d, nil
+}
