@@ -16,6 +16,7 @@ const (
 	PurposePageToken Purpose = "place"      // a pagination token of a list
 	PurposeBackup    Purpose = "backup"     // a part of a backup; Name is the part's name
 	PurposeJoin      Purpose = "join"       // the secret of a join token
+	PurposeLink      Purpose = "link"       // the secret of a link; Name identifies the other region and its transport key
 )
 
 // The purposes of the keys that [Keyring.Derive] returns.

@@ -52,6 +52,10 @@ const (
 	CarriesTagKey TransferPurpose = 2
 	// CarriesUser marks a message with a user, the user's policies and the secrets of the user's access keys.
 	CarriesUser TransferPurpose = 3
+	// CarriesKeyMaterial marks a message with the material of key versions, for replicas.
+	CarriesKeyMaterial TransferPurpose = 4
+	// CarriesLinkSecret marks a message with the secret of a new link.
+	CarriesLinkSecret TransferPurpose = 5
 )
 
 // info returns the HPKE info parameter that binds a message to the transfer:

@@ -5,6 +5,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -35,12 +36,18 @@ func (a *applier) createAlias(c *storepb.CreateAlias) (*storepb.Result, error) {
 	if c.Limit != 0 && a.state.Aliases >= c.Limit {
 		return nil, rejectLimit("aliases", c.Limit)
 	}
-	a.state.Aliases++
-	a.caches.aliases.invalidate(c.Name, a.index)
-	a.put(record.Aliases, []byte(c.Name), &storepb.AliasRecord{KeyId: id[:], CreatedMs: a.timestamp})
-	a.put(record.AliasNames, record.AliasNameKey([]byte(c.Name)), nil)
-	a.put(record.KeyAliases, record.ChildKey(id, c.Name), nil)
+	a.addAlias(id, c.Name, a.timestamp)
+	a.touchKey(id)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
+}
+
+// addAlias writes an alias record and its two index entries. The alias must not exist.
+func (a *applier) addAlias(id crypto.KeyID, name string, createdMs int64) {
+	a.state.Aliases++
+	a.caches.aliases.invalidate(name, a.index)
+	a.put(record.Aliases, []byte(name), &storepb.AliasRecord{KeyId: id[:], CreatedMs: createdMs})
+	a.put(record.AliasNames, record.AliasNameKey([]byte(name)), nil)
+	a.put(record.KeyAliases, record.ChildKey(id, name), nil)
 }
 
 // updateAlias points an existing alias at a key that is not pending deletion. The result names the previous target,
@@ -54,6 +61,9 @@ func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !replica.CanMoveAlias(a.findLiveKey(oldID).GetReplication(), a.findLiveKey(id).GetReplication(), a.regionID()) {
+		return nil, refuse(storepb.Refusal_FEWER_REGIONS)
+	}
 	if id != oldID {
 		alias := proto.CloneOf(old)
 		alias.KeyId = id[:]
@@ -62,6 +72,7 @@ func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 		a.put(record.Aliases, []byte(c.Name), alias)
 		a.remove(record.KeyAliases, record.ChildKey(oldID, c.Name))
 		a.put(record.KeyAliases, record.ChildKey(id, c.Name), nil)
+		a.touchKey(id)
 	}
 	return &storepb.Result{Code: storepb.Code_OK, AliasKeyId: oldID[:]}, nil
 }

@@ -127,6 +127,7 @@ type applier struct {
 	index     uint64 // log index of the current entry
 	timestamp int64  // timestamp of the current command in Unix ms; never lower than an earlier one
 	principal string // the caller that requested the current command
+	region    string // the region's name, once regionID has read it
 	hasRegion bool   // true once the region record is known to exist
 
 	err error // the first storage error; see fail
@@ -300,6 +301,20 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.setUser(b.SetUser)
 	case *storepb.Command_SetNamedPolicy:
 		return a.setNamedPolicy(b.SetNamedPolicy)
+	case *storepb.Command_LinkRegion:
+		return a.linkRegion(b.LinkRegion)
+	case *storepb.Command_AddReplica:
+		return a.addReplica(b.AddReplica)
+	case *storepb.Command_RemoveReplica:
+		return a.removeReplica(b.RemoveReplica)
+	case *storepb.Command_SetPrimaryRegion:
+		return a.setPrimaryRegion(b.SetPrimaryRegion)
+	case *storepb.Command_GiveOrder:
+		return a.giveOrder(b.GiveOrder)
+	case *storepb.Command_ConfirmDeletion:
+		return a.confirmDeletion(b.ConfirmDeletion)
+	case *storepb.Command_SyncReplicas:
+		return a.syncReplicas(b.SyncReplicas)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

@@ -24,6 +24,9 @@ func (a *applier) hasConflict(c *storepb.Command) bool {
 	case *storepb.Command_SetKeyPolicy:
 		p := b.SetKeyPolicy
 		return p.SeenAt != 0 && a.attributesRevision(p.KeyId) > p.SeenAt
+	case *storepb.Command_SetPrimaryRegion:
+		p := b.SetPrimaryRegion
+		return p.Region == a.regionID() && a.findKeyRecord(record.Keys, p.KeyId).GetReplication().GetRevision() != p.Revision
 	case *storepb.Command_DeleteAlias:
 		return a.aliasTargetChanged(b.DeleteAlias.Name, c.Grounds)
 	case *storepb.Command_UpdateAlias:

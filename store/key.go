@@ -7,6 +7,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -83,6 +84,9 @@ type Key struct {
 	ImportFingerprint []byte           // identifies the imported material; see crypto.Keyring.Fingerprint
 	ImportTokens      int              // number of stored import tokens, including expired ones
 
+	// Replication is nil unless the key has ever been replicated. Package replica interprets it.
+	Replication *storepb.Replication
+
 	tagCount  int
 	hasPolicy bool
 }
@@ -130,7 +134,8 @@ func KeyOf(r *storepb.Result) (*Key, bool) {
 func decodeKey(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
 	k := &Key{
 		ID:                            id,
-		State:                         KeyState(r.State),
+		State:                         KeyState(replica.State(r)),
+		Replication:                   r.Replication,
 		Spec:                          cmp.Or(r.Spec, defaultSpec),
 		Usage:                         cmp.Or(r.Usage, defaultUsage),
 		Origin:                        cmp.Or(r.Origin, defaultOrigin),
@@ -204,12 +209,17 @@ func (k *Key) StateAt(now time.Time) KeyState {
 
 // effectiveState returns the state of a key record at the current command's timestamp; see [Key.StateAt].
 func (a *applier) effectiveState(k *storepb.KeyRecord) storepb.KeyState {
-	key := Key{State: KeyState(k.State), MaterialExpires: timeFromMs(k.MaterialExpiresMs)}
-	return storepb.KeyState(key.StateAt(time.UnixMilli(a.timestamp)))
+	return stateAt(k, time.UnixMilli(a.timestamp))
+}
+
+// stateAt is [Key.StateAt] for a record.
+func stateAt(k *storepb.KeyRecord, now time.Time) storepb.KeyState {
+	key := Key{State: KeyState(replica.State(k)), MaterialExpires: timeFromMs(k.MaterialExpiresMs)}
+	return storepb.KeyState(key.StateAt(now))
 }
 
 // originExternal is the origin of keys whose material is imported.
-const originExternal = "EXTERNAL"
+const originExternal = replica.OriginExternal
 
 // specAlgorithms maps the API's key specs to their algorithms.
 var specAlgorithms = map[string]crypto.Algorithm{

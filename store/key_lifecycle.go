@@ -8,6 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -134,13 +135,16 @@ func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storep
 		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
 			return rejectState(state)
 		}
+		if to == storepb.KeyState_ENABLED && replica.IsBlocked(k.Replication) {
+			return refuse(storepb.Refusal_ORDER_IN_FORCE)
+		}
 		a.setState(k, to)
 		return nil
 	})
 }
 
 // scheduleKeyDeletion sets a key to PendingDeletion and sets its deletion time. It rejects a key that has deletion
-// protection or is already pending deletion.
+// protection or is already pending deletion, and the primary of a key with replicas.
 func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.Result, error) {
 	tooShort := c.Days == 0 || (c.Days < MinDeletionDays && a.featureLevel() >= GuardLevel)
 	if tooShort || c.Days > maxDays {
@@ -152,6 +156,9 @@ func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.
 		}
 		if k.DeletionProtection {
 			return reject(storepb.Code_DELETION_PROTECTION)
+		}
+		if a.isShared(k) && a.requirePrimary(k) == nil {
+			return refuse(storepb.Refusal_HAS_REPLICAS)
 		}
 		a.setState(k, storepb.KeyState_PENDING_DELETION)
 		k.DeleteAtMs = a.timestamp + int64(c.Days)*24*time.Hour.Milliseconds()

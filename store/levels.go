@@ -25,7 +25,8 @@ import (
 //	5  defenses against a stolen certificate: minimum deletion window, confirmed timestamps, soft deletion, node
 //	   revocation, keyed join tokens
 //	6  users with access keys and policies; enforced key policies
-//	7  more conditions and system policies; the history of user imports; write rates; the join secret
+//	7  more conditions and system policies; the history of user imports; write rates; the join secret;
+//	   multi-region keys
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -42,6 +43,8 @@ const (
 	PolicyLevel = 7
 	// JoinSecretLevel is the first level at which hosts can join with a shared secret.
 	JoinSecretLevel = 7
+	// ReplicaLevel is the first level with multi-region keys.
+	ReplicaLevel = 7
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 7
 )
@@ -179,6 +182,96 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Roster.join_secret": 7,
 	"meridian.store.Roster.founders":    7,
 	"meridian.store.Seat.host":          7,
+
+	"meridian.store.Command.link_region":                               7,
+	"meridian.store.Command.add_replica":                               7,
+	"meridian.store.Command.remove_replica":                            7,
+	"meridian.store.Command.set_primary_region":                        7,
+	"meridian.store.Command.give_order":                                7,
+	"meridian.store.Command.confirm_deletion":                          7,
+	"meridian.store.Command.sync_replicas":                             7,
+	"meridian.store.KeyRecord.replication":                             7,
+	"meridian.store.TrustedRegion.link":                                7,
+	"meridian.store.SwitchPrimary.revision":                            7,
+	"meridian.store.Result.refusal":                                    7,
+	"meridian.store.Result.synced":                                     7,
+	"meridian.store.Replication.primary_region":                        7,
+	"meridian.store.Replication.regions":                               7,
+	"meridian.store.Replication.revision":                              7,
+	"meridian.store.Replication.author":                                7,
+	"meridian.store.Replication.order":                                 7,
+	"meridian.store.Replication.changed":                               7,
+	"meridian.store.Replication.unused_versions":                       7,
+	"meridian.store.Replication.state_before_order":                    7,
+	"meridian.store.Replication.deletion_delivered":                    7,
+	"meridian.store.Order.kind":                                        7,
+	"meridian.store.Order.revision":                                    7,
+	"meridian.store.Order.days":                                        7,
+	"meridian.store.AwaitedKey.no_material":                            7,
+	"meridian.store.AwaitedKey.regions":                                7,
+	"meridian.store.AwaitedKey.since_ms":                               7,
+	"meridian.store.Link.transport_key":                                7,
+	"meridian.store.Link.transport_version":                            7,
+	"meridian.store.Link.wrapped":                                      7,
+	"meridian.store.LinkRegion.id":                                     7,
+	"meridian.store.LinkRegion.link":                                   7,
+	"meridian.store.AddReplica.key_id":                                 7,
+	"meridian.store.AddReplica.region":                                 7,
+	"meridian.store.RemoveReplica.key_id":                              7,
+	"meridian.store.RemoveReplica.region":                              7,
+	"meridian.store.SetPrimaryRegion.key_id":                           7,
+	"meridian.store.SetPrimaryRegion.region":                           7,
+	"meridian.store.SetPrimaryRegion.lost":                             7,
+	"meridian.store.SetPrimaryRegion.revision":                         7,
+	"meridian.store.GiveOrder.key_id":                                  7,
+	"meridian.store.GiveOrder.kind":                                    7,
+	"meridian.store.GiveOrder.days":                                    7,
+	"meridian.store.GiveOrder.cancel_deletion":                         7,
+	"meridian.store.ConfirmDeletion.key_id":                            7,
+	"meridian.store.ConfirmDeletion.revision":                          7,
+	"meridian.store.SyncReplicas.from":                                 7,
+	"meridian.store.SyncReplicas.keys":                                 7,
+	"meridian.store.SyncReplicas.versions":                             7,
+	"meridian.store.SyncReplicas.use_versions":                         7,
+	"meridian.store.SyncReplicas.key_limit":                            7,
+	"meridian.store.SyncReplicas.version_limit":                        7,
+	"meridian.store.SyncReplicas.alias_limit":                          7,
+	"meridian.store.SyncReplicas.creator":                              7,
+	"meridian.store.SyncResult.refusal":                                7,
+	"meridian.store.SyncResult.accepted":                               7,
+	"meridian.store.SyncResult.complete":                               7,
+	"meridian.store.SyncResult.waiting":                                7,
+	"meridian.store.KeyShare.key_id":                                   7,
+	"meridian.store.KeyShare.spec":                                     7,
+	"meridian.store.KeyShare.origin":                                   7,
+	"meridian.store.KeyShare.revision":                                 7,
+	"meridian.store.KeyShare.regions":                                  7,
+	"meridian.store.KeyShare.order":                                    7,
+	"meridian.store.KeyShare.primary_version":                          7,
+	"meridian.store.KeyShare.pending_version":                          7,
+	"meridian.store.KeyShare.rotation_interval_ms":                     7,
+	"meridian.store.KeyShare.last_rotation_ms":                         7,
+	"meridian.store.KeyShare.versions":                                 7,
+	"meridian.store.KeyShare.aliases":                                  7,
+	"meridian.store.KeyShare.initial":                                  7,
+	"meridian.store.SharedVersion.id":                                  7,
+	"meridian.store.SharedVersion.created_ms":                          7,
+	"meridian.store.SharedVersion.unused":                              7,
+	"meridian.store.SharedAlias.name":                                  7,
+	"meridian.store.SharedAlias.moved_ms":                              7,
+	"meridian.store.InitialProperties.usage":                           7,
+	"meridian.store.InitialProperties.protection_level":                7,
+	"meridian.store.InitialProperties.description":                     7,
+	"meridian.store.InitialProperties.created_ms":                      7,
+	"meridian.store.InitialProperties.deletion_protection":             7,
+	"meridian.store.InitialProperties.deletion_protection_description": 7,
+	"meridian.store.InitialProperties.tags":                            7,
+	"meridian.store.InitialProperties.disabled":                        7,
+	"meridian.store.InitialProperties.material_expires_ms":             7,
+	"meridian.store.VersionMaterial.key_id":                            7,
+	"meridian.store.VersionMaterial.version_id":                        7,
+	"meridian.store.VersionMaterial.material":                          7,
+	"meridian.store.VersionMaterial.fingerprint":                       7,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

@@ -9,6 +9,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -99,7 +100,7 @@ func (a *applier) keyRowChange(id, value []byte, delta int) rowChange {
 	}
 	r := new(storepb.KeyRecord)
 	a.fail(a.tables[record.Keys].decode(id, value[:len(value)-record.ChecksumBytes], r))
-	t := filterFields{KeyState(r.State), cmp.Or(r.Spec, defaultSpec), cmp.Or(r.Usage, defaultUsage),
+	t := filterFields{KeyState(replica.State(r)), cmp.Or(r.Spec, defaultSpec), cmp.Or(r.Usage, defaultUsage),
 		cmp.Or(r.ProtectionLevel, defaultProtectionLevel), timeFromMs(r.MaterialExpiresMs)}
 	return rowChange{a.index, record.Created, record.CreatedKey(r.CreatedMs, crypto.KeyID(id)), delta, t}
 }

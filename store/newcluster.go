@@ -34,7 +34,8 @@ type NewClusterConfig struct {
 
 // ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
 // postpones key deletions that are due within RestoreDeletionDelay, and resets the cluster's data epoch and membership.
-// It also drops all import tokens and raises the feature level to at least MembershipLevel.
+// It leaves the keys whose primary region this was without one. It also drops all links and import tokens, and raises
+// the feature level to at least MembershipLevel.
 //
 // The rewrite takes several transactions. The caller must have exclusive use of the store, and must discard the store
 // after an error.
@@ -45,6 +46,12 @@ func (s *Store) ForceNewCluster(c *NewClusterConfig) error {
 		rewriteInBatches(s, c, c.Withdrawals, (*applier).applyKeyRevocation),
 		rewriteInBatches(s, c, c.Lockouts, (*applier).applyUserRevocation),
 	)
+	// This precedes the search for due deletions, because a primary that waits for its replicas is not due.
+	replicated, errReplicated := FromView(s, func(v *View) ([]ChangeCursor, error) {
+		return v.ReplicatedKeys(ChangeCursor{}, math.MaxInt)
+	})
+	err = cmp.Or(err, errReplicated,
+		rewriteInBatches(s, c, replicated, func(a *applier, k ChangeCursor) { a.orphanKey(k.Key, "") }))
 	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
 	deleted, errDeleted := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DuePurges(until, math.MaxInt) })
 	postpone := func(a *applier, id crypto.KeyID) { a.postponeDeletion(id, until) }
@@ -134,6 +141,7 @@ func (a *applier) resetCluster(c *NewClusterConfig) {
 	region.FeatureLevel = max(region.FeatureLevel, MembershipLevel)
 	a.put(record.Region, record.RegionKey, region)
 	a.put(record.Region, record.Membership, c.Roster)
+	a.removeLinks()
 	for _, id := range a.recordKeysWithPrefix(record.Nodes, nil) {
 		a.remove(record.Nodes, id)
 	}

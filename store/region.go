@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"slices"
 	"strings"
@@ -120,10 +121,19 @@ func decodeRegion(r *storepb.RegionRecord) *Region {
 }
 
 // trustRegion adds a trusted region, or replaces the entry with the same id. It rejects the command if more than
-// c.Limit regions would be trusted, so a limit of 0 allows none.
+// c.Limit regions would be trusted, so a limit of 0 allows none. A link stays, and its transport key cannot change.
 func (a *applier) trustRegion(c *storepb.TrustRegion) (*storepb.Result, error) {
 	if r := c.Region; !crypto.ValidRegion(r.GetId()) || len(r.TransportKey) != sha256.Size {
 		return nil, rejectInvalid("a trusted region without id or transport key")
+	}
+	if c.Region.Link != nil {
+		return nil, rejectInvalid("a trusted region with a link")
+	}
+	if old := a.findTrustedRegion(c.Region.Id); old.GetLink() != nil {
+		if !bytes.Equal(old.TransportKey, c.Region.TransportKey) {
+			return nil, refuse(storepb.Refusal_LINK_IN_USE)
+		}
+		c.Region.Link = old.Link
 	}
 	regions := append(a.trustedRegionsExcept(c.Region.Id), c.Region)
 	if len(regions) > int(c.Limit) {

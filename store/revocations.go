@@ -1,14 +1,17 @@
 package store
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -16,16 +19,20 @@ import (
 // material, deleted or destroyed. Restoring an older backup must not make the key usable again.
 type KeyRevocation struct {
 	Key        crypto.KeyID `json:"key"`
-	State      string       `json:"state"` // Destroyed, or the name of a KeyState
+	State      string       `json:"state"` // Destroyed, or the name of a KeyState; empty if the key is in use
 	NoMaterial bool         `json:"no_material,omitempty"`
 	Since      time.Time    `json:"since"`
+	// Regions lists, with commas, the regions of a key that has replicas or is one. Such a key has an entry even while it
+	// is in use, because a region that is restored from before the replication must not change the key on its own.
+	Regions string `json:"regions,omitempty"`
 }
 
 // Destroyed is the KeyRevocation.State of a key of which only tombstones remain.
 const Destroyed = "Destroyed"
 
 // KeyRevocations returns a revocation for every key that is destroyed, soft-deleted or not enabled, except for new keys
-// that are still waiting for their first import. It scans all keys.
+// that are still waiting for their first import, and for every key that is shared with another region. It scans all
+// keys.
 func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 	var (
 		tombstone storepb.Tombstone
@@ -44,13 +51,49 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 		return nil, err
 	}
 	for _, k := range deleted {
-		all = append(all, KeyRevocation{k.ID, k.State.String(), k.Versions == 0, k.StateChanged})
+		regions := v.sharingRegions(k.Replication)
+		all = append(all, KeyRevocation{k.ID, k.State.String(), k.Versions == 0, k.StateChanged, regions})
 	}
 	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
+		r := KeyRevocation{Key: id, Regions: v.sharingRegions(k.Replication)}
 		// A key that is not enabled and never changed its state has never had material.
-		if k.State != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
-			all = append(all, KeyRevocation{id, KeyState(k.State).String(), k.Versions == 0, timeFromMs(k.StateChangedMs)})
+		if state := replica.State(&k); state != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
+			r.State = KeyState(state).String()
+			r.NoMaterial = k.Versions == 0
+			r.Since = timeFromMs(k.StateChangedMs)
 		}
+		if r.State != "" || r.Regions != "" {
+			all = append(all, r)
+		}
+	})
+	awaited, errAwaited := readGuarded(v.readAwaitedKeys)
+	return append(all, awaited...), cmp.Or(err, errAwaited)
+}
+
+// sharingRegions returns the value of KeyRevocation.Regions for a key.
+func (v *View) sharingRegions(r *storepb.Replication) string {
+	if r == nil {
+		return ""
+	}
+	if region, _ := v.Region(); !replica.IsShared(r, region.Region) {
+		return ""
+	}
+	return cmp.Or(strings.Join(r.Regions, ","), r.PrimaryRegion)
+}
+
+// readAwaitedKeys returns the revocations of the replicas that a restore has lost and that have not returned yet.
+func (v *View) readAwaitedKeys() (all []KeyRevocation, err error) {
+	t, err := v.table(record.Region)
+	if err != nil {
+		return nil, err
+	}
+	prefix := record.AwaitedKey(nil)
+	err = t.scan(prefix, func(key, message []byte) (bool, error) {
+		k := new(storepb.AwaitedKey)
+		err := t.decode(key, message, k)
+		id := crypto.KeyID(key[len(prefix):])
+		all = append(all, KeyRevocation{id, Disabled.String(), k.NoMaterial, timeFromMs(k.SinceMs), k.Regions})
+		return err == nil, err
 	})
 	return all, err
 }
@@ -76,7 +119,8 @@ func (v *View) forEachKeyRecord(bucket record.Bucket, m proto.Message, f func(cr
 // ChangesKeyRevocations reports whether a command with this result may have changed the result of
 // [View.KeyRevocations].
 func ChangesKeyRevocations(r *storepb.Result) bool {
-	return r.GetKey().GetStateChangedMs() != 0 || len(r.GetDestroyed())+len(r.GetExpired()) > 0
+	return r.GetKey().GetStateChangedMs() != 0 || r.GetKey().GetReplication() != nil ||
+		len(r.GetDestroyed())+len(r.GetExpired())+len(r.GetSynced()) > 0
 }
 
 // RevocationEffect is the change that a KeyRevocation makes to a key in an older state.
@@ -114,6 +158,9 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 	if k := a.findDeletedKey(r.Key); k != nil { // the newer state decides whether the key is deleted
 		a.reinstateKey(r.Key, k)
 	}
+	if r.Regions != "" {
+		a.restoreReplication(r)
+	}
 	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, r.Key[:], old) {
 		// Reserve the id of a destroyed key, because another backup may contain the key.
@@ -137,6 +184,20 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 		// Soft deletion needs GuardLevel, which the newer state must have had.
 		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: GuardLevel})
 		a.fail(err)
+	}
+}
+
+// restoreReplication applies the knowledge that a key was shared with other regions. A key that the restored state lacks
+// will come back from its primary region, and must not come back enabled if it was out of use.
+func (a *applier) restoreReplication(r KeyRevocation) {
+	_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: ReplicaLevel}) // the newer state had it
+	a.fail(err)
+	switch {
+	case a.findLiveKey(r.Key) != nil:
+		a.orphanKey(r.Key, r.Regions)
+	case r.State != "":
+		awaited := &storepb.AwaitedKey{NoMaterial: r.NoMaterial, Regions: r.Regions, SinceMs: r.Since.UnixMilli()}
+		a.put(record.Region, record.AwaitedKey(r.Key[:]), awaited)
 	}
 }
 

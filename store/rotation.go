@@ -9,6 +9,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -23,7 +24,8 @@ const regionVersionsLimitName = "versions of the region"
 // rotations start from the same primary version, the second is rejected, unless it explicitly replaces the pending
 // version of the first. Earlier versions still decrypt their ciphertexts.
 //
-// An asymmetric key has no pending version. Its versions are used side by side, and the first stays primary.
+// The versions of an asymmetric key are used side by side, and the first stays primary. A new one is pending only if
+// the key has replicas.
 func (a *applier) addKeyVersion(c *storepb.AddKeyVersion) (*storepb.Result, error) {
 	id, err := parseKeyID(c.KeyId)
 	if err != nil {
@@ -56,8 +58,11 @@ func (a *applier) addKeyVersion(c *storepb.AddKeyVersion) (*storepb.Result, erro
 	if k.RotationIntervalMs != 0 {
 		k.NextRotationMs = a.timestamp + k.RotationIntervalMs
 	}
-	if isSymmetric(k.Spec) {
+	if isSymmetric(k.Spec) || a.isShared(k) {
 		k.NextVersion = c.VersionId
+	}
+	if !isSymmetric(k.Spec) && a.isShared(k) {
+		k.Replication.UnusedVersions = append(k.Replication.UnusedVersions, c.VersionId)
 	}
 	a.putVersion(id, version, a.timestamp, c.Algorithm, c.Wrapped)
 	a.putKey(id, old, k)
@@ -86,8 +91,11 @@ func (a *applier) checkCanAddVersion(c *storepb.AddKeyVersion, k *storepb.KeyRec
 	case cmp.Or(k.Origin, defaultOrigin) != defaultOrigin:
 		return reject(storepb.Code_UNSUPPORTED_ORIGIN)
 	}
-	if err := checkAlgorithmMatchesSpec(k.Spec, c.Algorithm); err != nil {
+	if err := cmp.Or(a.requirePrimary(k), checkAlgorithmMatchesSpec(k.Spec, c.Algorithm)); err != nil {
 		return err
+	}
+	if len(c.Replaces) != 0 && a.isShared(k) { // a replica may hold the version, and never removes one
+		return reject(storepb.Code_PRIMARY_CHANGED)
 	}
 	replaced := uint32(len(c.Replaces) / record.IDBytes) // 1 if a pending version is replaced, otherwise 0
 	pendingChanged := !bytes.Equal(k.NextVersion, c.Replaces)
@@ -105,20 +113,24 @@ func (a *applier) checkCanAddVersion(c *storepb.AddKeyVersion, k *storepb.KeyRec
 	return nil
 }
 
-// switchPrimary promotes a key's pending version to primary, whatever the key's state. It succeeds without a change if
+// switchPrimary puts a key's pending version into use, whatever the key's state. It succeeds without a change if
 // that version is already primary.
 func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, error) {
 	if _, err := parseVersionID(c.VersionId); err != nil {
 		return nil, err
 	}
 	r, err := a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
-		switch {
-		case bytes.Equal(k.NextVersion, c.VersionId):
-			k.PrimaryVersion = c.VersionId
-			k.NextVersion = nil
-		case !bytes.Equal(k.PrimaryVersion, c.VersionId):
+		if bytes.Equal(k.PrimaryVersion, c.VersionId) {
+			return nil
+		}
+		if !bytes.Equal(k.NextVersion, c.VersionId) || !replica.CanSwitch(k.Replication, a.regionID(), c.Revision) {
 			return reject(storepb.Code_PRIMARY_CHANGED)
 		}
+		k.NextVersion = nil
+		if isSymmetric(k.Spec) {
+			k.PrimaryVersion = c.VersionId
+		}
+		replica.MarkUsed(k.Replication, c.VersionId)
 		return nil
 	})
 	if err != nil {
@@ -142,6 +154,9 @@ func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storep
 			return reject(storepb.Code_UNSUPPORTED_ORIGIN)
 		case !isSymmetric(k.Spec):
 			return reject(storepb.Code_UNSUPPORTED_SPEC)
+		}
+		if err := a.requirePrimary(k); err != nil {
+			return err
 		}
 		k.RotationIntervalMs = c.IntervalMs
 		k.NextRotationMs = 0

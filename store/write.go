@@ -8,6 +8,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -145,7 +146,15 @@ func (a *applier) loadKey(id crypto.KeyID) (*storepb.KeyRecord, error) {
 }
 
 // putKey replaces the key record old with k and updates the key's entries in the Due index. old is nil for a new key.
+// For a replicated key, it records the change in k, and raises the revision if a shared property has changed.
 func (a *applier) putKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
+	if r := k.Replication; r != nil {
+		replica.Revise(old, k, a.replicaEnv())
+		r.Changed = a.index
+		if k.State != storepb.KeyState_PENDING_DELETION {
+			r.StateBeforeOrder = 0
+		}
+	}
 	a.caches.keys.invalidate(id, a.index)
 	a.put(record.Keys, id[:], k)
 	a.updateDueIndex(id, old, k)
@@ -158,10 +167,11 @@ func (a *applier) updateDueIndex(id crypto.KeyID, old, k *storepb.KeyRecord) {
 		kind    byte
 		dueTime func(*storepb.KeyRecord) int64
 	}{
-		{record.DueDeletion, deletionDue},
-		{record.DueRotation, rotationDue},
-		{record.DueSwitch, switchDue},
+		{record.DueDeletion, a.deletionDue},
+		{record.DueRotation, a.rotationDue},
+		{record.DueSwitch, a.switchDue},
 		{record.DueExpiry, expiryDue},
+		{record.DueSync, func(k *storepb.KeyRecord) int64 { return int64(k.GetReplication().GetChanged()) }},
 	} {
 		from := d.dueTime(old)
 		to := d.dueTime(k)
@@ -174,25 +184,28 @@ func (a *applier) updateDueIndex(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	}
 }
 
-// deletionDue returns the time of the key's scheduled deletion, or 0 if the key is not pending deletion.
-func deletionDue(k *storepb.KeyRecord) int64 {
-	if k.GetState() != storepb.KeyState_PENDING_DELETION {
+// deletionDue returns the time of the key's scheduled deletion. It returns 0 if the key is not pending deletion, or must
+// wait for its replicas.
+func (a *applier) deletionDue(k *storepb.KeyRecord) int64 {
+	if k.GetState() != storepb.KeyState_PENDING_DELETION || a.isShared(k) && !replica.CanDestroy(k.Replication, a.regionID()) {
 		return 0
 	}
 	return k.DeleteAtMs
 }
 
-// rotationDue returns the time of the key's next rotation, or 0 if rotation is off or the key is not enabled.
-func rotationDue(k *storepb.KeyRecord) int64 {
-	if k.GetState() != storepb.KeyState_ENABLED {
+// rotationDue returns the time of the key's next rotation. It returns 0 if rotation is off, the key is not enabled, or
+// another region rotates it.
+func (a *applier) rotationDue(k *storepb.KeyRecord) int64 {
+	if replica.State(k) != storepb.KeyState_ENABLED || a.requirePrimary(k) != nil {
 		return 0
 	}
 	return k.NextRotationMs
 }
 
-// switchDue returns the time at which the last rotation added the key's pending version, or 0 if no version is pending.
-func switchDue(k *storepb.KeyRecord) int64 {
-	if len(k.GetNextVersion()) == 0 {
+// switchDue returns the time at which the last rotation added the key's pending version. It returns 0 if no version is
+// pending, or if the version waits for other regions.
+func (a *applier) switchDue(k *storepb.KeyRecord) int64 {
+	if len(k.GetNextVersion()) == 0 || a.isShared(k) {
 		return 0
 	}
 	return k.LastRotationMs

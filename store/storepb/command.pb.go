@@ -53,6 +53,7 @@ const (
 	Code_MATERIAL_DIFFERS    Code = 22 // the material differs from the earlier import
 	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the timestamp
 	Code_OVERTAKEN           Code = 24 // conflict: a record changed after the command was built
+	Code_REFUSED             Code = 25 // a rule for multi-region keys forbids the command
 )
 
 // Enum value maps for Code.
@@ -82,6 +83,7 @@ var (
 		22: "MATERIAL_DIFFERS",
 		23: "IN_PAST",
 		24: "OVERTAKEN",
+		25: "REFUSED",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":    0,
@@ -108,6 +110,7 @@ var (
 		"MATERIAL_DIFFERS":    22,
 		"IN_PAST":             23,
 		"OVERTAKEN":           24,
+		"REFUSED":             25,
 	}
 )
 
@@ -183,6 +186,13 @@ type Command struct {
 	//	*Command_RevokeNode
 	//	*Command_SetUser
 	//	*Command_SetNamedPolicy
+	//	*Command_LinkRegion
+	//	*Command_AddReplica
+	//	*Command_RemoveReplica
+	//	*Command_SetPrimaryRegion
+	//	*Command_GiveOrder
+	//	*Command_ConfirmDeletion
+	//	*Command_SyncReplicas
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -582,6 +592,69 @@ func (x *Command) GetSetNamedPolicy() *SetNamedPolicy {
 	return nil
 }
 
+func (x *Command) GetLinkRegion() *LinkRegion {
+	if x != nil {
+		if x, ok := x.Body.(*Command_LinkRegion); ok {
+			return x.LinkRegion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAddReplica() *AddReplica {
+	if x != nil {
+		if x, ok := x.Body.(*Command_AddReplica); ok {
+			return x.AddReplica
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemoveReplica() *RemoveReplica {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RemoveReplica); ok {
+			return x.RemoveReplica
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetPrimaryRegion() *SetPrimaryRegion {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetPrimaryRegion); ok {
+			return x.SetPrimaryRegion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetGiveOrder() *GiveOrder {
+	if x != nil {
+		if x, ok := x.Body.(*Command_GiveOrder); ok {
+			return x.GiveOrder
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetConfirmDeletion() *ConfirmDeletion {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ConfirmDeletion); ok {
+			return x.ConfirmDeletion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSyncReplicas() *SyncReplicas {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SyncReplicas); ok {
+			return x.SyncReplicas
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -726,6 +799,34 @@ type Command_SetNamedPolicy struct {
 	SetNamedPolicy *SetNamedPolicy `protobuf:"bytes,52,opt,name=set_named_policy,json=setNamedPolicy,proto3,oneof"`
 }
 
+type Command_LinkRegion struct {
+	LinkRegion *LinkRegion `protobuf:"bytes,53,opt,name=link_region,json=linkRegion,proto3,oneof"`
+}
+
+type Command_AddReplica struct {
+	AddReplica *AddReplica `protobuf:"bytes,54,opt,name=add_replica,json=addReplica,proto3,oneof"`
+}
+
+type Command_RemoveReplica struct {
+	RemoveReplica *RemoveReplica `protobuf:"bytes,55,opt,name=remove_replica,json=removeReplica,proto3,oneof"`
+}
+
+type Command_SetPrimaryRegion struct {
+	SetPrimaryRegion *SetPrimaryRegion `protobuf:"bytes,56,opt,name=set_primary_region,json=setPrimaryRegion,proto3,oneof"`
+}
+
+type Command_GiveOrder struct {
+	GiveOrder *GiveOrder `protobuf:"bytes,57,opt,name=give_order,json=giveOrder,proto3,oneof"`
+}
+
+type Command_ConfirmDeletion struct {
+	ConfirmDeletion *ConfirmDeletion `protobuf:"bytes,58,opt,name=confirm_deletion,json=confirmDeletion,proto3,oneof"`
+}
+
+type Command_SyncReplicas struct {
+	SyncReplicas *SyncReplicas `protobuf:"bytes,59,opt,name=sync_replicas,json=syncReplicas,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -795,6 +896,20 @@ func (*Command_RevokeNode) isCommand_Body() {}
 func (*Command_SetUser) isCommand_Body() {}
 
 func (*Command_SetNamedPolicy) isCommand_Body() {}
+
+func (*Command_LinkRegion) isCommand_Body() {}
+
+func (*Command_AddReplica) isCommand_Body() {}
+
+func (*Command_RemoveReplica) isCommand_Body() {}
+
+func (*Command_SetPrimaryRegion) isCommand_Body() {}
+
+func (*Command_GiveOrder) isCommand_Body() {}
+
+func (*Command_ConfirmDeletion) isCommand_Body() {}
+
+func (*Command_SyncReplicas) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -1775,6 +1890,7 @@ type SwitchPrimary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	VersionId     []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Revision      int64                  `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // for a key with replicas: the revision at which all regions acknowledged the version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1821,6 +1937,13 @@ func (x *SwitchPrimary) GetVersionId() []byte {
 		return x.VersionId
 	}
 	return nil
+}
+
+func (x *SwitchPrimary) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
 }
 
 type SetDeletionProtection struct {
@@ -2667,6 +2790,8 @@ type Result struct {
 	ExpiresMs        int64                  `protobuf:"varint,12,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                      // CreateImportToken: when the token expires
 	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // ExpireKeyMaterial: the keys whose material was deleted
 	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // AddTransportKey: the new version
+	Refusal          Refusal                `protobuf:"varint,15,opt,name=refusal,proto3,enum=meridian.store.Refusal" json:"refusal,omitempty"`               // with REFUSED
+	Synced           []*SyncResult          `protobuf:"bytes,16,rep,name=synced,proto3" json:"synced,omitempty"`                                              // SyncReplicas: one for each key
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2797,6 +2922,20 @@ func (x *Result) GetTransportVersion() uint32 {
 		return x.TransportVersion
 	}
 	return 0
+}
+
+func (x *Result) GetRefusal() Refusal {
+	if x != nil {
+		return x.Refusal
+	}
+	return Refusal_NOT_REFUSED
+}
+
+func (x *Result) GetSynced() []*SyncResult {
+	if x != nil {
+		return x.Synced
+	}
+	return nil
 }
 
 // TrustRegion pins the identity of another region, replacing any earlier entry for that region.
@@ -3250,11 +3389,533 @@ func (x *SetNamedPolicy) GetLimit() uint64 {
 	return 0
 }
 
+// LinkRegion links a trusted region, replacing any earlier link.
+type LinkRegion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Link          *Link                  `protobuf:"bytes,2,opt,name=link,proto3" json:"link,omitempty"` // its transport key becomes the pinned one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkRegion) Reset() {
+	*x = LinkRegion{}
+	mi := &file_store_storepb_command_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkRegion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkRegion) ProtoMessage() {}
+
+func (x *LinkRegion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkRegion.ProtoReflect.Descriptor instead.
+func (*LinkRegion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *LinkRegion) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *LinkRegion) GetLink() *Link {
+	if x != nil {
+		return x.Link
+	}
+	return nil
+}
+
+// AddReplica adds a linked region to the regions of a key. It is for the key's primary region.
+type AddReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddReplica) Reset() {
+	*x = AddReplica{}
+	mi := &file_store_storepb_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddReplica) ProtoMessage() {}
+
+func (x *AddReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddReplica.ProtoReflect.Descriptor instead.
+func (*AddReplica) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *AddReplica) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *AddReplica) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+// RemoveReplica removes a region from the regions of a key, and abandons a pending version.
+type RemoveReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveReplica) Reset() {
+	*x = RemoveReplica{}
+	mi := &file_store_storepb_command_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveReplica) ProtoMessage() {}
+
+func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
+func (*RemoveReplica) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *RemoveReplica) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *RemoveReplica) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+// SetPrimaryRegion makes this region follow another one, or promotes this region.
+type SetPrimaryRegion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	Lost          []string               `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`          // for a promotion: the regions to remove
+	Revision      int64                  `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // for a promotion: the result is OVERTAKEN if the key has another revision
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPrimaryRegion) Reset() {
+	*x = SetPrimaryRegion{}
+	mi := &file_store_storepb_command_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPrimaryRegion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPrimaryRegion) ProtoMessage() {}
+
+func (x *SetPrimaryRegion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPrimaryRegion.ProtoReflect.Descriptor instead.
+func (*SetPrimaryRegion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *SetPrimaryRegion) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *SetPrimaryRegion) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *SetPrimaryRegion) GetLost() []string {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+func (x *SetPrimaryRegion) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+// GiveOrder changes the state of a key in all its regions. For a key that was never replicated, it is the regional
+// command.
+type GiveOrder struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	KeyId          []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Kind           Order_Kind             `protobuf:"varint,2,opt,name=kind,proto3,enum=meridian.store.Order_Kind" json:"kind,omitempty"`
+	Days           uint32                 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`                                           // with DELETE
+	CancelDeletion bool                   `protobuf:"varint,4,opt,name=cancel_deletion,json=cancelDeletion,proto3" json:"cancel_deletion,omitempty"` // with ENABLE: a deletion must be pending
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *GiveOrder) Reset() {
+	*x = GiveOrder{}
+	mi := &file_store_storepb_command_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveOrder) ProtoMessage() {}
+
+func (x *GiveOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveOrder.ProtoReflect.Descriptor instead.
+func (*GiveOrder) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *GiveOrder) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *GiveOrder) GetKind() Order_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Order_NONE
+}
+
+func (x *GiveOrder) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *GiveOrder) GetCancelDeletion() bool {
+	if x != nil {
+		return x.CancelDeletion
+	}
+	return false
+}
+
+// ConfirmDeletion records that all replicas have acknowledged a deletion order, so that the primary may be deleted.
+type ConfirmDeletion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Revision      int64                  `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the command changes nothing if the key has another revision
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmDeletion) Reset() {
+	*x = ConfirmDeletion{}
+	mi := &file_store_storepb_command_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmDeletion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmDeletion) ProtoMessage() {}
+
+func (x *ConfirmDeletion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmDeletion.ProtoReflect.Descriptor instead.
+func (*ConfirmDeletion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *ConfirmDeletion) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *ConfirmDeletion) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+// SyncReplicas applies the shares that a linked region has sent.
+type SyncReplicas struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	From     string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Keys     []*KeyShare            `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	Versions []*VersionMaterial     `protobuf:"bytes,3,rep,name=versions,proto3" json:"versions,omitempty"`
+	// An earlier command, which all nodes have applied, found every version of these keys. So they may be used now.
+	UseVersions   bool   `protobuf:"varint,4,opt,name=use_versions,json=useVersions,proto3" json:"use_versions,omitempty"`
+	KeyLimit      uint64 `protobuf:"varint,5,opt,name=key_limit,json=keyLimit,proto3" json:"key_limit,omitempty"` // the region's limits; 0: unlimited
+	VersionLimit  uint64 `protobuf:"varint,6,opt,name=version_limit,json=versionLimit,proto3" json:"version_limit,omitempty"`
+	AliasLimit    uint64 `protobuf:"varint,7,opt,name=alias_limit,json=aliasLimit,proto3" json:"alias_limit,omitempty"`
+	Creator       string `protobuf:"bytes,8,opt,name=creator,proto3" json:"creator,omitempty"` // the creator of new keys
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncReplicas) Reset() {
+	*x = SyncReplicas{}
+	mi := &file_store_storepb_command_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncReplicas) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncReplicas) ProtoMessage() {}
+
+func (x *SyncReplicas) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncReplicas.ProtoReflect.Descriptor instead.
+func (*SyncReplicas) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *SyncReplicas) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *SyncReplicas) GetKeys() []*KeyShare {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *SyncReplicas) GetVersions() []*VersionMaterial {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *SyncReplicas) GetUseVersions() bool {
+	if x != nil {
+		return x.UseVersions
+	}
+	return false
+}
+
+func (x *SyncReplicas) GetKeyLimit() uint64 {
+	if x != nil {
+		return x.KeyLimit
+	}
+	return 0
+}
+
+func (x *SyncReplicas) GetVersionLimit() uint64 {
+	if x != nil {
+		return x.VersionLimit
+	}
+	return 0
+}
+
+func (x *SyncReplicas) GetAliasLimit() uint64 {
+	if x != nil {
+		return x.AliasLimit
+	}
+	return 0
+}
+
+func (x *SyncReplicas) GetCreator() string {
+	if x != nil {
+		return x.Creator
+	}
+	return ""
+}
+
+// SyncResult is the outcome of SyncReplicas for one key.
+type SyncResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refusal       Refusal                `protobuf:"varint,1,opt,name=refusal,proto3,enum=meridian.store.Refusal" json:"refusal,omitempty"`
+	Accepted      bool                   `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // the region has the key and follows the sender
+	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"` // the region has every version
+	Waiting       bool                   `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`   // a command with use_versions would put a version into use
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncResult) Reset() {
+	*x = SyncResult{}
+	mi := &file_store_storepb_command_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncResult) ProtoMessage() {}
+
+func (x *SyncResult) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncResult.ProtoReflect.Descriptor instead.
+func (*SyncResult) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *SyncResult) GetRefusal() Refusal {
+	if x != nil {
+		return x.Refusal
+	}
+	return Refusal_NOT_REFUSED
+}
+
+func (x *SyncResult) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+func (x *SyncResult) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *SyncResult) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd0\x15\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xb7\x19\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -3304,7 +3965,17 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\vrevoke_node\x180 \x01(\v2\x1a.meridian.store.RevokeNodeH\x00R\n" +
 	"revokeNode\x124\n" +
 	"\bset_user\x183 \x01(\v2\x17.meridian.store.SetUserH\x00R\asetUser\x12J\n" +
-	"\x10set_named_policy\x184 \x01(\v2\x1e.meridian.store.SetNamedPolicyH\x00R\x0esetNamedPolicyB\x06\n" +
+	"\x10set_named_policy\x184 \x01(\v2\x1e.meridian.store.SetNamedPolicyH\x00R\x0esetNamedPolicy\x12=\n" +
+	"\vlink_region\x185 \x01(\v2\x1a.meridian.store.LinkRegionH\x00R\n" +
+	"linkRegion\x12=\n" +
+	"\vadd_replica\x186 \x01(\v2\x1a.meridian.store.AddReplicaH\x00R\n" +
+	"addReplica\x12F\n" +
+	"\x0eremove_replica\x187 \x01(\v2\x1d.meridian.store.RemoveReplicaH\x00R\rremoveReplica\x12P\n" +
+	"\x12set_primary_region\x188 \x01(\v2 .meridian.store.SetPrimaryRegionH\x00R\x10setPrimaryRegion\x12:\n" +
+	"\n" +
+	"give_order\x189 \x01(\v2\x19.meridian.store.GiveOrderH\x00R\tgiveOrder\x12L\n" +
+	"\x10confirm_deletion\x18: \x01(\v2\x1f.meridian.store.ConfirmDeletionH\x00R\x0fconfirmDeletion\x12C\n" +
+	"\rsync_replicas\x18; \x01(\v2\x1c.meridian.store.SyncReplicasH\x00R\fsyncReplicasB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -3384,11 +4055,12 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x05limit\x18\x06 \x01(\rR\x05limit\x12!\n" +
 	"\fregion_limit\x18\a \x01(\x04R\vregionLimit\x12&\n" +
 	"\x0fmin_interval_ms\x18\b \x01(\x03R\rminIntervalMs\x12\x1a\n" +
-	"\breplaces\x18\t \x01(\fR\breplaces\"E\n" +
+	"\breplaces\x18\t \x01(\fR\breplaces\"a\n" +
 	"\rSwitchPrimary\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
-	"version_id\x18\x02 \x01(\fR\tversionId\"j\n" +
+	"version_id\x18\x02 \x01(\fR\tversionId\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\"j\n" +
 	"\x15SetDeletionProtection\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x18\n" +
 	"\aenabled\x18\x02 \x01(\bR\aenabled\x12 \n" +
@@ -3448,7 +4120,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x11RaiseFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\";\n" +
 	"\tSetRoster\x12.\n" +
-	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xd3\x03\n" +
+	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xba\x04\n" +
 	"\x06Result\x12(\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x14.meridian.store.CodeR\x04code\x12#\n" +
 	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12\x15\n" +
@@ -3467,7 +4139,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\f \x01(\x03R\texpiresMs\x12\x18\n" +
 	"\aexpired\x18\r \x03(\fR\aexpired\x12+\n" +
-	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\"Z\n" +
+	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\x121\n" +
+	"\arefusal\x18\x0f \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x122\n" +
+	"\x06synced\x18\x10 \x03(\v2\x1a.meridian.store.SyncResultR\x06synced\"Z\n" +
 	"\vTrustRegion\x125\n" +
 	"\x06region\x18\x01 \x01(\v2\x1d.meridian.store.TrustedRegionR\x06region\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1f\n" +
@@ -3495,7 +4169,47 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x123\n" +
 	"\x06policy\x18\x03 \x01(\v2\x1b.meridian.store.NamedPolicyR\x06policy\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x04R\x05limit*\xb2\x03\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\"F\n" +
+	"\n" +
+	"LinkRegion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
+	"\x04link\x18\x02 \x01(\v2\x14.meridian.store.LinkR\x04link\";\n" +
+	"\n" +
+	"AddReplica\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\">\n" +
+	"\rRemoveReplica\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\"q\n" +
+	"\x10SetPrimaryRegion\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x12\n" +
+	"\x04lost\x18\x03 \x03(\tR\x04lost\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\x03R\brevision\"\x8f\x01\n" +
+	"\tGiveOrder\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12.\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x1a.meridian.store.Order.KindR\x04kind\x12\x12\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\x12'\n" +
+	"\x0fcancel_deletion\x18\x04 \x01(\bR\x0ecancelDeletion\"D\n" +
+	"\x0fConfirmDeletion\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x03R\brevision\"\xad\x02\n" +
+	"\fSyncReplicas\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12,\n" +
+	"\x04keys\x18\x02 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x12;\n" +
+	"\bversions\x18\x03 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\x12!\n" +
+	"\fuse_versions\x18\x04 \x01(\bR\vuseVersions\x12\x1b\n" +
+	"\tkey_limit\x18\x05 \x01(\x04R\bkeyLimit\x12#\n" +
+	"\rversion_limit\x18\x06 \x01(\x04R\fversionLimit\x12\x1f\n" +
+	"\valias_limit\x18\a \x01(\x04R\n" +
+	"aliasLimit\x12\x18\n" +
+	"\acreator\x18\b \x01(\tR\acreator\"\x91\x01\n" +
+	"\n" +
+	"SyncResult\x121\n" +
+	"\arefusal\x18\x01 \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x12\x1a\n" +
+	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x1a\n" +
+	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\bR\awaiting*\xbf\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -3523,7 +4237,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rTOKEN_EXPIRED\x10\x15\x12\x14\n" +
 	"\x10MATERIAL_DIFFERS\x10\x16\x12\v\n" +
 	"\aIN_PAST\x10\x17\x12\r\n" +
-	"\tOVERTAKEN\x10\x18\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\tOVERTAKEN\x10\x18\x12\v\n" +
+	"\aREFUSED\x10\x19\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_command_proto_rawDescOnce sync.Once
@@ -3538,7 +4253,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -3581,15 +4296,28 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*Grounds)(nil),               // 38: meridian.store.Grounds
 	(*SetUser)(nil),               // 39: meridian.store.SetUser
 	(*SetNamedPolicy)(nil),        // 40: meridian.store.SetNamedPolicy
-	(*WrappedKeyring)(nil),        // 41: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 42: meridian.store.Tag
-	(*Principals)(nil),            // 43: meridian.store.Principals
-	(*Roster)(nil),                // 44: meridian.store.Roster
-	(*KeyRecord)(nil),             // 45: meridian.store.KeyRecord
-	(KeyState)(0),                 // 46: meridian.store.KeyState
-	(*TrustedRegion)(nil),         // 47: meridian.store.TrustedRegion
-	(*User)(nil),                  // 48: meridian.store.User
-	(*NamedPolicy)(nil),           // 49: meridian.store.NamedPolicy
+	(*LinkRegion)(nil),            // 41: meridian.store.LinkRegion
+	(*AddReplica)(nil),            // 42: meridian.store.AddReplica
+	(*RemoveReplica)(nil),         // 43: meridian.store.RemoveReplica
+	(*SetPrimaryRegion)(nil),      // 44: meridian.store.SetPrimaryRegion
+	(*GiveOrder)(nil),             // 45: meridian.store.GiveOrder
+	(*ConfirmDeletion)(nil),       // 46: meridian.store.ConfirmDeletion
+	(*SyncReplicas)(nil),          // 47: meridian.store.SyncReplicas
+	(*SyncResult)(nil),            // 48: meridian.store.SyncResult
+	(*WrappedKeyring)(nil),        // 49: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 50: meridian.store.Tag
+	(*Principals)(nil),            // 51: meridian.store.Principals
+	(*Roster)(nil),                // 52: meridian.store.Roster
+	(*KeyRecord)(nil),             // 53: meridian.store.KeyRecord
+	(KeyState)(0),                 // 54: meridian.store.KeyState
+	(Refusal)(0),                  // 55: meridian.store.Refusal
+	(*TrustedRegion)(nil),         // 56: meridian.store.TrustedRegion
+	(*User)(nil),                  // 57: meridian.store.User
+	(*NamedPolicy)(nil),           // 58: meridian.store.NamedPolicy
+	(*Link)(nil),                  // 59: meridian.store.Link
+	(Order_Kind)(0),               // 60: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 61: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 62: meridian.store.VersionMaterial
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -3630,23 +4358,37 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	37, // 35: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
 	39, // 36: meridian.store.Command.set_user:type_name -> meridian.store.SetUser
 	40, // 37: meridian.store.Command.set_named_policy:type_name -> meridian.store.SetNamedPolicy
-	41, // 38: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	42, // 39: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	43, // 40: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	43, // 41: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	42, // 42: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	44, // 43: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 44: meridian.store.Result.code:type_name -> meridian.store.Code
-	45, // 45: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	46, // 46: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	47, // 47: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	48, // 48: meridian.store.SetUser.user:type_name -> meridian.store.User
-	49, // 49: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	41, // 38: meridian.store.Command.link_region:type_name -> meridian.store.LinkRegion
+	42, // 39: meridian.store.Command.add_replica:type_name -> meridian.store.AddReplica
+	43, // 40: meridian.store.Command.remove_replica:type_name -> meridian.store.RemoveReplica
+	44, // 41: meridian.store.Command.set_primary_region:type_name -> meridian.store.SetPrimaryRegion
+	45, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
+	46, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
+	47, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
+	49, // 45: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	50, // 46: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	51, // 47: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	51, // 48: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	50, // 49: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	52, // 50: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 51: meridian.store.Result.code:type_name -> meridian.store.Code
+	53, // 52: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	54, // 53: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	55, // 54: meridian.store.Result.refusal:type_name -> meridian.store.Refusal
+	48, // 55: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	56, // 56: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	57, // 57: meridian.store.SetUser.user:type_name -> meridian.store.User
+	58, // 58: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	59, // 59: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	60, // 60: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	61, // 61: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	62, // 62: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	55, // 63: meridian.store.SyncResult.refusal:type_name -> meridian.store.Refusal
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -3655,6 +4397,7 @@ func file_store_storepb_command_proto_init() {
 		return
 	}
 	file_store_storepb_record_proto_init()
+	file_store_storepb_replica_proto_init()
 	file_store_storepb_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_InitRegion)(nil),
 		(*Command_RegisterNode)(nil),
@@ -3691,6 +4434,13 @@ func file_store_storepb_command_proto_init() {
 		(*Command_RevokeNode)(nil),
 		(*Command_SetUser)(nil),
 		(*Command_SetNamedPolicy)(nil),
+		(*Command_LinkRegion)(nil),
+		(*Command_AddReplica)(nil),
+		(*Command_RemoveReplica)(nil),
+		(*Command_SetPrimaryRegion)(nil),
+		(*Command_GiveOrder)(nil),
+		(*Command_ConfirmDeletion)(nil),
+		(*Command_SyncReplicas)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3698,7 +4448,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -83,6 +83,58 @@ func (KeyState) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_record_proto_rawDescGZIP(), []int{0}
 }
 
+type Order_Kind int32
+
+const (
+	Order_NONE    Order_Kind = 0
+	Order_ENABLE  Order_Kind = 1
+	Order_DISABLE Order_Kind = 2
+	Order_DELETE  Order_Kind = 3
+)
+
+// Enum value maps for Order_Kind.
+var (
+	Order_Kind_name = map[int32]string{
+		0: "NONE",
+		1: "ENABLE",
+		2: "DISABLE",
+		3: "DELETE",
+	}
+	Order_Kind_value = map[string]int32{
+		"NONE":    0,
+		"ENABLE":  1,
+		"DISABLE": 2,
+		"DELETE":  3,
+	}
+)
+
+func (x Order_Kind) Enum() *Order_Kind {
+	p := new(Order_Kind)
+	*p = x
+	return p
+}
+
+func (x Order_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Order_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_store_storepb_record_proto_enumTypes[1].Descriptor()
+}
+
+func (Order_Kind) Type() protoreflect.EnumType {
+	return &file_store_storepb_record_proto_enumTypes[1]
+}
+
+func (x Order_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Order_Kind.Descriptor instead.
+func (Order_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type Seat_Role int32
 
 const (
@@ -122,11 +174,11 @@ func (x Seat_Role) String() string {
 }
 
 func (Seat_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_store_storepb_record_proto_enumTypes[1].Descriptor()
+	return file_store_storepb_record_proto_enumTypes[2].Descriptor()
 }
 
 func (Seat_Role) Type() protoreflect.EnumType {
-	return &file_store_storepb_record_proto_enumTypes[1]
+	return &file_store_storepb_record_proto_enumTypes[2]
 }
 
 func (x Seat_Role) Number() protoreflect.EnumNumber {
@@ -135,7 +187,7 @@ func (x Seat_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Seat_Role.Descriptor instead.
 func (Seat_Role) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{14, 0}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17, 0}
 }
 
 // KeyRecord holds a key's metadata. Its versions, tags and policy are separate records.
@@ -168,6 +220,7 @@ type KeyRecord struct {
 	ImportCreatedMs               int64                  `protobuf:"varint,25,opt,name=import_created_ms,json=importCreatedMs,proto3" json:"import_created_ms,omitempty"`       // creation time of that version; also kept
 	ImportTokens                  [][]byte               `protobuf:"bytes,26,rep,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`                   // hashes of the unused import tokens, oldest first
 	TermsChanged                  uint64                 `protobuf:"varint,27,opt,name=terms_changed,json=termsChanged,proto3" json:"terms_changed,omitempty"`                  // log index of the last change to the tags or the policy
+	Replication                   *Replication           `protobuf:"bytes,28,opt,name=replication,proto3" json:"replication,omitempty"`                                         // unset: the key has never been replicated
 	unknownFields                 protoimpl.UnknownFields
 	sizeCache                     protoimpl.SizeCache
 }
@@ -391,6 +444,247 @@ func (x *KeyRecord) GetTermsChanged() uint64 {
 	return 0
 }
 
+func (x *KeyRecord) GetReplication() *Replication {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+// Replication holds what a multi-region key has beyond an ordinary one. Package replica has its rules.
+type Replication struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The region whose changes this one accepts. It is empty after the primary region has been restored.
+	PrimaryRegion string   `protobuf:"bytes,1,opt,name=primary_region,json=primaryRegion,proto3" json:"primary_region,omitempty"`
+	Regions       []string `protobuf:"bytes,2,rep,name=regions,proto3" json:"regions,omitempty"`    // sorted: the regions that hold the key, including the primary region
+	Revision      int64    `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // of the shared properties
+	Author        string   `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`      // the region that made the revision
+	Order         *Order   `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`        // the last order
+	// The remaining fields are regional.
+	Changed uint64 `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"` // log index of the last change to the key or its aliases
+	// The versions of an asymmetric key that only decrypt and verify, because some region may lack them.
+	UnusedVersions    [][]byte `protobuf:"bytes,7,rep,name=unused_versions,json=unusedVersions,proto3" json:"unused_versions,omitempty"`
+	StateBeforeOrder  KeyState `protobuf:"varint,8,opt,name=state_before_order,json=stateBeforeOrder,proto3,enum=meridian.store.KeyState" json:"state_before_order,omitempty"` // set while the key is pending deletion because of an order
+	DeletionDelivered bool     `protobuf:"varint,9,opt,name=deletion_delivered,json=deletionDelivered,proto3" json:"deletion_delivered,omitempty"`                             // in the primary region: every replica has acknowledged the deletion order
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Replication) Reset() {
+	*x = Replication{}
+	mi := &file_store_storepb_record_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replication) ProtoMessage() {}
+
+func (x *Replication) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replication.ProtoReflect.Descriptor instead.
+func (*Replication) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Replication) GetPrimaryRegion() string {
+	if x != nil {
+		return x.PrimaryRegion
+	}
+	return ""
+}
+
+func (x *Replication) GetRegions() []string {
+	if x != nil {
+		return x.Regions
+	}
+	return nil
+}
+
+func (x *Replication) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Replication) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Replication) GetOrder() *Order {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
+func (x *Replication) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *Replication) GetUnusedVersions() [][]byte {
+	if x != nil {
+		return x.UnusedVersions
+	}
+	return nil
+}
+
+func (x *Replication) GetStateBeforeOrder() KeyState {
+	if x != nil {
+		return x.StateBeforeOrder
+	}
+	return KeyState_KEY_STATE_UNSPECIFIED
+}
+
+func (x *Replication) GetDeletionDelivered() bool {
+	if x != nil {
+		return x.DeletionDelivered
+	}
+	return false
+}
+
+// Order is a change of a key's state in all its regions.
+type Order struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          Order_Kind             `protobuf:"varint,1,opt,name=kind,proto3,enum=meridian.store.Order_Kind" json:"kind,omitempty"`
+	Revision      int64                  `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision at which the order was given
+	Days          uint32                 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`         // with DELETE: the waiting period
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Order) Reset() {
+	*x = Order{}
+	mi := &file_store_storepb_record_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Order) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Order) ProtoMessage() {}
+
+func (x *Order) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Order.ProtoReflect.Descriptor instead.
+func (*Order) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Order) GetKind() Order_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Order_NONE
+}
+
+func (x *Order) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Order) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+// AwaitedKey remembers that a replica was out of use before a restore lost it, so that it does not return enabled.
+type AwaitedKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NoMaterial    bool                   `protobuf:"varint,1,opt,name=no_material,json=noMaterial,proto3" json:"no_material,omitempty"`
+	Regions       string                 `protobuf:"bytes,2,opt,name=regions,proto3" json:"regions,omitempty"` // comma-separated
+	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitedKey) Reset() {
+	*x = AwaitedKey{}
+	mi := &file_store_storepb_record_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitedKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitedKey) ProtoMessage() {}
+
+func (x *AwaitedKey) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitedKey.ProtoReflect.Descriptor instead.
+func (*AwaitedKey) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AwaitedKey) GetNoMaterial() bool {
+	if x != nil {
+		return x.NoMaterial
+	}
+	return false
+}
+
+func (x *AwaitedKey) GetRegions() string {
+	if x != nil {
+		return x.Regions
+	}
+	return ""
+}
+
+func (x *AwaitedKey) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
 type VersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CreatedMs     int64                  `protobuf:"varint,1,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
@@ -402,7 +696,7 @@ type VersionRecord struct {
 
 func (x *VersionRecord) Reset() {
 	*x = VersionRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[1]
+	mi := &file_store_storepb_record_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +708,7 @@ func (x *VersionRecord) String() string {
 func (*VersionRecord) ProtoMessage() {}
 
 func (x *VersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[1]
+	mi := &file_store_storepb_record_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +721,7 @@ func (x *VersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionRecord.ProtoReflect.Descriptor instead.
 func (*VersionRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{1}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VersionRecord) GetCreatedMs() int64 {
@@ -462,7 +756,7 @@ type AliasRecord struct {
 
 func (x *AliasRecord) Reset() {
 	*x = AliasRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[2]
+	mi := &file_store_storepb_record_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -474,7 +768,7 @@ func (x *AliasRecord) String() string {
 func (*AliasRecord) ProtoMessage() {}
 
 func (x *AliasRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[2]
+	mi := &file_store_storepb_record_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -487,7 +781,7 @@ func (x *AliasRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasRecord.ProtoReflect.Descriptor instead.
 func (*AliasRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{2}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AliasRecord) GetKeyId() []byte {
@@ -521,7 +815,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_store_storepb_record_proto_msgTypes[3]
+	mi := &file_store_storepb_record_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +827,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[3]
+	mi := &file_store_storepb_record_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +840,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{3}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Tag) GetKey() string {
@@ -572,7 +866,7 @@ type TagRecord struct {
 
 func (x *TagRecord) Reset() {
 	*x = TagRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[4]
+	mi := &file_store_storepb_record_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +878,7 @@ func (x *TagRecord) String() string {
 func (*TagRecord) ProtoMessage() {}
 
 func (x *TagRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[4]
+	mi := &file_store_storepb_record_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +891,7 @@ func (x *TagRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagRecord.ProtoReflect.Descriptor instead.
 func (*TagRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{4}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TagRecord) GetValue() string {
@@ -617,7 +911,7 @@ type PolicyRecord struct {
 
 func (x *PolicyRecord) Reset() {
 	*x = PolicyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[5]
+	mi := &file_store_storepb_record_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +923,7 @@ func (x *PolicyRecord) String() string {
 func (*PolicyRecord) ProtoMessage() {}
 
 func (x *PolicyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[5]
+	mi := &file_store_storepb_record_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +936,7 @@ func (x *PolicyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRecord.ProtoReflect.Descriptor instead.
 func (*PolicyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PolicyRecord) GetPolicy() string {
@@ -670,7 +964,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_store_storepb_record_proto_msgTypes[6]
+	mi := &file_store_storepb_record_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +976,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[6]
+	mi := &file_store_storepb_record_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +989,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Tombstone) GetIndex() uint64 {
@@ -725,7 +1019,7 @@ type ImportTokenRecord struct {
 
 func (x *ImportTokenRecord) Reset() {
 	*x = ImportTokenRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[7]
+	mi := &file_store_storepb_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +1031,7 @@ func (x *ImportTokenRecord) String() string {
 func (*ImportTokenRecord) ProtoMessage() {}
 
 func (x *ImportTokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[7]
+	mi := &file_store_storepb_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +1044,7 @@ func (x *ImportTokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTokenRecord.ProtoReflect.Descriptor instead.
 func (*ImportTokenRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ImportTokenRecord) GetKeyId() []byte {
@@ -792,7 +1086,7 @@ type WrappedKeyring struct {
 
 func (x *WrappedKeyring) Reset() {
 	*x = WrappedKeyring{}
-	mi := &file_store_storepb_record_proto_msgTypes[8]
+	mi := &file_store_storepb_record_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +1098,7 @@ func (x *WrappedKeyring) String() string {
 func (*WrappedKeyring) ProtoMessage() {}
 
 func (x *WrappedKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[8]
+	mi := &file_store_storepb_record_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +1111,7 @@ func (x *WrappedKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WrappedKeyring.ProtoReflect.Descriptor instead.
 func (*WrappedKeyring) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WrappedKeyring) GetProvider() string {
@@ -858,7 +1152,7 @@ type RegionRecord struct {
 
 func (x *RegionRecord) Reset() {
 	*x = RegionRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[9]
+	mi := &file_store_storepb_record_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1164,7 @@ func (x *RegionRecord) String() string {
 func (*RegionRecord) ProtoMessage() {}
 
 func (x *RegionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[9]
+	mi := &file_store_storepb_record_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1177,7 @@ func (x *RegionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionRecord.ProtoReflect.Descriptor instead.
 func (*RegionRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RegionRecord) GetClusterId() []byte {
@@ -959,7 +1253,7 @@ type TransportKeysRecord struct {
 
 func (x *TransportKeysRecord) Reset() {
 	*x = TransportKeysRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[10]
+	mi := &file_store_storepb_record_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1265,7 @@ func (x *TransportKeysRecord) String() string {
 func (*TransportKeysRecord) ProtoMessage() {}
 
 func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[10]
+	mi := &file_store_storepb_record_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1278,7 @@ func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeysRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeysRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TransportKeysRecord) GetKeys() []*TransportKeyRecord {
@@ -1006,7 +1300,7 @@ type TransportKeyRecord struct {
 
 func (x *TransportKeyRecord) Reset() {
 	*x = TransportKeyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[11]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1312,7 @@ func (x *TransportKeyRecord) String() string {
 func (*TransportKeyRecord) ProtoMessage() {}
 
 func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[11]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1325,7 @@ func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeyRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TransportKeyRecord) GetVersion() uint32 {
@@ -1072,7 +1366,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[12]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1378,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[12]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1391,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{12}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeRecord) GetIncarnation() []byte {
@@ -1133,7 +1427,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1439,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1452,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Roster) GetRevision() uint64 {
@@ -1228,7 +1522,7 @@ type Seat struct {
 
 func (x *Seat) Reset() {
 	*x = Seat{}
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1534,7 @@ func (x *Seat) String() string {
 func (*Seat) ProtoMessage() {}
 
 func (x *Seat) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1547,7 @@ func (x *Seat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seat.ProtoReflect.Descriptor instead.
 func (*Seat) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Seat) GetId() string {
@@ -1318,7 +1612,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1624,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1637,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -1384,7 +1678,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1690,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1703,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TokenUse) GetKey() []byte {
@@ -1440,7 +1734,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1746,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1759,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Authority) GetChain() []byte {
@@ -1514,7 +1808,7 @@ type NonceRecord struct {
 
 func (x *NonceRecord) Reset() {
 	*x = NonceRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1820,7 @@ func (x *NonceRecord) String() string {
 func (*NonceRecord) ProtoMessage() {}
 
 func (x *NonceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1833,7 @@ func (x *NonceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NonceRecord.ProtoReflect.Descriptor instead.
 func (*NonceRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NonceRecord) GetCommandId() []byte {
@@ -1569,7 +1863,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1875,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1888,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResultRecord) GetResult() []byte {
@@ -1648,7 +1942,7 @@ type StateRecord struct {
 
 func (x *StateRecord) Reset() {
 	*x = StateRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1954,7 @@ func (x *StateRecord) String() string {
 func (*StateRecord) ProtoMessage() {}
 
 func (x *StateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1967,7 @@ func (x *StateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRecord.ProtoReflect.Descriptor instead.
 func (*StateRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StateRecord) GetFormat() uint32 {
@@ -1785,7 +2079,7 @@ type ConfigurationRecord struct {
 
 func (x *ConfigurationRecord) Reset() {
 	*x = ConfigurationRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +2091,7 @@ func (x *ConfigurationRecord) String() string {
 func (*ConfigurationRecord) ProtoMessage() {}
 
 func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +2104,7 @@ func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRecord.ProtoReflect.Descriptor instead.
 func (*ConfigurationRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ConfigurationRecord) GetIndex() uint64 {
@@ -1843,7 +2137,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +2149,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +2162,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SnapshotTrailer) GetAppliedIndex() uint64 {
@@ -1930,7 +2224,7 @@ type TrustRecord struct {
 
 func (x *TrustRecord) Reset() {
 	*x = TrustRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2236,7 @@ func (x *TrustRecord) String() string {
 func (*TrustRecord) ProtoMessage() {}
 
 func (x *TrustRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2249,7 @@ func (x *TrustRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRecord.ProtoReflect.Descriptor instead.
 func (*TrustRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TrustRecord) GetRegions() []*TrustedRegion {
@@ -1965,20 +2259,21 @@ func (x *TrustRecord) GetRegions() []*TrustedRegion {
 	return nil
 }
 
-// TrustedRegion holds the pinned identity of another region. It contains no secrets.
+// TrustedRegion holds the pinned identity of another region.
 type TrustedRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	TransportKey  []byte                 `protobuf:"bytes,2,opt,name=transport_key,json=transportKey,proto3" json:"transport_key,omitempty"` // SHA-256 of the public transport key
 	Endpoints     []string               `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                           // https://host:port
 	Ca            string                 `protobuf:"bytes,4,opt,name=ca,proto3" json:"ca,omitempty"`                                         // PEM: the CA for the endpoints; empty: use the system's CAs
+	Link          *Link                  `protobuf:"bytes,5,opt,name=link,proto3" json:"link,omitempty"`                                     // unset: the regions do not replicate keys to each other
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TrustedRegion) Reset() {
 	*x = TrustedRegion{}
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2285,7 @@ func (x *TrustedRegion) String() string {
 func (*TrustedRegion) ProtoMessage() {}
 
 func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2298,7 @@ func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedRegion.ProtoReflect.Descriptor instead.
 func (*TrustedRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TrustedRegion) GetId() string {
@@ -2032,6 +2327,74 @@ func (x *TrustedRegion) GetCa() string {
 		return x.Ca
 	}
 	return ""
+}
+
+func (x *TrustedRegion) GetLink() *Link {
+	if x != nil {
+		return x.Link
+	}
+	return nil
+}
+
+// Link lets two regions replicate keys to each other.
+type Link struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	TransportKey     []byte                 `protobuf:"bytes,1,opt,name=transport_key,json=transportKey,proto3" json:"transport_key,omitempty"` // the other region's public transport key
+	TransportVersion uint32                 `protobuf:"varint,2,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"`
+	Wrapped          []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the secret that both regions share, wrapped by the region's KEK
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_store_storepb_record_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Link) GetTransportKey() []byte {
+	if x != nil {
+		return x.TransportKey
+	}
+	return nil
+}
+
+func (x *Link) GetTransportVersion() uint32 {
+	if x != nil {
+		return x.TransportVersion
+	}
+	return 0
+}
+
+func (x *Link) GetWrapped() []byte {
+	if x != nil {
+		return x.Wrapped
+	}
+	return nil
 }
 
 // User is a principal with its own access keys and policies.
@@ -2064,7 +2427,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2439,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2452,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *User) GetId() string {
@@ -2223,7 +2586,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2598,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2611,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Transfer) GetRegion() string {
@@ -2276,7 +2639,7 @@ type DeletedUser struct {
 
 func (x *DeletedUser) Reset() {
 	*x = DeletedUser{}
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2651,7 @@ func (x *DeletedUser) String() string {
 func (*DeletedUser) ProtoMessage() {}
 
 func (x *DeletedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2664,7 @@ func (x *DeletedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
 func (*DeletedUser) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeletedUser) GetTransfers() []*Transfer {
@@ -2328,7 +2691,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2703,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2716,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AccessKey) GetId() string {
@@ -2429,7 +2792,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2804,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2817,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -2477,7 +2840,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2852,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2865,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Attachment) GetName() string {
@@ -2546,7 +2909,7 @@ type Rates struct {
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2921,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2934,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -2621,7 +2984,7 @@ type NamedPolicy struct {
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2996,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +3009,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -2724,7 +3087,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +3099,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +3112,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -2790,7 +3153,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2802,7 +3165,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2815,7 +3178,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -2835,7 +3198,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +3210,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +3223,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Principal) GetName() string {
@@ -2881,7 +3244,7 @@ var File_store_storepb_record_proto protoreflect.FileDescriptor
 
 const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
-	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\x88\b\n" +
+	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\xc7\b\n" +
 	"\tKeyRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
@@ -2912,7 +3275,35 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x0eimport_version\x18\x18 \x01(\fR\rimportVersion\x12*\n" +
 	"\x11import_created_ms\x18\x19 \x01(\x03R\x0fimportCreatedMs\x12#\n" +
 	"\rimport_tokens\x18\x1a \x03(\fR\fimportTokens\x12#\n" +
-	"\rterms_changed\x18\x1b \x01(\x04R\ftermsChanged\"f\n" +
+	"\rterms_changed\x18\x1b \x01(\x04R\ftermsChanged\x12=\n" +
+	"\vreplication\x18\x1c \x01(\v2\x1b.meridian.store.ReplicationR\vreplication\"\xe9\x02\n" +
+	"\vReplication\x12%\n" +
+	"\x0eprimary_region\x18\x01 \x01(\tR\rprimaryRegion\x12\x18\n" +
+	"\aregions\x18\x02 \x03(\tR\aregions\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x16\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12+\n" +
+	"\x05order\x18\x05 \x01(\v2\x15.meridian.store.OrderR\x05order\x12\x18\n" +
+	"\achanged\x18\x06 \x01(\x04R\achanged\x12'\n" +
+	"\x0funused_versions\x18\a \x03(\fR\x0eunusedVersions\x12F\n" +
+	"\x12state_before_order\x18\b \x01(\x0e2\x18.meridian.store.KeyStateR\x10stateBeforeOrder\x12-\n" +
+	"\x12deletion_delivered\x18\t \x01(\bR\x11deletionDelivered\"\x9e\x01\n" +
+	"\x05Order\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.meridian.store.Order.KindR\x04kind\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\"5\n" +
+	"\x04Kind\x12\b\n" +
+	"\x04NONE\x10\x00\x12\n" +
+	"\n" +
+	"\x06ENABLE\x10\x01\x12\v\n" +
+	"\aDISABLE\x10\x02\x12\n" +
+	"\n" +
+	"\x06DELETE\x10\x03\"b\n" +
+	"\n" +
+	"AwaitedKey\x12\x1f\n" +
+	"\vno_material\x18\x01 \x01(\bR\n" +
+	"noMaterial\x12\x18\n" +
+	"\aregions\x18\x02 \x01(\tR\aregions\x12\x19\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"f\n" +
 	"\rVersionRecord\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x01 \x01(\x03R\tcreatedMs\x12\x1c\n" +
@@ -3060,12 +3451,17 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"state_hash\x18\x06 \x01(\fR\tstateHash\x12%\n" +
 	"\x0edatabase_bytes\x18\a \x01(\x04R\rdatabaseBytes\"F\n" +
 	"\vTrustRecord\x127\n" +
-	"\aregions\x18\x01 \x03(\v2\x1d.meridian.store.TrustedRegionR\aregions\"r\n" +
+	"\aregions\x18\x01 \x03(\v2\x1d.meridian.store.TrustedRegionR\aregions\"\x9c\x01\n" +
 	"\rTrustedRegion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
 	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
-	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xeb\x04\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca\x12(\n" +
+	"\x04link\x18\x05 \x01(\v2\x14.meridian.store.LinkR\x04link\"r\n" +
+	"\x04Link\x12#\n" +
+	"\rtransport_key\x18\x01 \x01(\fR\ftransportKey\x12+\n" +
+	"\x11transport_version\x18\x02 \x01(\rR\x10transportVersion\x12\x18\n" +
+	"\awrapped\x18\x03 \x01(\fR\awrapped\"\xeb\x04\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -3167,73 +3563,83 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 	return file_store_storepb_record_proto_rawDescData
 }
 
-var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
-	(Seat_Role)(0),              // 1: meridian.store.Seat.Role
-	(*KeyRecord)(nil),           // 2: meridian.store.KeyRecord
-	(*VersionRecord)(nil),       // 3: meridian.store.VersionRecord
-	(*AliasRecord)(nil),         // 4: meridian.store.AliasRecord
-	(*Tag)(nil),                 // 5: meridian.store.Tag
-	(*TagRecord)(nil),           // 6: meridian.store.TagRecord
-	(*PolicyRecord)(nil),        // 7: meridian.store.PolicyRecord
-	(*Tombstone)(nil),           // 8: meridian.store.Tombstone
-	(*ImportTokenRecord)(nil),   // 9: meridian.store.ImportTokenRecord
-	(*WrappedKeyring)(nil),      // 10: meridian.store.WrappedKeyring
-	(*RegionRecord)(nil),        // 11: meridian.store.RegionRecord
-	(*TransportKeysRecord)(nil), // 12: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 13: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 14: meridian.store.NodeRecord
-	(*Roster)(nil),              // 15: meridian.store.Roster
-	(*Seat)(nil),                // 16: meridian.store.Seat
-	(*JoinToken)(nil),           // 17: meridian.store.JoinToken
-	(*TokenUse)(nil),            // 18: meridian.store.TokenUse
-	(*Authority)(nil),           // 19: meridian.store.Authority
-	(*NonceRecord)(nil),         // 20: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 21: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 22: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 23: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 24: meridian.store.SnapshotTrailer
-	(*TrustRecord)(nil),         // 25: meridian.store.TrustRecord
-	(*TrustedRegion)(nil),       // 26: meridian.store.TrustedRegion
-	(*User)(nil),                // 27: meridian.store.User
-	(*Transfer)(nil),            // 28: meridian.store.Transfer
-	(*DeletedUser)(nil),         // 29: meridian.store.DeletedUser
-	(*AccessKey)(nil),           // 30: meridian.store.AccessKey
-	(*AccessKeyOwner)(nil),      // 31: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 32: meridian.store.Attachment
-	(*Rates)(nil),               // 33: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 34: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 35: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 36: meridian.store.Principals
-	(*Principal)(nil),           // 37: meridian.store.Principal
+	(Order_Kind)(0),             // 1: meridian.store.Order.Kind
+	(Seat_Role)(0),              // 2: meridian.store.Seat.Role
+	(*KeyRecord)(nil),           // 3: meridian.store.KeyRecord
+	(*Replication)(nil),         // 4: meridian.store.Replication
+	(*Order)(nil),               // 5: meridian.store.Order
+	(*AwaitedKey)(nil),          // 6: meridian.store.AwaitedKey
+	(*VersionRecord)(nil),       // 7: meridian.store.VersionRecord
+	(*AliasRecord)(nil),         // 8: meridian.store.AliasRecord
+	(*Tag)(nil),                 // 9: meridian.store.Tag
+	(*TagRecord)(nil),           // 10: meridian.store.TagRecord
+	(*PolicyRecord)(nil),        // 11: meridian.store.PolicyRecord
+	(*Tombstone)(nil),           // 12: meridian.store.Tombstone
+	(*ImportTokenRecord)(nil),   // 13: meridian.store.ImportTokenRecord
+	(*WrappedKeyring)(nil),      // 14: meridian.store.WrappedKeyring
+	(*RegionRecord)(nil),        // 15: meridian.store.RegionRecord
+	(*TransportKeysRecord)(nil), // 16: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 17: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 18: meridian.store.NodeRecord
+	(*Roster)(nil),              // 19: meridian.store.Roster
+	(*Seat)(nil),                // 20: meridian.store.Seat
+	(*JoinToken)(nil),           // 21: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 22: meridian.store.TokenUse
+	(*Authority)(nil),           // 23: meridian.store.Authority
+	(*NonceRecord)(nil),         // 24: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 25: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 26: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 27: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 28: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 29: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 30: meridian.store.TrustedRegion
+	(*Link)(nil),                // 31: meridian.store.Link
+	(*User)(nil),                // 32: meridian.store.User
+	(*Transfer)(nil),            // 33: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 34: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 35: meridian.store.AccessKey
+	(*AccessKeyOwner)(nil),      // 36: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 37: meridian.store.Attachment
+	(*Rates)(nil),               // 38: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 39: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 40: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 41: meridian.store.Principals
+	(*Principal)(nil),           // 42: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	36, // 1: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
-	10, // 2: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	13, // 3: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	16, // 4: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	17, // 5: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	19, // 6: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	19, // 7: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	1,  // 8: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	18, // 9: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	26, // 10: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	30, // 11: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	32, // 12: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	33, // 13: meridian.store.User.rates:type_name -> meridian.store.Rates
-	28, // 14: meridian.store.User.transfers:type_name -> meridian.store.Transfer
-	32, // 15: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	28, // 16: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
-	35, // 17: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	37, // 18: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	4,  // 1: meridian.store.KeyRecord.replication:type_name -> meridian.store.Replication
+	5,  // 2: meridian.store.Replication.order:type_name -> meridian.store.Order
+	0,  // 3: meridian.store.Replication.state_before_order:type_name -> meridian.store.KeyState
+	1,  // 4: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
+	41, // 5: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	14, // 6: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
+	17, // 7: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	20, // 8: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	21, // 9: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	23, // 10: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	23, // 11: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	2,  // 12: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	22, // 13: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	30, // 14: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	31, // 15: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
+	35, // 16: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	37, // 17: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	38, // 18: meridian.store.User.rates:type_name -> meridian.store.Rates
+	33, // 19: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	37, // 20: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	33, // 21: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	40, // 22: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	42, // 23: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -3246,8 +3652,8 @@ func file_store_storepb_record_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   36,
+			NumEnums:      3,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -69,6 +69,12 @@ func AllowedWhenLow(c *storepb.Command) bool {
 		return true
 	case *storepb.Command_SetDeletionProtection:
 		return b.SetDeletionProtection.GetEnabled()
+	case *storepb.Command_GiveOrder:
+		return b.GiveOrder.GetKind() != storepb.Order_ENABLE || b.GiveOrder.GetCancelDeletion()
+	case *storepb.Command_RemoveReplica:
+		return true
+	case *storepb.Command_SyncReplicas: // it may carry an order
+		return len(b.SyncReplicas.GetVersions()) == 0
 	case *storepb.Command_SetUser:
 		return b.SetUser.GetWithdraws()
 	// adding a node with a larger disk may be the remedy

@@ -86,3 +86,6 @@ func NamedPolicyKey(name string) []byte { return []byte("policy/" + name) }
 
 // DeletedUserKey is the key of a user's tombstone in Region.
 func DeletedUserKey(originalID string) []byte { return []byte("deleted-user/" + originalID) }
+
+// AwaitedKey returns the key in the Region bucket of the note about a replica that a restore has lost.
+func AwaitedKey(id []byte) []byte { return append([]byte("awaited/"), id...) }

@@ -21,7 +21,7 @@ const (
 	KeyAliases                 // id, name
 	Tags                       // id, tag key -> TagRecord
 	Policies                   // id -> PolicyRecord
-	Due                        // kind, due ms, id: DueDeletion, DueRotation, DueSwitch, DueExpiry, DuePurge
+	Due                        // kind, due ms, id: DueDeletion, DueRotation, DueSwitch, DueExpiry, DuePurge, DueSync
 	Tombstones                 // id, version id -> Tombstone
 	Nonces                     // hash of access key id and nonce -> NonceRecord
 	Results                    // command id -> ResultRecord
@@ -59,6 +59,7 @@ const (
 	DueSwitch // its time is when the pending version was added
 	DueExpiry
 	DuePurge
+	DueSync // every replicated key; its "time" is the log index of its last change
 )
 
 // The kinds of entries in the Expiry bucket.

@@ -1,0 +1,19 @@
+// Package replica holds the rules for multi-region keys. It does no I/O and reads no clock: its functions take a key's
+// record and change or judge it. Package store applies them to a region's state, and package cluster/replicate carries
+// the messages.
+//
+// A multi-region key has the same id, version ids and material in all its regions. One of them, the primary region,
+// owns the shared properties: the list of regions, the primary and the pending version, the rotation interval, the
+// aliases and the last order. Every change raises the key's revision. Everything else about a key is regional.
+//
+// The rules keep three invariants:
+//
+//  1. Every ciphertext opens in every region that has been confirmed as a replica, unless that region was restored or
+//     removed since. So a new version stays pending until all regions hold it, and the switch names the revision at
+//     which they were asked ([CanSwitch]). A replica stores a version with one command and uses it with a later one.
+//  2. A region that has acknowledged an order to disable does not serve the key until a later order enables it. So an
+//     order is stored apart from the regional state ([State]), and is applied only if it is newer than the last one.
+//  3. No new version reaches a removed region. So a removal abandons the pending version ([Remove]).
+//
+// Key material flows only from the primary region to a replica, and a replica never overwrites or removes a version.
+package replica

@@ -1,0 +1,242 @@
+package replica
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/store/storepb"
+)
+
+// MaxRegions is the largest number of regions that can hold a key, including its primary region.
+const MaxRegions = 8
+
+// Env is the context of a decision.
+type Env struct {
+	Region    string // this region
+	Now       int64  // the command's timestamp, in Unix ms
+	Principal string // the caller or region that asks for the change
+}
+
+// IsPrimary reports whether this region may change the key's shared properties. That includes a key that has never been
+// replicated.
+func IsPrimary(r *storepb.Replication, region string) bool {
+	return r == nil || r.PrimaryRegion == region
+}
+
+// IsShared reports whether another region has a say in the key, or holds a replica of it. A key whose replicas were all
+// removed rotates and is deleted like an ordinary key.
+func IsShared(r *storepb.Replication, region string) bool {
+	return !IsPrimary(r, region) || len(r.GetRegions()) > 1
+}
+
+// Others returns the regions of a key except this one.
+func Others(r *storepb.Replication, region string) []string {
+	return slices.DeleteFunc(slices.Clone(r.GetRegions()), func(other string) bool { return other == region })
+}
+
+// CheckPrimary refuses a change of the shared properties outside the primary region.
+func CheckPrimary(r *storepb.Replication, region string) storepb.Refusal {
+	switch {
+	case IsPrimary(r, region):
+		return storepb.Refusal_NOT_REFUSED
+	case r.PrimaryRegion == "":
+		return storepb.Refusal_NO_PRIMARY
+	}
+	return storepb.Refusal_OTHER_PRIMARY
+}
+
+// IsBlocked reports whether the last order forbids the use of the key.
+func IsBlocked(r *storepb.Replication) bool {
+	kind := r.GetOrder().GetKind()
+	return kind == storepb.Order_DISABLE || kind == storepb.Order_DELETE
+}
+
+// State returns the state that callers see. A key is enabled only if both its regional state and the last order allow
+// that. So no regional command lifts an order, and no order lifts a regional disable.
+func State(k *storepb.KeyRecord) storepb.KeyState {
+	if k.GetState() == storepb.KeyState_ENABLED && IsBlocked(k.Replication) {
+		return storepb.KeyState_DISABLED
+	}
+	return k.GetState()
+}
+
+// IsUnused reports whether a version of an asymmetric key may only decrypt and verify.
+func IsUnused(r *storepb.Replication, version []byte) bool {
+	return containsID(r.GetUnusedVersions(), version)
+}
+
+func containsID(ids [][]byte, id []byte) bool {
+	return slices.ContainsFunc(ids, func(other []byte) bool { return bytes.Equal(other, id) })
+}
+
+// MarkUsed lets a version of an asymmetric key encrypt and sign.
+func MarkUsed(r *storepb.Replication, version []byte) {
+	if r != nil {
+		r.UnusedVersions = slices.DeleteFunc(r.UnusedVersions, func(id []byte) bool { return bytes.Equal(id, version) })
+	}
+}
+
+// CanSwitch reports whether the pending version may be put into use, given that all regions acknowledged it at a
+// revision. A region that was added since then may lack the version.
+func CanSwitch(r *storepb.Replication, region string, revision int64) bool {
+	return !IsShared(r, region) || IsPrimary(r, region) && r.Revision == revision
+}
+
+// CanDestroy reports whether a key that is pending deletion may be deleted once its waiting period is over. The primary
+// region must wait until all replicas have the order, because no other region would deliver it.
+func CanDestroy(r *storepb.Replication, region string) bool {
+	return !IsPrimary(r, region) || !IsShared(r, region) || r.DeletionDelivered
+}
+
+// CanMoveAlias reports whether an alias may move between two keys. If a region of the old key lacked the new one, the
+// alias would name different keys in different regions.
+func CanMoveAlias(from, to *storepb.Replication, region string) bool {
+	lacksKey := func(other string) bool { return !slices.Contains(to.GetRegions(), other) }
+	return !slices.Contains(from.GetRegions(), region) || !slices.ContainsFunc(Others(from, region), lacksKey)
+}
+
+// nextRevision returns a revision that is higher than any that this region has seen for the key.
+func nextRevision(r *storepb.Replication, env Env) int64 {
+	return max(env.Now, r.Revision+1, r.Order.GetRevision()+1)
+}
+
+// Revise raises the revision of k if this is its primary region and a shared property differs from old. It does nothing
+// if the caller has already raised it.
+func Revise(old, k *storepb.KeyRecord, env Env) {
+	r := k.Replication
+	if r == nil || !IsPrimary(r, env.Region) || old == nil || r.Revision != old.Replication.GetRevision() {
+		return
+	}
+	unchanged := slices.Equal(r.Regions, old.Replication.GetRegions()) &&
+		r.PrimaryRegion == old.Replication.GetPrimaryRegion() &&
+		proto.Equal(r.Order, old.Replication.GetOrder()) &&
+		bytes.Equal(k.PrimaryVersion, old.PrimaryVersion) &&
+		bytes.Equal(k.NextVersion, old.NextVersion) &&
+		k.Versions == old.Versions &&
+		k.RotationIntervalMs == old.RotationIntervalMs
+	if !unchanged {
+		r.Revision = nextRevision(r, env)
+		r.Author = env.Region
+	}
+}
+
+// Add adds a region to a key in its primary region.
+func Add(k *storepb.KeyRecord, region string, env Env) storepb.Refusal {
+	if refusal := CheckPrimary(k.Replication, env.Region); refusal != storepb.Refusal_NOT_REFUSED {
+		return refusal
+	}
+	if k.Replication == nil {
+		k.Replication = &storepb.Replication{PrimaryRegion: env.Region, Regions: []string{env.Region}}
+	}
+	r := k.Replication
+	i, listed := slices.BinarySearch(r.Regions, region)
+	switch {
+	case listed:
+	case len(r.Regions) >= MaxRegions:
+		return storepb.Refusal_TOO_MANY_REGIONS
+	default:
+		r.Regions = slices.Insert(r.Regions, i, region)
+		r.DeletionDelivered = false
+	}
+	return storepb.Refusal_NOT_REFUSED
+}
+
+// Remove removes a region from a key in its primary region. It abandons the pending version, which that region may
+// already hold: the version stays, but never encrypts.
+func Remove(k *storepb.KeyRecord, region string, env Env) storepb.Refusal {
+	if refusal := CheckPrimary(k.Replication, env.Region); refusal != storepb.Refusal_NOT_REFUSED {
+		return refusal
+	}
+	if region == env.Region {
+		return storepb.Refusal_IS_PRIMARY
+	}
+	if r := k.Replication; slices.Contains(r.GetRegions(), region) {
+		r.Regions = Others(r, region)
+		k.NextVersion = nil
+	}
+	return storepb.Refusal_NOT_REFUSED
+}
+
+// Follow makes this region accept the key's shared properties from another region. It also works on a key that has
+// never been replicated here, as after a restore from an old backup.
+func Follow(k *storepb.KeyRecord, primary string) {
+	if k.Replication == nil {
+		k.Replication = new(storepb.Replication)
+	}
+	k.Replication.PrimaryRegion = primary
+}
+
+// Promote makes this region the key's primary region, and removes the lost regions. The caller must have checked that
+// no other listed region has a higher revision. A region that was removed from the key starts over as its only region.
+func Promote(k *storepb.KeyRecord, lost []string, env Env) {
+	r := k.Replication
+	if r == nil {
+		return
+	}
+	r.PrimaryRegion = env.Region
+	if !slices.Contains(r.Regions, env.Region) {
+		r.Regions = []string{env.Region}
+		k.NextVersion = nil
+	}
+	for _, region := range lost {
+		Remove(k, region, env) // it refuses only this region, which stays
+	}
+}
+
+// Orphan leaves a key of a restored region without a primary region, if that was this region and the key has replicas.
+// The restore may have lost versions and orders, so the region must not act as primary until it is promoted. regions
+// are those that a newer state listed, if any.
+func Orphan(k *storepb.KeyRecord, regions []string, region string) {
+	if !IsPrimary(k.Replication, region) {
+		return
+	}
+	all := slices.Concat(k.Replication.GetRegions(), regions, []string{region})
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if len(all) > 1 {
+		Follow(k, "")
+		k.Replication.Regions = all
+	}
+}
+
+// Give records a new order in the key's primary region, and applies it there.
+func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
+	r := k.Replication
+	r.Revision = nextRevision(r, env)
+	r.Author = env.Region
+	applyOrder(k, &storepb.Order{Kind: kind, Revision: r.Revision, Days: days}, env)
+}
+
+// applyOrder applies an order once, and only if it is newer than the last one. A deletion order starts this region's
+// waiting period unless the key has deletion protection here, and disables the key in any case. Any other order cancels
+// a deletion that an order has started, because this region may have missed the order that did so.
+func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
+	r := k.Replication
+	if order.GetRevision() <= r.Order.GetRevision() {
+		return
+	}
+	before := State(k)
+	r.Order = order
+	r.DeletionDelivered = false
+	isPending := k.State == storepb.KeyState_PENDING_DELETION
+	switch {
+	case order.Kind == storepb.Order_DELETE && !isPending && !k.DeletionProtection:
+		r.StateBeforeOrder = k.State
+		k.State = storepb.KeyState_PENDING_DELETION
+		k.DeleteAtMs = env.Now + int64(order.Days)*24*time.Hour.Milliseconds()
+	case order.Kind != storepb.Order_DELETE && isPending && r.StateBeforeOrder != 0:
+		k.State = r.StateBeforeOrder
+		if len(k.PrimaryVersion) == 0 { // its imported material has expired or was deleted meanwhile
+			k.State = storepb.KeyState_PENDING_IMPORT
+		}
+		k.DeleteAtMs = 0
+		r.StateBeforeOrder = 0
+	}
+	if State(k) != before {
+		k.StateChangedMs = env.Now
+		k.StateChangedBy = env.Principal
+	}
+}

@@ -1,0 +1,306 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/store/storepb"
+)
+
+// MaxRevisionLead is how far a revision may be ahead of the receiving region's time. A higher revision would keep the
+// region from accepting the honest ones that follow.
+const MaxRevisionLead = 15 * time.Minute
+
+// OriginExternal is the origin of keys whose material is imported.
+const OriginExternal = "EXTERNAL"
+
+// Local is what a region knows about a key when it receives a share.
+type Local struct {
+	Key      *storepb.KeyRecord  // nil if the region lacks the key
+	Deleted  bool                // the key is soft-deleted or destroyed here
+	Awaited  *storepb.AwaitedKey // set if a restore has lost the key while it was out of use
+	Versions [][]byte
+	Aliases  map[string]LocalAlias // those of the share's aliases that exist
+	Room     Room
+}
+
+// LocalAlias is an alias of the receiving region.
+type LocalAlias struct {
+	KeyID         []byte
+	PrimaryRegion string // of that key; empty if it was never replicated
+	MovedMs       int64
+}
+
+// Room is how many more keys, versions and aliases a region can hold.
+type Room struct{ Keys, Versions, Aliases int }
+
+// Message is a share with the circumstances of its arrival.
+type Message struct {
+	*storepb.KeyShare
+	From      string
+	Symmetric bool     // the key's spec is a symmetric one
+	Offered   [][]byte // the versions whose material came with the share
+	// UseVersions is set if every node of the region is known to hold all versions of the share.
+	UseVersions bool
+}
+
+// Plan is what a region must do about a share.
+type Plan struct {
+	// Refusal is set if the region does nothing, or, with Accepted, if a limit keeps it from doing everything.
+	Refusal  storepb.Refusal
+	Accepted bool                     // the region has the key afterwards, and follows the sender
+	Key      *storepb.KeyRecord       // the key's record afterwards; nil if there is none
+	Versions []*storepb.SharedVersion // to add
+	Aliases  []*storepb.SharedAlias   // to create or to move to the key
+
+	Missing   [][]byte // the share's versions that the region still lacks afterwards
+	Extra     int      // the number of the region's versions that the share lacks
+	Conflicts []string // the share's aliases that stay with an unrelated key
+	Waiting   bool     // the same message with UseVersions would put a version into use
+}
+
+// Changes reports whether the plan changes anything.
+func (p *Plan) Changes(local *Local) bool {
+	return len(p.Aliases) > 0 || !proto.Equal(p.Key, local.Key)
+}
+
+// IsQuery reports whether a share only asks for a report.
+func IsQuery(s *storepb.KeyShare) bool { return s.Revision == 0 }
+
+// Receive decides what a region does about a share, which must have passed [CheckShare]. It does not modify local.
+func Receive(local *Local, m Message, env Env) Plan {
+	p := Plan{Key: local.Key, Refusal: checkSender(local, m, env)}
+	switch {
+	case p.Refusal != storepb.Refusal_NOT_REFUSED, IsQuery(m.KeyShare):
+	case local.Key != nil:
+		p.update(local, m, env)
+	case slices.Contains(m.Regions, env.Region): // a removed region is not given the key
+		p.create(local, m, env)
+	}
+	return p
+}
+
+// checkSender refuses a share unless the region lacks the key or follows the sender.
+func checkSender(local *Local, m Message, env Env) storepb.Refusal {
+	k := local.Key
+	switch {
+	case local.Deleted:
+		return storepb.Refusal_KEY_DELETED
+	case IsQuery(m.KeyShare):
+		return storepb.Refusal_NOT_REFUSED
+	case m.Revision > env.Now+MaxRevisionLead.Milliseconds():
+		return storepb.Refusal_REVISION_AHEAD
+	case k == nil:
+		return storepb.Refusal_NOT_REFUSED
+	case k.Replication == nil:
+		return storepb.Refusal_OTHER_PRIMARY
+	case k.Replication.PrimaryRegion != m.From:
+		return CheckPrimary(k.Replication, m.From)
+	case k.Spec != m.Spec || k.Origin != m.Origin:
+		return storepb.Refusal_OTHER_KEY
+	}
+	return storepb.Refusal_NOT_REFUSED
+}
+
+// create plans a new replica. That needs the initial properties, the primary version, and room for the whole key.
+func (p *Plan) create(local *Local, m Message, env Env) {
+	p.planVersions(local, m)
+	newAliases := p.planAliases(local, m)
+	switch {
+	case local.Room.Keys < 1:
+		p.Refusal = storepb.Refusal_KEY_LIMIT
+	case local.Room.Versions < len(m.Versions):
+		p.Refusal = storepb.Refusal_VERSION_LIMIT
+	case local.Room.Aliases < newAliases:
+		p.Refusal = storepb.Refusal_ALIAS_LIMIT
+	}
+	if p.Refusal != storepb.Refusal_NOT_REFUSED || m.Initial == nil || !containsID(m.Offered, m.PrimaryVersion) {
+		p.Versions = nil
+		p.Aliases = nil
+		p.Missing = versionIDs(m.Versions)
+		return
+	}
+	p.Accepted = true
+	p.Key = newRecord(m, local.Awaited, env)
+	if m.Origin == OriginExternal && local.Awaited.GetNoMaterial() {
+		p.Versions = nil
+		p.Key.State = storepb.KeyState_PENDING_IMPORT
+		p.Key.PrimaryVersion = nil
+		p.Key.MaterialExpiresMs = 0
+	}
+	for _, v := range p.Versions {
+		p.addVersion(v.Id, !m.Symmetric && v.Unused)
+	}
+	p.takeProperties(m)
+	p.takePending(m)
+	applyOrder(p.Key, m.Order, env)
+}
+
+// newRecord returns the record of a new replica, without versions and shared properties.
+func newRecord(m Message, awaited *storepb.AwaitedKey, env Env) *storepb.KeyRecord {
+	initial := m.Initial
+	k := &storepb.KeyRecord{
+		State:                         storepb.KeyState_ENABLED,
+		Spec:                          m.Spec,
+		Origin:                        m.Origin,
+		Usage:                         initial.Usage,
+		ProtectionLevel:               initial.ProtectionLevel,
+		Description:                   initial.Description,
+		CreatedMs:                     initial.CreatedMs,
+		DeletionProtection:            initial.DeletionProtection,
+		DeletionProtectionDescription: initial.DeletionProtectionDescription,
+		Tags:                          uint32(len(initial.Tags)),
+		PrimaryVersion:                m.PrimaryVersion,
+		Replication:                   &storepb.Replication{PrimaryRegion: m.From},
+	}
+	if m.Origin == OriginExternal {
+		k.ImportVersion = m.PrimaryVersion
+		k.ImportCreatedMs = m.Versions[0].CreatedMs
+		k.MaterialExpiresMs = initial.MaterialExpiresMs
+	}
+	if initial.Disabled || awaited != nil {
+		k.State = storepb.KeyState_DISABLED
+		k.StateChangedMs = env.Now
+		k.StateChangedBy = env.Principal
+	}
+	return k
+}
+
+// update plans the changes to an existing replica. An order is applied even if the region has no room for the rest.
+func (p *Plan) update(local *Local, m Message, env Env) {
+	p.Accepted = true
+	p.Key = proto.CloneOf(local.Key)
+	r := p.Key.Replication
+	applyOrder(p.Key, m.Order, env)
+	// Imported material is sent only once. Deleting it and importing it again are regional.
+	hasOwnMaterial := m.Origin == OriginExternal
+	if !hasOwnMaterial {
+		p.planVersions(local, m)
+	}
+	if len(p.Versions)+len(p.Missing) > local.Room.Versions {
+		p.Refusal = storepb.Refusal_VERSION_LIMIT
+		p.Missing = append(p.Missing, versionIDs(p.Versions)...)
+		p.Versions = nil
+	}
+	for _, v := range p.Versions {
+		p.addVersion(v.Id, !m.Symmetric)
+	}
+	// A share of the same revision is applied again, because versions or room may have arrived since.
+	if m.Revision < r.Revision && r.Author == m.From {
+		return
+	}
+	p.takeProperties(m)
+	if p.planAliases(local, m) > local.Room.Aliases {
+		p.Refusal = cmp.Or(p.Refusal, storepb.Refusal_ALIAS_LIMIT)
+		p.Aliases = slices.DeleteFunc(p.Aliases, func(a *storepb.SharedAlias) bool { return local.Aliases[a.Name].KeyID == nil })
+	}
+	if !hasOwnMaterial {
+		p.takeVersionsInUse(m)
+	}
+}
+
+// planVersions sorts the share's versions into those to add and those that are missing, and counts the extra ones.
+func (p *Plan) planVersions(local *Local, m Message) {
+	held := idSet(local.Versions)
+	offered := idSet(m.Offered)
+	p.Extra = len(local.Versions)
+	for _, v := range m.Versions {
+		switch {
+		case held[string(v.Id)]:
+			p.Extra--
+		case offered[string(v.Id)]:
+			p.Versions = append(p.Versions, v)
+		default:
+			p.Missing = append(p.Missing, v.Id)
+		}
+	}
+}
+
+func (p *Plan) addVersion(id []byte, unused bool) {
+	p.Key.Versions++
+	if unused {
+		p.Key.Replication.UnusedVersions = append(p.Key.Replication.UnusedVersions, id)
+	}
+}
+
+// takeProperties copies the shared properties that do not name a version.
+func (p *Plan) takeProperties(m Message) {
+	k := p.Key
+	k.Replication.Regions = m.Regions
+	k.Replication.Revision = m.Revision
+	k.Replication.Author = m.From
+	k.LastRotationMs = m.LastRotationMs
+	k.RotationIntervalMs = m.RotationIntervalMs
+	k.NextRotationMs = 0
+	if m.RotationIntervalMs != 0 {
+		k.NextRotationMs = cmp.Or(m.LastRotationMs, k.CreatedMs) + m.RotationIntervalMs
+	}
+}
+
+// takePending copies the share's pending version, if the region holds it.
+func (p *Plan) takePending(m Message) {
+	p.Key.NextVersion = nil
+	if !containsID(p.Missing, m.PendingVersion) {
+		p.Key.NextVersion = m.PendingVersion
+	}
+}
+
+// takeVersionsInUse starts to use the versions that the primary region uses. A node uses a version as soon as it has
+// applied this, so every node must hold the version already.
+func (p *Plan) takeVersionsInUse(m Message) {
+	k := p.Key
+	var toUse [][]byte
+	for _, v := range m.Versions {
+		if !v.Unused && IsUnused(k.Replication, v.Id) {
+			toUse = append(toUse, v.Id)
+		}
+	}
+	isBehind := len(toUse) > 0 || !bytes.Equal(k.PrimaryVersion, m.PrimaryVersion)
+	isComplete := len(p.Missing) == 0
+	if isBehind && !(isComplete && m.UseVersions) {
+		p.Waiting = isComplete
+		return
+	}
+	k.PrimaryVersion = m.PrimaryVersion
+	for _, id := range toUse {
+		MarkUsed(k.Replication, id)
+	}
+	p.takePending(m)
+}
+
+// planAliases finds the aliases to create or move, and the conflicts. An alias moves only from another key of the same
+// primary region, and only if it moved there later than here. planAliases returns the number of new aliases.
+func (p *Plan) planAliases(local *Local, m Message) (created int) {
+	for _, alias := range m.Aliases {
+		switch here, exists := local.Aliases[alias.Name]; {
+		case !exists:
+			created++
+			p.Aliases = append(p.Aliases, alias)
+		case bytes.Equal(here.KeyID, m.KeyId):
+		case here.PrimaryRegion != m.From:
+			p.Conflicts = append(p.Conflicts, alias.Name)
+		case alias.MovedMs >= here.MovedMs:
+			p.Aliases = append(p.Aliases, alias)
+		}
+	}
+	return created
+}
+
+func versionIDs(versions []*storepb.SharedVersion) (ids [][]byte) {
+	for _, v := range versions {
+		ids = append(ids, v.Id)
+	}
+	return ids
+}
+
+func idSet(ids [][]byte) map[string]bool {
+	set := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		set[string(id)] = true
+	}
+	return set
+}
