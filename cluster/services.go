@@ -76,3 +76,11 @@ func (n *Node) Restored() time.Time { return n.members.RestoredAt() }
 // TryRootKey checks that the current root key, which may have been replaced, unwraps the region's keyring. A failure
 // does not affect a node that is already unsealed.
 func (n *Node) TryRootKey() error { return n.keys.TryRootKey(n.life.Ctx) }
+
+// LeaderTerm returns a context that is done when this node stops leading its current term, or nil if it does not lead.
+func (n *Node) LeaderTerm() context.Context {
+	if t := n.leadership.current(); t != nil {
+		return t.ctx
+	}
+	return nil
+}

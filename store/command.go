@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/crypto"
@@ -23,19 +24,24 @@ func CheckCommand(c *storepb.Command) error {
 	if c.Version != CommandVersion {
 		return fmt.Errorf("%w: command version %d, but this node supports %d", ErrUnknownCommand, c.Version, CommandVersion)
 	}
-	var unknown protoreflect.FullName
-	forEachMessage(c.ProtoReflect(), func(m protoreflect.Message) {
-		if unknown == "" && len(m.GetUnknown()) > 0 {
-			unknown = m.Descriptor().FullName()
-		}
-	})
-	if unknown != "" {
+	if unknown := FindUnknownField(c); unknown != "" {
 		return fmt.Errorf("%w: unknown field in %s", ErrUnknownCommand, unknown)
 	}
 	if c.Body == nil {
 		return fmt.Errorf("%w: command without a body", ErrUnknownCommand)
 	}
 	return nil
+}
+
+// FindUnknownField returns the name of the first message within m that has a field which this build does not know, or ""
+// if there is none. m must have no map fields.
+func FindUnknownField(m proto.Message) (message protoreflect.FullName) {
+	forEachMessage(m.ProtoReflect(), func(m protoreflect.Message) {
+		if message == "" && len(m.GetUnknown()) > 0 {
+			message = m.Descriptor().FullName()
+		}
+	})
+	return message
 }
 
 // forEachMessage calls f for m and, recursively, for every message nested in m.

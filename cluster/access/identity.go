@@ -38,6 +38,9 @@ type Identity struct {
 	Root         bool            // may do everything
 	Owner        fairshare.Owner // the key under which its share of a node's resources is accounted
 
+	// Link is set only for a linked region, to its id. Such an identity may call only SyncKeys.
+	Link string
+
 	// These fields are set only for a user.
 	UserID, UserName string
 	Expires          time.Time // zero if the access key does not expire
@@ -49,6 +52,15 @@ type Identity struct {
 	// nil.
 	Previous *Identity
 	macs     [macKinds]sync.Pool // reusable *MAC values, which save the key setup on each request
+}
+
+// LinkIdentity returns the identity with which a linked region calls SyncKeys.
+func LinkIdentity(region string, secret crypto.Secret) *Identity {
+	id := protocol.LinkKeyPrefix + region
+	return &Identity{
+		AccessKeyID: id, Secret: secret, Active: true, MinSignature: protocol.SignatureV3,
+		Principal: "region/" + region, Owner: fairshare.Owner(id), Link: region,
+	}
 }
 
 // RootIdentities holds the identities of the root's access keys. It is safe for concurrent use.

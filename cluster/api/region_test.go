@@ -412,3 +412,6 @@ func (r *testRegion) QueryPeers(ctx context.Context, topic cluster.Topic, questi
 	}
 	return all
 }
+
+// LeaderTerm says that the node does not lead, so that no background work runs.
+func (r *testRegion) LeaderTerm() context.Context { return nil }

@@ -26,6 +26,7 @@ type Server struct {
 	stopSaving    func()           // stops saving activity to LastUsedFile
 	uses          *usage.Counter
 	service       *actions.Service
+	replication   *replication
 	metrics       *metrics
 	exchanges     sync.Pool
 	memory        fairshare.Pool // for requests, from their first byte until the response is sent
@@ -56,6 +57,8 @@ func New(cfg Config) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.replication = newReplication(s)
+	s.verifier.FindLink = s.replication.findLink
 	s.nonces, err = auth.OpenNonces(auth.NonceConfig{
 		Path: cfg.NonceFile, Process: cfg.Process, First: cfg.FirstStart, Restored: cfg.Restored,
 		PerKey: l.NoncesPerKey, Total: l.Nonces, Now: cfg.Now, Logger: cfg.Logger,
@@ -74,6 +77,7 @@ func New(cfg Config) (_ *Server, err error) {
 		RegionID:    cfg.RegionID,
 		Account:     cfg.Account,
 		Users:       users,
+		Replicas:    s.replication.service,
 		Audit:       cfg.Audit,
 		Now:         cfg.Now,
 		Logger:      cfg.Logger,
@@ -101,6 +105,7 @@ func New(cfg Config) (_ *Server, err error) {
 		Logger:  cfg.Logger,
 	})
 	cfg.Backend.HandlePeerQuery(usage.Topic, s.uses.HandleQuery)
+	s.replication.start(&s.cfg)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
@@ -139,6 +144,7 @@ func (s *Server) CloseForOlder() {
 // if the next process may be the first release, which needs the nonces in its own format.
 func (s *Server) close(now time.Time, older bool) {
 	s.service.Drain()
+	s.replication.close()
 	s.nonces.Close(now, older)
 	s.stopSaving()
 	s.uses.Close()

@@ -263,3 +263,5 @@ func signedText(t testing.TB, keyID string, r *http.Request) string {
 }
 
 func (noRegion) CheckSpace(*storepb.Command) (bool, error) { return false, nil }
+
+func (noRegion) LeaderTerm() context.Context { return nil }

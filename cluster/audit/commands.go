@@ -153,3 +153,14 @@ func (r *Recorder) finishInternal(record *PendingRecord, outcome string, start t
 	r.Encode(record)
 	r.logError(r.Finish(record, outcome, time.Since(start)))
 }
+
+// RecordTransfer records that the region is about to send the material of key versions to another region. If it returns
+// an error, the material must not be sent.
+func (r *Recorder) RecordTransfer(peer string, versions []KeyUse) error {
+	record := &PendingRecord{
+		RequestID: uuid.NewString(), Action: "SendKeyMaterial", Who: cluster.Principal, IsChange: true, Keys: versions,
+	}
+	record.AddParam("To", peer)
+	r.Encode(record)
+	return r.Finish(record, auditsearch.OutcomeOK, 0)
+}

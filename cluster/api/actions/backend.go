@@ -14,6 +14,8 @@ type Backend interface {
 	// ReadWith runs f on an up-to-date view of the state. f may run several times, and must change nothing but the
 	// response. The view is valid only while f runs.
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
+	// LeaderTerm returns a context that is done when this node stops leading, or nil if it does not lead.
+	LeaderTerm() context.Context
 	// Applied returns the log index of the state that reads see, or zero if there is no state yet.
 	Applied() uint64
 	// Propose replicates a command and returns the result of applying it.

@@ -31,6 +31,7 @@ type Call struct {
 	Crypto *CryptoCall // the state of an action that uses key material
 
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
+	hasProposed   bool             // Proposer has used the request's nonce
 	service       *Service
 	scratch       []byte
 	retired       [][]byte // outgrown scratch buffers that still have to be wiped

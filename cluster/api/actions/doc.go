@@ -5,8 +5,8 @@
 // An [Action] describes one action and points to its handler, and a [Table] holds all of them. A [Call] is one
 // authenticated request. A [Service] runs the calls of a node against a [Backend], which *cluster.Node implements.
 //
-// The actions themselves are in four packages, which import this one and never each other: key (key management),
-// crypt (cryptography), ram (users and policies) and admin (operating the region). Package api builds the table.
+// The actions themselves are in five packages, which import this one and never each other: key (key management),
+// crypt (cryptography), replicas (multi-region keys), ram (users and policies) and admin (operating the region). Package api builds the table.
 //
 // # Authorization
 //
@@ -26,7 +26,7 @@
 //
 //  1. In package protocol, add the name to action_names.go, and the kind and permissions to action_table.go. The
 //     order there is the order in docs/api.md.
-//  2. In key, crypt, ram or admin, declare an [Action] with the parameters, response fields and error codes, and add it
+//  2. In one of those packages, declare an [Action] with the parameters, response fields and error codes, and add it
 //     to that package's function Actions.
 //  3. Write the handler below the entry. It gets validated parameters from [Call.Param], reads with [Call.Read] or
 //     writes with [Call.Propose], and adds its fields to Call.Response. A function that is given a view may run more

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
 	"meridian/store"
 )
 
@@ -78,6 +79,10 @@ func ToAPIError(c *Call, err error) *wire.Error {
 	var full *cluster.DiskFullError
 	var level *cluster.LevelError
 	switch {
+	case errors.As(err, new(*replicate.RejectedError)):
+		return wire.NewError(protocol.CodeRejectedReplication, err.Error())
+	case errors.As(err, new(*replicate.IncompleteError)):
+		return wire.NewError(protocol.CodeRejectedReplicationPending, err.Error())
 	case errors.Is(err, cluster.ErrOutcomeUnknown),
 		c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.OutcomeUnknown = true

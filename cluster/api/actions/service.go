@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/fairshare"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 )
 
@@ -28,6 +29,7 @@ type Limits struct {
 type Peers struct {
 	Regions     []string // for DescribeRegions
 	ExportToAny bool     // allows exports to any public key that a caller sends
+	ExportKeys  bool     // allows this node to send key material to the replicas of a key
 	// Pinned holds the SHA-256 hashes of other regions' public keys, each of a DER SubjectPublicKeyInfo or of a public
 	// transport key.
 	Pinned [][sha256.Size]byte
@@ -39,6 +41,7 @@ type Config struct {
 	Backend           Backend
 	RegionID, Account string
 	Users             *access.Users
+	Replicas          *replicate.Service
 	Audit             *audit.Recorder // nil if the node keeps no audit log
 	Limits            Limits
 	Now               func() time.Time
@@ -78,6 +81,9 @@ func NewService(cfg Config, peers Peers) *Service {
 // SetPeers replaces the configured peers. The change also affects requests in flight that have not read them yet. The
 // caller must not modify peers afterwards.
 func (s *Service) SetPeers(peers Peers) { s.peers.Store(&peers) }
+
+// Peers returns the currently configured peers, which the caller must not modify.
+func (s *Service) Peers() *Peers { return s.peers.Load() }
 
 // Drain prepares for shutdown, and stops generating key pairs in advance. From then on, requests that would wait for a
 // key pair fail with 503 immediately instead of timing out. All other requests are served as before.
@@ -123,7 +129,7 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 // MaxWait has passed since the request arrived.
 func (c *Call) handle(ctx context.Context) error {
 	for {
-		if !c.Identity.Root && !c.Action.hasOnlyKeyPermissions {
+		if !c.Identity.Root && c.Identity.Link == "" && !c.Action.hasOnlyKeyPermissions {
 			if err := c.WithAuthView(ctx, c.authorizeNonKey); err != nil {
 				return err
 			}

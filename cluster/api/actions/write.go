@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -37,7 +38,7 @@ var ErrConflict = errors.New("api: a write conflicted with a concurrent change")
 // ErrConflict. It writes the request's nonce, origin and preconditions into command. The nonce makes the region apply
 // the write once even if the request is replayed. Propose fails if a user's call has not been authorized on a view yet.
 func (c *Call) Propose(ctx context.Context, command *storepb.Command, subject WriteSubject) (*storepb.Result, error) {
-	if c.preconditions == nil && !c.Identity.Root {
+	if c.preconditions == nil && !c.Identity.Root && c.Identity.Link == "" {
 		return nil, errors.New("api: a write was not authorized before it was proposed")
 	}
 	command.Nonce = &storepb.Nonce{
@@ -93,7 +94,7 @@ const lowDiskWriteRate = 2
 // rate-limited. It runs before the audit record is written, which takes space too.
 func (c *Call) checkSpace(command *storepb.Command) error {
 	low, err := c.Config().Backend.CheckSpace(command)
-	if err != nil || !low || c.Identity.Root || c.Record.HasCommand() {
+	if err != nil || !low || c.Identity.Root || c.Identity.Link != "" || c.Record.HasCommand() {
 		return err
 	}
 	if throttled := c.checkLimit("write (while the disk is nearly full)", lowDiskWriteRate); throttled != nil {
@@ -132,10 +133,38 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 	case storepb.Code_DELETION_PROTECTION:
 		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
 		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
+	case storepb.Code_REFUSED:
+		return &replicate.RejectedError{Text: replicate.Explain(result.Refusal, c.Config().RegionID, c.primaryRegionOf(ctx, subject.Key))}
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being initialized", time.Second)
 	}
 	return fmt.Errorf("api: command for %s returned %s %s", c.Action.Name, result.Code, result.What)
+}
+
+// primaryRegionOf returns the primary region of a key for a message, or "" if it cannot be read.
+func (c *Call) primaryRegionOf(ctx context.Context, id crypto.KeyID) (region string) {
+	_ = c.Config().Backend.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error { // the message is still true without the name
+		k, err := v.Key(id)
+		if err == nil {
+			region = k.Replication.GetPrimaryRegion()
+		}
+		return err
+	})
+	return region
+}
+
+// Proposer returns the function with which an operation on several regions proposes its commands for this call. The first
+// command carries the request's nonce. The later ones complete what it has begun, so they have no preconditions.
+func (c *Call) Proposer(subject WriteSubject) replicate.ProposeFunc {
+	return func(ctx context.Context, command *storepb.Command) (*storepb.Result, error) {
+		if !c.hasProposed {
+			result, err := c.Propose(ctx, command, subject)
+			c.hasProposed = err == nil
+			return result, err
+		}
+		c.DropPreconditions()
+		return c.ProposeWithoutNonce(ctx, command, subject)
+	}
 }
 
 // keyStateResultError builds the error for a write that was rejected because of the key's state. It reads the key to

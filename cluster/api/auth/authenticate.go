@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"context"
+	"strings"
 	"time"
 
 	"meridian/cluster/access"
@@ -14,6 +16,9 @@ const NonceWindow = 15 * time.Minute
 
 // Verifier authenticates requests.
 type Verifier struct {
+	// FindLink returns the identity of a linked region, or nil if the region is not linked. If it is nil, none is.
+	FindLink func(ctx context.Context, region string) (*access.Identity, error)
+
 	root  *access.RootIdentities
 	users *access.Users
 	hosts hostSet
@@ -22,7 +27,7 @@ type Verifier struct {
 // NewVerifier returns a Verifier for a node. hosts lists the node's names and addresses, without ports.
 func NewVerifier(root *access.RootIdentities, users *access.Users, hosts []string) (*Verifier, error) {
 	set, err := newHostSet(hosts)
-	return &Verifier{root, users, set}, err
+	return &Verifier{root: root, users: users, hosts: set}, err
 }
 
 // Caller describes who signed a request, and when and from where the request came.
@@ -70,6 +75,15 @@ func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) 
 // stale state never causes a rejection. Without a lease it fails immediately instead of waiting.
 func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, error) {
 	if id, ok := v.root.Lookup(x.Claim.AccessKeyID); ok {
+		return id, v.checkSignature(x, id, now)
+	}
+	// A link's secret is unknown to every other action.
+	isSync := x.Claim.Action == protocol.ActionSyncKeys && x.Claim.Version == protocol.MeridianVersion
+	if region, ok := strings.CutPrefix(x.Claim.AccessKeyID, protocol.LinkKeyPrefix); ok && isSync && v.FindLink != nil {
+		id, err := v.FindLink(x.HTTP.Context(), region)
+		if err != nil {
+			return nil, err
+		}
 		return id, v.checkSignature(x, id, now)
 	}
 	cached, err := v.users.FindStale(x.HTTP.Context(), x.Claim.AccessKeyID)

@@ -88,6 +88,13 @@ const (
 // Meridian's own actions.
 const (
 	ActionGetTransportKey      = "GetTransportKey"
+	ActionLinkRegion           = "LinkRegion"
+	ActionSyncKeys             = "SyncKeys"
+	ActionReplicateKey         = "ReplicateKey"
+	ActionRemoveKeyReplica     = "RemoveKeyReplica"
+	ActionUpdatePrimaryRegion  = "UpdatePrimaryRegion"
+	ActionDescribeKeyReplicas  = "DescribeKeyReplicas"
+	ActionListReplicatedKeys   = "ListReplicatedKeys"
 	ActionRotateTransportKey   = "RotateTransportKey"
 	ActionExportDataKeys       = "ExportDataKeys"
 	ActionImportDataKeys       = "ImportDataKeys"

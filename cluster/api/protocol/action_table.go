@@ -182,6 +182,13 @@ var stsActions = []Action{
 }
 
 var meridianActions = []Action{
+	{Name: ActionLinkRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:LinkRegion", ResourceRegion}}},
+	{Name: ActionSyncKeys, Kind: KindWrite, Permissions: []Permission{{"meridian:SyncKeys", ResourceRegion}}},
+	{Name: ActionReplicateKey, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
+	{Name: ActionRemoveKeyReplica, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
+	{Name: ActionUpdatePrimaryRegion, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
+	{Name: ActionDescribeKeyReplicas, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},
+	{Name: ActionListReplicatedKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
 	{Name: ActionGetTransportKey, Kind: KindRead, Permissions: []Permission{{"kms:GetTransportKey", ResourceAll}}},
 	{
 		Name: ActionRotateTransportKey, Kind: KindWrite,

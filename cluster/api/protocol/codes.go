@@ -44,6 +44,8 @@ const (
 	// the key's state does not allow the change
 	CodeRejectedStateModifiedFailed    = "Rejected.StateModifiedFailed"
 	CodeRejectedDeletionProtection     = "Rejected.DeletionProtection"
+	CodeRejectedReplication            = "Rejected.Replication"
+	CodeRejectedReplicationPending     = "Rejected.ReplicationPending"
 	CodeRejectedUnsupportedOperation   = "Rejected.UnsupportedOperation"
 	CodeUnsupportedOperation           = "UnsupportedOperation"
 	CodeRejectedLimitExceeded          = "Rejected.LimitExceeded"

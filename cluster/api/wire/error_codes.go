@@ -144,6 +144,15 @@ var errorKinds = map[string]errorKind{
 		message:   "Key {id} has deletion protection enabled.",
 		recommend: "Disable it with SetDeletionProtection first.",
 	},
+	protocol.CodeRejectedReplication: {
+		status:  http.StatusConflict,
+		message: "Rejected: {reason}.",
+	},
+	protocol.CodeRejectedReplicationPending: {
+		status:    http.StatusConflict,
+		message:   "Not finished: {reason}.",
+		recommend: "The region's leader keeps trying. Repeat the call to see whether it has succeeded.",
+	},
 	protocol.CodeRejectedUnsupportedOperation: {
 		status:  http.StatusBadRequest,
 		message: "{action} is not possible with this key: {reason}.",

@@ -93,7 +93,8 @@ var trustRegionAction = actions.Action{
 		actions.DryRunParam,
 	},
 	Errors: slices.Concat(
-		[]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, actions.DryRunErrors,
+		[]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation, protocol.CodeRejectedReplication},
+		actions.DryRunErrors,
 	),
 	Handle: handleTrustRegion,
 }
@@ -194,8 +195,10 @@ var listTrustedRegionsAction = actions.Action{
 		{Path: "Regions.Region[].Fingerprint", Type: "string", Note: "fingerprint of the pinned transport key"},
 		{Path: "Regions.Region[].Endpoints", Type: "string", Note: "comma-separated"},
 		{Path: "Regions.Region[].CA", Type: "string", Note: "PEM, or empty"},
+		{Path: "Regions.Region[].Linked", Type: "boolean", Note: "this region has a link to it; see LinkRegion"},
 		{Path: "Peers.RegionId[]", Type: "string", Note: "regions in the peers setting"},
 		{Path: "ExportToAny", Type: "boolean", Note: "true if export.allow is any"},
+		{Path: "ExportKeys", Type: "boolean", Note: "true if export.keys is on"},
 	},
 	Handle: handleListTrustedRegions,
 }
@@ -213,6 +216,7 @@ func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
 			c.Response.Text("Fingerprint", "sha256:"+hex.EncodeToString(r.TransportKey))
 			c.Response.Text("Endpoints", strings.Join(r.Endpoints, ","))
 			c.Response.Text("CA", r.Ca)
+			c.Response.Bool("Linked", r.Link != nil)
 			c.Response.EndItem()
 		}
 		c.Response.EndList()
@@ -223,6 +227,7 @@ func handleListTrustedRegions(ctx context.Context, c *actions.Call) error {
 		}
 		c.Response.EndList()
 		c.Response.Bool("ExportToAny", peers.ExportToAny)
+		c.Response.Bool("ExportKeys", peers.ExportKeys)
 		return nil
 	})
 }

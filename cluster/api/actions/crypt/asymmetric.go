@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/replica"
 	"meridian/store/typo"
 )
 
@@ -99,6 +100,11 @@ func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) err
 	return p.CheckKeyState(k)
 }
 
+// producingActions are the actions whose results every region of a key must be able to decrypt or verify.
+var producingActions = []string{
+	protocol.ActionAsymmetricEncrypt, protocol.ActionAsymmetricSign, protocol.ActionGetPublicKey,
+}
+
 // findPair finds the key pair that two parameters name. It authorizes the caller and checks the key's state.
 func findPair(
 	c *actions.Call, v *store.View, keyParam, versionParam string, permission protocol.Permission,
@@ -120,6 +126,10 @@ func findPair(
 	version, err := c.FindVersion(v, k.ID, versionParam)
 	if err != nil {
 		return nil, err
+	}
+	if replica.IsUnused(k.Replication, version.ID[:]) && slices.Contains(producingActions, c.Action.Name) {
+		return nil, errUnsupported(c, "version "+version.ID.String()+" only decrypts and verifies, because not every "+
+			"region of the key is known to have it")
 	}
 	pair, err := c.Config().Backend.PrivateKey(v, k, version.ID)
 	if err != nil {

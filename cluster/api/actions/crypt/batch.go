@@ -116,7 +116,7 @@ func (b *batchCall) authorizeRow(id crypto.KeyID, encContext crypto.Context) err
 
 // decryptionCipher authorizes a row and returns the cipher that decrypts its blob.
 func (b *batchCall) decryptionCipher(blob *crypto.Blob, encContext crypto.Context) (crypto.Cipher, *wire.Error, error) {
-	err := checkBlobRegion(b.Call, blob)
+	err := checkBlobRegion(b.Call, b.view, blob)
 	if err == nil {
 		err = b.authorizeRow(blob.KeyID, encContext)
 	}

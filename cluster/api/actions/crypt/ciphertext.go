@@ -36,8 +36,7 @@ func errMissingVersion(blob *crypto.Blob) *wire.Error {
 		"is older than the version")
 }
 
-// readBlob decodes and parses CiphertextBlob, and rejects a blob of another region. The result points into the call's
-// scratch space.
+// readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
 func readBlob(c *actions.Call) (crypto.Blob, error) {
 	text := c.Params.Value(paramBlob)
 	n := actions.DecodedLen(text)
@@ -60,17 +59,21 @@ func readBlob(c *actions.Call) (crypto.Blob, error) {
 	if err != nil {
 		return crypto.Blob{}, errInvalidBlob()
 	}
-	if err := checkBlobRegion(c, &blob); err != nil {
-		return crypto.Blob{}, err
-	}
 	return blob, nil
 }
 
-// checkBlobRegion rejects a blob of another region, and names that region.
-func checkBlobRegion(c *actions.Call, blob *crypto.Blob) error {
+// checkBlobRegion rejects a blob of another region and names that region, unless this region has the blob's key and the
+// key has ever been replicated.
+func checkBlobRegion(c *actions.Call, v *store.View, blob *crypto.Blob) error {
 	local := c.Config().RegionID
 	if blob.Region == local {
 		return nil
+	}
+	switch k, err := v.Key(blob.KeyID); {
+	case err == nil && k.Replication != nil:
+		return nil
+	case err != nil && !errors.Is(err, store.ErrKeyNotFound):
+		return err
 	}
 	e := c.ErrWrongRegion(paramBlob, blob.Region)
 	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " +
@@ -86,6 +89,9 @@ func checkBlobRegion(c *actions.Call, blob *crypto.Blob) error {
 func findDecryptionKey(
 	cc *actions.CryptoCall, v *store.View, permission protocol.Permission,
 ) (*store.Key, crypto.Cipher, error) {
+	if err := checkBlobRegion(cc.Call, v, &cc.Blob); err != nil {
+		return nil, nil, err
+	}
 	k, err := cc.FindKeyByID(v, cc.Blob.KeyID, permission.Action)
 	if err != nil {
 		return nil, nil, err

@@ -44,6 +44,7 @@ var updateAliasAction = actions.Action{
 	States:  editStates,
 	Errors: keyErrors(
 		protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter,
+		protocol.CodeRejectedReplication,
 	),
 	Handle: handleUpdateAlias,
 }

@@ -2,6 +2,7 @@ package key
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"meridian/cluster/api/actions"
@@ -14,7 +15,7 @@ var describeKeyAction = actions.Action{
 	Name:           protocol.ActionDescribeKey,
 	Summary:        "Returns a key's metadata.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
-	ResponseFields: keyMetadataFields,
+	ResponseFields: slices.Concat(keyMetadataFields, actions.MultiRegionFields("KeyMetadata.")),
 	Errors:         actions.AliasOrKeyErrors,
 	Handle:         handleDescribeKey,
 }
@@ -105,6 +106,7 @@ func writeKeyMetadata(c *actions.Call, k *store.Key) {
 	if k.DeletionProtection {
 		resp.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
 	}
+	c.WriteMultiRegion(k)
 	resp.End()
 }
 

@@ -21,7 +21,7 @@ var updateRotationPolicyAction = actions.Action{
 	Errors: keyErrors(
 		protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport,
 		protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,
-		protocol.CodeInvalidParameter, protocol.CodeMissingParameter,
+		protocol.CodeInvalidParameter, protocol.CodeMissingParameter, protocol.CodeRejectedReplication,
 	),
 	Handle: handleUpdateRotationPolicy,
 }

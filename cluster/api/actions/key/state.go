@@ -10,16 +10,20 @@ import (
 )
 
 var enableKeyAction = actions.Action{
-	Version: protocol.KMSVersion,
-	Name:    protocol.ActionEnableKey,
-	Summary: "Enables a Disabled key. Does nothing if the key is already Enabled.",
-	Params:  []actions.ParamSpec{keyIDParam},
-	States:  enableDisableStates,
-	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
-	Handle:  handleEnableKey,
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionEnableKey,
+	Summary:        "Enables a Disabled key. Does nothing if the key is already Enabled.",
+	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
+	ResponseFields: orderFields,
+	States:         enableDisableStates,
+	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Handle:         handleEnableKey,
 }
 
 func handleEnableKey(ctx context.Context, c *actions.Call) error {
+	if isOrder(c) {
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_ENABLE})
+	}
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{
 			Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: actions.IDBytes(id)}},
@@ -28,19 +32,23 @@ func handleEnableKey(ctx context.Context, c *actions.Call) error {
 }
 
 var disableKeyAction = actions.Action{
-	Version: protocol.KMSVersion,
-	Name:    protocol.ActionDisableKey,
-	Summary: "Disables a key, so that it cannot be used until it is enabled. Does nothing if the key is already Disabled.",
-	Params:  []actions.ParamSpec{keyIDParam},
-	States:  enableDisableStates,
-	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
-	Handle:  handleDisableKey,
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionDisableKey,
+	Summary:        "Disables a key, so that it cannot be used until it is enabled. Does nothing if the key is already Disabled.",
+	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
+	ResponseFields: orderFields,
+	States:         enableDisableStates,
+	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Handle:         handleDisableKey,
 }
 
 // handleDisableKey proposes the command, which every node applies in store's enableOrDisableKey. The change becomes
 // final in lease.Node.Await (cluster/internal/lease/release.go): the leader holds the response there until every other
 // node has applied the command or its lease has expired. From then on no node can use the key.
 func handleDisableKey(ctx context.Context, c *actions.Call) error {
+	if isOrder(c) {
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE})
+	}
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{
 			Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: actions.IDBytes(id)}},
@@ -54,17 +62,22 @@ var scheduleKeyDeletionAction = actions.Action{
 	Summary: "Sets a key to PendingDeletion. Its material is destroyed when the waiting period ends.",
 	Params: []actions.ParamSpec{
 		keyIDParam, {Name: "PendingWindowInDays", Type: actions.TypeInteger, Required: true, Min: 7, Max: 366},
+		scopeParam,
 	},
-	States: exceptPendingDeletion,
+	ResponseFields: orderFields,
+	States:         exceptPendingDeletion,
 	Errors: keyErrors(
 		protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection,
-		protocol.CodeInvalidParameter,
+		protocol.CodeInvalidParameter, protocol.CodeRejectedReplication,
 	),
 	Handle: handleScheduleKeyDeletion,
 }
 
 func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
 	days := c.IntParam("PendingWindowInDays")
+	if isOrder(c) {
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DELETE, Days: uint32(days)})
+	}
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
 			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: actions.IDBytes(id), Days: uint32(days)},
@@ -73,16 +86,20 @@ func handleScheduleKeyDeletion(ctx context.Context, c *actions.Call) error {
 }
 
 var cancelKeyDeletionAction = actions.Action{
-	Version: protocol.KMSVersion,
-	Name:    protocol.ActionCancelKeyDeletion,
-	Summary: "Cancels a scheduled deletion. The key becomes Enabled, or PendingImport if it has no material.",
-	Params:  []actions.ParamSpec{keyIDParam},
-	States:  onlyPendingDeletion,
-	Errors:  keyErrors(protocol.CodeRejectedStateModifiedFailed),
-	Handle:  handleCancelKeyDeletion,
+	Version:        protocol.KMSVersion,
+	Name:           protocol.ActionCancelKeyDeletion,
+	Summary:        "Cancels a scheduled deletion. The key becomes Enabled, or PendingImport if it has no material.",
+	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
+	ResponseFields: orderFields,
+	States:         onlyPendingDeletion,
+	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Handle:         handleCancelKeyDeletion,
 }
 
 func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
+	if isOrder(c) {
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_ENABLE, CancelDeletion: true})
+	}
 	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
 		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
 			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id)},

@@ -12,8 +12,10 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/keys"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -24,14 +26,15 @@ var createKeyVersionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateKeyVersion,
 	Summary: "Adds a key version. A symmetric key encrypts with the new version from then on. For an asymmetric key, " +
-		"callers choose the version in each call.",
+		"callers choose the version in each call. For a multi-region key, the call succeeds once every region has the " +
+		"version; a retry adds no second one.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
 	States:         actions.CryptoStates,
 	ResponseFields: versionFields("KeyVersion"),
 	Errors: slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors,
 		[]string{
 			protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation,
-			protocol.CodeRejectedLimitExceeded,
+			protocol.CodeRejectedLimitExceeded, protocol.CodeRejectedReplication, protocol.CodeRejectedReplicationPending,
 		}),
 	Handle: handleCreateKeyVersion,
 }
@@ -43,6 +46,9 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	k, err := findKeyToRotate(ctx, c)
 	if err != nil {
 		return err
+	}
+	if isShared(c, &k) && !k.NextVersion.IsZero() {
+		return finishRotation(ctx, c, &k, true)
 	}
 	version := crypto.NewVersionID()
 	binding := crypto.MaterialBinding(c.Config().RegionID, k.ID, version, actions.AlgorithmOf(k.Spec))
@@ -69,6 +75,9 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	if !ok {
 		return errors.New("api: the result of AddKeyVersion contains no key")
 	}
+	if isShared(c, added) {
+		return finishRotation(ctx, c, added, false)
+	}
 	if binding.Algorithm.Symmetric() {
 		if err := switchPrimary(ctx, c, k.ID, version); err != nil {
 			// The version exists and will become primary. If the call reported a failure, the caller would create
@@ -80,6 +89,34 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	writeVersion(c, k.ID, version, added.LastRotation)
 	c.Response.End()
 	return nil
+}
+
+func isShared(c *actions.Call, k *store.Key) bool {
+	return replica.IsShared(k.Replication, c.Config().RegionID)
+}
+
+// finishRotation puts the pending version of a multi-region key into use, and writes the response. isRetry is set if an
+// earlier request has added the version.
+func finishRotation(ctx context.Context, c *actions.Call, k *store.Key, isRetry bool) error {
+	subject := actions.WriteSubject{Key: k.ID, Errors: actions.ResultErrors{storepb.Code_PRIMARY_CHANGED: nil}}
+	if isRetry { // this uses up the nonce, and waits until every node of this region has the version
+		barrier := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+		if _, err := c.Propose(ctx, barrier, subject); err != nil {
+			return err
+		}
+	}
+	c.DropPreconditions()
+	err := c.Config().Replicas.FinishRotation(ctx, k.ID, k.NextVersion,
+		func(ctx context.Context, command *storepb.Command) (*storepb.Result, error) {
+			return c.ProposeWithoutNonce(ctx, command, subject)
+		})
+	if err != nil && !errors.As(err, new(*replicate.IncompleteError)) {
+		return fmt.Errorf("%w: switch to version %s of key %s: %v", cluster.ErrOutcomeUnknown, k.NextVersion, k.ID, err)
+	}
+	c.Response.Object("KeyVersion")
+	writeVersion(c, k.ID, k.NextVersion, k.LastRotation)
+	c.Response.End()
+	return err
 }
 
 // checkKeyVersionLimits fails early if this node's state shows that the key cannot get another version yet. Generating
@@ -136,6 +173,12 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 			return errOrigin(c, k)
 		}
 		found = *k
+		if refusal := replica.CheckPrimary(k.Replication, c.Config().RegionID); refusal != storepb.Refusal_NOT_REFUSED {
+			return &replicate.RejectedError{Text: replicate.Explain(refusal, c.Config().RegionID, k.Replication.PrimaryRegion)}
+		}
+		if isShared(c, k) && !k.NextVersion.IsZero() { // the call will finish that version, and add none
+			return nil
+		}
 		if err := checkKeyVersionLimits(c, k); err != nil {
 			return err
 		}
@@ -175,8 +218,12 @@ func switchPrimary(ctx context.Context, c *actions.Call, id crypto.KeyID, versio
 	if err != errPrimaryChanged {
 		return err
 	}
-	// That is a success, unless the leader found the version unusable and replaced it.
+	// That is a success, unless the leader found the version unusable and replaced it, or the key has got a replica that
+	// the version must wait for.
 	return c.Read(ctx, func(v *store.View) error {
+		if k, err := v.Key(id); err == nil && k.Replication != nil && k.PrimaryVersion != version {
+			return errPrimaryChanged
+		}
 		_, err := v.Version(id, version)
 		return err
 	})

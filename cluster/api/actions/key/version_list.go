@@ -7,6 +7,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/store"
+	"meridian/store/replica"
 )
 
 // versionFields documents the fields of a key version under the path at.
@@ -42,9 +43,10 @@ func handleDescribeKeyVersion(ctx context.Context, c *actions.Call) error {
 }
 
 var listKeyVersionsAction = actions.Action{
-	Version:        protocol.KMSVersion,
-	Name:           protocol.ActionListKeyVersions,
-	Summary:        "Lists the versions of a key, newest first.",
+	Version: protocol.KMSVersion,
+	Name:    protocol.ActionListKeyVersions,
+	Summary: "Lists the versions of a key, newest first. It omits those of an asymmetric multi-region key that only decrypt " +
+		"and verify.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam, pageNumberParam, pageSizeParam},
 	ResponseFields: slices.Concat(versionFields("KeyVersions.KeyVersion[]"), pageFields),
 	Errors:         slices.Concat(actions.AliasOrKeyErrors, []string{protocol.CodeInvalidParameter}),
@@ -57,6 +59,11 @@ func handleListKeyVersions(ctx context.Context, c *actions.Call) error {
 		versions, err := v.VersionList(k)
 		if err != nil {
 			return err
+		}
+		if len(k.Replication.GetUnusedVersions()) > 0 { // callers take the newest version to be usable
+			versions = slices.DeleteFunc(slices.Clone(versions), func(version store.ListedVersion) bool {
+				return replica.IsUnused(k.Replication, version.ID[:])
+			})
 		}
 		from := min(p.offset(), len(versions))
 		c.Response.List("KeyVersions", "KeyVersion")

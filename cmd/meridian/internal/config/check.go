@@ -315,6 +315,7 @@ func (c *checker) checkPeers() {
 	if allow := c.l.Config.Export.Allow; allow != ExportPinned && allow != ExportAny {
 		c.fail("export.allow", "is %q; must be %s or %s", allow, ExportPinned, ExportAny)
 	}
+	c.checkOneOf("export.keys", c.l.Config.Export.Keys, ExportKeysOn, ExportKeysOff)
 }
 
 func (c *checker) checkAudit() {

@@ -196,12 +196,19 @@ type Limits struct {
 // Export configures where ExportDataKey may send data keys.
 type Export struct {
 	Allow string `key:"allow" help:"pinned-peers exports only to trusted regions and to public keys pinned in peers; any exports to any public key that an authorized caller sends"`
+	Keys  string `key:"keys" help:"on lets this node send key material to the replicas of multi-region keys; off does not"`
 }
 
 // Values of Export.Allow.
 const (
 	ExportPinned = "pinned-peers"
 	ExportAny    = "any"
+)
+
+// Values of Export.Keys.
+const (
+	ExportKeysOn  = "on"
+	ExportKeysOff = "off"
 )
 
 // Peer is another region, as DescribeRegions lists it.
@@ -326,7 +333,7 @@ func Defaults() Config {
 			KeyVersions:           protocol.DefaultMaxKeyVersions,
 			VersionInterval:       protocol.DefaultVersionInterval,
 		},
-		Export:  Export{Allow: ExportPinned},
+		Export:  Export{Allow: ExportPinned, Keys: ExportKeysOff},
 		Backups: Backups{Every: time.Hour, Keep: 48},
 		Audit: Audit{
 			Trail: AuditOn,

@@ -16,7 +16,10 @@ import (
 
 // peerRegions converts the peers and export settings into the API's description of the trusted regions.
 func peerRegions(cfg *config.Config) actions.Peers {
-	peers := actions.Peers{ExportToAny: cfg.Export.Allow == config.ExportAny}
+	peers := actions.Peers{
+		ExportToAny: cfg.Export.Allow == config.ExportAny,
+		ExportKeys:  cfg.Export.Keys == config.ExportKeysOn,
+	}
 	for _, p := range cfg.Peers {
 		peers.Regions = append(peers.Regions, p.Region)
 		hashes, _ := p.TransportKeyHashes() // validated when the configuration was loaded

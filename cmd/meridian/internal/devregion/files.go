@@ -183,7 +183,7 @@ func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
 		"peers":     peers,
 		// A developer should not have to wait a week between key versions, or pin another region's key first.
 		"limits":   object{"version_interval": "0s"},
-		"export":   object{"allow": "any"},
+		"export":   object{"allow": "any", "keys": "on"},
 		"raft":     raft,
 		"shutdown": object{"grace": "2s"},
 	})

@@ -1,0 +1,63 @@
+package key
+
+import (
+	"context"
+	"errors"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// An order is a change of a key's state in all its regions.
+
+var scopeParam = actions.ParamSpec{
+	Name: "Scope", Enum: []string{"region", "all"}, Default: "region",
+	Note: "Meridian's own. In the primary region of a multi-region key, all changes the key in every region, and also " +
+		"needs the permission " + protocol.PermissionReplicateKey,
+}
+
+var orderFields = []actions.ResponseField{
+	{Path: "Regions.Region[].RegionId", Type: "string", Note: "only with Scope=all: each region of the key, this one first"},
+	{Path: "Regions.Region[].Result", Type: "string", Note: "done, refused, or unknown after five seconds without a response"},
+	{Path: "Regions.Region[].KeyState", Type: "string", Note: "empty if it is unknown"},
+	{Path: "Regions.Region[].Reason", Type: "string", Note: "empty if Result is done"},
+}
+
+func isOrder(c *actions.Call) bool { return c.Param(scopeParam.Name) == "all" }
+
+// giveOrder authorizes an order for the key that KeyId names, gives it, and writes the result in each region.
+func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) error {
+	id, err := c.AuthorizeKeyWrite(ctx, "KeyId", c.Action.Permissions[0])
+	if err == nil {
+		err = c.AuthorizeKeyRefWrite(ctx, c.KeyRefParam("KeyId"), "KeyId", protocol.PermissionReplicateKey)
+	}
+	if err != nil {
+		return err
+	}
+	order.KeyId = id[:]
+	k, outcomes, err := c.Config().Replicas.Order(ctx, order, c.Proposer(actions.WriteSubject{Key: id}))
+	if errors.Is(err, store.ErrKeyNotFound) {
+		return c.ErrKeyNotFound(id.String())
+	}
+	if err != nil {
+		return err
+	}
+	write := func(region string, result protocol.OrderResult, state, reason string) {
+		c.Response.Item()
+		c.Response.Text("RegionId", region)
+		c.Response.Text("Result", string(result))
+		c.Response.Text("KeyState", state)
+		c.Response.Text("Reason", reason)
+		c.Response.EndItem()
+	}
+	c.Response.List("Regions", "Region")
+	write(c.Config().RegionID, protocol.OrderDone, c.KeyState(k).String(), "")
+	for _, o := range outcomes {
+		result, reason := o.OrderResult()
+		write(o.Region, result, actions.ReportedState(o.Report), reason)
+	}
+	c.Response.EndList()
+	return nil
+}

@@ -1,0 +1,146 @@
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+// comparisonFields documents what writeComparison writes.
+func comparisonFields(prefix string) []actions.ResponseField {
+	other := prefix + "Replicas.Replica[]."
+	return slices.Concat([]actions.ResponseField{
+		{Path: prefix + "KeyId", Type: "string"},
+		{Path: prefix + "KeyState", Type: "string", Note: "in this region"},
+		{Path: prefix + "Versions", Type: "integer", Note: "in this region"},
+	}, actions.MultiRegionFields(prefix), []actions.ResponseField{
+		{Path: other + "RegionId", Type: "string", Note: "each other region of the key"},
+		{Path: other + "KeyState", Type: "string", Note: "empty if the region lacks the key or did not respond"},
+		{Path: other + "PrimaryRegion", Type: "string", Note: "the region that it follows"},
+		{Path: other + "Versions", Type: "integer"},
+		{Path: other + "Problem", Type: "string", Note: "empty, unreachable, refused, other_primary, lacks_key, " +
+			"lacks_version, extra_version or alias_conflict"},
+		{Path: other + "Reason", Type: "string", Note: "describes the problem"},
+	})
+}
+
+func writeComparison(c *actions.Call, k replicate.Comparison) {
+	c.Response.Text("KeyId", k.Key.ID.String())
+	c.Response.Text("KeyState", c.KeyState(k.Key).String())
+	c.Response.Number("Versions", int64(k.Key.Versions))
+	c.WriteMultiRegion(k.Key)
+	actions.WriteList(c, "Replicas", "Replica", k.Outcomes, func(o replicate.Outcome) {
+		problem, reason := o.Problem()
+		c.Response.Text("RegionId", o.Region)
+		c.Response.Text("KeyState", actions.ReportedState(o.Report))
+		c.Response.Text("PrimaryRegion", o.Report.GetPrimaryRegion())
+		c.Response.Number("Versions", int64(o.Report.GetVersions()))
+		c.Response.Text("Problem", string(problem))
+		c.Response.Text("Reason", reason)
+	})
+}
+
+var describeKeyReplicasAction = actions.Action{
+	Version:        protocol.MeridianVersion,
+	Name:           protocol.ActionDescribeKeyReplicas,
+	Summary:        "Asks the other regions of a key for its condition there. It waits for them for up to five seconds.",
+	Params:         []actions.ParamSpec{actions.AnyKeyParam},
+	ResponseFields: comparisonFields(""),
+	Errors:         actions.AliasOrKeyErrors,
+	Handle:         handleDescribeKeyReplicas,
+}
+
+func handleDescribeKeyReplicas(ctx context.Context, c *actions.Call) error {
+	var id crypto.KeyID
+	err := c.ReadKey(ctx, func(_ *store.View, k *store.Key) error {
+		id = k.ID
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	comparisons, err := c.Config().Replicas.Compare(ctx, []crypto.KeyID{id}, true)
+	switch {
+	case err != nil:
+		return err
+	case len(comparisons) == 0:
+		return c.ErrKeyNotFound(id.String())
+	}
+	writeComparison(c, comparisons[0])
+	return nil
+}
+
+var listReplicatedKeysAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionListReplicatedKeys,
+	Summary: "Lists the keys that have ever been replicated, " + actions.Decimal(replicate.MaxKeysPerRequest) +
+		" at a time, in the order of their last change. A key that changes during the listing appears again. Keys that " +
+		"the caller may not describe are left out.",
+	Params: []actions.ParamSpec{
+		{Name: "Marker", Max: 64, Note: "from the previous response"},
+		{Name: "Live", Type: actions.TypeBoolean, Default: "false", Note: "ask the other regions too, to fill in Replicas"},
+	},
+	ResponseFields: append(comparisonFields("Keys.Key[]."),
+		actions.ResponseField{Path: "Marker", Type: "string", Note: "empty after the last page"}),
+	Errors: []string{protocol.CodeInvalidParameter},
+	Handle: handleListReplicatedKeys,
+}
+
+func handleListReplicatedKeys(ctx context.Context, c *actions.Call) error {
+	after, ok := parseMarker(c.Param("Marker"))
+	if !ok {
+		return wire.Invalid("Marker", "it must come from the previous response")
+	}
+	var page []store.ChangeCursor
+	var ids []crypto.KeyID
+	err := c.Read(ctx, func(v *store.View) (err error) {
+		ids = nil
+		page, err = v.ReplicatedKeys(after, replicate.MaxKeysPerRequest)
+		for _, entry := range page {
+			allowed, errAllowed := c.IsAllowedOnKey(v, describeKeyPermission, entry.Key)
+			if allowed {
+				ids = append(ids, entry.Key)
+			}
+			err = cmp.Or(err, errAllowed)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	comparisons, err := c.Config().Replicas.Compare(ctx, ids, actions.IsTrue(c.Param("Live")))
+	if err != nil {
+		return err
+	}
+	actions.WriteList(c, "Keys", "Key", comparisons, func(k replicate.Comparison) { writeComparison(c, k) })
+	marker := ""
+	if len(page) == replicate.MaxKeysPerRequest {
+		last := page[len(page)-1]
+		marker = fmt.Sprint(last.Index, "/", last.Key)
+	}
+	c.Response.Text("Marker", marker)
+	return nil
+}
+
+const describeKeyPermission = "kms:DescribeKey"
+
+func parseMarker(text string) (cursor store.ChangeCursor, ok bool) {
+	index, key, _ := strings.Cut(text, "/")
+	var err error
+	cursor.Index, err = strconv.ParseUint(index, 10, 63)
+	cursor.Key, ok = crypto.ParseKeyID(key)
+	if text == "" {
+		return store.ChangeCursor{}, true
+	}
+	return cursor, ok && err == nil
+}

@@ -1,0 +1,19 @@
+// Package replicas has the actions for multi-region keys: linking regions, adding and removing replicas, promotion, and
+// the action with which regions synchronize keys. Package replicate does their work. The orders (Scope=all) and the
+// rotation of such keys belong to the ordinary actions in package key.
+package replicas
+
+import "meridian/cluster/api/actions"
+
+// Actions returns the table entries of this package, for [actions.NewTable].
+func Actions() []actions.Action {
+	return []actions.Action{
+		linkRegionAction,
+		syncKeysAction,
+		replicateKeyAction,
+		removeKeyReplicaAction,
+		updatePrimaryRegionAction,
+		describeKeyReplicasAction,
+		listReplicatedKeysAction,
+	}
+}

@@ -1,0 +1,113 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"meridian/cluster"
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/audit"
+	"meridian/cluster/replicate"
+	"meridian/cluster/wait"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+// replication is a node's part in keeping multi-region keys in step. It runs a replicate.Syncer while the node leads.
+type replication struct {
+	service   *replicate.Service
+	transport *linkTransport
+	syncer    atomic.Pointer[replicate.Syncer] // nil unless this node leads
+	stop      context.CancelFunc
+	running   sync.WaitGroup
+}
+
+// localRegion adapts the node to replicate.Region.
+type localRegion struct{ actions.Backend }
+
+func (r localRegion) Read(ctx context.Context, f func(*store.View) error) error {
+	return r.ReadWith(ctx, cluster.ReadOptions{}, f)
+}
+
+func newReplication(s *Server) *replication {
+	cfg := &s.cfg
+	r := &replication{transport: newLinkTransport(cfg.RegionID, cfg.Now), stop: func() {}}
+	r.service = replicate.New(replicate.Config{
+		RegionID:    cfg.RegionID,
+		Account:     cfg.Account,
+		Region:      localRegion{cfg.Backend},
+		Transport:   r.transport,
+		MaxKeys:     cfg.Limits.Keys,
+		MaxVersions: cfg.Limits.KeyVersions,
+		MaxAliases:  cfg.Limits.Aliases,
+		ExportKeys:  func() bool { return s.service.Peers().ExportKeys },
+		RecordTransfer: func(peer string, versions []replicate.VersionRef) error {
+			uses := make([]audit.KeyUse, len(versions))
+			for i, v := range versions {
+				uses[i] = audit.KeyUse{Key: v.Key, Version: v.Version}
+			}
+			return cfg.Audit.RecordTransfer(peer, uses)
+		},
+		Now: cfg.Now,
+	})
+	return r
+}
+
+// findLink returns the identity of a linked region, or nil if the region has no usable link.
+func (r *replication) findLink(ctx context.Context, region string) (*access.Identity, error) {
+	if !crypto.ValidRegion(region) {
+		return nil, nil
+	}
+	secret, _, err := r.service.Secret(ctx, region)
+	switch {
+	case errors.As(err, new(*replicate.RejectedError)):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return access.LinkIdentity(region, secret), nil
+}
+
+// start runs a Syncer during each term that this node leads, until close.
+func (r *replication) start(cfg *Config) {
+	var ctx context.Context
+	ctx, r.stop = context.WithCancel(context.Background())
+	r.running.Go(func() {
+		for wait.Sleep(ctx, replicate.PollInterval, nil) == nil {
+			if term := cfg.Backend.LeaderTerm(); term != nil {
+				r.lead(ctx, term, cfg)
+			}
+		}
+	})
+}
+
+// lead runs a new Syncer until ctx or term is done. It logs an error only if it differs from the previous one.
+func (r *replication) lead(ctx, term context.Context, cfg *Config) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(term, cancel)()
+	syncer := r.service.NewSyncer()
+	r.syncer.Store(syncer)
+	defer r.syncer.Store(nil)
+	for lastError := ""; ctx.Err() == nil; {
+		more, err := syncer.Step(ctx)
+		// A leader that cannot read its own state reports that elsewhere.
+		isNew := err != nil && ctx.Err() == nil && err.Error() != lastError && !errors.Is(err, cluster.ErrUnavailable)
+		if isNew {
+			lastError = err.Error()
+			cfg.Logger.Warn("failed to synchronize multi-region keys", "event", "replication_failed", "error", lastError)
+		}
+		if !more {
+			_ = wait.Sleep(ctx, replicate.PollInterval, nil) // the loop condition checks ctx
+		}
+	}
+}
+
+func (r *replication) close() {
+	r.stop()
+	r.running.Wait()
+	r.transport.close()
+}

@@ -1,0 +1,124 @@
+package replicate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// Outcome is the result of sending one key to one region.
+type Outcome struct {
+	Region string
+	Report *storepb.KeyReport // the region's last report; nil if there was none
+	Err    error              // why the delivery failed or stopped early
+
+	key  *snapshot
+	self string // this region
+}
+
+func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState_KEY_STATE_UNSPECIFIED }
+
+// wantsMaterial reports whether the region lacks versions that it may have and would store.
+func (o *Outcome) wantsMaterial() bool {
+	refusal := o.Report.GetRefusal()
+	wouldStore := refusal == storepb.Refusal_NOT_REFUSED || refusal == storepb.Refusal_ALIAS_LIMIT && o.hasKey()
+	return o.Err == nil && wouldStore && len(o.Report.GetMissingVersions()) > 0 && slices.Contains(o.key.share.Regions, o.Region)
+}
+
+// holdsAllVersions reports whether every node of the region holds every version of the share. That is the
+// acknowledgement of a pending version.
+func (o *Outcome) holdsAllVersions() bool { return o.Report.GetComplete() }
+
+// knowsRevision reports whether the region's list of the key's regions is at least as new as the share's. A region that
+// lacks the key has no list that could be outdated.
+func (o *Outcome) knowsRevision() bool {
+	return o.Report != nil && (!o.hasKey() || o.Report.Final && o.Report.Revision >= o.key.share.Revision)
+}
+
+// hasOrder reports whether the share's order is in force on every node of the region.
+func (o *Outcome) hasOrder() bool {
+	return o.Report.GetFinal() && o.Report.OrderRevision == o.key.share.Order.GetRevision()
+}
+
+// acknowledgesDeletion reports whether the region has the share's deletion order, or has already deleted the key.
+func (o *Outcome) acknowledgesDeletion() bool {
+	return o.hasOrder() || o.Report.GetRefusal() == storepb.Refusal_KEY_DELETED
+}
+
+// Problem returns what is wrong with the key in that region, as a kind and as one line that says what to do. Both are
+// empty if nothing is.
+func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
+	r := o.Report
+	primary := o.self
+	if replication := o.key.Replication; replication != nil {
+		primary = replication.PrimaryRegion
+	}
+	switch {
+	case isRejected(o.Err):
+		return protocol.ReplicaRefused, o.Err.Error()
+	case o.Err != nil:
+		return protocol.ReplicaUnreachable, fmt.Sprintf("cannot reach %s: %s", o.Region, oneLine(o.Err))
+	case primary == "":
+		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.self, "")
+	case o.hasKey() && r.PrimaryRegion == "":
+		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.Region, "")
+	case o.hasKey() && r.PrimaryRegion != primary:
+		return protocol.ReplicaOtherPrimary, fmt.Sprintf("the key's primary region is %s according to %s, but %s according "+
+			"to %s: run meridian key promote in the region that should be primary", r.PrimaryRegion, o.Region, primary, o.self)
+	case r.Refusal == storepb.Refusal_KEY_DELETED && o.key.Replication.GetOrder().GetKind() == storepb.Order_DELETE:
+		return "", ""
+	case r.Refusal != storepb.Refusal_NOT_REFUSED:
+		return protocol.ReplicaRefused, Explain(r.Refusal, o.Region, r.PrimaryRegion)
+	case !o.hasKey():
+		return protocol.ReplicaLacksKey, o.Region + " lacks the key"
+	case len(r.MissingVersions) > 0:
+		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions", o.Region, len(r.MissingVersions))
+	case r.ExtraVersions > 0 && !replica.IsQuery(o.key.share) && r.Revision <= o.key.share.Revision:
+		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: promote it "+
+			"once, so that it sends them", o.Region, r.ExtraVersions)
+	case len(r.AliasConflicts) > 0:
+		return protocol.ReplicaAliasConflict, fmt.Sprintf("in %s, %s names another key: delete the alias in one of the "+
+			"regions", o.Region, strings.Join(r.AliasConflicts, " and "))
+	}
+	return "", ""
+}
+
+// reason says why the region has not acknowledged something.
+func (o *Outcome) reason() string {
+	if _, text := o.Problem(); text != "" {
+		return text
+	}
+	return o.Region + " has seen a later change of the key"
+}
+
+// OrderResult says whether the key's last order is in force in that region, with the reason if it is not.
+func (o *Outcome) OrderResult() (protocol.OrderResult, string) {
+	isDeletion := o.key.share.Order.GetKind() == storepb.Order_DELETE
+	switch {
+	case isDeletion && o.Report.GetRefusal() == storepb.Refusal_KEY_DELETED:
+	case o.hasOrder() && isDeletion && o.Report.State != storepb.KeyState_PENDING_DELETION:
+		return protocol.OrderRefused, "the key is disabled in " + o.Region + ", but has deletion protection there"
+	case o.hasOrder():
+	case o.Err != nil && !isRejected(o.Err):
+		return protocol.OrderUnknown, o.reason()
+	default:
+		return protocol.OrderRefused, o.reason()
+	}
+	return protocol.OrderDone, ""
+}
+
+func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+
+// firstReason returns the reason of the first outcome that lacks an acknowledgement, or "" if all have it.
+func firstReason(outcomes []Outcome, acknowledged func(*Outcome) bool) string {
+	for i := range outcomes {
+		if !acknowledged(&outcomes[i]) {
+			return outcomes[i].reason()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,176 @@
+package replicate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// Receive serves a request from a linked region, which the caller has authenticated with the link's secret. It proposes
+// commands only if the request changes something or asks for final reports. A request that is malformed or cannot be
+// decrypted gets a *RejectedError.
+func (s *Service) Receive(
+	ctx context.Context, from string, secret crypto.Secret, encoded []byte, propose ProposeFunc,
+) (Reply, error) {
+	request, err := DecodeRequest(encoded, from)
+	if err != nil {
+		return Reply{}, reject("%s rejects the message: %v", s.cfg.RegionID, err)
+	}
+	c := &storepb.SyncReplicas{
+		From:         from,
+		Keys:         request.Keys,
+		KeyLimit:     uint64(s.cfg.MaxKeys),
+		VersionLimit: uint64(s.cfg.MaxVersions),
+		AliasLimit:   uint64(s.cfg.MaxAliases),
+		Creator:      s.cfg.Account,
+	}
+	var reports []*storepb.KeyReport
+	if request.DryRun {
+		c.Versions = assumeAllMaterial(c.Keys)
+		reports, _, err = s.preview(ctx, c)
+	} else if c.Versions, err = s.rewrap(ctx, from, request); err == nil {
+		reports, err = s.apply(ctx, c, request.Confirm, propose)
+	}
+	if err != nil {
+		return Reply{}, err
+	}
+	response, err := proto.Marshal(&storepb.SyncResponse{Keys: reports})
+	return Reply{response, responseMAC(secret, request.Challenge, response)}, err
+}
+
+// assumeAllMaterial returns a placeholder for the material of every version, for a dry run.
+func assumeAllMaterial(shares []*storepb.KeyShare) (all []*storepb.VersionMaterial) {
+	for _, share := range shares {
+		for _, v := range share.Versions {
+			all = append(all, &storepb.VersionMaterial{KeyId: share.KeyId, VersionId: v.Id})
+		}
+	}
+	return all
+}
+
+func (s *Service) preview(
+	ctx context.Context, c *storepb.SyncReplicas,
+) (reports []*storepb.KeyReport, changes bool, err error) {
+	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		reports, changes, err = v.PreviewSync(c, s.cfg.Now())
+		return err
+	})
+	return reports, changes, err
+}
+
+// apply stores the shares and the versions of c with one command, and puts versions into use with a second. It returns
+// the reports on the resulting state.
+func (s *Service) apply(
+	ctx context.Context, c *storepb.SyncReplicas, confirm bool, propose ProposeFunc,
+) ([]*storepb.KeyReport, error) {
+	reports, changes, err := s.preview(ctx, c)
+	hasKey := func(r *storepb.KeyReport) bool { return r.State != storepb.KeyState_KEY_STATE_UNSPECIFIED }
+	// This node's state may be ahead of the others'. Only a command proves that all of them have it.
+	if err != nil || !changes && !(confirm && slices.ContainsFunc(reports, hasKey)) {
+		return reports, err
+	}
+	stored, err := s.propose(ctx, propose, syncCommand(c))
+	if err != nil {
+		return nil, err
+	}
+	use := proto.CloneOf(c)
+	use.Keys = nil
+	use.Versions = nil
+	use.UseVersions = true
+	for i, result := range stored.Synced {
+		if result.Waiting {
+			use.Keys = append(use.Keys, c.Keys[i])
+		}
+	}
+	if len(use.Keys) > 0 {
+		if _, err := s.propose(ctx, propose, syncCommand(use)); err != nil {
+			return nil, err
+		}
+	}
+	// The reports must describe what is stored, and not what a further command would store.
+	again := proto.CloneOf(c)
+	again.Versions = nil
+	reports, _, err = s.preview(ctx, again)
+	for i, report := range reports {
+		result := stored.Synced[i]
+		report.Refusal = cmp.Or(result.Refusal, report.Refusal)
+		report.Final = result.Accepted
+		report.Complete = result.Complete
+	}
+	return reports, err
+}
+
+func syncCommand(c *storepb.SyncReplicas) *storepb.Command {
+	return &storepb.Command{Body: &storepb.Command_SyncReplicas{SyncReplicas: c}}
+}
+
+// rewrap decrypts the key material of a request, wraps it with this region's keyring, and checks that it is usable.
+func (s *Service) rewrap(ctx context.Context, from string, r *storepb.SyncRequest) ([]*storepb.VersionMaterial, error) {
+	if len(r.SealedMaterial) == 0 {
+		return nil, nil
+	}
+	plaintext, err := s.open(ctx, from, max(r.TransportVersion, 1), crypto.CarriesKeyMaterial, r.SealedMaterial)
+	if err != nil {
+		return nil, err
+	}
+	defer plaintext.Wipe()
+	received := new(storepb.SyncMaterial)
+	defer wipeMaterial(received)
+	err = decode(plaintext, received)
+	if err == nil && len(received.Versions) > MaxVersionsPerRequest {
+		err = fmt.Errorf("it has more than %d versions", MaxVersionsPerRequest)
+	}
+	if err == nil {
+		err = store.CheckSync(&storepb.SyncReplicas{From: from, Keys: r.Keys, Versions: received.Versions})
+	}
+	if err != nil {
+		return nil, reject("%s rejects the key material: %v", s.cfg.RegionID, err)
+	}
+	var wrapped []*storepb.VersionMaterial
+	for _, v := range received.Versions {
+		i := slices.IndexFunc(r.Keys, func(share *storepb.KeyShare) bool { return bytes.Equal(share.KeyId, v.KeyId) })
+		version, err := s.wrapVersion(r.Keys[i], v)
+		if err != nil {
+			return nil, err
+		}
+		wrapped = append(wrapped, version)
+	}
+	return wrapped, nil
+}
+
+func (s *Service) wrapVersion(share *storepb.KeyShare, v *storepb.VersionMaterial) (*storepb.VersionMaterial, error) {
+	key := crypto.KeyID(v.KeyId)
+	binding := crypto.MaterialBinding(s.cfg.RegionID, key, crypto.VersionID(v.VersionId), store.ShareAlgorithm(share))
+	if err := binding.Algorithm.Available(); err != nil {
+		return nil, reject("%s cannot use key %s: %v", s.cfg.RegionID, key, err)
+	}
+	wrapped, err := s.cfg.Region.Wrap(binding, v.Material)
+	if err == nil {
+		err = s.cfg.Region.SelfCheck(binding, wrapped)
+	}
+	if errors.Is(err, crypto.ErrSelfCheck) {
+		return nil, reject("%s rejects the material of key %s, version %s: it is not usable",
+			s.cfg.RegionID, key, binding.VersionID)
+	}
+	version := &storepb.VersionMaterial{KeyId: v.KeyId, VersionId: v.VersionId, Material: wrapped}
+	if err == nil && share.Origin == replica.OriginExternal {
+		version.Fingerprint, err = s.cfg.Region.Fingerprint(binding, v.Material)
+	}
+	return version, err
+}
+
+func wipeMaterial(m *storepb.SyncMaterial) {
+	for _, v := range m.Versions {
+		clear(v.Material)
+	}
+}

@@ -1,0 +1,326 @@
+package replicate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// snapshot is a key as of one view.
+type snapshot struct {
+	*store.Key
+	// share has no initial properties. Outside the key's primary region, it is only a query.
+	share   *storepb.KeyShare
+	initial *storepb.InitialProperties
+}
+
+// readSnapshot reads a key. It returns store.ErrKeyNotFound if the key does not exist.
+func (s *Service) readSnapshot(v *store.View, id crypto.KeyID) (*snapshot, error) {
+	k, err := v.Key(id)
+	if err != nil {
+		return nil, err
+	}
+	if !replica.IsPrimary(k.Replication, s.cfg.RegionID) {
+		return &snapshot{Key: k, share: &storepb.KeyShare{KeyId: id[:]}}, nil
+	}
+	share, err := v.KeyShare(id)
+	if err != nil {
+		return nil, err
+	}
+	initial := share.Initial
+	share.Initial = nil
+	return &snapshot{k, share, initial}, nil
+}
+
+func (s *Service) snapshotOf(ctx context.Context, id crypto.KeyID) (k *snapshot, err error) {
+	err = s.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		k, err = s.readSnapshot(v, id)
+		return err
+	})
+	return k, err
+}
+
+// asQuery returns a copy of k that only asks for a report.
+func (k *snapshot) asQuery() *snapshot {
+	return &snapshot{Key: k.Key, share: &storepb.KeyShare{KeyId: k.share.KeyId}}
+}
+
+// mode says what a delivery asks of the receiver.
+type mode uint8
+
+const (
+	modeSync    mode = iota // apply the shares
+	modeConfirm             // also make the reports final
+	modeCompare             // like modeSync, but send no key material
+	modeDryRun              // change nothing
+)
+
+// deliverToAll delivers one key to several regions concurrently, and returns the outcomes in the same order.
+func (s *Service) deliverToAll(ctx context.Context, peers []string, k *snapshot, m mode) []Outcome {
+	outcomes := make([]Outcome, len(peers))
+	var wg sync.WaitGroup
+	for i, peer := range peers {
+		wg.Go(func() { outcomes[i] = s.deliver(ctx, peer, []*snapshot{k}, m)[0] })
+	}
+	wg.Wait()
+	return outcomes
+}
+
+// deliver sends keys to a peer, followed by the key material that it lacks, in as many requests as that takes. It
+// returns one outcome for each key. Once a request gets no response, the remaining keys fail with the same error.
+func (s *Service) deliver(ctx context.Context, peer string, keys []*snapshot, m mode) []Outcome {
+	outcomes := make([]Outcome, len(keys))
+	secret, trusted, errPeer := s.Secret(ctx, peer)
+	defer secret.Wipe()
+	d := delivery{Service: s, peer: trusted, secret: secret, mode: m}
+	var batch []*Outcome
+	size := 0
+	flush := func() {
+		if errPeer == nil && len(batch) > 0 {
+			errPeer = d.send(ctx, batch)
+		} else {
+			fail(batch, errPeer)
+		}
+		batch = nil
+		size = 0
+	}
+	for i, k := range keys {
+		outcomes[i] = Outcome{Region: peer, key: k, self: s.cfg.RegionID}
+		bytes := proto.Size(k.share)
+		if bytes > MaxShareBytes {
+			outcomes[i].Err = reject("the key has too many versions or aliases to replicate: its description has more "+
+				"than %d bytes", MaxShareBytes)
+			continue
+		}
+		if len(batch) == MaxKeysPerRequest || size+bytes > MaxShareBytes {
+			flush()
+		}
+		batch = append(batch, &outcomes[i])
+		size += bytes
+	}
+	flush()
+	return outcomes
+}
+
+func fail(outcomes []*Outcome, err error) {
+	for _, o := range outcomes {
+		o.Err = err
+	}
+}
+
+// delivery is a series of requests to one peer.
+type delivery struct {
+	*Service
+	peer   *storepb.TrustedRegion
+	secret crypto.Secret
+	mode   mode
+}
+
+// send delivers one batch and fills in its outcomes. It returns an error if further batches need not be tried.
+func (d *delivery) send(ctx context.Context, batch []*Outcome) error {
+	request := &storepb.SyncRequest{DryRun: d.mode == modeDryRun}
+	for _, o := range batch {
+		share := o.key.share
+		if request.DryRun {
+			share = o.key.shareWithInitial()
+		}
+		request.Keys = append(request.Keys, share)
+	}
+	err := d.exchange(ctx, request, batch)
+	lacking := slices.Clone(batch)
+	for err == nil && d.mode <= modeConfirm {
+		lacking = slices.DeleteFunc(lacking, func(o *Outcome) bool { return !o.wantsMaterial() })
+		if len(lacking) == 0 {
+			return nil
+		}
+		err = d.sendMaterial(ctx, lacking)
+	}
+	if isRejected(err) { // it may concern only these keys
+		return nil
+	}
+	return err
+}
+
+func (k *snapshot) shareWithInitial() *storepb.KeyShare {
+	share := proto.CloneOf(k.share)
+	share.Initial = k.initial
+	return share
+}
+
+// exchange sends one request, whose keys are those of batch, and stores the reports or the error there.
+func (d *delivery) exchange(ctx context.Context, request *storepb.SyncRequest, batch []*Outcome) error {
+	request.Confirm = d.mode == modeConfirm
+	request.Challenge = make([]byte, challengeBytes)
+	rand.Read(request.Challenge)
+	encoded, err := proto.Marshal(request)
+	var reply Reply
+	if err == nil {
+		reply, err = d.cfg.Transport.Send(ctx, d.peer, d.secret, encoded)
+	}
+	response := new(storepb.SyncResponse)
+	if err == nil {
+		isAuthentic := hmac.Equal(reply.MAC, responseMAC(d.secret, request.Challenge, reply.Response))
+		if !isAuthentic || decode(reply.Response, response) != nil || len(response.Keys) != len(batch) {
+			err = errors.New("its response is forged or malformed")
+		}
+	}
+	if err != nil {
+		fail(batch, err)
+		return err
+	}
+	for i, o := range batch {
+		o.Report = response.Keys[i]
+	}
+	return nil
+}
+
+// sendMaterial sends as much of the missing key material as one request can hold. Afterwards each key that it has tried
+// lacks fewer versions, or has an error.
+func (d *delivery) sendMaterial(ctx context.Context, lacking []*Outcome) error {
+	if !d.cfg.ExportKeys() {
+		err := d.errExportOff()
+		fail(lacking, err)
+		return err
+	}
+	material := new(storepb.SyncMaterial)
+	defer wipeMaterial(material)
+	batch, err := d.collectMaterial(ctx, lacking, material)
+	request := &storepb.SyncRequest{TransportVersion: d.peer.Link.TransportVersion}
+	if err == nil && len(batch) > 0 {
+		request.SealedMaterial, err = d.seal(material)
+	}
+	if err != nil || len(batch) == 0 {
+		if err != nil {
+			fail(lacking, err)
+		}
+		return err
+	}
+	missing := make([]int, len(batch))
+	for i, o := range batch {
+		request.Keys = append(request.Keys, o.key.shareWithInitial())
+		missing[i] = len(o.Report.MissingVersions)
+	}
+	err = d.exchange(ctx, request, batch)
+	for i, o := range batch {
+		if o.wantsMaterial() && len(o.Report.MissingVersions) >= missing[i] {
+			o.Err = reject("%s did not store the key material that it was sent", o.Region)
+		}
+	}
+	return err
+}
+
+func (s *Service) errExportOff() error {
+	return reject("a node of %s may not send key material: set export.keys to on, on all its nodes", s.cfg.RegionID)
+}
+
+// collectMaterial unwraps missing versions into material until a request is full, and returns the outcomes of their
+// keys. It gives a key an error if its material must not or cannot be sent.
+func (d *delivery) collectMaterial(
+	ctx context.Context, lacking []*Outcome, material *storepb.SyncMaterial,
+) (batch []*Outcome, err error) {
+	size := 0
+	for _, o := range lacking {
+		versions, err := d.readMissingVersions(ctx, o)
+		if isRejected(err) {
+			o.Err = err
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		size += proto.Size(o.key.initial)
+		for i, v := range versions {
+			const idsAndFraming = 48
+			size += len(v.Wrapped) + idsAndFraming
+			isFull := size > maxMaterialBytes || len(material.Versions) == MaxVersionsPerRequest
+			if isFull && len(material.Versions) > 0 {
+				return batch, nil
+			}
+			plaintext, err := d.cfg.Region.Unwrap(crypto.MaterialBinding(d.cfg.RegionID, v.KeyID, v.ID, v.Algorithm), v.Wrapped)
+			if err != nil {
+				return nil, fmt.Errorf("version %s of key %s: %w", v.ID, v.KeyID, err)
+			}
+			material.Versions = append(material.Versions,
+				&storepb.VersionMaterial{KeyId: v.KeyID[:], VersionId: v.ID[:], Material: plaintext})
+			if i == 0 {
+				batch = append(batch, o)
+			}
+		}
+	}
+	return batch, nil
+}
+
+// readMissingVersions returns the versions of the share that the peer lacks, the primary one first, because a replica
+// cannot be created without it. It reads the current state, so that a region gets nothing once it has been removed.
+func (d *delivery) readMissingVersions(ctx context.Context, o *Outcome) (versions []*store.Version, err error) {
+	missing := idSet(o.Report.MissingVersions)
+	err = d.cfg.Region.Read(ctx, func(v *store.View) error {
+		versions = nil
+		k, err := v.Key(o.key.ID)
+		if err != nil {
+			return err
+		}
+		if !replica.IsPrimary(k.Replication, d.cfg.RegionID) || !slices.Contains(k.Replication.GetRegions(), o.Region) {
+			return reject("%s is no longer a replica of a key whose primary region is %s", o.Region, d.cfg.RegionID)
+		}
+		for _, shared := range o.key.share.Versions {
+			if !missing[string(shared.Id)] {
+				continue
+			}
+			version, err := v.Version(k.ID, crypto.VersionID(shared.Id))
+			if err != nil {
+				return err
+			}
+			versions = append(versions, version)
+			if bytes.Equal(shared.Id, o.key.share.PrimaryVersion) {
+				last := len(versions) - 1
+				versions[0], versions[last] = versions[last], versions[0]
+			}
+		}
+		return nil
+	})
+	isGone := errors.Is(err, store.ErrKeyNotFound) || errors.Is(err, store.ErrVersionNotFound)
+	if isGone || err == nil && len(versions) == 0 {
+		return nil, reject("%s does not have the key material that %s lacks", d.cfg.RegionID, o.Region)
+	}
+	return versions, err
+}
+
+// seal records a transfer in the audit log, and encrypts its key material to the peer's transport key.
+func (d *delivery) seal(material *storepb.SyncMaterial) ([]byte, error) {
+	var refs []VersionRef
+	for _, v := range material.Versions {
+		refs = append(refs, VersionRef{crypto.KeyID(v.KeyId), crypto.VersionID(v.VersionId)})
+	}
+	link := d.peer.Link
+	public, errKey := crypto.ParseTransportPublic(link.TransportKey)
+	plaintext, errEncode := proto.Marshal(material)
+	defer clear(plaintext)
+	if err := cmp.Or(errKey, errEncode); err != nil {
+		return nil, err
+	}
+	if err := d.cfg.RecordTransfer(d.peer.Id, refs); err != nil {
+		return nil, fmt.Errorf("writing the audit record: %w", err)
+	}
+	return public.Seal(d.transferTo(d.peer.Id, link.TransportVersion, crypto.CarriesKeyMaterial), plaintext)
+}
+
+func idSet(ids [][]byte) map[string]bool {
+	set := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		set[string(id)] = true
+	}
+	return set
+}

@@ -1,0 +1,130 @@
+package replicate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// Region is this node's access to its own region.
+type Region interface {
+	keys.Ring
+	// Read runs f, possibly several times, on a view that has every acknowledged write.
+	Read(ctx context.Context, f func(*store.View) error) error
+	// Propose returns once no node of the region can serve a state from before the command.
+	Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error)
+	SelfCheck(b crypto.Binding, wrapped []byte) error
+	TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error)
+}
+
+// Transport carries requests to other regions.
+type Transport interface {
+	// Send delivers an encoded SyncRequest, authenticated with the link's secret, to [Service.Receive] on a node of the
+	// peer. It returns a *RejectedError if the peer has definitely not applied it.
+	Send(ctx context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, request []byte) (Reply, error)
+}
+
+// Reply is an encoded SyncResponse with its MAC.
+type Reply struct{ Response, MAC []byte }
+
+// ProposeFunc proposes the command of an operation on behalf of its caller. It may turn a rejection into an error.
+type ProposeFunc func(context.Context, *storepb.Command) (*storepb.Result, error)
+
+// Config holds the settings and dependencies of a Service.
+type Config struct {
+	RegionID, Account string
+	Region            Region
+	Transport         Transport
+	// The region's limits, against which replicas count too.
+	MaxKeys, MaxVersions, MaxAliases int
+	// ExportKeys reports whether this node may send key material.
+	ExportKeys func() bool
+	// RecordTransfer writes the audit record for key material that is about to be sent. After an error, none is sent.
+	RecordTransfer func(peer string, versions []VersionRef) error
+	Now            func() time.Time
+}
+
+// VersionRef names a key version.
+type VersionRef struct {
+	Key     crypto.KeyID
+	Version crypto.VersionID
+}
+
+// Service replicates keys on behalf of one node. It is safe for concurrent use.
+type Service struct{ cfg Config }
+
+// New returns the Service of a node.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// RejectedError means that a request or an operation cannot succeed as things stand. Its text is one line that says why
+// and what to do.
+type RejectedError struct{ Text string }
+
+func (e *RejectedError) Error() string { return e.Text }
+
+func reject(format string, args ...any) error { return &RejectedError{fmt.Sprintf(format, args...)} }
+
+func isRejected(err error) bool { return errors.As(err, new(*RejectedError)) }
+
+// Explain says why a region refuses something, and what to do. primary is the key's primary region according to that
+// region, if known.
+func Explain(refusal storepb.Refusal, region, primary string) string {
+	switch refusal {
+	case storepb.Refusal_OTHER_PRIMARY:
+		return fmt.Sprintf("according to %s, the key's primary region is %s: make the change there, or run meridian key "+
+			"promote in the region that should be primary", region, cmp.Or(primary, "another one"))
+	case storepb.Refusal_NO_PRIMARY:
+		return fmt.Sprintf("the key has had no primary region in %s since that region was restored: run meridian key "+
+			"promote in the region that should be primary", region)
+	case storepb.Refusal_NOT_LINKED:
+		return region + " is not linked with the other region: run meridian region trust --both --replicas"
+	case storepb.Refusal_TOO_MANY_REGIONS:
+		return fmt.Sprintf("a key can be in at most %d regions: remove a replica first", replica.MaxRegions)
+	case storepb.Refusal_HAS_REPLICAS:
+		return "the key has replicas: delete it everywhere (Scope=all), or remove its replicas first"
+	case storepb.Refusal_ORDER_IN_FORCE:
+		return "the key was disabled or deleted everywhere: undo that in its primary region (Scope=all)"
+	case storepb.Refusal_FEWER_REGIONS:
+		return "the alias names a replicated key, and the new key is not in all of its regions: replicate the new key first"
+	case storepb.Refusal_LINK_IN_USE:
+		return "the regions are linked under another transport key: pass --both --replicas to link them again"
+	case storepb.Refusal_KEY_DELETED:
+		return fmt.Sprintf("the key has been deleted in %s: undelete it there, or remove that replica", region)
+	case storepb.Refusal_REVISION_AHEAD:
+		return fmt.Sprintf("the key's last change is more than %v ahead of the clock of %s: correct the clocks",
+			replica.MaxRevisionLead, region)
+	case storepb.Refusal_OTHER_KEY:
+		return region + " has a different key with the same id"
+	case storepb.Refusal_KEY_LIMIT:
+		return region + " has no room for the key: raise limits.keys there"
+	case storepb.Refusal_VERSION_LIMIT:
+		return region + " has no room for the key's versions: raise limits.key_versions there"
+	case storepb.Refusal_ALIAS_LIMIT:
+		return region + " has no room for the key's aliases: raise limits.aliases there"
+	case storepb.Refusal_IS_PRIMARY:
+		return region + " is the key's primary region: promote another region first"
+	}
+	return fmt.Sprintf("%s refuses for a reason that this build does not know (%d)", region, refusal)
+}
+
+// propose proposes a command, and turns a rejection into an error.
+func (s *Service) propose(ctx context.Context, propose ProposeFunc, c *storepb.Command) (*storepb.Result, error) {
+	result, err := propose(ctx, c)
+	switch {
+	case err != nil:
+		return nil, err
+	case result.Code == storepb.Code_REFUSED:
+		return nil, reject("%s", Explain(result.Refusal, s.cfg.RegionID, ""))
+	case result.Code != storepb.Code_OK:
+		return nil, fmt.Errorf("replicate: a command was rejected: %s %s", result.Code, result.What)
+	}
+	return result, nil
+}

@@ -1,0 +1,319 @@
+package replicate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+const (
+	// PollInterval is the time between two checks for changed keys.
+	PollInterval = 200 * time.Millisecond
+	// CompareInterval is the time between two comparisons of all keys with all their regions.
+	CompareInterval = 5 * time.Minute
+
+	minRetryDelay = time.Second
+	maxRetryDelay = 30 * time.Second
+	// batchTimeout bounds the deliveries of one batch of keys, and with that the time for which a region that hangs delays
+	// the others.
+	batchTimeout = 20 * time.Second
+)
+
+// Syncer delivers changes and compares keys during one term of a region's leader. It starts by comparing all keys,
+// because it cannot know what earlier leaders have delivered. Step must not be called concurrently, but Status may be.
+type Syncer struct {
+	service *Service
+
+	cursor     store.ChangeCursor // every change up to here has been tried
+	compareEnd uint64             // while keys are being compared: the index up to which changes belong to that
+	compareDue time.Time
+
+	mu      sync.Mutex
+	peers   map[string]*peerState
+	pending map[crypto.KeyID]time.Time // the keys with a version that waits for other regions, with its creation time
+}
+
+// peerState holds what is left to do for one region.
+type peerState struct {
+	problems map[crypto.KeyID]problem // the keys to try again
+	down     error                    // why the region's last request failed; it is contacted only at retryAt
+	retryAt  time.Time
+	delay    time.Duration
+}
+
+// problem is why a key must be tried again. It has no kind if the key only waits for another region.
+type problem struct {
+	kind protocol.ReplicaProblem
+	text string
+}
+
+// NewSyncer returns the Syncer for a new term.
+func (s *Service) NewSyncer() *Syncer {
+	return &Syncer{service: s, peers: map[string]*peerState{}, pending: map[crypto.KeyID]time.Time{}}
+}
+
+// Step does the work that is due: one batch of changed keys, and the retries. It reports whether more keys are waiting;
+// if not, the caller should wait for PollInterval. An error concerns this region, and the next Step tries again.
+func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
+	now := y.service.cfg.Now()
+	var changed []store.ChangeCursor
+	var index uint64
+	restart := !now.Before(y.compareDue) && y.cursor.Index >= y.compareEnd
+	cursor := y.cursor
+	if restart {
+		cursor = store.ChangeCursor{}
+	}
+	err = y.service.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		index = v.Index()
+		changed, err = v.ReplicatedKeys(cursor, MaxKeysPerRequest)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	if restart {
+		y.cursor = cursor
+		y.compareEnd = index
+		y.compareDue = now.Add(CompareInterval)
+	}
+	if err := y.syncChanged(ctx, changed); err != nil {
+		return false, err
+	}
+	more = len(changed) == MaxKeysPerRequest
+	if !more {
+		y.compareEnd = 0
+	}
+	return more, y.retry(ctx)
+}
+
+// syncChanged delivers changed keys and advances the cursor. A replica's change came from its primary region, so the
+// other regions of such a key are asked only during a comparison.
+func (y *Syncer) syncChanged(ctx context.Context, changed []store.ChangeCursor) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	ids := make([]crypto.KeyID, len(changed))
+	for i, c := range changed {
+		ids[i] = c.Key
+	}
+	err := y.sync(ctx, ids, func(k *snapshot, peer string) bool {
+		return !replica.IsQuery(k.share) || k.Replication.GetChanged() <= y.compareEnd || y.hasProblem(peer, k.ID)
+	})
+	if err == nil {
+		y.cursor = changed[len(changed)-1]
+	}
+	return err
+}
+
+// retry tries the keys of each region whose delay is over again, until a request to that region fails.
+func (y *Syncer) retry(ctx context.Context) error {
+	for _, peer := range slices.Sorted(maps.Keys(y.peers)) {
+		state := y.peers[peer]
+		if y.service.cfg.Now().Before(state.retryAt) {
+			continue
+		}
+		state.down = nil
+		ids := slices.SortedFunc(maps.Keys(state.problems), func(a, b crypto.KeyID) int { return bytes.Compare(a[:], b[:]) })
+		for batch := range slices.Chunk(ids, MaxKeysPerRequest) {
+			if err := y.sync(ctx, batch, func(_ *snapshot, other string) bool { return other == peer }); err != nil {
+				return err
+			}
+			if state.down != nil {
+				break
+			}
+		}
+		state.delay = min(2*state.delay, maxRetryDelay)
+		state.retryAt = y.service.cfg.Now().Add(state.delay)
+		if len(state.problems) == 0 {
+			y.locked(func() { delete(y.peers, peer) })
+		}
+	}
+	return nil
+}
+
+// needsAcknowledgements reports whether a key cannot go on until all its regions have acknowledged it.
+func needsAcknowledgements(k *snapshot) bool {
+	r := k.Replication
+	awaitsDeletion := r.GetOrder().GetKind() == storepb.Order_DELETE && !r.DeletionDelivered
+	return !replica.IsQuery(k.share) && len(r.GetRegions()) > 1 && (!k.NextVersion.IsZero() || awaitsDeletion)
+}
+
+// sync delivers keys to those of their regions that wanted selects, and to all regions of a key that needs
+// acknowledgements. It then finishes what has been acknowledged, and notes what must be tried again.
+func (y *Syncer) sync(ctx context.Context, ids []crypto.KeyID, wanted func(k *snapshot, peer string) bool) error {
+	s := y.service
+	keys, err := s.snapshots(ctx, ids)
+	if err != nil {
+		return err
+	}
+	waiting := slices.DeleteFunc(slices.Clone(keys), func(k *snapshot) bool { return !needsAcknowledgements(k) })
+	ordinary := slices.DeleteFunc(slices.Clone(keys), needsAcknowledgements)
+	wantedPeers := func(k *snapshot) []string {
+		return slices.DeleteFunc(y.peersOf(k), func(peer string) bool { return !wanted(k, peer) })
+	}
+	delivering, cancel := context.WithTimeout(ctx, batchTimeout)
+	defer cancel()
+	outcomes := s.deliverEach(delivering, ordinary, wantedPeers, modeSync, y.downPeers())
+	maps.Copy(outcomes, s.deliverEach(delivering, waiting, y.peersOf, modeConfirm, y.downPeers()))
+	y.note(ids, keys, outcomes)
+	return y.finish(ctx, waiting, outcomes)
+}
+
+// peersOf returns the other regions of a key. A copy that was removed from its key has none.
+func (y *Syncer) peersOf(k *snapshot) []string {
+	if !slices.Contains(k.Replication.GetRegions(), y.service.cfg.RegionID) {
+		return nil
+	}
+	return y.service.others(k)
+}
+
+// finish switches to the pending versions and confirms the deletions that all regions have acknowledged.
+func (y *Syncer) finish(ctx context.Context, waiting []*snapshot, outcomes map[crypto.KeyID][]Outcome) error {
+	s := y.service
+	var toSwitch []*snapshot
+	var errs []error
+	for _, k := range waiting {
+		if !k.NextVersion.IsZero() && firstReason(outcomes[k.ID], (*Outcome).holdsAllVersions) == "" {
+			toSwitch = append(toSwitch, k)
+		}
+		isDeletion := k.share.Order.GetKind() == storepb.Order_DELETE && !k.Replication.DeletionDelivered
+		if isDeletion && firstReason(outcomes[k.ID], (*Outcome).acknowledgesDeletion) == "" {
+			body := &storepb.ConfirmDeletion{KeyId: k.ID[:], Revision: k.share.Revision}
+			_, err := s.cfg.Region.Propose(ctx, &storepb.Command{Body: &storepb.Command_ConfirmDeletion{ConfirmDeletion: body}})
+			errs = append(errs, err)
+		}
+	}
+	if len(toSwitch) == 0 {
+		return errors.Join(errs...)
+	}
+	// This node may have read a version that another node of its own region has not applied yet.
+	barrier := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+	if _, err := s.cfg.Region.Propose(ctx, barrier); err != nil {
+		return err
+	}
+	for _, k := range toSwitch {
+		errs = append(errs, s.switchVersion(ctx, k, s.cfg.Region.Propose))
+	}
+	return errors.Join(errs...)
+}
+
+// note records the outcomes for the keys with the given ids, of which keys are those that still exist. A key that needs
+// acknowledgements stays on the list of all its regions until it has changed.
+func (y *Syncer) note(ids []crypto.KeyID, keys []*snapshot, outcomes map[crypto.KeyID][]Outcome) {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	for _, id := range ids {
+		var peers []string
+		delete(y.pending, id)
+		if i := slices.IndexFunc(keys, func(k *snapshot) bool { return k.ID == id }); i >= 0 {
+			peers = y.peersOf(keys[i])
+			if needsAcknowledgements(keys[i]) && !keys[i].NextVersion.IsZero() {
+				y.pending[id] = keys[i].LastRotation
+			}
+		}
+		for peer, state := range y.peers {
+			if !slices.Contains(peers, peer) {
+				delete(state.problems, id)
+			}
+		}
+		for _, o := range outcomes[id] {
+			y.noteOutcome(&o)
+		}
+	}
+}
+
+func (y *Syncer) noteOutcome(o *Outcome) {
+	kind, text := o.Problem()
+	state := y.peers[o.Region]
+	if kind == "" && !needsAcknowledgements(o.key) {
+		if state != nil {
+			delete(state.problems, o.key.ID)
+		}
+		return
+	}
+	if state == nil {
+		retryAt := y.service.cfg.Now().Add(minRetryDelay)
+		state = &peerState{problems: map[crypto.KeyID]problem{}, retryAt: retryAt, delay: minRetryDelay}
+		y.peers[o.Region] = state
+	}
+	state.problems[o.key.ID] = problem{kind, text}
+	if kind == protocol.ReplicaUnreachable {
+		state.down = o.Err
+	}
+}
+
+func (y *Syncer) hasProblem(peer string, id crypto.KeyID) bool {
+	if state := y.peers[peer]; state != nil {
+		_, found := state.problems[id]
+		return found
+	}
+	return false
+}
+
+func (y *Syncer) downPeers() map[string]error {
+	down := map[string]error{}
+	for peer, state := range y.peers {
+		down[peer] = state.down
+	}
+	return down
+}
+
+func (y *Syncer) locked(do func()) {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	do()
+}
+
+// Status is what a leader knows to be wrong with the region's multi-region keys.
+type Status struct {
+	Problems      []ProblemCount // sorted by region and kind
+	PendingKeys   int            // keys with a version that waits for other regions
+	OldestPending time.Time      // when the oldest such version was created
+}
+
+// ProblemCount counts the keys that have one kind of problem in one region.
+type ProblemCount struct {
+	Region string
+	Kind   protocol.ReplicaProblem
+	Keys   int
+	Key    crypto.KeyID // the one with the lowest id
+	Text   string       // describes the problem of that key
+}
+
+// Status returns the problems that the last deliveries have found.
+func (y *Syncer) Status() Status {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	status := Status{PendingKeys: len(y.pending)}
+	for _, since := range y.pending {
+		if status.OldestPending.IsZero() || since.Before(status.OldestPending) {
+			status.OldestPending = since
+		}
+	}
+	for _, peer := range slices.Sorted(maps.Keys(y.peers)) {
+		counts := map[protocol.ReplicaProblem]ProblemCount{}
+		for id, p := range y.peers[peer].problems {
+			count := counts[p.kind]
+			if count.Keys == 0 || bytes.Compare(id[:], count.Key[:]) < 0 {
+				count = ProblemCount{Region: peer, Kind: p.kind, Keys: count.Keys, Key: id, Text: p.text}
+			}
+			count.Keys++
+			counts[p.kind] = count
+		}
+		delete(counts, "")
+		for _, kind := range slices.Sorted(maps.Keys(counts)) {
+			status.Problems = append(status.Problems, counts[kind])
+		}
+	}
+	return status
+}
