@@ -19,8 +19,13 @@ type Trust struct {
 	Trusted     []RegionDescriptor `json:"trusted"`
 	Peers       []string           `json:"peers"`         // from the configuration of the node that responded
 	ExportToAny bool               `json:"export_to_any"` // from the same configuration
+	ExportKeys  bool               `json:"export_keys"`   // from the same configuration
+	Linked      []string           `json:"linked"`        // the trusted regions with which keys can be replicated
 	ResponseInfo
 }
+
+// IsLinked reports whether the region has a link to the region with this id.
+func (t *Trust) IsLinked(id string) bool { return slices.Contains(t.Linked, id) }
 
 // Find returns the trusted region with this id, or nil.
 func (t *Trust) Find(id string) *RegionDescriptor {
@@ -34,13 +39,22 @@ func (t *Trust) Find(id string) *RegionDescriptor {
 func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 	var body struct {
 		Regions struct {
-			Region []struct{ RegionId, Fingerprint, Endpoints, CA string }
+			Region []struct {
+				RegionId, Fingerprint, Endpoints, CA string
+				Linked                               bool
+			}
 		}
-		Peers       struct{ RegionId []string }
-		ExportToAny bool
+		Peers                   struct{ RegionId []string }
+		ExportToAny, ExportKeys bool
 	}
 	resp, err := s.CallMeridian(ctx, protocol.ActionListTrustedRegions, nil, &body)
-	trust := &Trust{[]RegionDescriptor{}, body.Peers.RegionId, body.ExportToAny, NewResponseInfo(resp)}
+	trust := &Trust{
+		Trusted:      []RegionDescriptor{},
+		Peers:        body.Peers.RegionId,
+		ExportToAny:  body.ExportToAny,
+		ExportKeys:   body.ExportKeys,
+		ResponseInfo: NewResponseInfo(resp),
+	}
 	for _, r := range body.Regions.Region {
 		trust.Trusted = append(trust.Trusted, RegionDescriptor{
 			ID:           r.RegionId,
@@ -48,6 +62,9 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 			TransportKey: r.Fingerprint,
 			CA:           r.CA,
 		})
+		if r.Linked {
+			trust.Linked = append(trust.Linked, r.RegionId)
+		}
 	}
 	return trust, err
 }

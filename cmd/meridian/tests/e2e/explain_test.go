@@ -52,6 +52,12 @@ var explained = []struct{ line, actions string }{
 	{"key delete-material alias/a", "DescribeKey ListAliasesByKeyId DescribeKeyUse DeleteKeyMaterial"},
 	{"region describe --with-access-key", "GetTransportKey DescribeCluster"},
 	{"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN", "GetTransportKey DescribeCluster GetTransportKey DescribeCluster TrustRegion TrustRegion"},
+	{
+		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --both --replicas",
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster DescribeFeatureLevel ListTrustedRegions " +
+			"DescribeFeatureLevel ListTrustedRegions TrustRegion TrustRegion TrustRegion TrustRegion " +
+			"GetTransportKey GetTransportKey LinkRegion LinkRegion",
+	},
 	{"region list", "ListTrustedRegions"},
 	{"region untrust other", "ListTrustedRegions UntrustRegion"},
 	{"region transport-key", "GetTransportKey"},

@@ -26,12 +26,17 @@ type transportKey struct {
 	Fingerprint         string
 }
 
+// connectsRegions reports whether there are several regions, and --set does not configure their peers.
+func (d *devRun) connectsRegions() bool {
+	ownPeers := slices.ContainsFunc(d.o.set, func(s string) bool { return strings.HasPrefix(s, "peers") })
+	return len(d.layout.Regions) > 1 && !ownPeers
+}
+
 // pinTransportKeys makes every region pin the transport keys of the others, so that data keys can move between them
 // regardless of export.allow. It waits until every node has reloaded its configuration. It does nothing if --set
 // configures peers.
 func (d *devRun) pinTransportKeys(ctx context.Context) error {
-	ownPeers := slices.ContainsFunc(d.o.set, func(s string) bool { return strings.HasPrefix(s, "peers") })
-	if len(d.layout.Regions) < 2 || ownPeers {
+	if !d.connectsRegions() {
 		return nil
 	}
 	keys := map[*devregion.Region]transportKey{}

@@ -90,8 +90,8 @@ func (d *devRun) prepare(dir string) error {
 	return nil
 }
 
-// serve starts every server, waits until all can decrypt, creates the demo keys, pins the transport keys and announces
-// the regions.
+// serve starts every server, waits until all can decrypt, creates the demo keys, pins the transport keys, and links
+// and announces the regions.
 func (d *devRun) serve(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -113,6 +113,9 @@ func (d *devRun) serve(ctx context.Context) error {
 		}
 	}
 	if err := d.pinTransportKeys(ctx); err != nil {
+		return err
+	}
+	if err := d.link(ctx); err != nil {
 		return err
 	}
 	if err := d.announce(); err != nil {

@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
@@ -23,6 +21,7 @@ import (
 type trustView struct {
 	Pins          []trustPin        `json:"pins"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
+	Linked        bool              `json:"linked,omitempty"`          // the regions can replicate keys to each other
 	DryRun        bool              `json:"dry_run"`
 }
 
@@ -34,8 +33,8 @@ type trustPin struct {
 }
 
 type trustFlags struct {
-	other        otherRegionFlags
-	both, dryRun bool
+	other                  otherRegionFlags
+	both, replicas, dryRun bool
 }
 
 // newRegionTrustCommand returns `meridian region trust`, which pins another region's transport key, endpoints and CA,
@@ -54,14 +53,19 @@ FILE is the output of "meridian region describe" in the other region, or a file 
 the --regions format. A URL is queried if its certificate is signed by --other-ca
 or a system CA. Both a URL and --both need an access key for the other region. An
 access key that you supply is tested and then stored only on this host, with
-mode 0600.`,
-		Example: "  " + cli.TrustCommand + `
+mode 0600.
+
+--replicas also links the two regions, so that "meridian key replica add" works
+between them. It needs --both, and the root access key of each region. Link them
+again after either has been restored or has rotated its transport key.`,
+		Example: "  " + cli.TrustCommand + "\n  " + cli.LinkCommand + `
   meridian region trust https://10.0.2.11:9410 --other-ca sh.crt --other-access-key-id root --other-secret-file sh.secret`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, s, args[0]) })
 	f.other.addTo(c)
 	c.Flags().BoolVar(&f.both, "both", false, "also make the other region trust this one")
+	c.Flags().BoolVar(&f.replicas, "replicas", false, "with --both: also link the regions, so that they can replicate keys")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -70,6 +74,9 @@ mode 0600.`,
 // for the other region, it first verifies the description against that region. Otherwise it takes the description as it
 // is.
 func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) error {
+	if f.replicas && !f.both {
+		return clierr.UsageError("--replicas needs --both, because a link is set up in both regions")
+	}
 	local, err := s.RegionDescriptor(ctx)
 	if err != nil {
 		return err
@@ -131,19 +138,14 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	return d, nil
 }
 
-// commit sets the pins, stores the other region's access key on this host if there is one, and prints the result. It
-// first checks all pins with a dry run, so that none is set if a region would reject its pin. Under --dry-run it only
-// checks and prints. pins[0] must be this region's pin.
+// commit sets the pins, stores the other region's access key on this host if there is one, and prints the result. Under
+// --dry-run it only checks and prints. pins[0] must be this region's pin.
 func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, key cli.AccessKey) error {
-	view := trustView{Pins: pins, DryRun: f.dryRun}
+	view := trustView{Pins: pins, Linked: f.replicas, DryRun: f.dryRun}
 	if key.AccessKeyID != "" {
 		view.AccessKeyFile = cli.AccessKeyFileFor(pins[0].Region, pins[0].Trusts.ID)
 	}
-	err := setPins(ctx, pins, true)
-	if err == nil && !f.dryRun {
-		err = setPins(ctx, pins, false)
-	}
-	if err != nil || s.Explain {
+	if err := f.apply(ctx, pins); err != nil || s.Explain {
 		return err
 	}
 	if view.AccessKeyFile != "" && !f.dryRun {
@@ -159,24 +161,35 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin
 	return s.Value(view, view.write)
 }
 
+// apply sets the pins and, under --replicas, links their regions. It first checks all pins with a dry run, so that none
+// is set if a region would reject its pin.
+func (f *trustFlags) apply(ctx context.Context, pins []trustPin) (err error) {
+	if f.replicas {
+		pins, err = prepareLink(ctx, pins)
+		if err != nil {
+			return err
+		}
+	}
+	if err := setPins(ctx, pins, true); err != nil || f.dryRun {
+		return err
+	}
+	if err := setPins(ctx, pins, false); err != nil || !f.replicas {
+		return err
+	}
+	return linkPins(ctx, pins)
+}
+
 // setPins calls TrustRegion for each pin in order. An error mentions the pin that was set before it.
 func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
 	progress := ""
 	for _, p := range pins {
-		_, err := p.session.CallMeridian(ctx, protocol.ActionTrustRegion, map[string]string{
-			"Region":      p.Trusts.ID,
-			"Fingerprint": p.Trusts.TransportKey,
-			"Endpoints":   strings.Join(p.Trusts.Endpoints, ","),
-			"CA":          p.Trusts.CA,
-			"DryRun":      strconv.FormatBool(dryRun),
-		}, nil)
-		if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
-			continue
-		}
+		err := p.session.TrustRegion(ctx, p.Trusts, dryRun)
 		if err != nil {
 			return clierr.Wrap(err, "%sregion %s: ", progress, p.Region)
 		}
-		progress = fmt.Sprintf("%s now trusts %s (run the same command again to finish); ", p.Region, p.Trusts.ID)
+		if !dryRun {
+			progress = fmt.Sprintf("%s now trusts %s (run the same command again to finish); ", p.Region, p.Trusts.ID)
+		}
 	}
 	return nil
 }
@@ -187,7 +200,12 @@ func (view trustView) write(w io.Writer) {
 	trusts := "trusts"
 	is := "is"
 	last := "to migrate data keys: meridian migrate run INPUT --out FILE --from " + local + " --to " + other
+	linked := "are linked"
+	if view.Linked {
+		last = "to replicate a key: meridian key replica add KEY --to " + other
+	}
 	if view.DryRun {
+		linked = "would be linked"
 		trusts = "would trust"
 		is = "would be"
 		last = "nothing was changed"
@@ -195,6 +213,9 @@ func (view trustView) write(w io.Writer) {
 	for _, p := range view.Pins {
 		fmt.Fprintln(w, cliout.Printable(p.Region), trusts, p.Trusts.ID)
 		cliout.Fields(w, "  transport key", p.Trusts.TransportKey, "  endpoints", strings.Join(p.Trusts.Endpoints, ", "))
+	}
+	if view.Linked {
+		fmt.Fprintln(w, local, "and", other, linked)
 	}
 	if view.AccessKeyFile != "" {
 		fmt.Fprintf(w, "the access key for %s %s stored only on this host, in %s\n", other, is, view.AccessKeyFile)

@@ -23,13 +23,14 @@ type knownRegion struct {
 	TransportKey  string            `json:"transport_key,omitempty"`
 	Endpoints     []string          `json:"endpoints,omitempty"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // on this host
+	Linked        bool              `json:"linked"`                    // keys can be replicated
 }
 
 // newRegionListCommand returns `meridian region list`, which lists the trusted regions and the configured peers.
 func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",
-		Short:   "List trusted regions and configured peers",
+		Short:   "List trusted regions, their links, and configured peers",
 		Example: "  meridian region list",
 		Args:    cli.NoArgs,
 	}
@@ -41,7 +42,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 		view := regionsView{[]knownRegion{}, trust.ResponseInfo}
 		for _, d := range trust.Trusted {
 			view.Regions = append(view.Regions, knownRegion{
-				d.ID, "trust", d.TransportKey, d.Endpoints, storedKeyFile(trust.Region, d.ID),
+				d.ID, "trust", d.TransportKey, d.Endpoints, storedKeyFile(trust.Region, d.ID), trust.IsLinked(d.ID),
 			})
 		}
 		for _, id := range trust.Peers {
@@ -50,7 +51,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 		if len(view.Regions) == 0 {
 			s.Hint("To trust the region that runs on HOST: %s", cli.TrustCommand)
 		}
-		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}
+		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS", "LINKED"}
 		return cliout.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
 	})
 	return c
@@ -61,7 +62,12 @@ func (r knownRegion) row() []string {
 	if r.AccessKeyFile != "" {
 		key = "stored here"
 	}
-	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, cmp.Or(strings.Join(r.Endpoints, ", "), "–")}
+	linked := "no"
+	if r.Linked {
+		linked = "yes"
+	}
+	endpoints := cmp.Or(strings.Join(r.Endpoints, ", "), "–")
+	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, endpoints, linked}
 }
 
 // storedKeyFile returns the file in which this host stores the access key of region otherID, or "" if there is none.

@@ -20,6 +20,8 @@ type untrustView struct {
 	Untrusted     string            `json:"untrusted"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // the file that was removed
 	StillAllowed  string            `json:"still_allowed,omitempty"`   // the setting that still allows exports
+	Unlinked      bool              `json:"unlinked,omitempty"`        // a link was deleted
+	SharedKeys    []string          `json:"shared_keys,omitempty"`     // the keys that are also in that region
 	DryRun        bool              `json:"dry_run"`
 	cli.ResponseInfo
 }
@@ -32,7 +34,11 @@ func newRegionUntrustCommand(v *cli.APICommand) *cobra.Command {
 		Long: `Reverses "meridian region trust" and deletes the access key stored on this host.
 The change is in effect on every node when the command returns. It does not affect
 the other region's trust in this one, or exports that the configuration allows
-(peers, export.allow).`,
+(peers, export.allow).
+
+It also deletes the link with that region. Keys that are in both regions keep
+working in both, but their changes no longer get through, and a rotation waits
+until you link the regions again or run "meridian key replica remove".`,
 		Example: `  meridian region untrust cn-local-2 --dry-run
   meridian region untrust cn-local-2`,
 		Args: cobra.ExactArgs(1),
@@ -52,7 +58,21 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	if err != nil {
 		return err
 	}
-	view := untrustView{id, storedKeyFile(trust.Region, id), remainingExportRule(trust, id), dryRun, trust.ResponseInfo}
+	view := untrustView{
+		Untrusted:     id,
+		AccessKeyFile: storedKeyFile(trust.Region, id),
+		StillAllowed:  remainingExportRule(trust, id),
+		Unlinked:      trust.IsLinked(id),
+		DryRun:        dryRun,
+		ResponseInfo:  trust.ResponseInfo,
+	}
+	if view.Unlinked {
+		// Untrusting may be urgent, so it does not depend on this list.
+		view.SharedKeys, err = keysSharedWith(ctx, s, id)
+		if err != nil {
+			s.WarnAlways("cannot list the keys that are also in %s: %v", id, err)
+		}
+	}
 	// Call even if the region is not listed: an earlier attempt that got no response may not have reached every node.
 	if !dryRun {
 		resp, err := s.CallMeridian(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
@@ -107,7 +127,27 @@ func (view untrustView) write(w io.Writer) {
 	if view.AccessKeyFile != "" {
 		fmt.Fprintln(w, removed, view.AccessKeyFile)
 	}
+	if view.Unlinked {
+		fmt.Fprintln(w, removed, "the link with", view.Untrusted)
+	}
+	view.writeSharedKeys(w)
 	if view.StillAllowed != "" {
 		fmt.Fprintln(w, "! Data keys can still be exported to that region, because", view.StillAllowed)
 	}
+}
+
+func (view untrustView) writeSharedKeys(w io.Writer) {
+	const maxShown = 10
+	if len(view.SharedKeys) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "! %s keeps its copy of these keys. Without the link, their changes do not get through, and they "+
+		"cannot finish a rotation:\n", view.Untrusted)
+	for _, id := range view.SharedKeys[:min(len(view.SharedKeys), maxShown)] {
+		fmt.Fprintln(w, " ", cliout.Printable(id))
+	}
+	if more := len(view.SharedKeys) - maxShown; more > 0 {
+		fmt.Fprintf(w, "  and %d more (see meridian key replica list)\n", more)
+	}
+	fmt.Fprintln(w, "to go on without that region: meridian key replica remove KEY", view.Untrusted)
 }

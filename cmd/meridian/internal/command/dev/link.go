@@ -1,0 +1,79 @@
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// linkRegions makes all regions trust each other and links them, so that keys can be replicated between them.
+func linkRegions(ctx context.Context, regions []*devregion.Region) error {
+	var sessions []*cli.Session
+	var descriptors []cli.RegionDescriptor
+	for _, r := range regions {
+		c, err := r.Client(r.Nodes...)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		d, err := describeRegion(ctx, r)
+		if err != nil {
+			return fmt.Errorf("region %s: %w", r.ID, err)
+		}
+		sessions = append(sessions, &cli.Session{Client: c, Target: new(cli.Target)})
+		descriptors = append(descriptors, *d)
+	}
+	for i, s := range sessions {
+		trust, err := s.Trust(ctx)
+		for j, d := range descriptors {
+			if i != j && err == nil {
+				err = s.TrustRegion(ctx, trust.KeepLinkedKey(d), false)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("region %s: %w", regions[i].ID, err)
+		}
+	}
+	for i, a := range sessions {
+		for _, b := range sessions[i+1:] {
+			if err := cli.LinkRegions(ctx, a, b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func describeRegion(ctx context.Context, r *devregion.Region) (*cli.RegionDescriptor, error) {
+	key, err := readTransportKey(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	region := cli.ReadyRegion{ID: r.ID, CAFile: r.CAFile, TransportKey: key.Fingerprint}
+	for _, n := range r.Nodes {
+		region.Endpoints = append(region.Endpoints, n.Endpoint())
+	}
+	return region.Descriptor()
+}
+
+// link links the regions of this run, unless --set configures peers. Regions whose data an older build has left at a
+// lower feature level still start, without links.
+func (d *devRun) link(ctx context.Context) error {
+	if !d.connectsRegions() {
+		return nil
+	}
+	err := linkRegions(ctx, d.layout.Regions)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == protocol.CodeUnsupportedOperation {
+		fmt.Fprintln(d.err, "meridian: the regions are not linked, so keys cannot be replicated:", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("linking the regions: %w", err)
+	}
+	return nil
+}
