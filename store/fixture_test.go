@@ -258,6 +258,20 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_SetUser{SetUser: b}
 	case *storepb.SetNamedPolicy:
 		c.Body = &storepb.Command_SetNamedPolicy{SetNamedPolicy: b}
+	case *storepb.LinkRegion:
+		c.Body = &storepb.Command_LinkRegion{LinkRegion: b}
+	case *storepb.AddReplica:
+		c.Body = &storepb.Command_AddReplica{AddReplica: b}
+	case *storepb.RemoveReplica:
+		c.Body = &storepb.Command_RemoveReplica{RemoveReplica: b}
+	case *storepb.SetPrimaryRegion:
+		c.Body = &storepb.Command_SetPrimaryRegion{SetPrimaryRegion: b}
+	case *storepb.GiveOrder:
+		c.Body = &storepb.Command_GiveOrder{GiveOrder: b}
+	case *storepb.ConfirmDeletion:
+		c.Body = &storepb.Command_ConfirmDeletion{ConfirmDeletion: b}
+	case *storepb.SyncReplicas:
+		c.Body = &storepb.Command_SyncReplicas{SyncReplicas: b}
 	default:
 		panic("no such body")
 	}

@@ -191,6 +191,7 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Command.confirm_deletion":                          7,
 	"meridian.store.Command.sync_replicas":                             7,
 	"meridian.store.KeyRecord.replication":                             7,
+	"meridian.store.VersionRecord.received_ms":                         7,
 	"meridian.store.TrustedRegion.link":                                7,
 	"meridian.store.SwitchPrimary.revision":                            7,
 	"meridian.store.Result.refusal":                                    7,

@@ -22,10 +22,18 @@ func TestFieldsHaveLevels(t *testing.T) {
 		t.Fatal(err)
 	}
 	released := strings.Fields(string(text))
+	neverStored := []protoreflect.Name{"SyncRequest", "SyncMaterial", "SyncResponse", "KeyReport"} // only sent to regions
 	var all []string
-	for _, file := range []protoreflect.FileDescriptor{storepb.File_store_storepb_command_proto, storepb.File_store_storepb_record_proto} {
+	for _, file := range []protoreflect.FileDescriptor{
+		storepb.File_store_storepb_command_proto, storepb.File_store_storepb_record_proto,
+		storepb.File_store_storepb_replica_proto,
+	} {
 		for i := range file.Messages().Len() {
-			fields := file.Messages().Get(i).Fields()
+			message := file.Messages().Get(i)
+			if slices.Contains(neverStored, message.Name()) {
+				continue
+			}
+			fields := message.Fields()
 			for j := range fields.Len() {
 				all = append(all, string(fields.Get(j).FullName()))
 			}

@@ -10,6 +10,7 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
+	"meridian/store/replica"
 	"meridian/store/storepb"
 )
 
@@ -47,11 +48,9 @@ func (s *Store) ForceNewCluster(c *NewClusterConfig) error {
 		rewriteInBatches(s, c, c.Lockouts, (*applier).applyUserRevocation),
 	)
 	// This precedes the search for due deletions, because a primary that waits for its replicas is not due.
-	replicated, errReplicated := FromView(s, func(v *View) ([]ChangeCursor, error) {
-		return v.ReplicatedKeys(ChangeCursor{}, math.MaxInt)
-	})
+	replicated, errReplicated := FromView(s, (*View).allReplicatedKeys)
 	err = cmp.Or(err, errReplicated,
-		rewriteInBatches(s, c, replicated, func(a *applier, k ChangeCursor) { a.orphanKey(k.Key, "") }))
+		rewriteInBatches(s, c, replicated, func(a *applier, id crypto.KeyID) { a.orphanKey(id, nil) }))
 	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
 	deleted, errDeleted := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DuePurges(until, math.MaxInt) })
 	postpone := func(a *applier, id crypto.KeyID) { a.postponeDeletion(id, until) }
@@ -111,6 +110,42 @@ func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
 		a.fail(err)
 	}
 	a.applyKeyRevocation(KeyRevocation{Key: id, State: Disabled.String()})
+}
+
+// allReplicatedKeys returns the live and the soft-deleted keys that have ever been replicated.
+func (v *View) allReplicatedKeys() (ids []crypto.KeyID, err error) {
+	live, errLive := v.ReplicatedKeys(ChangeCursor{}, math.MaxInt)
+	for _, k := range live {
+		ids = append(ids, k.Key)
+	}
+	deleted, errDeleted := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
+	for _, k := range deleted {
+		if k.Replication != nil {
+			ids = append(ids, k.ID)
+		}
+	}
+	return ids, cmp.Or(errLive, errDeleted)
+}
+
+// orphanKey marks a live or soft-deleted key as replicated, and leaves it without a primary region if that was this
+// region and the key has replicas; see replica.Orphan. regions are those that a newer state listed, if any.
+func (a *applier) orphanKey(id crypto.KeyID, regions []string) {
+	region := a.regionID()
+	orphan := func(k *storepb.KeyRecord) error {
+		replica.Orphan(k, regions, region)
+		if k.Replication == nil { // its replicas were added and removed after the copy was taken
+			k.Replication = &storepb.Replication{PrimaryRegion: region, Regions: []string{region}}
+		}
+		return nil
+	}
+	if k := a.findDeletedKey(id); k != nil {
+		a.removeDeletedKey(id, k)
+		a.fail(orphan(k))
+		a.putDeletedKey(id, k)
+		return
+	}
+	_, err := a.updateKey(id[:], orphan)
+	a.fail(err)
 }
 
 // postponeDeletion moves a key's scheduled deletion, or the purge of a soft-deleted key, to until.

@@ -70,10 +70,22 @@ func TestSuccessorBringsNothingBackToLife(t *testing.T) {
 				later, _ := last.Key(then.ID)
 				if now, _ := v.Key(then.ID); !rightSuccessor(then, later, now, c.At) {
 					rt.Errorf("in the backup %+v\nlater %+v\nrestored %+v", then, later, now)
+				} else if now != nil && !hasRightRegions(later, now) {
+					rt.Errorf("later {%v}\nrestored {%v}", later.Replication, now.Replication)
 				}
 			}
 		})
 	})
+}
+
+// hasRightRegions reports whether a restored key is still known to have been replicated, and whether the restored
+// region no longer acts as the primary region of other regions.
+func hasRightRegions(later, now *Key) bool {
+	if later.Replication == nil || now.Replication == nil {
+		return later.Replication == now.Replication
+	}
+	isPrimary := now.Replication.PrimaryRegion == initRegion().Region
+	return !isPrimary || len(now.Replication.Regions) == 1 && len(later.Replication.Regions) <= 1
 }
 
 func rightSuccessor(then, later, now *Key, at time.Time) bool {

@@ -76,6 +76,14 @@ func drawEntries(rt *rapid.T, r *testRegion) []Entry {
 		r.timestamp += 7 * dayMs
 		commands = append(commands, r.command(destroy(n)))
 	}
+	isLinked := rapid.Bool().Draw(rt, "linked") // with a primary key, if key 1 exists, and a replica
+	if isLinked {
+		addReplica := &storepb.AddReplica{KeyId: idOf(1), Region: "r1"}
+		for _, body := range append(linkingBodies("r1"), addReplica, syncOfKey("r1", 2, r.timestamp, 2)) {
+			commands = append(commands, r.command(body))
+		}
+	}
+	revisions := []int64{r.timestamp}
 	var users history
 	if rapid.Bool().Draw(rt, "users") {
 		commands = append(commands, r.command(&storepb.RaiseFeatureLevel{Level: AccessLevel}))
@@ -89,7 +97,11 @@ func drawEntries(rt *rapid.T, r *testRegion) []Entry {
 			commands = append(commands, again)
 			continue
 		}
+		revisions = append(revisions, r.timestamp)
 		c := r.command(drawBody(rt))
+		if isLinked && rapid.Bool().Draw(rt, "multi-region") {
+			setBody(c, drawReplicaBody(rt, revisions))
+		}
 		if index := uint64(len(commands) + 1); users != nil {
 			users.draw(rt, c, index)
 		}

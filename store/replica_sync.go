@@ -288,7 +288,12 @@ func (a *applier) applyPlan(c *storepb.SyncReplicas, s *storepb.KeyShare, local 
 		})]
 	}
 	for _, v := range plan.Versions {
-		a.putVersion(id, crypto.VersionID(v.Id), v.CreatedMs, uint32(ShareAlgorithm(s)), materialOf(v.Id).Material)
+		a.putVersionRecord(id, crypto.VersionID(v.Id), &storepb.VersionRecord{
+			CreatedMs:  v.CreatedMs,
+			ReceivedMs: a.timestamp,
+			Algorithm:  uint32(ShareAlgorithm(s)),
+			Wrapped:    materialOf(v.Id).Material,
+		})
 	}
 	if local.Key == nil {
 		k.Creator = c.Creator

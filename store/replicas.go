@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"math"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -197,15 +196,6 @@ func (a *applier) touchKey(id crypto.KeyID) {
 	if old := a.findLiveKey(id); old.GetReplication() != nil {
 		a.putKey(id, old, proto.CloneOf(old))
 	}
-}
-
-// orphanKey leaves a key of a restored region without a primary region; see replica.Orphan.
-func (a *applier) orphanKey(id crypto.KeyID, regions string) {
-	_, err := a.updateKey(id[:], func(k *storepb.KeyRecord) error {
-		replica.Orphan(k, strings.FieldsFunc(regions, func(r rune) bool { return r == ',' }), a.regionID())
-		return nil
-	})
-	a.fail(err)
 }
 
 // removeLinks deletes the links to all regions. After a restore, the former nodes may still have their secrets.

@@ -22,8 +22,9 @@ type KeyRevocation struct {
 	State      string       `json:"state"` // Destroyed, or the name of a KeyState; empty if the key is in use
 	NoMaterial bool         `json:"no_material,omitempty"`
 	Since      time.Time    `json:"since"`
-	// Regions lists, with commas, the regions of a key that has replicas or is one. Such a key has an entry even while it
-	// is in use, because a region that is restored from before the replication must not change the key on its own.
+	// Regions lists, with commas, the regions of a key that has ever been replicated. Such a key has an entry even while
+	// it is in use. A region that is restored from before the replication must not change the key on its own, and must
+	// still decrypt the ciphertexts of the other regions.
 	Regions string `json:"regions,omitempty"`
 }
 
@@ -31,7 +32,7 @@ type KeyRevocation struct {
 const Destroyed = "Destroyed"
 
 // KeyRevocations returns a revocation for every key that is destroyed, soft-deleted or not enabled, except for new keys
-// that are still waiting for their first import, and for every key that is shared with another region. It scans all
+// that are still waiting for their first import, and for every key that has ever been replicated. It scans all
 // keys.
 func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 	var (
@@ -51,11 +52,11 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 		return nil, err
 	}
 	for _, k := range deleted {
-		regions := v.sharingRegions(k.Replication)
+		regions := joinRegions(k.Replication)
 		all = append(all, KeyRevocation{k.ID, k.State.String(), k.Versions == 0, k.StateChanged, regions})
 	}
 	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
-		r := KeyRevocation{Key: id, Regions: v.sharingRegions(k.Replication)}
+		r := KeyRevocation{Key: id, Regions: joinRegions(k.Replication)}
 		// A key that is not enabled and never changed its state has never had material.
 		if state := replica.State(&k); state != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
 			r.State = KeyState(state).String()
@@ -70,15 +71,14 @@ func (v *View) KeyRevocations() (all []KeyRevocation, err error) {
 	return append(all, awaited...), cmp.Or(err, errAwaited)
 }
 
-// sharingRegions returns the value of KeyRevocation.Regions for a key.
-func (v *View) sharingRegions(r *storepb.Replication) string {
-	if r == nil {
-		return ""
-	}
-	if region, _ := v.Region(); !replica.IsShared(r, region.Region) {
-		return ""
-	}
-	return cmp.Or(strings.Join(r.Regions, ","), r.PrimaryRegion)
+// joinRegions returns the value of KeyRevocation.Regions for a key. r may be nil.
+func joinRegions(r *storepb.Replication) string {
+	return cmp.Or(strings.Join(r.GetRegions(), ","), r.GetPrimaryRegion())
+}
+
+// RegionIDs returns Regions as a list.
+func (r KeyRevocation) RegionIDs() []string {
+	return strings.FieldsFunc(r.Regions, func(c rune) bool { return c == ',' })
 }
 
 // readAwaitedKeys returns the revocations of the replicas that a restore has lost and that have not returned yet.
@@ -167,9 +167,18 @@ func (a *applier) applyKeyRevocation(r KeyRevocation) {
 		if r.State == Destroyed && len(a.recordKeysOf(record.Tombstones, r.Key)) == 0 {
 			a.putTombstone(record.VersionKey(r.Key, crypto.VersionID{}))
 		}
+		if awaited := record.AwaitedKey(r.Key[:]); r.State == Destroyed && a.has(record.Region, awaited) {
+			a.remove(record.Region, awaited)
+		}
 		return
 	}
-	switch r.EffectOn(KeyState(old.State), int(old.Versions)) {
+	// A revocation does not say whether an order caused it, so it disables the key in this region. The exception is a
+	// state that has not changed since: the next order must still be able to enable such a key.
+	state := old.State
+	if r.Since.UnixMilli() == old.StateChangedMs {
+		state = replica.State(old)
+	}
+	switch r.EffectOn(KeyState(state), int(old.Versions)) {
 	case EffectDestroy:
 		a.destroyKey(r.Key, old)
 	case EffectDeleteMaterial:
@@ -194,19 +203,20 @@ func (a *applier) restoreReplication(r KeyRevocation) {
 	a.fail(err)
 	switch {
 	case a.findLiveKey(r.Key) != nil:
-		a.orphanKey(r.Key, r.Regions)
-	case r.State != "":
+		a.orphanKey(r.Key, r.RegionIDs())
+	case r.State != "" && r.State != Destroyed:
 		awaited := &storepb.AwaitedKey{NoMaterial: r.NoMaterial, Regions: r.Regions, SinceMs: r.Since.UnixMilli()}
 		a.put(record.Region, record.AwaitedKey(r.Key[:]), awaited)
 	}
 }
 
-// CountVersionsSince counts the versions of live keys that were created between since and the state's last timestamp,
-// inclusive. It scans all versions.
+// CountVersionsSince counts the versions of live keys that this region created or received between since and the
+// state's last timestamp, inclusive. It scans all versions.
 func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
 	var version storepb.VersionRecord
 	err = v.forEachKeyRecord(record.Versions, &version, func(crypto.KeyID) {
-		if version.CreatedMs >= since.UnixMilli() && version.CreatedMs <= v.state.LastStampMs {
+		added := cmp.Or(version.ReceivedMs, version.CreatedMs)
+		if added >= since.UnixMilli() && added <= v.state.LastStampMs {
 			count++
 		}
 	})

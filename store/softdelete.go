@@ -73,7 +73,7 @@ func (a *applier) reinstateKey(id crypto.KeyID, k *storepb.KeyRecord) {
 			a.remove(record.Region, deletedKey)
 			_, key, _ := record.ParseSoftDeletedKey(deletedKey)
 			if v, ok := m.(*storepb.VersionRecord); ok {
-				a.putVersion(id, crypto.VersionID(key[record.IDBytes:]), v.CreatedMs, v.Algorithm, v.Wrapped)
+				a.putVersionRecord(id, crypto.VersionID(key[record.IDBytes:]), v)
 			} else {
 				a.put(b.bucket, key, m)
 			}

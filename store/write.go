@@ -218,13 +218,14 @@ func expiryDue(k *storepb.KeyRecord) int64 { return k.GetMaterialExpiresMs() }
 func (a *applier) putVersion(
 	id crypto.KeyID, version crypto.VersionID, createdMs int64, algorithm uint32, wrapped []byte,
 ) {
+	a.putVersionRecord(id, version, &storepb.VersionRecord{CreatedMs: createdMs, Algorithm: algorithm, Wrapped: wrapped})
+}
+
+// putVersionRecord is putVersion for a complete record.
+func (a *applier) putVersionRecord(id crypto.KeyID, version crypto.VersionID, v *storepb.VersionRecord) {
 	a.caches.versions.invalidate(versionRef{id, version}, a.index)
 	a.state.Versions++
-	a.put(record.Versions, record.VersionKey(id, version), &storepb.VersionRecord{
-		CreatedMs: createdMs,
-		Algorithm: algorithm,
-		Wrapped:   wrapped,
-	})
+	a.put(record.Versions, record.VersionKey(id, version), v)
 }
 
 // removeVersion deletes a key version without leaving a tombstone. key is its record key in the Versions bucket. The

@@ -6,21 +6,14 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 
+	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
 const linkSecretBytes = 32
-
-// linkBinding binds a link's secret to the peer and its transport key. An attacker who can write to the state, but lacks
-// the keyring, therefore cannot redirect key material.
-func linkBinding(region, peer string, link *storepb.Link) crypto.Binding {
-	name := fmt.Sprintf("%s/%d/%x", peer, link.TransportVersion, sha256.Sum256(link.TransportKey))
-	return crypto.Binding{Region: region, Purpose: crypto.PurposeLink, Name: name}
-}
 
 // LinkRequest describes the other end of a new link.
 type LinkRequest struct {
@@ -49,7 +42,7 @@ func (s *Service) Link(ctx context.Context, r LinkRequest, propose ProposeFunc) 
 		return nil, reject("the invitation is malformed")
 	}
 	link := &storepb.Link{TransportKey: r.TransportKey.Bytes(), TransportVersion: r.TransportVersion}
-	link.Wrapped, err = s.cfg.Region.Wrap(linkBinding(s.cfg.RegionID, r.Peer, link), secret)
+	link.Wrapped, err = s.cfg.Region.Wrap(keys.LinkBinding(s.cfg.RegionID, r.Peer, link), secret)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +97,7 @@ func (s *Service) Secret(ctx context.Context, peer string) (crypto.Secret, *stor
 	if trusted.GetLink() == nil {
 		return nil, nil, reject("%s is not linked with %s: %s", s.cfg.RegionID, peer, advice)
 	}
-	secret, err := s.cfg.Region.Unwrap(linkBinding(s.cfg.RegionID, peer, trusted.Link), trusted.Link.Wrapped)
+	secret, err := s.cfg.Region.Unwrap(keys.LinkBinding(s.cfg.RegionID, peer, trusted.Link), trusted.Link.Wrapped)
 	if errors.Is(err, crypto.ErrUnwrap) {
 		return nil, nil, reject("the link of %s with %s has been altered and does not open: %s", s.cfg.RegionID, peer, advice)
 	}

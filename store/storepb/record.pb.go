@@ -689,7 +689,8 @@ type VersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CreatedMs     int64                  `protobuf:"varint,1,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	Algorithm     uint32                 `protobuf:"varint,2,opt,name=algorithm,proto3" json:"algorithm,omitempty"`
-	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the material, wrapped by the region's key-encryption key (KEK)
+	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`                          // the material, wrapped by the region's key-encryption key (KEK)
+	ReceivedMs    int64                  `protobuf:"varint,4,opt,name=received_ms,json=receivedMs,proto3" json:"received_ms,omitempty"` // when the version arrived from the key's primary region; 0: this region made it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -743,6 +744,13 @@ func (x *VersionRecord) GetWrapped() []byte {
 		return x.Wrapped
 	}
 	return nil
+}
+
+func (x *VersionRecord) GetReceivedMs() int64 {
+	if x != nil {
+		return x.ReceivedMs
+	}
+	return 0
 }
 
 type AliasRecord struct {
@@ -3303,12 +3311,14 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\vno_material\x18\x01 \x01(\bR\n" +
 	"noMaterial\x12\x18\n" +
 	"\aregions\x18\x02 \x01(\tR\aregions\x12\x19\n" +
-	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"f\n" +
+	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\"\x87\x01\n" +
 	"\rVersionRecord\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x01 \x01(\x03R\tcreatedMs\x12\x1c\n" +
 	"\talgorithm\x18\x02 \x01(\rR\talgorithm\x12\x18\n" +
-	"\awrapped\x18\x03 \x01(\fR\awrapped\"b\n" +
+	"\awrapped\x18\x03 \x01(\fR\awrapped\x12\x1f\n" +
+	"\vreceived_ms\x18\x04 \x01(\x03R\n" +
+	"receivedMs\"b\n" +
 	"\vAliasRecord\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
