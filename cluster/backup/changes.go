@@ -6,8 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
 )
 
 // Changes lists the keys and users that a restore does not bring back unchanged, or that are about to be destroyed.
@@ -20,8 +24,13 @@ type Changes struct {
 	// Deletions lists all pending deletions, because any of them may have been cancelled since.
 	Deletions []Deletion             `json:"deletions,omitempty"`
 	Lockouts  []store.UserRevocation `json:"lockouts,omitempty"` // users and access keys that are revoked again
+	// WithoutPrimary lists the replicated keys that have no primary region until a region is promoted.
+	WithoutPrimary []crypto.KeyID `json:"without_primary,omitempty"`
+	// HeldElsewhere lists the keys that the restored state lacks, but that other regions hold.
+	HeldElsewhere []crypto.KeyID `json:"held_elsewhere,omitempty"`
 
-	keyCountDelta int // change in the number of keys that the API shows
+	keyCountDelta int                   // change in the number of keys that the API shows
+	replicated    map[crypto.KeyID]bool // the state's keys that a list has as replicated; nil after addAbsentKeys
 }
 
 // KeyCountAfter returns the number of keys after the restore, given the number in the restored state.
@@ -35,9 +44,15 @@ type Deletion struct {
 	Deleted bool         `json:"deleted,omitempty"` // soft-deleted: the API no longer shows the key
 }
 
-// addKey adds the changes that a restore makes to k, given the later revocations.
-func (c *Changes) addKey(k *store.Key, later *Revocations) {
+// addKey adds the changes that a restore of the region makes to k, given the later revocations.
+func (c *Changes) addKey(k *store.Key, region string, later *Revocations) {
 	w := later.keys[k.ID]
+	if w.Regions != "" {
+		if c.replicated == nil {
+			c.replicated = map[crypto.KeyID]bool{}
+		}
+		c.replicated[k.ID] = true
+	}
 	if k.State == store.Deleted {
 		c.keyCountDelta++ // the cases below subtract it again if the key stays deleted
 	}
@@ -48,7 +63,30 @@ func (c *Changes) addKey(k *store.Key, later *Revocations) {
 		c.addSoftDeleted(k.ID, k.DeleteAt)
 	default:
 		c.addRevocationEffect(k, later)
+		if w.State != store.Destroyed && lacksPrimaryAfterRestore(k, w, region) {
+			c.WithoutPrimary = append(c.WithoutPrimary, k.ID)
+		}
 	}
+}
+
+// lacksPrimaryAfterRestore reports whether a restore of the region leaves k without a primary region.
+func lacksPrimaryAfterRestore(k *store.Key, later store.KeyRevocation, region string) bool {
+	if k.Replication == nil && later.Regions == "" {
+		return false
+	}
+	restored := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
+	replica.Orphan(restored, later.RegionIDs(), region)
+	return replica.CheckPrimary(restored.Replication, region) == storepb.Refusal_NO_PRIMARY
+}
+
+// addAbsentKeys adds the keys that the state lacks and other regions hold. It must follow the last call of addKey.
+func (c *Changes) addAbsentKeys(region string, later *Revocations) {
+	for _, w := range later.Keys() {
+		if w.Regions != "" && w.Regions != region && !w.Deletes() && !c.replicated[w.Key] {
+			c.HeldElsewhere = append(c.HeldElsewhere, w.Key)
+		}
+	}
+	c.replicated = nil
 }
 
 // addSoftDeleted adds a key that is soft-deleted after the restore.
@@ -60,7 +98,13 @@ func (c *Changes) addSoftDeleted(id crypto.KeyID, due time.Time) {
 // addRevocationEffect adds the changes to a key that is not soft-deleted after the restore: the effect of its
 // revocation, if any, and whether its deletion is still pending or was cancelled.
 func (c *Changes) addRevocationEffect(k *store.Key, later *Revocations) {
-	switch later.keys[k.ID].EffectOn(k.State, k.Versions) {
+	w := later.keys[k.ID]
+	state := k.State
+	// If the state of a key has changed since an order disabled it, the restore also disables it in this region.
+	if state == store.Disabled && replica.IsBlocked(k.Replication) && !w.Since.Equal(k.StateChanged) {
+		state = store.Enabled
+	}
+	switch w.EffectOn(state, k.Versions) {
 	case store.EffectDestroy:
 		c.keyCountDelta--
 		c.Destroyed = append(c.Destroyed, k.ID)
@@ -86,20 +130,22 @@ func ChangesOf(v *store.View, later *Revocations) (c Changes, err error) {
 	if err := cmp.Or(err, errUsers); err != nil {
 		return c, err
 	}
+	region, _ := v.Region()
 	for _, u := range users {
 		c.addUser(u, later)
 	}
 	for _, k := range deleted {
-		c.addKey(k, later)
+		c.addKey(k, region.Region, later)
 	}
 	const pageSize = 1000
 	for offset := 0; ; offset += pageSize {
 		keys, _, err := v.Keys(offset, pageSize, nil)
 		if len(keys) == 0 {
+			c.addAbsentKeys(region.Region, later)
 			return c, err
 		}
 		for _, k := range keys {
-			c.addKey(k, later)
+			c.addKey(k, region.Region, later)
 		}
 	}
 }

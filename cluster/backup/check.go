@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"strings"
 
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
@@ -73,6 +74,7 @@ func (r *Reader) check(ring keys.Ring, lists *RevocationFile) (c *Checked, err e
 	if err := r.Each(c.checkRecord); err != nil {
 		return nil, err
 	}
+	c.Changes.addAbsentKeys(c.Region, &c.Sequel)
 	c.Bytes = r.Bytes()
 	c.sum = r.in.sum.Sum(nil)
 	c.Settings, err = c.unwrapSettings(ring)
@@ -88,12 +90,18 @@ func (c *Checked) checkRecord(r store.Record) error {
 	c.Inventory = append(c.Inventory, inventoryItems(decoded)...)
 	switch d := decoded.(type) {
 	case *store.Key:
-		c.Changes.addKey(d, &c.Sequel)
+		c.Changes.addKey(d, c.Region, &c.Sequel)
 	case *store.Version:
 		err = c.checkSecret(crypto.MaterialBinding(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
 	case *storepb.TransportKeysRecord:
 		for _, k := range d.Keys {
 			err = errors.Join(err, c.checkSecret(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
+		}
+	case *storepb.TrustRecord:
+		for _, peer := range d.Regions {
+			if link := peer.Link; link != nil {
+				err = errors.Join(err, c.checkSecret(keys.LinkBinding(c.Region, peer.Id, link), link.Wrapped))
+			}
 		}
 	case *storepb.User:
 		c.Users++
@@ -125,6 +133,9 @@ func (c *Checked) checkSecret(b crypto.Binding, wrapped []byte) error {
 		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("version %s of key %s", b.VersionID, b.KeyID))
 	case b.Purpose == crypto.PurposeAccessKey:
 		c.unwrapFailures = append(c.unwrapFailures, "access key "+path.Base(b.Name))
+	case b.Purpose == crypto.PurposeLink:
+		peer, _, _ := strings.Cut(b.Name, "/")
+		c.unwrapFailures = append(c.unwrapFailures, "the secret of the link with "+peer)
 	default:
 		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("%s key %s", b.Purpose, b.Name))
 	}

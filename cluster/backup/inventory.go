@@ -30,12 +30,13 @@ const (
 	kindAccessKey       = "access key"
 	kindAccessKeyStatus = "access key status"
 	kindTrustedRegion   = "trusted region"
+	kindLink            = "link"
 	kindCA              = "CA"
 )
 
 func (i Item) id() string { return i.Kind + " " + i.Name }
 
-// Inventory is the items that control access: users, access keys, policies, trusted regions and CAs. The
+// Inventory is the items that control access: users, access keys, policies, trusted regions, links and CAs. The
 // [RevocationList] includes it, so that a restore can report which changes it undoes.
 type Inventory []Item
 
@@ -82,7 +83,11 @@ func inventoryItems(decoded any) (items []Item) {
 	case *storepb.TrustRecord:
 		for _, r := range it.Regions {
 			value := strings.Join(r.Endpoints, ",") + " " + digest(string(r.TransportKey)+r.Ca)
-			items = append(items, Item{Kind: kindTrustedRegion, Name: r.Id, Value: value})
+			trusted := Item{Kind: kindTrustedRegion, Name: r.Id, Value: value}
+			items = append(items, trusted)
+			if r.Link != nil {
+				items = append(items, Item{kindLink, r.Id, digest(string(r.Link.Wrapped)), trusted.id()})
+			}
 		}
 	case *storepb.Roster:
 		if chain := it.GetApi().GetChain(); chain != nil {
@@ -142,7 +147,11 @@ func keyItems(decoded any) (items []Item) {
 	switch it := decoded.(type) {
 	case *store.Key:
 		key := Item{Kind: "key", Name: it.ID.String(), Value: it.State.String()}
-		return []Item{key, {"key settings", key.Name, keySettings(it), key.id()}}
+		items = []Item{key, {"key settings", key.Name, keySettings(it), key.id()}}
+		if r := it.Replication; r != nil {
+			regions := fmt.Sprintf("%s; primary %s", strings.Join(r.Regions, ","), cmp.Or(r.PrimaryRegion, "none"))
+			items = append(items, Item{"key regions", key.Name, regions, key.id()})
+		}
 	case *store.Version:
 		return []Item{{Kind: "version", Name: it.KeyID.String() + "/" + it.ID.String(), Value: "there"}}
 	case store.Alias:
@@ -197,7 +206,8 @@ func compareItems(backup, region []Item) []Difference {
 }
 
 // Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users
-// and access keys that the restore revokes again. It returns nil if the newest list has no inventory.
+// and access keys that the restore revokes again, and the links, which it always deletes. It returns nil if the newest
+// list has no inventory.
 func (s *Revocations) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil
@@ -205,6 +215,17 @@ func (s *Revocations) Undone(state Inventory) []Difference {
 	return slices.DeleteFunc(compareItems(state, s.inventory), func(d Difference) bool {
 		revoked := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
 		isCredential := slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus}, d.Kind)
-		return revoked && d.Backup != "" && isCredential
+		return revoked && d.Backup != "" && isCredential || d.Kind == kindLink
 	})
+}
+
+// LinkedRegions returns, sorted, the regions that are linked in a state with the given inventory or in the newest list.
+func (s *Revocations) LinkedRegions(state Inventory) (regions []string) {
+	for _, item := range slices.Concat(state, s.inventory) {
+		if item.Kind == kindLink {
+			regions = append(regions, item.Name)
+		}
+	}
+	slices.Sort(regions)
+	return slices.Compact(regions)
 }

@@ -26,15 +26,15 @@ const (
 	listTrailer = `{"fingerprint":"%x"}` + "\n"
 )
 
-// RevocationList names all keys of a state that are out of use, and all users with their access keys. It also names the
-// members, which may have changed since the last backup.
+// RevocationList names all keys of a state that are out of use or replicated, and all users with their access keys. It
+// also names the members, which may have changed since the last backup.
 type RevocationList struct {
 	Origin
 	Members     []protocol.Peer       `json:"members"`
 	Users       []store.UserStatus    `json:"users,omitzero"`     // in the header, where older builds ignore it
 	Inventory   Inventory             `json:"inventory,omitzero"` // likewise
 	Writer      string                `json:"writer,omitempty"`   // a random id of the process that wrote it
-	Withdrawals []store.KeyRevocation `json:"-"`                  // the revoked keys, one line each
+	Withdrawals []store.KeyRevocation `json:"-"`                  // the keys, one line each
 
 	text, fingerprint []byte // set by encodeAndSign or parseList
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"meridian/cluster/api/protocol"
@@ -90,10 +91,7 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		}
 	}
 	for _, w := range l.Withdrawals {
-		if earlier := s.keys[w.Key]; earlier.State != store.Destroyed {
-			w.NoMaterial = w.NoMaterial || earlier.NoMaterial
-			s.keys[w.Key] = w
-		}
+		s.keys[w.Key] = mergeEntries(s.keys[w.Key], w)
 		if w.State == store.PendingDeletion.String() {
 			s.pendingDeletions[scheduledDeletion{w.Key, w.Since.UnixMilli()}]++
 		}
@@ -101,7 +99,28 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 	s.listCount++
 }
 
-// Keys returns the keys that any of the lists has out of use, sorted by id.
+// mergeEntries combines the entries of two lists for one key. earlier may be the zero value. An entry without a state
+// only names the key's regions, so it lifts no revocation, just like the absence of an entry.
+func mergeEntries(earlier, later store.KeyRevocation) store.KeyRevocation {
+	if earlier.State == store.Destroyed {
+		return earlier
+	}
+	merged := later
+	merged.NoMaterial = later.NoMaterial || earlier.NoMaterial
+	if later.State == "" {
+		merged.State = earlier.State
+		merged.Since = earlier.Since
+	}
+	if earlier.Regions != "" && later.State != store.Destroyed {
+		regions := append(earlier.RegionIDs(), later.RegionIDs()...)
+		slices.Sort(regions)
+		merged.Regions = strings.Join(slices.Compact(regions), ",")
+	}
+	return merged
+}
+
+// Keys returns the keys that any of the lists has out of use or replicated, sorted by id. The entry of a replicated key
+// that is in use has no State.
 func (s *Revocations) Keys() []store.KeyRevocation {
 	return slices.SortedFunc(maps.Values(s.keys), func(a, b store.KeyRevocation) int {
 		return bytes.Compare(a.Key[:], b.Key[:])

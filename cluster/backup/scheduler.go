@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -195,7 +196,12 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 		return retryInterval
 	}
 	// Building the list scans every key. Pause in proportion, so that a stream of changes cannot occupy a core.
-	_ = wait.Sleep(ctx, min(20*s.cfg.Now().Sub(list.Time), 10*time.Second), nil) // listLoop checks ctx
+	pause := min(20*s.cfg.Now().Sub(list.Time), 10*time.Second)
+	// Every change to a replicated key asks for a new list, and replicas are added by the thousand.
+	if slices.ContainsFunc(list.Withdrawals, func(w store.KeyRevocation) bool { return w.Regions != "" }) {
+		pause = max(pause, time.Second)
+	}
+	_ = wait.Sleep(ctx, pause, nil) // listLoop checks ctx
 	return refresh
 }
 

@@ -266,7 +266,9 @@ func (b *Service) checkFreeSpace(dir string) error {
 }
 
 // inventoryCommands are the commands that change a backup.Inventory, besides those for users and their policies.
-var inventoryCommands = []protoreflect.Name{"trust_region", "untrust_region", "set_key_policy", "set_roster"}
+var inventoryCommands = []protoreflect.Name{
+	"trust_region", "untrust_region", "link_region", "set_key_policy", "set_roster",
+}
 
 var commandFields = new(storepb.Command).ProtoReflect().Descriptor().Fields()
 

@@ -66,8 +66,10 @@ type Report struct {
 	// destroyed keys.
 	Differences []backup.Difference `json:"differences,omitempty"`
 	// Trust lists the trusted regions and the CAs that apply from now on.
-	Trust    []backup.Item `json:"trust,omitempty"`
-	Warnings []string      `json:"warnings,omitempty"`
+	Trust []backup.Item `json:"trust,omitempty"`
+	// Unlinked lists the regions that must be linked again before keys replicate to or from them.
+	Unlinked []string `json:"unlinked,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // reportFile holds the report until a command has shown it to the operator.
@@ -139,6 +141,7 @@ func (s *newRegion) recordSource(m *backup.Manifest, changes backup.Changes, lat
 func (s *newRegion) recordDifferences(inventory backup.Inventory) {
 	s.Differences = s.revocations.Undone(inventory)
 	s.Trust = inventory.Trust()
+	s.Unlinked = s.revocations.LinkedRegions(inventory)
 }
 
 // events returns the audit events of the restore or recovery.

@@ -27,9 +27,9 @@ func newDiffCommand() *cobra.Command {
 		Use:   "diff FILE",
 		Short: "Compare a backup with the region's current state",
 		Long: `Lists everything that restoring the backup would change: keys with their versions,
-settings, tags and policies; aliases; users with their limits, access keys and
-policies; and trusted regions, transport keys and CAs. The root key is not needed.
-The exit code is 0 even if there are differences.`,
+settings, regions, tags and policies; aliases; users with their limits, access keys
+and policies; and trusted regions, links, transport keys and CAs. The root key is
+not needed. The exit code is 0 even if there are differences.`,
 		Example: "  meridian backup diff hz.backup",
 		Args:    cobra.ExactArgs(1),
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {

@@ -94,8 +94,13 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w, "! Later changes that were reverted; repeat these changes", differenceLines(s))
 	printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
 		trustLines(s))
-	fmt.Fprintln(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
-		"them. Everything else is as it was at that time.")
+	printReplicationSteps(w, s)
+	exception := ""
+	if len(s.Unlinked)+len(s.WithoutPrimary)+len(s.HeldElsewhere) > 0 {
+		exception = ", unless another region holds them"
+	}
+	fmt.Fprintf(w, "! Keys and key versions that were created later are lost, along with the data encrypted under "+
+		"them%s. Everything else is as it was at that time.\n", exception)
 	fmt.Fprintf(w, "! Deletions and revocations after %s are unknown: keys, users and access keys that were destroyed "+
 		"or disabled after that time are usable again.\n", cliout.FormatTime(s.Known))
 	fmt.Fprintf(w, "! User and key policies are as of %s: permissions that were revoked later are in effect again.\n",
@@ -108,6 +113,16 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))
 	}
+}
+
+// printReplicationSteps prints what the operator must do before keys replicate again.
+func printReplicationSteps(w io.Writer, s *cluster.RecoveryReport) {
+	printList(w, "! The links with these regions are gone, so no key replicates; link each again "+
+		"(meridian region trust - --both --replicas)", s.Unlinked)
+	printList(w, "! Keys that have no primary region and do not rotate; after linking, promote the region that has "+
+		"their latest changes (there: meridian key promote KEY)", s.WithoutPrimary)
+	printList(w, "! Keys that only other regions hold; after linking, they return from their primary region. If that "+
+		"was this region, promote another one (there: meridian key promote KEY)", s.HeldElsewhere)
 }
 
 // printList prints the items under a heading, or nothing if there are no items.
@@ -124,6 +139,9 @@ func differenceLines(s *cluster.RecoveryReport) (lines []string) {
 	for _, d := range s.Differences {
 		line := fmt.Sprintf("%s %s: now %s, later %s",
 			d.Kind, d.Name, cmp.Or(d.Backup, "LOST"), cmp.Or(d.Region, "removed"))
+		if d.Kind == "policy" && d.Region == "" {
+			line = fmt.Sprintf("policy %q: deleted after the backup, now back at %s", d.Name, d.Backup)
+		}
 		lines = append(lines, cliout.Printable(line))
 	}
 	return lines

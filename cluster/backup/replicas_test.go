@@ -1,0 +1,279 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// link links the region with r2, with a secret that is wrapped for the given peer.
+func (r *region) link(wrappedFor string) {
+	level := &storepb.RaiseFeatureLevel{Level: store.ReplicaLevel}
+	r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: level}})
+	if len(must(store.FromView(r.state, (*store.View).TrustedRegions))) == 0 {
+		trust := &storepb.TrustRegion{Region: &storepb.TrustedRegion{Id: "r2", TransportKey: random(32)}, Limit: 1}
+		r.apply(&storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: trust}})
+	}
+	link := &storepb.Link{TransportKey: make([]byte, crypto.TransportPublicBytes)}
+	link.Wrapped = must(r.ring.Wrap(keys.LinkBinding("r1", wrappedFor, link), random(32)))
+	r.apply(&storepb.Command{Body: &storepb.Command_LinkRegion{LinkRegion: &storepb.LinkRegion{Id: "r2", Link: link}}})
+}
+
+func (r *region) addReplica(id crypto.KeyID) {
+	r.apply(&storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: &storepb.AddReplica{KeyId: id[:], Region: "r2"}}})
+}
+
+// receive applies a message with which r2 sends a key that it created a year ago. order may be NONE.
+func (r *region) receive(id crypto.KeyID, order storepb.Order_Kind) {
+	created := r.now.AddDate(-1, 0, 0).UnixMilli()
+	share := &storepb.KeyShare{
+		KeyId:          id[:],
+		Revision:       r.now.UnixMilli(),
+		Regions:        []string{"r1", "r2"},
+		PrimaryVersion: id[:],
+		Versions:       []*storepb.SharedVersion{{Id: id[:], CreatedMs: created}},
+		Initial:        &storepb.InitialProperties{CreatedMs: created},
+	}
+	if order != storepb.Order_NONE {
+		share.Order = &storepb.Order{Kind: order, Revision: share.Revision}
+	}
+	r.apply(&storepb.Command{Body: &storepb.Command_SyncReplicas{SyncReplicas: &storepb.SyncReplicas{
+		From:     "r2",
+		Keys:     []*storepb.KeyShare{share},
+		Versions: []*storepb.VersionMaterial{{KeyId: id[:], VersionId: id[:], Material: random(77)}},
+	}}})
+}
+
+// restore returns the region that a restore makes of a backup and a list, and the prediction of its changes.
+func (r *region) restore(backup, list []byte) (*region, *Checked) {
+	c := must(r.check(backup, list))
+	next := *r
+	next.now = r.now.Add(time.Hour)
+	next.state = must(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
+	r.Cleanup(func() { r.ok(next.state.Close()) })
+	r.ok(c.Load(r.Context(), bytes.NewReader(backup), next.state))
+	r.ok(next.state.ForceNewCluster(&store.NewClusterConfig{
+		DataEpoch: random(16), Index: 1 << 32, Term: 1, At: next.now, Roster: new(storepb.Roster),
+		Withdrawals: c.Sequel.Keys(), Cancelled: c.Changes.Cancelled,
+	}))
+	r.ok(next.state.CheckRecords(r.Context()))
+	return &next, c
+}
+
+// wantKey checks the state and the primary region of a replicated key.
+func (r *region) wantKey(id crypto.KeyID, state store.KeyState, primary string) {
+	r.Helper()
+	k := must(store.FromView(r.state, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
+	if k.State != state || k.Replication == nil || k.Replication.PrimaryRegion != primary {
+		r.Errorf("key %s is %v with {%v}; want %v with the primary region %q", id, k.State, k.Replication, state, primary)
+	}
+}
+
+func (r *region) wantIDs(name string, got []crypto.KeyID, want ...crypto.KeyID) {
+	r.Helper()
+	if !slices.Equal(got, want) {
+		r.Errorf("%s: %v; want %v", name, got, want)
+	}
+}
+
+func TestRestoreDeletesLinksAndLeavesPrimaryKeysWithoutAPrimaryRegion(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	early := r.key(1, "r1")
+	late := r.key(2, "r1")
+	formerly := r.key(3, "r1")
+	r.key(4, "r1")
+	replica := crypto.KeyID{5}
+	r.addReplica(early)
+	r.receive(replica, storepb.Order_NONE)
+	backup := r.backup()
+	absent := r.key(6, "r1")
+	for _, id := range []crypto.KeyID{late, formerly, absent} {
+		r.addReplica(id)
+	}
+	removal := &storepb.RemoveReplica{KeyId: formerly[:], Region: "r2"}
+	r.apply(&storepb.Command{Body: &storepb.Command_RemoveReplica{RemoveReplica: removal}})
+
+	next, c := r.restore(backup, r.listFile())
+	next.wantKey(early, store.Enabled, "")
+	next.wantKey(late, store.Enabled, "")
+	next.wantKey(formerly, store.Enabled, "r1") // it must still decrypt the ciphertexts of r2
+	next.wantKey(replica, store.Enabled, "r2")
+	r.wantIDs("without a primary region", c.Changes.WithoutPrimary, early, late)
+	r.wantIDs("held elsewhere", c.Changes.HeldElsewhere, absent)
+	r.wantIDs("disabled", c.Changes.Disabled)
+	if link := must(store.FromView(next.state, (*store.View).TrustedRegions))[0].Link; link != nil {
+		t.Error("the link survived the restore")
+	}
+	if got := c.Sequel.LinkedRegions(c.Inventory); !slices.Equal(got, []string{"r2"}) {
+		t.Errorf("the regions to link again are %v", got)
+	}
+
+	_, c = r.restore(backup, nil)
+	r.wantIDs("without a primary region and without a list", c.Changes.WithoutPrimary, early)
+	recovered := must(store.FromView(r.state, func(v *store.View) (Changes, error) { return ChangesOf(v, new(Revocations)) }))
+	r.wantIDs("without a primary region after a recovery", recovered.WithoutPrimary, early, late, absent)
+}
+
+func TestReplicaThatWasDisabledAfterTheBackupReturnsDisabled(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	backup := r.backup()
+	disabled := crypto.KeyID{1}
+	enabled := crypto.KeyID{2}
+	r.receive(disabled, storepb.Order_NONE)
+	r.receive(enabled, storepb.Order_NONE)
+	r.disable(disabled)
+
+	first, _ := r.restore(backup, r.listFile())
+	second, _ := first.restore(backup, first.listFile()) // the new epoch's list alone must still have the entry
+	for _, next := range []*region{first, second} {
+		next.link("r2")
+		next.receive(disabled, storepb.Order_NONE)
+		next.receive(enabled, storepb.Order_NONE)
+		next.wantKey(disabled, store.Disabled, "r2")
+		next.wantKey(enabled, store.Enabled, "r2")
+	}
+}
+
+func TestRestoreDisablesRegionallyOnlyIfTheStateChangedAfterTheOrder(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	ordered := crypto.KeyID{1}
+	alsoDisabled := crypto.KeyID{2}
+	r.receive(ordered, storepb.Order_DISABLE)
+	r.receive(alsoDisabled, storepb.Order_DISABLE)
+	backup := r.backup()
+	r.disable(alsoDisabled)
+
+	next, c := r.restore(backup, r.listFile())
+	r.wantIDs("disabled", c.Changes.Disabled, alsoDisabled)
+	next.link("r2")
+	next.receive(ordered, storepb.Order_ENABLE)
+	next.receive(alsoDisabled, storepb.Order_ENABLE)
+	next.wantKey(ordered, store.Enabled, "r2")
+	next.wantKey(alsoDisabled, store.Disabled, "r2")
+}
+
+func TestMergeEntriesOfTwoEpochs(t *testing.T) {
+	type entry = store.KeyRevocation
+	since := time.Unix(1, 0)
+	for name, c := range map[string]struct{ earlier, later, want entry }{
+		"in use lifts no revocation": {
+			entry{State: "Disabled", Since: since}, entry{Regions: "a,b"},
+			entry{State: "Disabled", Since: since, Regions: "a,b"},
+		},
+		"a revocation keeps the regions": {
+			entry{Regions: "a,b"}, entry{State: "Disabled"}, entry{State: "Disabled", Regions: "a,b"},
+		},
+		"regions add up":    {entry{Regions: "a,c"}, entry{Regions: "a,b"}, entry{Regions: "a,b,c"}},
+		"destroyed earlier": {entry{State: store.Destroyed}, entry{Regions: "a,b"}, entry{State: store.Destroyed}},
+		"destroyed later":   {entry{Regions: "a,b"}, entry{State: store.Destroyed}, entry{State: store.Destroyed}},
+	} {
+		var merged Revocations
+		merged.add(&RevocationList{Withdrawals: []entry{c.earlier}}, Origin{})
+		merged.add(&RevocationList{Withdrawals: []entry{c.later}}, Origin{})
+		if got := merged.Keys()[0]; got != c.want {
+			t.Errorf("%s: got %+v; want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestListWithoutReplicatedKeysKeepsItsReleasedForm(t *testing.T) {
+	r := newRegion(t)
+	r.key(1, "r1")
+	r.disable(r.key(2, "r1"))
+	lines := strings.Split(string(r.listFile()), "\n")
+	want := `{"key":"02000000-0000-0000-0000-000000000000","state":"Disabled","since":"2026-12-01T00:00:04Z"}`
+	if len(lines) != 4 || lines[1] != want {
+		t.Errorf("the list is %q; want one key line, %s", lines, want)
+	}
+}
+
+func TestCheckUnwrapsLinkSecrets(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	r.ok(must(r.check(r.backup(), nil)).UnwrapError())
+	r.link("another peer")
+	if err := must(r.check(r.backup(), nil)).UnwrapError(); !isInvalidFile(err, "the secret of the link with r2") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestDiffNamesLinksAndRegionsOfKeys(t *testing.T) {
+	r := newRegion(t)
+	id := r.key(1, "r1")
+	r.link("r2")
+	before := r.backup()
+	r.link("r2")
+	r.addReplica(id)
+	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	got := must(Diff(read(before), read(r.backup())))
+	regions := Difference{"key regions", id.String(), "", "r1,r2; primary r1"}
+	if len(got) != 2 || got[0] != regions || got[1].Kind != "link" || got[1].Name != "r2" {
+		t.Errorf("got %v", got)
+	}
+	c := must(r.check(before, r.listFile()))
+	if undone := c.Sequel.Undone(c.Inventory); len(undone) > 0 {
+		t.Errorf("a restore claims to bring back %v", undone)
+	}
+}
+
+func TestReceivedVersionCountsAsMissingFromEarlierBackups(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	missing := func(covers protocol.BackupCoverage) int {
+		return must(store.FromView(r.state, func(v *store.View) (int, error) {
+			return CountMissingVersions(protocol.BackupInfo{Covers: covers}, v)
+		}))
+	}
+	before := must(store.FromView(r.state, CoverageOf))
+	r.receive(crypto.KeyID{1}, storepb.Order_NONE)
+	after := must(store.FromView(r.state, CoverageOf))
+	if missing(before) != 1 || missing(after) != 0 {
+		t.Errorf("the earlier backup lacks %d versions and the later one %d; want 1 and 0", missing(before), missing(after))
+	}
+}
+
+func TestAddingManyReplicasWritesTheListOnceASecond(t *testing.T) {
+	r := newRegion(t)
+	r.link("r2")
+	r.addReplica(r.key(1, "r1"))
+	list := r.list()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		writes := 0
+		s := NewScheduler(Config{
+			Node: "n1", Ring: r.ring, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+			List: func(context.Context) (*RevocationList, error) {
+				writes++
+				list.Time = time.Now()
+				return list, nil
+			},
+		})
+		s.SetSchedule(Schedule{To: dir})
+		ctx, stop := context.WithCancel(t.Context())
+		go s.listLoop(ctx)
+		for range 10_000 {
+			s.NotifyRevocation()
+			time.Sleep(time.Millisecond)
+		}
+		stop()
+		synctest.Wait()
+		if status := s.Status(); writes < 10 || writes > 12 || status.Error != "" {
+			t.Errorf("%d writes in ten seconds; error %q", writes, status.Error)
+		}
+	})
+}
