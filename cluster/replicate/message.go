@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -19,6 +20,8 @@ const (
 	// maxMaterialBytes bounds the key material of a request, with the initial properties of its keys.
 	maxMaterialBytes = 96 << 10
 	maxRequestBytes  = MaxShareBytes + maxMaterialBytes + 8<<10
+	// MaxCommandBytes bounds the command that a request becomes, once the receiver has wrapped its key material.
+	MaxCommandBytes = maxRequestBytes + MaxVersionsPerRequest*(crypto.WrapOverhead+crypto.FingerprintBytes+8) + 4<<10
 
 	challengeBytes = 16
 )

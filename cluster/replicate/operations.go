@@ -82,6 +82,10 @@ func (s *Service) Add(ctx context.Context, r AddRequest, propose ProposeFunc) (*
 	if reason := firstReason(outcomes, isAcknowledged); reason != "" {
 		return nil, &IncompleteError{r.Region + " is listed, but the replica is not confirmed yet: " + reason}
 	}
+	if outcomes[i].Report.Versions == 0 {
+		return nil, &IncompleteError{r.Region + " is listed, but the key's imported material was deleted there: import it " +
+			"again in that region"}
+	}
 	return outcomes[i].Report, nil
 }
 
@@ -95,6 +99,8 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 		return nil, reject("%s is the key's primary region: name another region", r.Region)
 	case !s.cfg.ExportKeys():
 		return nil, s.errExportOff()
+	case len(k.share.Versions) == 0:
+		return nil, reject("the key has no material in %s: import it first", s.cfg.RegionID)
 	}
 	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
 	if refusal := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID}); refusal != storepb.Refusal_NOT_REFUSED {
@@ -106,10 +112,12 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 	switch problem, text := o.Problem(); {
 	case problem == protocol.ReplicaOtherPrimary:
 		return nil, reject("%s has the key, but does not follow %s: pass --take-over to change that", r.Region, s.cfg.RegionID)
-	case problem == protocol.ReplicaAliasConflict && !r.KeepConflicts:
-		return nil, reject("%s, or pass --keep-aliases", text)
-	case problem != "" && problem != protocol.ReplicaAliasConflict && problem != protocol.ReplicaExtraVersion:
+	case o.Err != nil:
 		return nil, reject("%s", text)
+	case o.Report.Refusal != storepb.Refusal_NOT_REFUSED:
+		return nil, reject("%s", Explain(o.Report.Refusal, r.Region, o.Report.PrimaryRegion))
+	case len(o.Report.AliasConflicts) > 0 && !r.KeepConflicts:
+		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
 	}
 	return o.Report, nil
 }
@@ -186,6 +194,8 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		return reject("%s cannot be both lost and promoted", s.cfg.RegionID)
 	}
 	revision := k.Replication.GetRevision()
+	// A revision arrives before the material of its versions, and a primary region would never get the rest.
+	receivesVersions := !replica.IsPrimary(k.Replication, s.cfg.RegionID) && k.Origin != replica.OriginExternal
 	var peers []string
 	if slices.Contains(k.Replication.GetRegions(), s.cfg.RegionID) { // a removed region starts over alone
 		peers = slices.DeleteFunc(s.others(k), func(peer string) bool { return slices.Contains(lost, peer) })
@@ -197,6 +207,9 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		case o.Report.Revision > revision:
 			return reject("%s has seen a later change of the key than %s: promote that region, or try again once the "+
 				"change has arrived here", o.Region, s.cfg.RegionID)
+		case o.Report.Revision == revision && int(o.Report.Versions) > k.Versions && receivesVersions:
+			return reject("%s has versions of the key that %s lacks: promote that region, or try again once they have "+
+				"arrived here", o.Region, s.cfg.RegionID)
 		}
 	}
 	if dryRun {
@@ -225,6 +238,10 @@ func (s *Service) FinishRotation(ctx context.Context, id crypto.KeyID, version c
 		default:
 			return &IncompleteError{"version " + version.String() + " is not in use, because a region was removed or " +
 				"the key was rotated again meanwhile"}
+		}
+		if !replica.IsPrimary(k.Replication, s.cfg.RegionID) {
+			return &IncompleteError{"version " + version.String() + " is not in use, because " + s.cfg.RegionID +
+				" is no longer the key's primary region"}
 		}
 		if reason := firstReason(s.ask(ctx, s.others(k), k, modeConfirm), (*Outcome).holdsAllVersions); reason != "" {
 			return &IncompleteError{"version " + version.String() + " is pending, and will be used once every region " +

@@ -57,6 +57,8 @@ func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
 	if replication := o.key.Replication; replication != nil {
 		primary = replication.PrimaryRegion
 	}
+	// Otherwise the region may simply have received a later share.
+	isCurrent := !replica.IsQuery(o.key.share) && r.GetRevision() <= o.key.share.Revision
 	switch {
 	case isRejected(o.Err):
 		return protocol.ReplicaRefused, o.Err.Error()
@@ -77,14 +79,21 @@ func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
 		return protocol.ReplicaLacksKey, o.Region + " lacks the key"
 	case len(r.MissingVersions) > 0:
 		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions", o.Region, len(r.MissingVersions))
-	case r.ExtraVersions > 0 && !replica.IsQuery(o.key.share) && r.Revision <= o.key.share.Revision:
+	case isCurrent && r.OrderRevision > o.key.share.Order.GetRevision():
+		return protocol.ReplicaRefused, fmt.Sprintf("%s obeys a later order from a former primary region: disable or enable "+
+			"the key everywhere again", o.Region)
+	case isCurrent && r.ExtraVersions > 0:
 		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: promote it "+
 			"once, so that it sends them", o.Region, r.ExtraVersions)
 	case len(r.AliasConflicts) > 0:
-		return protocol.ReplicaAliasConflict, fmt.Sprintf("in %s, %s names another key: delete the alias in one of the "+
-			"regions", o.Region, strings.Join(r.AliasConflicts, " and "))
+		return protocol.ReplicaAliasConflict, o.describeAliasConflicts()
 	}
 	return "", ""
+}
+
+func (o *Outcome) describeAliasConflicts() string {
+	return fmt.Sprintf("in %s, %s names another key: delete the alias in one of the regions",
+		o.Region, strings.Join(o.Report.AliasConflicts, " and "))
 }
 
 // reason says why the region has not acknowledged something.

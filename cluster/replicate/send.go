@@ -105,6 +105,11 @@ func (s *Service) deliver(ctx context.Context, peer string, keys []*snapshot, m 
 				"than %d bytes", MaxShareBytes)
 			continue
 		}
+		// The peer would reject the whole request, and with it the other keys.
+		if err := replica.CheckShare(k.share, s.cfg.RegionID); err != nil {
+			outcomes[i].Err = reject("the key cannot be replicated: %s", oneLine(err))
+			continue
+		}
 		if len(batch) == MaxKeysPerRequest || size+bytes > MaxShareBytes {
 			flush()
 		}
@@ -140,18 +145,40 @@ func (d *delivery) send(ctx context.Context, batch []*Outcome) error {
 		request.Keys = append(request.Keys, share)
 	}
 	err := d.exchange(ctx, request, batch)
-	lacking := slices.Clone(batch)
-	for err == nil && d.mode <= modeConfirm {
-		lacking = slices.DeleteFunc(lacking, func(o *Outcome) bool { return !o.wantsMaterial() })
-		if len(lacking) == 0 {
-			return nil
-		}
-		err = d.sendMaterial(ctx, lacking)
+	if err == nil && d.mode <= modeConfirm {
+		err = d.sendAllMaterial(ctx, batch)
 	}
 	if isRejected(err) { // it may concern only these keys
 		return nil
 	}
 	return err
+}
+
+// sendAllMaterial sends requests until each key has all its material there, or has an error. A peer rejects a whole
+// request if it cannot use one key, so the keys of a rejected request are sent again one by one.
+func (d *delivery) sendAllMaterial(ctx context.Context, batch []*Outcome) error {
+	lacking := slices.Clone(batch)
+	for {
+		lacking = slices.DeleteFunc(lacking, func(o *Outcome) bool { return !o.wantsMaterial() })
+		if len(lacking) == 0 {
+			return nil
+		}
+		err := d.sendMaterial(ctx, lacking)
+		switch {
+		case err == nil:
+			continue
+		case !isRejected(err) || len(lacking) == 1:
+			return err
+		}
+		for i, o := range lacking {
+			o.Err = nil
+			if err := d.sendAllMaterial(ctx, []*Outcome{o}); err != nil && !isRejected(err) {
+				fail(lacking[i:], err)
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 func (k *snapshot) shareWithInitial() *storepb.KeyShare {
@@ -249,7 +276,9 @@ func (d *delivery) collectMaterial(
 				return batch, nil
 			}
 			plaintext, err := d.cfg.Region.Unwrap(crypto.MaterialBinding(d.cfg.RegionID, v.KeyID, v.ID, v.Algorithm), v.Wrapped)
-			if err != nil {
+			if errors.Is(err, crypto.ErrUnwrap) {
+				return nil, reject("version %s of key %s is damaged in %s: %v", v.ID, v.KeyID, d.cfg.RegionID, err)
+			} else if err != nil {
 				return nil, fmt.Errorf("version %s of key %s: %w", v.ID, v.KeyID, err)
 			}
 			material.Versions = append(material.Versions,

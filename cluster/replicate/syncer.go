@@ -37,6 +37,7 @@ type Syncer struct {
 	cursor     store.ChangeCursor // every change up to here has been tried
 	compareEnd uint64             // while keys are being compared: the index up to which changes belong to that
 	compareDue time.Time
+	links      map[string][]byte // the wrapped secret of each link, as last seen
 
 	mu      sync.Mutex
 	peers   map[string]*peerState
@@ -59,12 +60,20 @@ type problem struct {
 
 // NewSyncer returns the Syncer for a new term.
 func (s *Service) NewSyncer() *Syncer {
-	return &Syncer{service: s, peers: map[string]*peerState{}, pending: map[crypto.KeyID]time.Time{}}
+	return &Syncer{
+		service: s,
+		links:   map[string][]byte{},
+		peers:   map[string]*peerState{},
+		pending: map[crypto.KeyID]time.Time{},
+	}
 }
 
 // Step does the work that is due: one batch of changed keys, and the retries. It reports whether more keys are waiting;
 // if not, the caller should wait for PollInterval. An error concerns this region, and the next Step tries again.
 func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
+	if err := y.watchLinks(ctx); err != nil {
+		return false, err
+	}
 	now := y.service.cfg.Now()
 	var changed []store.ChangeCursor
 	var index uint64
@@ -94,6 +103,31 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 		y.compareEnd = 0
 	}
 	return more, y.retry(ctx)
+}
+
+// watchLinks makes a comparison due when a region has been linked. That region may have been restored, and then serves
+// its keys without the latest versions and orders.
+func (y *Syncer) watchLinks(ctx context.Context) error {
+	var trusted []*storepb.TrustedRegion
+	err := y.service.cfg.Region.Read(ctx, func(v *store.View) (err error) {
+		trusted, err = v.TrustedRegions()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, peer := range trusted {
+		if peer.Link == nil || bytes.Equal(peer.Link.Wrapped, y.links[peer.Id]) {
+			continue
+		}
+		y.links[peer.Id] = peer.Link.Wrapped
+		y.compareDue = time.Time{}
+		if state := y.peers[peer.Id]; state != nil {
+			state.retryAt = time.Time{}
+			state.delay = minRetryDelay
+		}
+	}
+	return nil
 }
 
 // syncChanged delivers changed keys and advances the cursor. A replica's change came from its primary region, so the
@@ -163,8 +197,14 @@ func (y *Syncer) sync(ctx context.Context, ids []crypto.KeyID, wanted func(k *sn
 	}
 	delivering, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	outcomes := s.deliverEach(delivering, ordinary, wantedPeers, modeSync, y.downPeers())
-	maps.Copy(outcomes, s.deliverEach(delivering, waiting, y.peersOf, modeConfirm, y.downPeers()))
+	// The two deliveries run side by side, so that a region that hangs in one does not use up the time of the other.
+	down := y.downPeers()
+	var confirmed map[crypto.KeyID][]Outcome
+	var wg sync.WaitGroup
+	wg.Go(func() { confirmed = s.deliverEach(delivering, waiting, y.peersOf, modeConfirm, down) })
+	outcomes := s.deliverEach(delivering, ordinary, wantedPeers, modeSync, down)
+	wg.Wait()
+	maps.Copy(outcomes, confirmed)
 	y.note(ids, keys, outcomes)
 	return y.finish(ctx, waiting, outcomes)
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -45,7 +46,7 @@ func CheckShare(s *storepb.KeyShare, from string) error {
 	case s.Initial != nil && s.Initial.CreatedMs == 0:
 		return errors.New("a key has no creation time")
 	}
-	return errors.Join(checkRegions(s.Regions, from), checkOrder(s), checkVersions(s), checkAliases(s.Aliases))
+	return cmp.Or(checkRegions(s.Regions, from), checkOrder(s), checkVersions(s), checkAliases(s.Aliases))
 }
 
 func areTimes(times ...int64) bool {

@@ -4,7 +4,8 @@
 //
 // A multi-region key has the same id, version ids and material in all its regions. One of them, the primary region,
 // owns the shared properties: the list of regions, the primary and the pending version, the rotation interval, the
-// aliases and the last order. Every change raises the key's revision. Everything else about a key is regional.
+// aliases and the last order. Every change raises the key's revision, except that an alias has its own time of change.
+// Everything else about a key is regional.
 //
 // The rules keep three invariants:
 //

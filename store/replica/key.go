@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"time"
 
@@ -210,12 +211,18 @@ func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
 	applyOrder(k, &storepb.Order{Kind: kind, Revision: r.Revision, Days: days}, env)
 }
 
+// isLater reports whether an order replaces the last one. Two regions that both act as primary can give different orders
+// at the same revision. Then the stricter order wins, so that an acknowledged disable holds.
+func isLater(order, last *storepb.Order) bool {
+	return cmp.Or(cmp.Compare(order.GetRevision(), last.GetRevision()), cmp.Compare(order.GetKind(), last.GetKind())) > 0
+}
+
 // applyOrder applies an order once, and only if it is newer than the last one. A deletion order starts this region's
 // waiting period unless the key has deletion protection here, and disables the key in any case. Any other order cancels
 // a deletion that an order has started, because this region may have missed the order that did so.
 func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 	r := k.Replication
-	if order.GetRevision() <= r.Order.GetRevision() {
+	if !isLater(order, r.Order) {
 		return
 	}
 	before := State(k)

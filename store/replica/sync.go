@@ -102,6 +102,8 @@ func checkSender(local *Local, m Message, env Env) storepb.Refusal {
 		return CheckPrimary(k.Replication, m.From)
 	case k.Spec != m.Spec || k.Origin != m.Origin:
 		return storepb.Refusal_OTHER_KEY
+	case len(k.ImportVersion) > 0 && len(m.PrimaryVersion) > 0 && !bytes.Equal(k.ImportVersion, m.PrimaryVersion):
+		return storepb.Refusal_OTHER_KEY // a restore lost the first import, and one region has imported again
 	}
 	return storepb.Refusal_NOT_REFUSED
 }
@@ -263,6 +265,10 @@ func (p *Plan) takeVersionsInUse(m Message) {
 	isComplete := len(p.Missing) == 0
 	if isBehind && !(isComplete && m.UseVersions) {
 		p.Waiting = isComplete
+		// If this region is promoted now, it may finish the switch, but must not switch to an abandoned version.
+		if !bytes.Equal(k.NextVersion, m.PrimaryVersion) && !containsID(toUse, k.NextVersion) {
+			p.takePending(m)
+		}
 		return
 	}
 	k.PrimaryVersion = m.PrimaryVersion
