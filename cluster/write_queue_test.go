@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/internal/raftnode"
+	"meridian/cluster/replicate"
 )
 
 // What arrives while a batch is under way goes together with the next one, in its
@@ -126,5 +127,11 @@ func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
 	w.queue.waiting = []*proposal{p}
 	if w.dispatch(p.to); w.forwardsInFlight.Load() != 0 || len(w.queue.waiting) != 0 {
 		t.Errorf("%d calls, %d writes wait", w.forwardsInFlight.Load(), len(w.queue.waiting))
+	}
+}
+
+func TestLargestRequestOfLinkedRegionFitsInCommand(t *testing.T) {
+	if replicate.MaxCommandBytes > maxCommandSize {
+		t.Errorf("a request can become a command of %d bytes, but the limit is %d", replicate.MaxCommandBytes, maxCommandSize)
 	}
 }

@@ -1,0 +1,98 @@
+package replicate
+
+import (
+	"flag"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryMutants = flag.Bool("replicate.mutants", false, "show that the simulation catches each planted bug")
+
+// mutants each remove one rule. The schedule must then break the given invariant.
+var mutants = []struct {
+	name, schedule, violation string
+	random                    bool // random schedules find the bug too
+	edit                      mutant.Edit
+}{
+	{
+		"a version is used before every region has it", "TestReplicaIsCutOffDuringRotation", ciphertextLost, true,
+		mutant.Edit{Path: "cluster/replicate", Old: "{ return o.Report.GetComplete() }", New: "{ return true }"},
+	},
+	{
+		"a switch ignores the revision", "TestRegionIsAddedBetweenAcknowledgementAndSwitch", ciphertextLost, true,
+		mutant.Edit{Path: "store/replica", Old: " && r.Revision == revision", New: ""},
+	},
+	{
+		"an older order is applied", "TestMessagesAreReplayedAndReordered", disabledServes, true,
+		mutant.Edit{Path: "store/replica", Old: "!isLater(order, r.Order)", New: "order == nil || proto.Equal(order, r.Order)"},
+	},
+	{
+		"older properties are applied", "TestMessagesAreReplayedAndReordered", stateGoesBack, true,
+		mutant.Edit{Path: "store/replica", Old: "m.Revision < r.Revision && r.Author == m.From", New: "false && r == nil"},
+	},
+	{
+		"a removal keeps the pending version", "TestRemovalAbandonsPendingVersion", removedGetsKey, true,
+		mutant.Edit{Path: "store/replica", Old: "Others(r, region)\n\t\tk.NextVersion = nil", New: "Others(r, region)"},
+	},
+	{
+		"a replica uses a version with the command that adds it", "TestRestoredReplicaStoresVersionBeforeUsingIt",
+		ciphertextLost, false,
+		mutant.Edit{Path: "store/replica", Old: "isComplete && m.UseVersions", New: "isComplete"},
+	},
+	{
+		"the leader switches before its own nodes have the version", "TestLeaderWaitsForItsOwnSlowNode", ciphertextLost, false,
+		mutant.Edit{Path: "cluster/replicate", Old: "s.cfg.Region.Propose(ctx, barrier)", New: "barrier, error(nil)"},
+	},
+	{
+		"a retried version is acknowledged without a command", "TestAcknowledgementOfRetryWaitsForSlowNode", ciphertextLost, false,
+		acknowledgeFromPreview,
+	},
+	{
+		"a retried order is acknowledged without a command", "TestAcknowledgementOfOrderWaitsForSlowNode", disabledServes, false,
+		acknowledgeFromPreview,
+	},
+}
+
+var acknowledgeFromPreview = mutant.Edit{
+	Path: "cluster/replicate",
+	Old:  "if err != nil || !changes && !(confirm && slices.ContainsFunc(reports, hasKey)) {",
+	New: `if err != nil || !changes {
+		for _, r := range slices.Clone(reports) {
+			r.Final = hasKey(r) && r.Refusal == 0
+			r.Complete = r.Final && len(r.MissingVersions) == 0
+		}`,
+}
+
+// TestMutants shows, with -replicate.mutants, that the simulation catches each bug. Without the flag it only checks that
+// each can still be planted.
+func TestMutants(t *testing.T) {
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
+			overlay := mutant.Overlay(t, []mutant.Edit{m.edit})
+			if !*tryMutants {
+				return
+			}
+			binary := t.TempDir() + "/mutant.test"
+			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-vet=off", "-o", binary, ".")
+			if out, err := build.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			tests := []string{m.schedule}
+			if m.random {
+				tests = append(tests, "TestRandomSchedules")
+			}
+			for _, test := range tests {
+				args := []string{"-test.run", "^" + test + "$", "-test.failfast", "-replicate.seeds", "200"}
+				out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput()
+				caught := regexp.MustCompile(regexp.QuoteMeta(m.violation) + ": .*").Find(out)
+				if err == nil || caught == nil {
+					t.Errorf("%s does not report that %s: %v\n%.2000s", test, m.violation, err, out)
+				}
+				t.Logf("%s: %s", test, caught)
+			}
+		})
+	}
+}

@@ -1,0 +1,216 @@
+package replicate
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+var seeds = flag.Uint64("replicate.seeds", 4, "the number of random schedules of each mix")
+
+// mix says what a random schedule may do besides adding and removing regions, rotating, and giving orders.
+type mix struct {
+	name                 string
+	promotions, restores bool
+}
+
+var mixes = []mix{
+	{name: "network"},
+	{name: "promotions", promotions: true},
+	{name: "restores", promotions: true, restores: true},
+}
+
+// TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions converge.
+// To repeat one schedule, pass -run TestRandomSchedules/MIX/SEED$ and a higher number of seeds. Two events at the same
+// instant may still happen in either order.
+func TestRandomSchedules(t *testing.T) {
+	for _, mix := range mixes {
+		for seed := range *seeds {
+			t.Run(fmt.Sprint(mix.name, "/", seed), func(t *testing.T) {
+				simulate(t, seed, func(w *world) {
+					run := &randomRun{world: w, mix: mix, rng: w.newRand(mix.name), backups: map[string][][]byte{}}
+					run.start()
+					for range 120 {
+						run.step()
+						time.Sleep(time.Duration(run.rng.ExpFloat64() * float64(time.Second)))
+					}
+					run.heal()
+				})
+			})
+		}
+	}
+}
+
+type randomRun struct {
+	*world
+	mix        mix
+	rng        *rand.Rand
+	backups    map[string][][]byte
+	operations sync.WaitGroup
+}
+
+func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
+func (run *randomRun) start() {
+	names := []string{"a", "b", "c", "d"}[:3+run.rng.IntN(2)]
+	maxSkew := pick(run.rng, []time.Duration{time.Millisecond, 10 * time.Second})
+	for _, name := range names {
+		run.locked(func() { run.skews[name] = time.Duration(run.rng.Int64N(int64(maxSkew))) })
+		run.addRegion(name)
+	}
+	a := run.region("a")
+	for _, kind := range []keyKind{symmetric, pick(run.rng, []keyKind{asymmetric, asymmetric, imported})} {
+		a.createKey(kind)
+	}
+	for _, r := range run.all() {
+		run.backups[r.name] = append(run.backups[r.name], r.backup())
+	}
+	for _, k := range run.keys {
+		run.ok(a.add(k, run.region("b")))
+	}
+	level := pick(run.rng, []float64{0.02, 0.05, 0.15})
+	run.locked(func() { run.faults = faults{loss: level, duplicate: 2 * level, stall: level / 2} })
+}
+
+// step causes one fault, or starts one operation.
+func (run *randomRun) step() {
+	r := pick(run.rng, run.all())
+	switch n := run.rng.IntN(100); {
+	case n < 3:
+		run.cut(r)
+	case n < 5:
+		run.cut(r, pick(run.rng, r.peers()))
+	case n < 15:
+		run.reconnect()
+	case n < 20:
+		r.elect()
+	case n < 25:
+		run.locked(func() { run.replay(pick(run.rng, run.sent), 0) })
+	case n < 28 && run.mix.restores:
+		run.backups[r.name] = append(run.backups[r.name], r.backup())
+	case n < 31 && run.mix.restores:
+		var list []store.KeyRevocation
+		if run.rng.IntN(2) == 0 {
+			list = r.revocations()
+		}
+		r.stop()
+		r.restore(pick(run.rng, run.backups[r.name]), list).linkAll()
+	default:
+		operation := run.chooseOperation(r)
+		run.operations.Go(func() { _ = operation() }) // it may fail, and the invariants must hold even so
+	}
+}
+
+// chooseOperation returns an operation in r, or in a region that considers itself primary.
+func (run *randomRun) chooseOperation(r *region) func() error {
+	k := pick(run.rng, run.keys)
+	if r.key(k) == nil {
+		return func() error { return nil }
+	}
+	primary := r
+	if primaries := run.primaries(k); len(primaries) > 0 {
+		primary = pick(run.rng, primaries)
+	}
+	target := pick(run.rng, primary.peers())
+	switch n := run.rng.IntN(100); {
+	case n < 6 && run.mix.promotions:
+		return func() error { return r.promote(k) }
+	case n < 9 && run.mix.promotions:
+		return func() error { return r.promoteHere(k) }
+	case n < 12 && run.mix.promotions:
+		lost := pick(run.rng, r.peers()).name
+		return func() error { return r.promote(k, lost) }
+	case n < 20 && run.mix.promotions:
+		return func() error { return primary.takeOver(k, target) }
+	case n < 38:
+		return func() error { return primary.add(k, target) }
+	case n < 45:
+		return func() error { return primary.remove(k, target) }
+	case n < 62:
+		return func() error { _, err := primary.rotate(k); return err }
+	case n < 70:
+		return func() error { _, err := primary.startRotation(k); return err }
+	case n < 92:
+		order := pick(run.rng, []*storepb.GiveOrder{enable, enable, enable, undelete, undelete, disable, disable, destroy})
+		return func() error { _, err := primary.order(k, order); return err }
+	case n < 94:
+		return func() error { return r.apply(&storepb.DisableKey{KeyId: k.id[:]}) }
+	case n < 96:
+		return func() error { return r.apply(&storepb.CancelKeyDeletion{KeyId: k.id[:]}) }
+	}
+	return func() error { return r.apply(&storepb.EnableKey{KeyId: k.id[:]}) }
+}
+
+func (w *world) holders(k *trackedKey) []*region {
+	return slices.DeleteFunc(w.all(), func(r *region) bool { return r.key(k) == nil })
+}
+
+func (w *world) primaries(k *trackedKey) []*region {
+	return slices.DeleteFunc(w.holders(k), func(r *region) bool { return !replica.IsPrimary(r.key(k).Replication, r.name) })
+}
+
+// heal ends the faults. With a single primary region, the leaders must converge unaided. Otherwise an operator does what
+// the alerts advise, and then no region may have lost a version.
+func (run *randomRun) heal() {
+	run.locked(func() { run.faults = faults{} })
+	run.reconnect()
+	run.operations.Wait()
+	time.Sleep(retryTime)
+	primaries := map[*trackedKey]*region{}
+	for _, k := range run.keys {
+		primaries[k] = run.region("a")
+		if run.mix.promotions {
+			primaries[k] = run.merge(k)
+		}
+	}
+	if run.mix.promotions {
+		time.Sleep(retryTime)
+	}
+	for k, primary := range primaries {
+		run.requireConverged(k, primary)
+	}
+}
+
+// merge makes all regions replicas of one, with all versions that any of them has, and returns that region.
+func (run *randomRun) merge(k *trackedKey) *region {
+	holders := run.holders(k)
+	primary := slices.MaxFunc(holders, func(a, b *region) int {
+		x := a.key(k)
+		y := b.key(k)
+		return cmp.Or(cmp.Compare(x.Replication.GetRevision(), y.Replication.GetRevision()), cmp.Compare(x.Versions, y.Versions))
+	})
+	if primary.key(k).State == store.PendingDeletion {
+		primary.mustApply(&storepb.CancelKeyDeletion{KeyId: k.id[:]})
+	}
+	run.ok(primary.promote(k))
+	for _, r := range holders {
+		if r != primary {
+			run.ok(r.follow(k, primary))
+		}
+	}
+	for _, r := range primary.peers() {
+		run.ok(primary.add(k, r))
+	}
+	_, err := primary.order(k, destroy) // this supersedes the orders of all former primary regions
+	run.ok(err)
+	_, err = primary.order(k, undelete)
+	run.ok(err)
+	for _, r := range holders {
+		time.Sleep(maxRetryDelay + time.Second)
+		if !maps.Equal(r.key(k).material, primary.key(k).material) || !slices.Equal(r.key(k).inUse(), primary.key(k).inUse()) {
+			run.ok(r.promote(k))
+			primary = r
+		}
+	}
+	return primary
+}

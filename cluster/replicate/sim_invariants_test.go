@@ -1,0 +1,313 @@
+package replicate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// The ways in which the simulation reports a broken rule.
+const (
+	ciphertextLost   = "a ciphertext does not open"
+	disabledServes   = "a disabled key serves"
+	removedGetsKey   = "a removed region has a new version"
+	stateGoesBack    = "a key goes back"
+	regionsDisagree  = "the regions have not converged"
+	transferNoRecord = "a transfer was not audited"
+)
+
+// trackedKey holds the promises that operations have made about a key. The world's mutex guards it.
+//
+// The simulation assumes full load: a node encrypts or signs with every version as soon as it may. A ciphertext opens on
+// a node if that node unwraps the same material for its version.
+type trackedKey struct {
+	id   crypto.KeyID
+	name string
+	kind keyKind
+
+	// group numbers the sets of regions that must open each other's ciphertexts. A region joins its primary region's group
+	// when it is confirmed. It gets a group of its own when it is removed, restored or told to follow an outsider.
+	group    map[string]int
+	groups   int
+	mustOpen map[string]map[crypto.VersionID]string  // by region: the material of the ciphertexts that it must open
+	madeIn   map[crypto.VersionID]*region            // the region that has created each version
+	excused  map[string]map[crypto.VersionID]*region // by region: madeIn at the time of its last restore
+	usedIn   map[crypto.VersionID]string             // the region that has first put each version into use
+
+	disabledAt map[string]int64 // by region: the revision of the last disable or deletion that was reported as done
+
+	removals map[string]*removal // by removed region
+	adding   map[string]int      // by region: the number of running calls that add it
+	changes  map[string]int      // by region: counts the events that void the promise of a running call
+}
+
+// removal is a removal that all remaining regions know of.
+type removal struct {
+	remaining []string
+	earlier   map[crypto.VersionID]string // the versions that were in use by then
+}
+
+func newTrackedKey(kind keyKind) *trackedKey {
+	return &trackedKey{
+		id:         crypto.NewKeyID(),
+		kind:       kind,
+		group:      map[string]int{},
+		mustOpen:   map[string]map[crypto.VersionID]string{},
+		madeIn:     map[crypto.VersionID]*region{},
+		excused:    map[string]map[crypto.VersionID]*region{},
+		usedIn:     map[crypto.VersionID]string{},
+		disabledAt: map[string]int64{},
+		removals:   map[string]*removal{},
+		adding:     map[string]int{},
+		changes:    map[string]int{},
+	}
+}
+
+func (k *trackedKey) together(a, b string) bool {
+	return a == b || k.group[a] != 0 && k.group[a] == k.group[b]
+}
+
+func (k *trackedKey) leaveGroup(region string) {
+	k.groups++
+	k.group[region] = k.groups
+	k.changes[region]++
+}
+
+// forget releases a region from all promises, because it was restored or has deleted its material.
+func (k *trackedKey) forget(region string) {
+	k.leaveGroup(region)
+	delete(k.mustOpen, region)
+	k.excused[region] = maps.Clone(k.madeIn)
+	delete(k.disabledAt, region)
+	k.forgetRemovals(region, "")
+}
+
+// forgetRemovals drops the removals that a region knew of, unless its new primary region knows of them too.
+func (k *trackedKey) forgetRemovals(region, primary string) {
+	maps.DeleteFunc(k.removals, func(_ string, r *removal) bool {
+		return slices.Contains(r.remaining, region) && !slices.Contains(r.remaining, primary)
+	})
+}
+
+func (k *trackedKey) promiseOpen(region string, version crypto.VersionID, material string) {
+	if k.mustOpen[region] == nil {
+		k.mustOpen[region] = map[crypto.VersionID]string{}
+	}
+	k.mustOpen[region][version] = material
+}
+
+// beginAdd notes the start of a call that adds a region, and returns the function that notes its end.
+func (k *trackedKey) beginAdd(primary *region, target string) func(confirmed bool) {
+	delete(k.removals, target)
+	k.adding[target]++
+	k.changes["add "+target]++
+	changes := k.changes[primary.name] + k.changes[target]
+	return func(confirmed bool) {
+		k.adding[target]--
+		if !confirmed || changes != k.changes[primary.name]+k.changes[target] {
+			return
+		}
+		if k.group[primary.name] == 0 {
+			k.leaveGroup(primary.name)
+		}
+		k.group[target] = k.group[primary.name]
+		for version, material := range primary.fast.keys[k.id].material {
+			if k.usedIn[version] != "" {
+				k.promiseOpen(target, version, material)
+			}
+		}
+	}
+}
+
+// beginRemove notes the start of a call that removes a region, and returns the function that notes its end.
+func (k *trackedKey) beginRemove(primary *region, target string) func(known bool) {
+	countChanges := func() int { return k.changes["add "+target] + k.changes["primary"] + k.changes[primary.name] }
+	changes := countChanges()
+	isContested := k.adding[target] > 0
+	return func(known bool) {
+		if known && !isContested && changes == countChanges() {
+			k.removals[target] = &removal{primary.fast.keys[k.id].Replication.Regions, maps.Clone(k.usedIn)}
+		}
+	}
+}
+
+// violate fails the test, but only once for each rule. The caller must hold the mutex.
+func (w *world) violate(rule, format string, args ...any) {
+	if !w.violated[rule] {
+		w.violated[rule] = true
+		w.logf("VIOLATION: %s", rule)
+		w.t.Errorf("%s: %s", rule, fmt.Sprintf(format, args...))
+	}
+}
+
+// inUse returns the versions with which a node encrypts or signs while the key is enabled.
+func (k *keyState) inUse() []crypto.VersionID {
+	return slices.DeleteFunc(k.versions(), func(v crypto.VersionID) bool {
+		if k.Algorithm().Symmetric() {
+			return v != k.PrimaryVersion
+		}
+		return replica.IsUnused(k.Replication, v[:])
+	})
+}
+
+// checkProgress compares a region's keys with those before a command. It notes what the command has done to the promises,
+// and checks that nothing has gone back.
+func (w *world) checkProgress(r *region, before nodeState) {
+	for _, k := range w.keys {
+		old := before.keys[k.id]
+		now := r.fast.keys[k.id]
+		if now == nil || now == old {
+			continue
+		}
+		w.logf("    %s: %s: %s", r.name, k.name, now)
+		for version := range now.material {
+			if k.madeIn[version] == nil {
+				k.madeIn[version] = r
+			}
+			maker := k.madeIn[version]
+			if maker.name != r.name && !maker.audited[VersionRef{k.id, version}] {
+				w.violate(transferNoRecord, "%s has version %s of %s", r.name, version, k.name)
+			}
+		}
+		if old != nil {
+			k.noteChange(r, old, now)
+			w.checkForward(r, k, old, now)
+		}
+	}
+}
+
+func (k *keyState) String() string {
+	r := k.Replication
+	return fmt.Sprintf("%s, follows %q, regions %v, revision %d by %s, order {%v}, in use %.8s, pending %.8s, %d versions",
+		k.State, r.GetPrimaryRegion(), r.GetRegions(), r.GetRevision(), r.GetAuthor(), r.GetOrder(), k.inUse(),
+		k.NextVersion, len(k.material))
+}
+
+// noteChange ends the promises that an operator has given up, by removing a region or by choosing another primary region.
+func (k *trackedKey) noteChange(r *region, old, now *keyState) {
+	primary := now.Replication.GetPrimaryRegion()
+	isFirstReplica := old.Replication == nil && primary == r.name
+	if primary != old.Replication.GetPrimaryRegion() && !isFirstReplica {
+		k.changes["primary"]++
+		k.forgetRemovals(r.name, primary)
+		if k.together(r.name, primary) {
+			k.changes[r.name]++
+		} else {
+			k.leaveGroup(r.name)
+		}
+	}
+	for _, listed := range old.Replication.GetRegions() {
+		if primary == r.name && !slices.Contains(now.Replication.Regions, listed) {
+			k.leaveGroup(listed)
+		}
+	}
+}
+
+func (w *world) checkForward(r *region, k *trackedKey, old, now *keyState) {
+	was := old.Replication
+	is := now.Replication
+	isVersionGone := slices.ContainsFunc(old.versions(), func(v crypto.VersionID) bool {
+		return now.material[v] != old.material[v]
+	})
+	isRevisionLower := is.GetRevision() < was.GetRevision() && is.GetAuthor() == was.GetAuthor()
+	if isVersionGone && k.kind != imported || isRevisionLower || is.GetOrder().GetRevision() < was.GetOrder().GetRevision() {
+		w.violate(stateGoesBack, "%s in %s was\n%s, and is\n%s", k.name, r.name, old, now)
+	}
+}
+
+// checkInvariants checks the three invariants on both nodes of every region. The caller must hold the mutex.
+func (w *world) checkInvariants() {
+	for _, k := range w.keys {
+		for _, r := range w.regions {
+			w.noteUse(k, r)
+		}
+		for _, r := range w.regions {
+			w.checkNode(k, r.name, r.fast.keys[k.id])
+			w.checkNode(k, r.name, r.slow.keys[k.id])
+		}
+	}
+}
+
+// noteUse promises the ciphertexts that a region can make now to the other regions of its group, and to its own nodes.
+func (w *world) noteUse(k *trackedKey, r *region) {
+	state := r.fast.keys[k.id]
+	if state == nil {
+		return
+	}
+	for _, version := range state.inUse() {
+		isNew := k.usedIn[version] == ""
+		if isNew {
+			k.usedIn[version] = r.name
+			// A listed region counts even if the call that added it has timed out, because the leader completes that.
+			for _, listed := range replica.Others(state.Replication, r.name) {
+				if k.excused[listed][version] == nil {
+					k.promiseOpen(listed, version, state.material[version])
+				}
+			}
+		}
+		// Two former primary regions keep signing with their own versions while those are being merged.
+		if state.State != store.Enabled || k.kind == asymmetric && !isNew {
+			continue
+		}
+		for name := range w.regions {
+			// An ordinary key is usable before every node has it, and so is a version of an ordinary asymmetric key.
+			isOrdinary := k.kind != symmetric || r.slow.keys[k.id] == nil
+			if k.together(name, r.name) && !(name == r.name && isOrdinary) {
+				k.promiseOpen(name, version, state.material[version])
+			}
+		}
+	}
+}
+
+func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
+	for version, material := range k.mustOpen[region] {
+		if state == nil || state.material[version] != material {
+			w.violate(ciphertextLost, "a node of %s lacks version %s of %s", region, version, k.name)
+		}
+	}
+	if state == nil {
+		return
+	}
+	order := state.Replication.GetOrder()
+	isLifted := order.GetKind() == storepb.Order_ENABLE && order.Revision > k.disabledAt[region]
+	if k.disabledAt[region] != 0 && state.State == store.Enabled && !isLifted {
+		w.violate(disabledServes, "%s in %s, which has acknowledged the order at %d", k.name, region, k.disabledAt[region])
+	}
+	if removal := k.removals[region]; removal != nil {
+		for version := range state.material {
+			if removal.earlier[version] == "" && slices.Contains(removal.remaining, k.usedIn[version]) {
+				w.violate(removedGetsKey, "%s has version %s of %s", region, version, k.name)
+			}
+		}
+	}
+}
+
+// requireConverged checks that every region that the primary region lists has its shared properties and its versions, and
+// that no version is pending.
+func (w *world) requireConverged(k *trackedKey, primary *region) {
+	w.t.Helper()
+	want := primary.key(k)
+	for _, name := range want.Replication.GetRegions() {
+		got := w.region(name).key(k)
+		w.require(got != nil, "%s: %s lacks %s", regionsDisagree, name, k.name)
+		agree := got.Replication.GetPrimaryRegion() == primary.name &&
+			got.Replication.Revision == want.Replication.Revision &&
+			slices.Equal(got.Replication.Regions, want.Replication.Regions) &&
+			proto.Equal(got.Replication.Order, want.Replication.Order) &&
+			got.PrimaryVersion == want.PrimaryVersion &&
+			got.NextVersion.IsZero() &&
+			got.RotationInterval == want.RotationInterval &&
+			maps.Equal(got.material, want.material) &&
+			slices.Equal(got.inUse(), want.inUse())
+		w.require(agree, "%s: %s is\n%s in %s, but\n%s in %s", regionsDisagree, k.name, want, primary.name, got, name)
+	}
+	status := primary.status()
+	w.require(len(status.Problems) == 0 && status.PendingKeys == 0, "%s: %s reports %+v", regionsDisagree, primary.name, status)
+}

@@ -1,0 +1,170 @@
+package replicate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"meridian/cluster/wait"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+// attemptTimeout is how long the network lets a sender wait for a response.
+const attemptTimeout = 10 * time.Second
+
+var errNoResponse = errors.New("no response")
+
+// faults are the probabilities with which things go wrong. The zero value is a healthy system.
+type faults struct {
+	loss      float64 // of a request, and again of its response
+	duplicate float64 // a request arrives a second time, up to a minute later
+	stall     float64 // a message, a commit or the slow node takes seconds, so that others overtake it
+}
+
+// delay returns the duration of one step. It is drawn in nanoseconds, so that the seed decides the order of events.
+func (f faults) delay(rng *rand.Rand) time.Duration {
+	limit := 20 * time.Millisecond
+	if rng.Float64() < f.stall {
+		limit = 7 * time.Second
+	}
+	return 1 + time.Duration(rng.Int64N(int64(limit)))
+}
+
+// message is a request on the network. Its secret stands for the signature.
+type message struct {
+	from, to string
+	secret   crypto.Secret
+	request  []byte
+}
+
+func (m message) decoded() *storepb.SyncRequest { return must(DecodeRequest(m.request, m.from)) }
+
+// endpoint is a region's Transport.
+type endpoint struct{ r *region }
+
+func (e endpoint) Send(ctx context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, request []byte) (Reply, error) {
+	if err := ctx.Err(); err != nil {
+		return Reply{}, err
+	}
+	w := e.r.w
+	m := message{e.r.name, peer.Id, bytes.Clone(secret), request}
+	type response struct {
+		reply Reply
+		err   error
+	}
+	responses := make(chan response, 1)
+
+	w.mu.Lock()
+	rng := w.linkRand(m.from, m.to)
+	requestLost := rng.Float64() < w.faults.loss || w.isCut(m.from, m.to)
+	responseLost := rng.Float64() < w.faults.loss
+	hangs := rng.IntN(2) == 0 // otherwise the sender notices a loss at once
+	there := w.faults.delay(rng)
+	back := w.faults.delay(rng)
+	if !w.isCut(m.from, m.to) && rng.Float64() < w.faults.duplicate {
+		w.replay(m, time.Duration(rng.Int64N(int64(time.Minute))))
+	}
+	w.sent = append(w.sent, m)
+	intercept := w.intercept
+	w.mu.Unlock()
+
+	w.running.Go(func() {
+		if wait.Sleep(w.ctx, there, nil) != nil {
+			return
+		}
+		r := response{err: errNoResponse}
+		switch {
+		case requestLost:
+		case intercept != nil:
+			r.reply, r.err = intercept(m)
+		default:
+			r.reply, r.err = w.serve(m)
+		}
+		if responseLost {
+			r = response{err: errNoResponse}
+		}
+		if wait.Sleep(w.ctx, back, nil) == nil && !(hangs && r.err == errNoResponse) {
+			responses <- r
+		}
+	})
+	select {
+	case r := <-responses:
+		return r.reply, r.err
+	case <-time.After(attemptTimeout):
+		return Reply{}, errNoResponse
+	case <-ctx.Done():
+		return Reply{}, ctx.Err()
+	}
+}
+
+// serve authenticates a request as the API does, and passes it to the region that has the name now.
+func (w *world) serve(m message) (Reply, error) {
+	r := w.region(m.to)
+	secret, _, err := r.Secret(r.ctx, m.from)
+	if isRejected(err) || err == nil && !bytes.Equal(secret, m.secret) {
+		return Reply{}, reject("%s does not accept the link with %s", m.to, m.from)
+	}
+	if err != nil {
+		return Reply{}, err
+	}
+	return r.Receive(r.ctx, m.from, secret, m.request, r.Propose)
+}
+
+// replay delivers a request again after a delay. Unlike the API, the simulation accepts a signature any number of times.
+func (w *world) replay(m message, after time.Duration) {
+	w.running.Go(func() {
+		if wait.Sleep(w.ctx, after, nil) == nil {
+			_, _ = w.serve(m) // the attacker has no use for the response
+		}
+	})
+}
+
+// linkRand returns the source of randomness of one direction of a link, so that concurrent senders do not share one.
+func (w *world) linkRand(from, to string) *rand.Rand {
+	name := from + ">" + to
+	if w.linkRands[name] == nil {
+		w.linkRands[name] = w.newRand(name)
+	}
+	return w.linkRands[name]
+}
+
+func (w *world) isCut(from, to string) bool { return w.cuts[[2]string{from, to}] }
+
+// cut drops all requests between a region and the given ones, or all others if none is given.
+func (w *world) cut(r *region, others ...*region) {
+	if len(others) == 0 {
+		others = w.all()
+	}
+	w.locked(func() {
+		for _, other := range others {
+			w.logf("%s is cut off from %s", r.name, other.name)
+			w.cuts[[2]string{r.name, other.name}] = true
+			w.cuts[[2]string{other.name, r.name}] = true
+		}
+	})
+}
+
+// reconnect undoes all cuts.
+func (w *world) reconnect() {
+	w.locked(func() {
+		w.logf("all regions are connected")
+		clear(w.cuts)
+	})
+}
+
+// setIntercept lets a function stand in for the delivery of each request. It can pass a request on to serve.
+func (w *world) setIntercept(intercept func(message) (Reply, error)) {
+	w.locked(func() { w.intercept = intercept })
+}
+
+// takeSent returns the requests that have been sent since the last call.
+func (w *world) takeSent() (sent []message) {
+	w.locked(func() {
+		sent = w.sent
+		w.sent = nil
+	})
+	return sent
+}

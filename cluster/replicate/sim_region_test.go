@@ -1,0 +1,357 @@
+package replicate
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	mathrand "math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/keys"
+	"meridian/cluster/wait"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// region is a simulated region with a real store and a real keyring. It stands for two nodes. The fast node has a command
+// as soon as it is applied, and serves all reads of the Service. The slow node has it only when Propose returns.
+//
+// A restore makes a new region with the same name, so that the former nodes can keep running.
+type region struct {
+	*crypto.Keyring
+	*Service
+	w            *world
+	name         string
+	skew         time.Duration
+	transportKey *crypto.TransportKey
+	store        *store.Store
+	ctx          context.Context // done once the region's nodes have stopped
+	stop         context.CancelFunc
+
+	sealed, exportOff atomic.Bool
+
+	// The world's mutex guards the remaining fields.
+	rng        *mathrand.Rand
+	fast, slow nodeState
+	lag        time.Duration          // if not 0, how far the slow node is behind
+	onPropose  func(*storepb.Command) // runs before a command enters the log, and may block
+	syncer     *Syncer                // nil while the region has no leader
+	endTerm    context.CancelFunc
+	audited    map[VersionRef]bool // the versions that have an audit record of a transfer
+	largest    int                 // the size of the largest command
+}
+
+// nodeState is what a node would serve for the keys that the simulation follows.
+type nodeState struct {
+	index uint64
+	keys  map[crypto.KeyID]*keyState
+}
+
+// keyState is a key with its unwrapped material.
+type keyState struct {
+	*store.Key
+	material map[crypto.VersionID]string
+}
+
+// newRegion opens an empty store. The caller must fill it.
+func (w *world) newRegion(name string, ring *crypto.Keyring, transportKey *crypto.TransportKey) *region {
+	r := &region{Keyring: ring, w: w, name: name, transportKey: transportKey, audited: map[VersionRef]bool{}}
+	w.locked(func() {
+		w.opened++
+		r.rng = w.newRand(fmt.Sprint("region", w.opened))
+		r.skew = w.skews[name]
+		path := filepath.Join(w.dir, fmt.Sprint(w.opened), "state.db")
+		r.store = must(store.Open(store.Config{Path: path, InitialMmapSize: 64 << 20}))
+	})
+	w.t.Cleanup(func() { check(r.store.Close()) })
+	r.ctx, r.stop = context.WithCancel(w.ctx)
+	r.Service = New(Config{
+		RegionID:       name,
+		Account:        "1234567890123456",
+		Region:         r,
+		Transport:      endpoint{r},
+		ExportKeys:     func() bool { return !r.exportOff.Load() },
+		RecordTransfer: r.recordTransfer,
+		Now:            r.now,
+	})
+	return r
+}
+
+// initialize makes an empty store that of a new region.
+func (r *region) initialize() {
+	r.mustApply(&storepb.InitRegion{
+		ClusterId:    randomID(),
+		DataEpoch:    randomID(),
+		Region:       r.name,
+		Account:      r.cfg.Account,
+		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k1", Ciphertext: []byte("keyring")}},
+		Canary:       []byte("canary"),
+		FeatureLevel: store.FeatureLevel,
+	})
+	wrapped := must(r.Wrap(keys.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
+	r.mustApply(&storepb.AddTransportKey{Public: r.transportKey.Public().Bytes(), Wrapped: wrapped})
+}
+
+func randomID() []byte {
+	id := make([]byte, 16)
+	rand.Read(id)
+	return id
+}
+
+func (r *region) now() time.Time { return time.Now().Add(r.skew + time.Duration(r.w.skipped.Load())) }
+
+func (r *region) recordTransfer(_ string, versions []VersionRef) error {
+	r.w.locked(func() {
+		for _, v := range versions {
+			r.audited[v] = true
+		}
+	})
+	return nil
+}
+
+func (r *region) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error) {
+	if r.sealed.Load() {
+		return nil, keys.ErrSealed
+	}
+	return r.Keyring.Unwrap(b, wrapped)
+}
+
+func (r *region) TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error) {
+	_, err := v.TransportKey(version)
+	return r.transportKey, err
+}
+
+func (r *region) Read(ctx context.Context, f func(*store.View) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	v, err := r.store.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	return f(v)
+}
+
+// Propose applies a command after a delay, and returns once the slow node has it too. As in Raft, a caller that gives up
+// does not take the command back.
+func (r *region) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	var commit, lag time.Duration
+	var onPropose func(*storepb.Command)
+	r.w.locked(func() {
+		commit = r.w.faults.delay(r.rng)
+		lag = r.w.faults.delay(r.rng) + r.lag
+		onPropose = r.onPropose
+	})
+	done := make(chan *storepb.Result, 1)
+	r.w.running.Go(func() {
+		if onPropose != nil {
+			onPropose(c)
+		}
+		if wait.Sleep(r.ctx, commit, nil) != nil {
+			return
+		}
+		result, state := r.commit(c)
+		if wait.Sleep(r.ctx, lag, nil) == nil {
+			r.release(state)
+			done <- result
+		}
+	})
+	select {
+	case result := <-done:
+		return result, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-r.ctx.Done():
+		return nil, r.ctx.Err()
+	}
+}
+
+// commit applies a command on the fast node, and checks the invariants.
+func (r *region) commit(c *storepb.Command) (*storepb.Result, nodeState) {
+	r.w.mu.Lock()
+	defer r.w.mu.Unlock()
+	c = &storepb.Command{Version: store.CommandVersion, Id: randomID(), StampUnixMs: r.now().UnixMilli(), Body: c.Body}
+	data := must(proto.Marshal(c))
+	r.largest = max(r.largest, len(data))
+	result := must(r.store.Apply([]store.Entry{{Index: r.fast.index + 1, Term: 1, Data: data}}))[0]
+	before := r.fast
+	r.fast = r.readState()
+	r.w.checkProgress(r, before)
+	r.w.checkInvariants()
+	return result, r.fast
+}
+
+// release lets the slow node catch up to a state.
+func (r *region) release(state nodeState) {
+	r.w.locked(func() {
+		if state.index > r.slow.index {
+			r.slow = state
+			r.w.checkInvariants()
+		}
+	})
+}
+
+func (r *region) readState() nodeState {
+	v := must(r.store.View())
+	defer v.Close()
+	state := nodeState{index: v.Index(), keys: map[crypto.KeyID]*keyState{}}
+	for _, tracked := range r.w.keys {
+		k, err := v.Key(tracked.id)
+		if err == store.ErrKeyNotFound {
+			continue
+		}
+		check(err)
+		if old := r.fast.keys[k.ID]; old != nil && old.Key == k { // the store's cache has kept it, so it is unchanged
+			state.keys[k.ID] = old
+			continue
+		}
+		material := map[crypto.VersionID]string{}
+		for _, version := range must(v.Versions(k.ID)) {
+			binding := crypto.MaterialBinding(r.name, k.ID, version.ID, version.Algorithm)
+			material[version.ID] = string(must(r.Keyring.Unwrap(binding, version.Wrapped)))
+		}
+		state.keys[k.ID] = &keyState{k, material}
+	}
+	return state
+}
+
+// commandOf returns the command with the given body, such as a *storepb.CreateKey.
+func commandOf(body proto.Message) *storepb.Command {
+	c := new(storepb.Command)
+	fields := c.ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()
+	for i := range fields.Len() {
+		if field := fields.Get(i); field.Message() == body.ProtoReflect().Descriptor() {
+			proto.Merge(c.ProtoReflect().Mutable(field).Message().Interface(), body)
+		}
+	}
+	return c
+}
+
+// apply applies a command on both nodes at once, and turns a rejection into an error.
+func (r *region) apply(body proto.Message) error {
+	_, err := r.propose(r.ctx, r.proposeAtOnce, commandOf(body))
+	return err
+}
+
+func (r *region) mustApply(body proto.Message) { check(r.apply(body)) }
+
+func (r *region) proposeAtOnce(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
+	result, state := r.commit(c)
+	r.release(state)
+	return result, nil
+}
+
+// elect starts a new term with a new Syncer, which runs as it does on a real leader.
+func (r *region) elect() {
+	r.depose()
+	ctx, endTerm := context.WithCancel(r.ctx)
+	syncer := r.NewSyncer()
+	var phase time.Duration
+	r.w.locked(func() {
+		r.syncer = syncer
+		r.endTerm = endTerm
+		phase = time.Duration(r.rng.Int64N(int64(PollInterval)))
+	})
+	r.w.running.Go(func() {
+		for pause := phase; wait.Sleep(ctx, pause, nil) == nil; {
+			more, err := syncer.Step(ctx)
+			if err != nil && ctx.Err() == nil {
+				r.w.t.Errorf("the leader of %s fails: %v", r.name, err)
+			}
+			pause = PollInterval
+			if more {
+				pause = time.Microsecond
+			}
+		}
+	})
+}
+
+// depose leaves the region without a Syncer.
+func (r *region) depose() {
+	r.w.locked(func() {
+		if r.syncer != nil {
+			r.endTerm()
+			r.syncer = nil
+		}
+	})
+}
+
+// setLimits changes the region's limits while nothing reads them.
+func (r *region) setLimits(keys, versions, aliases int) {
+	synctest.Wait()
+	r.cfg.MaxKeys = keys
+	r.cfg.MaxVersions = versions
+	r.cfg.MaxAliases = aliases
+}
+
+// key returns the key as the fast node has it, or nil.
+func (r *region) key(k *trackedKey) (state *keyState) {
+	r.w.locked(func() { state = r.fast.keys[k.id] })
+	return state
+}
+
+func (r *region) status() Status {
+	var syncer *Syncer
+	r.w.locked(func() { syncer = r.syncer })
+	return syncer.Status()
+}
+
+// backup returns a copy of the region's state.
+func (r *region) backup() []byte {
+	var copied bytes.Buffer
+	v := must(r.store.Snapshot())
+	defer v.Close()
+	check(v.Persist(&copied))
+	return copied.Bytes()
+}
+
+// revocations returns the list that a region keeps outside its backups.
+func (r *region) revocations() []store.KeyRevocation {
+	return must(store.FromView(r.store, (*store.View).KeyRevocations))
+}
+
+// restore replaces the region by one that starts from a backup and a list, which may be nil. The new region is not
+// linked. The former nodes get no more requests, but keep running until the caller stops them.
+func (r *region) restore(backup []byte, list []store.KeyRevocation) *region {
+	w := r.w
+	restored := w.newRegion(r.name, r.Keyring, r.transportKey)
+	check(restored.store.Restore(bytes.NewReader(backup)))
+	index, _ := restored.store.Applied()
+	check(restored.store.ForceNewCluster(&store.NewClusterConfig{
+		DataEpoch:   randomID(),
+		Index:       index + 1,
+		Term:        1,
+		At:          r.now(),
+		Roster:      new(storepb.Roster),
+		Withdrawals: list,
+	}))
+	w.locked(func() {
+		w.logf("%s is restored to index %d, with a list of %d keys", r.name, index, len(list))
+		restored.fast = restored.readState()
+		restored.slow = restored.fast
+		w.regions[r.name] = restored
+		for _, k := range w.keys {
+			k.forget(r.name)
+		}
+	})
+	restored.elect()
+	return restored
+}
+
+// versions returns the ids of the key's versions, sorted.
+func (k *keyState) versions() []crypto.VersionID {
+	return slices.SortedFunc(maps.Keys(k.material), func(a, b crypto.VersionID) int { return bytes.Compare(a[:], b[:]) })
+}

@@ -1,0 +1,391 @@
+package replicate
+
+// The simulation runs real stores, keyrings, Services and Syncers on a simulated clock and a simulated network. It checks
+// the invariants of package replica after every command; see sim_invariants_test.go.
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// retryTime is long enough for a leader to retry twice, and too short for the periodic comparison.
+const retryTime = 2*maxRetryDelay + 2*attemptTimeout
+
+// world is a set of regions with the network between them.
+type world struct {
+	t       *testing.T
+	seed    uint64
+	dir     string
+	start   time.Time
+	ctx     context.Context
+	running sync.WaitGroup
+	skipped atomic.Int64 // the time by which all clocks have jumped
+
+	mu        sync.Mutex
+	regions   map[string]*region
+	skews     map[string]time.Duration
+	opened    int
+	keys      []*trackedKey
+	faults    faults
+	cuts      map[[2]string]bool
+	linkRands map[string]*rand.Rand
+	intercept func(message) (Reply, error)
+	sent      []message
+	events    []string
+	violated  map[string]bool
+}
+
+// check stops at an error that no schedule should cause. It panics because it may run on any goroutine.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+// simulate runs a test in a world without regions, and prints the events if it fails.
+func simulate(t *testing.T, seed uint64, test func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		w := &world{
+			t:         t,
+			seed:      seed,
+			dir:       memoryDir(t),
+			start:     time.Now(),
+			ctx:       ctx,
+			regions:   map[string]*region{},
+			skews:     map[string]time.Duration{},
+			cuts:      map[[2]string]bool{},
+			linkRands: map[string]*rand.Rand{},
+			violated:  map[string]bool{},
+		}
+		defer func() {
+			stop()
+			w.running.Wait()
+			if t.Failed() {
+				t.Logf("events:\n%s", strings.Join(w.events, "\n"))
+			}
+		}()
+		test(w)
+	})
+}
+
+// memoryDir returns a temporary directory, in memory if possible, because a store syncs every commit.
+func memoryDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "meridian-test-")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { check(os.RemoveAll(dir)) })
+	return dir
+}
+
+func (w *world) locked(do func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	do()
+}
+
+func (w *world) newRand(name string) *rand.Rand {
+	return rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, w.seed, name))))
+}
+
+// logf records an event. The caller must hold the mutex.
+func (w *world) logf(format string, args ...any) {
+	w.events = append(w.events, fmt.Sprintf("%9.3f ", time.Since(w.start).Seconds())+fmt.Sprintf(format, args...))
+}
+
+// addRegion starts a region, and links it with all others.
+func (w *world) addRegion(name string) *region {
+	ring := must(crypto.GenerateKeyring())
+	w.t.Cleanup(ring.Close)
+	r := w.newRegion(name, ring, must(crypto.GenerateTransportKey()))
+	r.initialize()
+	w.locked(func() { w.regions[name] = r })
+	r.linkAll()
+	r.elect()
+	return r
+}
+
+func (w *world) region(name string) (r *region) {
+	w.locked(func() { r = w.regions[name] })
+	return r
+}
+
+// all returns the regions, sorted by name.
+func (w *world) all() (all []*region) {
+	w.locked(func() {
+		for _, name := range slices.Sorted(maps.Keys(w.regions)) {
+			all = append(all, w.regions[name])
+		}
+	})
+	return all
+}
+
+func (r *region) peers() []*region {
+	return slices.DeleteFunc(r.w.all(), func(other *region) bool { return other.name == r.name })
+}
+
+func (r *region) linkAll() {
+	for _, peer := range r.peers() {
+		peer.linkTo(r, r.linkTo(peer, nil))
+	}
+}
+
+func (r *region) linkTo(peer *region, invitation []byte) []byte {
+	public := peer.transportKey.Public()
+	pin := public.Fingerprint()
+	r.mustApply(&storepb.TrustRegion{Region: &storepb.TrustedRegion{Id: peer.name, TransportKey: pin[:]}, Limit: 16})
+	request := LinkRequest{Peer: peer.name, TransportKey: public, TransportVersion: 1, Invitation: invitation}
+	return must(r.Link(r.ctx, request, r.proposeAtOnce))
+}
+
+// keyKind is a kind of key that replicates in its own way.
+type keyKind string
+
+const (
+	symmetric  keyKind = "symmetric"
+	asymmetric keyKind = "asymmetric"
+	imported   keyKind = "imported"
+)
+
+func (kind keyKind) algorithm() crypto.Algorithm {
+	if kind == asymmetric {
+		return crypto.AlgorithmECP256
+	}
+	return crypto.AlgorithmXAES256GCM
+}
+
+func (kind keyKind) newMaterial() crypto.Secret {
+	if kind == asymmetric {
+		return must(must(crypto.GenerateKey(kind.algorithm())).Marshal())
+	}
+	return crypto.NewMaterial(kind.algorithm())
+}
+
+// createKey creates a key with material, for which the simulation checks the invariants.
+func (r *region) createKey(kind keyKind) *trackedKey {
+	k := newTrackedKey(kind)
+	r.w.locked(func() {
+		k.id[0] = byte(len(r.w.keys)) // keys are sent in the order of their ids
+		k.name = fmt.Sprint(kind, len(r.w.keys))
+		r.w.keys = append(r.w.keys, k)
+	})
+	r.storeKey(k.id, kind)
+	return k
+}
+
+func (r *region) storeKey(id crypto.KeyID, kind keyKind) {
+	version := crypto.NewVersionID()
+	if kind == imported {
+		r.mustApply(&storepb.CreateKey{KeyId: id[:], Origin: replica.OriginExternal})
+		check(r.importMaterial(id, version, kind.newMaterial()))
+		return
+	}
+	wrapped := must(r.Wrap(crypto.MaterialBinding(r.name, id, version, kind.algorithm()), kind.newMaterial()))
+	c := &storepb.CreateKey{KeyId: id[:], VersionId: version[:], Algorithm: uint32(kind.algorithm()), Wrapped: wrapped}
+	if kind == asymmetric {
+		c.Spec = "EC_P256"
+		c.Usage = "SIGN/VERIFY"
+	}
+	r.mustApply(c)
+}
+
+func (r *region) importMaterial(id crypto.KeyID, version crypto.VersionID, material []byte) error {
+	binding := crypto.MaterialBinding(r.name, id, version, imported.algorithm())
+	return r.apply(&storepb.ImportKeyMaterial{
+		KeyId:       id[:],
+		VersionId:   version[:],
+		Algorithm:   uint32(binding.Algorithm),
+		Wrapped:     must(r.Wrap(binding, material)),
+		Fingerprint: must(r.Fingerprint(binding, material)),
+	})
+}
+
+// record logs the start of an operation. The returned function logs its result, and returns the same error.
+func (r *region) record(k *trackedKey, format string, args ...any) func(error) error {
+	what := fmt.Sprintf("%s: %s: %s", r.name, k.name, fmt.Sprintf(format, args...))
+	r.w.locked(func() { r.w.logf("%s ...", what) })
+	return func(err error) error {
+		r.w.locked(func() {
+			r.w.logf("%s: error %v", what, err)
+			r.w.checkInvariants()
+		})
+		return err
+	}
+}
+
+// add is "meridian key replica add".
+func (r *region) add(k *trackedKey, target *region) error {
+	done := r.record(k, "add %s", target.name)
+	var finish func(confirmed bool)
+	r.w.locked(func() { finish = k.beginAdd(r, target.name) })
+	_, err := r.Add(r.ctx, AddRequest{Key: k.id, Region: target.name}, r.Propose)
+	r.w.locked(func() { finish(err == nil) })
+	return done(err)
+}
+
+// takeOver is "meridian key replica add --take-over".
+func (r *region) takeOver(k *trackedKey, target *region) error {
+	if target.key(k) != nil {
+		if err := target.follow(k, r); err != nil {
+			return err
+		}
+	}
+	return r.add(k, target)
+}
+
+// remove is "meridian key replica remove".
+func (r *region) remove(k *trackedKey, target *region) error {
+	done := r.record(k, "remove %s", target.name)
+	var finish func(known bool)
+	r.w.locked(func() { finish = k.beginRemove(r, target.name) })
+	_, err := r.Remove(r.ctx, k.id, target.name, r.Propose)
+	r.w.locked(func() { finish(err == nil) })
+	return done(err)
+}
+
+func (r *region) follow(k *trackedKey, primary *region) error {
+	done := r.record(k, "follow %s", primary.name)
+	return done(r.Follow(r.ctx, k.id, primary.name, r.Propose))
+}
+
+// promoteHere promotes this region, and tells no other.
+func (r *region) promoteHere(k *trackedKey, lost ...string) error {
+	done := r.record(k, "promote, lost %v", lost)
+	return done(r.Promote(r.ctx, k.id, lost, false, r.Propose))
+}
+
+// promote is "meridian key promote".
+func (r *region) promote(k *trackedKey, lost ...string) error {
+	if err := r.Promote(r.ctx, k.id, lost, true, r.Propose); err != nil {
+		return r.record(k, "dry run of promote, lost %v", lost)(err)
+	}
+	for _, peer := range r.peers() {
+		isListed := slices.Contains(r.key(k).Replication.GetRegions(), peer.name)
+		if isListed && !slices.Contains(lost, peer.name) && peer.key(k) != nil {
+			if err := peer.follow(k, r); err != nil {
+				return err
+			}
+		}
+	}
+	return r.promoteHere(k, lost...)
+}
+
+func (r *region) addVersionCommand(k *store.Key, kind keyKind) *storepb.Command {
+	binding := crypto.MaterialBinding(r.name, k.ID, crypto.NewVersionID(), kind.algorithm())
+	return keys.AddVersion(k, keys.NewVersion{Place: binding, Wrapped: must(r.Wrap(binding, kind.newMaterial()))})
+}
+
+// startRotation adds a version, as automatic rotation does, and leaves the switch to the leader.
+func (r *region) startRotation(k *trackedKey) (crypto.VersionID, error) {
+	done := r.record(k, "add a version")
+	c := r.addVersionCommand(r.key(k).Key, k.kind)
+	_, err := r.propose(r.ctx, r.Propose, c)
+	return crypto.VersionID(c.GetAddKeyVersion().VersionId), done(err)
+}
+
+// rotate is CreateKeyVersion.
+func (r *region) rotate(k *trackedKey) (version crypto.VersionID, err error) {
+	if version = r.key(k).NextVersion; version.IsZero() {
+		version, err = r.startRotation(k)
+	} else {
+		_, err = r.Propose(r.ctx, commandOf(new(storepb.UseNonce)))
+	}
+	if err != nil {
+		return version, err
+	}
+	done := r.record(k, "finish the rotation to %.8s", version)
+	return version, done(r.FinishRotation(r.ctx, k.id, version, r.Propose))
+}
+
+// The orders that the command line can give.
+var (
+	enable   = &storepb.GiveOrder{Kind: storepb.Order_ENABLE}
+	disable  = &storepb.GiveOrder{Kind: storepb.Order_DISABLE}
+	destroy  = &storepb.GiveOrder{Kind: storepb.Order_DELETE, Days: 7}
+	undelete = &storepb.GiveOrder{Kind: storepb.Order_ENABLE, CancelDeletion: true}
+)
+
+// order changes a key's state everywhere, and returns the results in the other regions, as in "b done, c unknown".
+func (r *region) order(k *trackedKey, like *storepb.GiveOrder) (string, error) {
+	done := r.record(k, "order %v", like)
+	before := r.w.all()
+	order := &storepb.GiveOrder{KeyId: k.id[:], Kind: like.Kind, Days: like.Days, CancelDeletion: like.CancelDeletion}
+	key, outcomes, err := r.Order(r.ctx, order, r.Propose)
+	var results []string
+	r.w.locked(func() {
+		for _, o := range outcomes {
+			result, _ := o.OrderResult()
+			results = append(results, o.Region+" "+string(result))
+			wasRestored := !slices.Contains(before, r.w.regions[o.Region])
+			if result == protocol.OrderDone && like.Kind != storepb.Order_ENABLE && !wasRestored {
+				k.disabledAt[o.Region] = max(k.disabledAt[o.Region], key.Replication.Order.Revision)
+			}
+		}
+		r.w.logf("%s: %s: results %v", r.name, k.name, results)
+	})
+	return strings.Join(results, ", "), done(err)
+}
+
+// destroyDue deletes a key if its waiting period is over, as the leader does, and reports whether it is gone.
+func (r *region) destroyDue(k *trackedKey) bool {
+	r.w.locked(func() { k.forget(r.name) })
+	must(r.proposeAtOnce(r.ctx, commandOf(&storepb.DestroyKeys{KeyIds: [][]byte{k.id[:]}})))
+	return r.key(k) == nil
+}
+
+// ok fails the test at an error.
+func (w *world) ok(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// rejected fails the test unless err is a *RejectedError with the given text in it.
+func (w *world) rejected(err error, text string) {
+	w.t.Helper()
+	if !isRejected(err) || !strings.Contains(err.Error(), text) {
+		w.t.Fatalf("got the error %v, want a rejection with %q", err, text)
+	}
+}
+
+// incomplete fails the test unless err is an *IncompleteError with the given text in it.
+func (w *world) incomplete(err error, text string) {
+	w.t.Helper()
+	if !errors.As(err, new(*IncompleteError)) || !strings.Contains(err.Error(), text) {
+		w.t.Fatalf("got the error %v, want an incomplete operation with %q", err, text)
+	}
+}
+
+// require fails the test unless a condition holds.
+func (w *world) require(holds bool, format string, args ...any) {
+	w.t.Helper()
+	if !holds {
+		w.t.Fatalf(format, args...)
+	}
+}
