@@ -45,6 +45,11 @@ func keyErrorText(e *client.Error) (string, bool) {
 			text += "; the region's limits.version_interval sets the minimum age. " +
 				"To rotate sooner, lower that setting on every node and restart the nodes"
 		}
+	case protocol.CodeRejectedReplication:
+text = strings.ReplaceAll(text, "(Scope=all)", "(--everywhere)")
+case protocol.CodeRejectedReplicationPending:
+text += ". This region keeps trying, and the command can be repeated. To see each region: " +
+"meridian key replica list " + id
 	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument,
 		protocol.CodeRejectedStateModifiedFailed:
 		// The server's message is enough.

@@ -14,7 +14,10 @@ import (
 )
 
 // KeyMetadata is the API's description of a key, with a method that converts it for printing.
-type KeyMetadata client.KeyMetadata
+type KeyMetadata struct {
+client.KeyMetadata
+MultiRegion *MultiRegion
+}
 
 // Key is a key in the form in which commands print it.
 type Key struct {
@@ -38,6 +41,7 @@ type Key struct {
 	ProtectionReason   string    `json:"deletion_protection_description,omitempty"`
 	MaterialExpires    string    `json:"material_expires,omitempty"`
 	Aliases            []string  `json:"aliases"`
+MultiRegion *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
 	Use                *KeyUsage `json:"use,omitempty"` // set only by key describe and by previews
 	ResponseInfo
 }
@@ -65,6 +69,7 @@ func (m KeyMetadata) View(r client.Response) Key {
 		ProtectionReason:   m.DeletionProtectionDescription,
 		MaterialExpires:    m.MaterialExpireTime,
 		Aliases:            []string{},
+MultiRegion: m.MultiRegion.View(),
 		ResponseInfo:       NewResponseInfo(r),
 	}
 }
@@ -80,7 +85,7 @@ func (k Key) Write(w io.Writer) {
 		used = k.Use.FormatLastUse(k.Use.LastUse)
 		gaps = k.Use.Gaps()
 	}
-	cliout.Fields(w,
+	fields := []string{
 		"key", k.ID,
 		"arn", k.ARN,
 		"aliases", strings.Join(k.Aliases, ", "),
@@ -98,7 +103,8 @@ func (k Key) Write(w io.Writer) {
 		"deletion", k.protectionText(),
 		"last used", used,
 		"not counted", gaps,
-	)
+	}
+cliout.Fields(w, append(fields, k.regionFields()...)...)
 }
 
 // protectionText returns "protected", followed by the reason if there is one, or "" if deletion protection is off.
@@ -140,6 +146,7 @@ func (k Key) Preview(w io.Writer, ref string, lines ...string) {
 		aliases = strings.Join(k.Aliases, ", ")
 	}
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
+pairs = append(pairs, "  regions", k.MultiRegion.String())
 	if k.Use != nil {
 		pairs = append(pairs, k.Use.previewFields()...)
 	}

@@ -63,3 +63,87 @@ func (s *Session) ReplicatedKeys(ctx context.Context, live bool) ([]ReplicatedKe
 		params["Marker"] = page.Marker
 	}
 }
+
+// KeyRegions is a MultiRegion in the form in which commands print it.
+type KeyRegions struct {
+	Primary        string   `json:"primary_region"` // empty after that region has been restored
+	Regions        []string `json:"regions"`
+	LastOrder      string   `json:"last_order,omitempty"` // the last change with --everywhere: enable, disable or delete
+	PendingVersion string   `json:"pending_version,omitempty"`
+}
+
+// View converts m for printing. It returns nil if m is nil.
+func (m *MultiRegion) View() *KeyRegions {
+	if m == nil {
+		return nil
+	}
+	return &KeyRegions{m.PrimaryRegion, append([]string{}, m.Regions.RegionId...), m.Order, m.PendingKeyVersion}
+}
+
+// Has reports whether a region is one of the key's regions. r may be nil.
+func (r *KeyRegions) Has(region string) bool { return r != nil && slices.Contains(r.Regions, region) }
+
+// String lists the regions, and marks the primary one. It returns "" if r is nil.
+func (r *KeyRegions) String() string {
+	if r == nil {
+		return ""
+	}
+	var names []string
+	for _, region := range r.Regions {
+		if region == r.Primary {
+			region += " (primary)"
+		}
+		names = append(names, region)
+	}
+	return strings.Join(names, ", ")
+}
+
+// IsShared reports whether the key is in the region that described it, and in at least one more. That is not so for the
+// copy that a removed region keeps.
+func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.MultiRegion.Regions) > 1 }
+
+// CheckPrimary returns an error unless the region that described the key is its primary region. That includes a key that
+// has never been replicated. operation names the thing that needs the primary region.
+func (k Key) CheckPrimary(operation string) error {
+	switch r := k.MultiRegion; {
+	case r == nil || r.Primary == k.Region:
+		return nil
+	case r.Primary == "":
+		return fmt.Errorf("%s needs the primary region of key %s, which has had none since %s was restored: run "+
+			"meridian key promote %s in the region that should be primary", operation, k.ID, k.Region, k.ID)
+	default:
+		return fmt.Errorf("%s needs the primary region of key %s: pass --region %s or, if that region is lost, first "+
+			"run meridian key promote %s --lost %s", operation, k.ID, r.Primary, k.ID, r.Primary)
+	}
+}
+
+// regionFields returns the label and value pairs that describe a key's regions.
+func (k Key) regionFields() []string {
+	r := k.MultiRegion
+	if r == nil {
+		return nil
+	}
+	var primary, removed, order, pending string
+	switch {
+	case r.Primary == "":
+		primary = "none since this region was restored; see meridian key promote"
+	case !r.Has(r.Primary):
+		primary = r.Primary
+	}
+	if k.Region != "" && !r.Has(k.Region) {
+		removed = "is not one of the key's regions, and gets no new versions"
+	}
+	if r.LastOrder != "" {
+		order = r.LastOrder + " everywhere"
+	}
+	if r.PendingVersion != "" {
+		pending = r.PendingVersion + ", used once every region has it"
+	}
+	return []string{
+		"regions", r.String(),
+		"primary region", primary,
+		"this copy", removed,
+		"last order", order,
+		"pending version", pending,
+	}
+}

@@ -34,7 +34,7 @@ func (d *demo) runSteps(ctx context.Context) error {
 	first := d.layout.Regions[0]
 	second := d.layout.Regions[1]
 	for _, r := range d.layout.Regions {
-		if err := d.createKey(ctx, r); err != nil {
+		if err := d.createKey(ctx, r, demoAlias); err != nil {
 			return err
 		}
 	}
@@ -125,17 +125,20 @@ func (d *demo) runSteps(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.migrateRows(ctx, first, second)
+	if err := d.migrateRows(ctx, first, second); err != nil {
+return err
+}
+return d.loseRegion(ctx, first, second)
 }
 
 // createKey creates a key on one node of a region, and its alias on another.
-func (d *demo) createKey(ctx context.Context, r *devregion.Region) error {
+func (d *demo) createKey(ctx context.Context, r *devregion.Region, alias string) error {
 	var key struct{ KeyMetadata struct{ KeyId string } }
 	if err := d.call(ctx, r, r.Nodes[0], "Create a key", protocol.ActionCreateKey, nil, &key); err != nil {
 		return err
 	}
-	return d.call(ctx, r, r.Nodes[1], "Give the key the alias "+demoAlias, protocol.ActionCreateAlias,
-		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": demoAlias}, nil)
+	return d.call(ctx, r, r.Nodes[1], "Give the key the alias "+alias, protocol.ActionCreateAlias,
+		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": alias}, nil)
 }
 
 // expectWrongRegion checks that a region rejects another region's blob and names that region in the error.

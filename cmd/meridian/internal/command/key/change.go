@@ -29,6 +29,7 @@ type changeResult struct {
 	Reason   string              `json:"reason,omitempty"`
 	Use      *cli.KeyUsage       `json:"use,omitempty"`    // recent use of the key; dry runs only
 	Rights   *cli.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost; dry runs only
+Regions []regionResult `json:"regions,omitempty"` // with --everywhere: each region, this one first
 	cli.ResponseInfo
 }
 
@@ -97,49 +98,50 @@ func printChange(s *cli.Session, c changeResult, message string) error {
 	})
 }
 
-// newKeyStateCommand returns a subcommand that moves a key into state without asking for confirmation. A dry run fails
-// if the key is in one of invalidStates.
-func newKeyStateCommand(
-	v *cli.APICommand,
-	name, short, action, outcome, state string,
-	invalidStates ...string,
-) *cobra.Command {
-	var dryRun bool
-	c := &cobra.Command{
-		Use:     name + " KEY",
-		Short:   short,
-		Example: "  meridian key " + name + " alias/payments",
-	}
-	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		id, err := s.KeyID(ctx, key)
-		if err != nil {
-			return err
-		}
-		if dryRun && !s.Explain {
-			k, err := describeAndCheckState(ctx, s, id, name, invalidStates...)
-			if err != nil {
-				return err
-			}
-			return printDryRun(s, name, "key "+k.ID, "")
-		}
-		result := changeResult{Done: outcome, Key: id, State: state}
-		message := fmt.Sprintf("key %s is %s", id, outcome)
-		return applyChange(ctx, s, action, map[string]string{"KeyId": id}, result, message)
-	})
-	cli.AddDryRun(c, &dryRun)
-	return c
+func newKeyEnableCommand(v *cli.APICommand) *cobra.Command {
+var dryRun bool
+var scope scopeFlags
+c := &cobra.Command{
+Use: "enable KEY",
+Short: "Enable a disabled key",
+Long: `Enables a disabled key. --everywhere undoes "meridian key disable --everywhere",
+but a replica that was disabled with --here stays so.
+
+` + scopeHelp,
+Example: `  meridian key enable alias/payments
+  meridian key enable alias/payments --everywhere`,
+}
+v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+id, err := scope.findKey(ctx, s, key, "enable")
+if err != nil {
+return err
+}
+if dryRun && !s.Explain {
+return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
+}
+result := changeResult{Done: "enabled", Key: id, State: "Enabled"}
+params := map[string]string{"KeyId": id}
+return scope.apply(ctx, s, protocol.ActionEnableKey, params, result, "key "+id+" is enabled")
+})
+scope.addTo(c)
+cli.AddDryRun(c, &dryRun)
+return c
 }
 
 func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
+var scope scopeFlags
 	c := &cobra.Command{
 		Use:   "disable KEY",
 		Short: "Disable a key until it is enabled again",
+Long: "Disables a key until it is enabled again.\n\n" + scopeHelp,
 		Example: `  meridian key disable alias/payments
-  meridian key disable alias/payments --yes --reason "leak drill"`,
+  meridian key disable alias/payments --yes --reason "leak drill"
+  meridian key disable alias/payments --everywhere`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+scope: &scope,
 			operation: "disable",
 			action:    protocol.ActionDisableKey,
 			outcome:   "disabled",
@@ -152,6 +154,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 		})
 	})
 	f.AddTo(c)
+scope.addTo(c)
 	return c
 }
 
@@ -159,6 +162,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 // waiting period.
 func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
+var scope scopeFlags
 	days := cli.DefaultDeletionDays
 	c := &cobra.Command{
 		Use:   "delete KEY",
@@ -168,7 +172,9 @@ deleted with its aliases after the waiting period (--days).
 
 During the waiting period, "meridian key undelete" cancels the deletion. At
 feature level 5 or higher, root can still restore the key for three more days.
-After that, all data encrypted under the key is permanently lost.`,
+After that, all data encrypted under the key is permanently lost.
+
+` + scopeHelp,
 		Example: `  meridian key delete alias/payments --dry-run
   meridian key delete alias/payments --days 7 --yes --reason "service retired"`,
 	}
@@ -179,6 +185,7 @@ After that, all data encrypted under the key is permanently lost.`,
 		}
 		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+scope: &scope,
 			operation: "delete",
 			action:    protocol.ActionScheduleKeyDeletion,
 			outcome:   "waiting to be deleted",
@@ -196,6 +203,7 @@ After that, all data encrypted under the key is permanently lost.`,
 		})
 	})
 	f.AddTo(c)
+scope.addTo(c)
 	c.Flags().IntVar(&days, "days", cli.DefaultDeletionDays,
 		"waiting period in days before the key is deleted, 7 to 366")
 	return c
@@ -214,6 +222,7 @@ type destructiveChange struct {
 	previewLines  []string            // label and value pairs that the preview adds
 	invalidStates []string            // key states that rule the change out
 	check         func(cli.Key) error // an additional precondition; may be nil
+scope *scopeFlags // nil if the change is always regional
 }
 
 // confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
@@ -232,7 +241,14 @@ func confirmAndApply(
 	if err != nil {
 		return err
 	}
-	if err := cli.RejectStates(k, change.operation, change.invalidStates...); err != nil {
+var scope scopeFlags
+if change.scope != nil {
+scope = *change.scope
+if err := scope.check(k, change.operation); err != nil {
+return err
+}
+}
+	if err := scope.rejectStates(k, change.operation, change.invalidStates...); err != nil {
 		return err
 	}
 	if change.check != nil && !s.Explain {
@@ -240,11 +256,15 @@ func confirmAndApply(
 			return err
 		}
 	}
-	if err := f.Confirm(ctx, s, &k, ref, change.prompt, change.previewLines...); err != nil {
+prompt := change.prompt
+if scope.everywhere {
+prompt += " in all its regions"
+}
+	if err := f.Confirm(ctx, s, &k, ref, prompt, change.previewLines...); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
-		return changeResult{Use: k.Use}.printDryRun(s, change.operation, "key "+k.ID)
+		return changeResult{Use: k.Use}.printDryRun(s, change.operation, scope.subject(k))
 	}
 	params := f.Params(map[string]string{"KeyId": k.ID})
 	maps.Copy(params, change.params)
@@ -255,5 +275,5 @@ func confirmAndApply(
 		DeleteAt: change.deleteAt,
 		Reason:   f.Reason,
 	}
-	return applyChange(ctx, s, change.action, params, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
+	return scope.apply(ctx, s, change.action, params, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
 }

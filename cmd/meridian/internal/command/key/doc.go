@@ -1,8 +1,10 @@
 // Package key implements the commands that create, change and use the keys of a region: `meridian key`, `alias`,
 // `encrypt`, `decrypt`, `reencrypt`, `datakey`, `sign`, `verify` and `public-key`.
 //
-// A command that changes a key prints a changeResult, and so does every --dry-run. A destructiveChange also needs
-// confirmation. The cryptographic commands read from an argument, a file or stdin, and write to a file or stdout
+// A command that changes a key prints a changeResult, and so does its --dry-run; `key replica` and `key promote` have
+// results of their own. A destructiveChange also needs confirmation.
+//
+// The cryptographic commands read from an argument, a file or stdin, and write to a file or stdout
 // (dataFlags). Output files get mode 0600.
 //
 // The ciphertexts and signatures of an asymmetric key do not identify the key or its version. The user therefore names

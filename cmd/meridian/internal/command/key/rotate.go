@@ -60,6 +60,10 @@ exporting the public key.
 The newest version must be at least 7 days old, even if it is the first one.
 The setting limits.version_interval changes that minimum.
 
+A replicated key rotates in its primary region. The new version is pending, and
+the old one stays in use, until every region has it. If a region is away, the
+command exits with code 5, and the rotation finishes when that region returns.
+
 --every and --off change the automatic rotation schedule and do not create a
 version.`,
 		Example: `  meridian key rotate alias/payments
@@ -104,6 +108,10 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 		KeyVersion struct{ KeyId, KeyVersionId string }
 	}
 	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
+if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
+s.WarnAlways("The key keeps working with its current version. Repeating the command adds no second version. "+
+"To go on without a region: meridian key replica remove %s REGION", ref)
+}
 	if err != nil {
 		return err
 	}
@@ -148,12 +156,16 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg stri
 	return applyChange(ctx, s, protocol.ActionUpdateRotationPolicy, params, result, message)
 }
 
-// describeRotatableKey describes a key for a dry run, and fails if the key's state or origin rules out a new version.
+// describeRotatableKey describes a key for a dry run, and fails if the key's state, origin or region rules out a new
+// version.
 func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
 	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
 		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s has origin EXTERNAL, so it can have only one version", k.ID))
 	}
+if err == nil {
+err = k.CheckPrimary("rotation")
+}
 	return k, err
 }

@@ -79,6 +79,7 @@ func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []
 // deleted, restores it from the soft-deleted keys.
 func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
+var scope scopeFlags
 	c := &cobra.Command{
 		Use:   "undelete KEY",
 		Short: "Cancel the deletion of a key, or restore a recently deleted key",
@@ -86,38 +87,40 @@ func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 
 For three days after the deletion date, root can still restore the key by its
 full id (see "meridian key deleted"). A restored key is disabled and has no
-aliases.`,
+aliases. That works in one region at a time.
+
+` + scopeHelp,
 		Example: `  meridian key undelete alias/payments
   meridian key undelete 3f2a9c1e-7b4d-4e8a-9c56-1d0e8f7a6b21`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		id, err := s.KeyID(ctx, key)
+		id, err := scope.findKey(ctx, s, key, "undelete")
 		if err != nil {
 			return err
 		}
-		err = cancelDeletion(ctx, s, id, dryRun)
-		if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeForbiddenKeyNotFound {
-			return restoreDeletedKey(ctx, s, id, dryRun, err)
-		}
-		return err
+		err = cancelDeletion(ctx, s, scope, id, dryRun)
+switch {
+case !isKeyNotFound(err):
+return err
+case scope.everywhere:
+return clierr.Wrap(err, "a key that is already deleted is restored in one region at a time, with --here: ")
+}
+return restoreDeletedKey(ctx, s, id, dryRun, err)
 	})
+scope.addTo(c)
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
 // cancelDeletion cancels the scheduled deletion of a key that is still pending deletion.
-func cancelDeletion(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
+func cancelDeletion(ctx context.Context, s *cli.Session, scope scopeFlags, id string, dryRun bool) error {
 	if !dryRun || s.Explain {
 		params := map[string]string{"KeyId": id}
 		result := changeResult{Done: "kept", Key: id}
-		return applyChange(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is no longer "+
+		return scope.apply(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is no longer "+
 			"scheduled for deletion")
 	}
-	k, err := describeAndCheckState(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
-	if err != nil {
-		return err
-	}
-	return printDryRun(s, "undelete", "key "+k.ID, "")
+return scope.dryRun(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 }
 
 // restoreDeletedKey restores a soft-deleted key, given by id or ARN, after cancelDeletion failed with notFound. It

@@ -1,0 +1,206 @@
+package key
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+)
+
+// promotedKeys is the result of `meridian key promote`.
+type promotedKeys struct {
+	Primary string         `json:"primary_region"`
+	Keys    []*promotedKey `json:"keys"` // without the keys that were not promoted
+	DryRun  bool           `json:"dry_run"`
+}
+
+type promotedKey struct {
+	Key     string         `json:"key_id"`
+	Regions []regionResult `json:"regions"`           // whether each other region follows the new primary region
+	Removed []string       `json:"removed,omitempty"` // the regions that the key no longer lists
+}
+
+type promoteFlags struct {
+	lost        []string
+	all, dryRun bool
+}
+
+func newKeyPromoteCommand(v *cli.APICommand) *cobra.Command {
+	var f promoteFlags
+	c := &cobra.Command{
+		Use:   "promote KEY|--all",
+		Short: "Make this region the primary region of a replicated key",
+		Long: `Makes the region that the command calls (--region) the key's primary region, and
+tells the key's other regions, the old primary region first. That needs an access
+key for each of them. The command can be repeated.
+
+Encrypting and decrypting never need a promotion. Rotating, --everywhere, and
+adding or removing replicas do, once the primary region is gone.
+
+Every region of the key must respond, except those that --lost names. They are
+removed from the key. If one returns, add it again with
+"meridian key replica add --all --to REGION --take-over".`,
+		Example: `  meridian key promote alias/payments --region cn-local-2
+  meridian key promote --all --lost cn-local-1 --region cn-local-2`,
+		Args:              keyOrAll(&f.all),
+		ValidArgsFunction: v.CompleteKeys,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		others := newRegionSessions(v, s)
+		defer others.close()
+		return f.run(ctx, s, others, args)
+	})
+	c.Flags().BoolVar(&f.all, "all", false, "promote every key that this region shares with another")
+	c.Flags().StringSliceVar(&f.lost, "lost", nil, "remove this `REGION` from the key without asking it; may be repeated")
+	cli.AddDryRun(c, &f.dryRun)
+	_ = c.RegisterFlagCompletionFunc("lost", v.Complete(otherRegions)) // fails only for an unknown flag
+	return c
+}
+
+func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *regionSessions, args []string) error {
+	// A key whose other regions are all removed still matches, so that the command can be repeated.
+	keys, err := selectKeys(ctx, s, args, func(k cli.Key) bool { return k.MultiRegion.Has(k.Region) })
+	if err == nil && !s.Explain {
+		err = f.check(ctx, s, keys)
+	}
+	if err != nil {
+		return err
+	}
+	promoted, err := forEachKey(ctx, s, keys, func(k cli.Key) (*promotedKey, error) {
+		return f.promote(ctx, s, others, k)
+	})
+	view := promotedKeys{keys[0].Region, promoted, f.dryRun}
+	return printEach(s, view, len(promoted), err, func(w io.Writer) { view.write(w, s.Quiet) })
+}
+
+// check returns an error if there is nothing to promote, or if --lost names a wrong region.
+func (f *promoteFlags) check(ctx context.Context, s *cli.Session, keys []cli.Key) error {
+	switch {
+	case len(keys) == 0:
+		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no replicated keys"))
+	case keys[0].MultiRegion == nil:
+		return fmt.Errorf("key %s has never been replicated, so %s is its only region", keys[0].ID, keys[0].Region)
+	case slices.Contains(f.lost, keys[0].Region):
+		return clierr.UsageError("--lost %s names the region that would be promoted: pass --region with a region "+
+			"that remains", keys[0].Region)
+	}
+	for _, region := range f.lost {
+		if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.MultiRegion.Has(region) }) {
+			continue
+		}
+		if err := checkRegionIsKnown(ctx, s, region); err != nil {
+			return clierr.Wrap(err, "--lost: ")
+		}
+	}
+	return nil
+}
+
+// promote makes the session's region the primary region of one key. It stops if the old primary region cannot be told,
+// because the key would then have two. Any other region that cannot be told is reported, with an error.
+func (f *promoteFlags) promote(
+	ctx context.Context, s *cli.Session, others *regionSessions, k cli.Key,
+) (*promotedKey, error) {
+	if err := f.promoteHere(ctx, s, k, true); err != nil {
+		return nil, err
+	}
+	followers, removed := f.splitRegions(k)
+	result := &promotedKey{Key: k.ID, Regions: []regionResult{}, Removed: removed}
+	for _, region := range followers {
+		err := others.follow(ctx, region, k, f.dryRun)
+		if err != nil && region == k.MultiRegion.Primary {
+			return nil, clierr.Wrap(err, "the key was not promoted, because its primary region %s was not told: ", region)
+		}
+		result.Regions = append(result.Regions, followResult(region, err))
+	}
+	if !f.dryRun {
+		if err := f.promoteHere(ctx, s, k, false); err != nil {
+			return nil, clierr.Wrap(err, "the promotion is not finished (run the same command again): ")
+		}
+	}
+	return result, checkAllDone(result.Regions, "the key cannot rotate until you repeat the command successfully")
+}
+
+// promoteHere calls UpdatePrimaryRegion in the region that described the key.
+func (f *promoteFlags) promoteHere(ctx context.Context, s *cli.Session, k cli.Key, dryRun bool) error {
+	params := map[string]string{"KeyId": k.ID, "Region": describingRegion(k), "DryRun": strconv.FormatBool(dryRun)}
+	if len(f.lost) > 0 {
+		params["Lost"] = strings.Join(f.lost, ",")
+	}
+	_, err := s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, params, nil)
+	return cli.IgnorePassedDryRun(err)
+}
+
+// splitRegions divides the other regions of a key into those that must follow the new primary region, with the old one
+// first, and those that the promotion removes. The copy in a removed region becomes a key of its own.
+func (f *promoteFlags) splitRegions(k cli.Key) (followers, removed []string) {
+	if k.MultiRegion == nil { // under --explain-api
+		return nil, nil
+	}
+	for _, region := range k.MultiRegion.Regions {
+		switch {
+		case region == k.Region:
+		case slices.Contains(f.lost, region), !k.MultiRegion.Has(k.Region):
+			removed = append(removed, region)
+		case region == k.MultiRegion.Primary:
+			followers = slices.Insert(followers, 0, region)
+		default:
+			followers = append(followers, region)
+		}
+	}
+	return followers, removed
+}
+
+func followResult(region string, err error) regionResult {
+	switch {
+	case err == nil:
+		return regionResult{Region: region, Result: protocol.OrderDone}
+	case clierr.ExitCode(err) == clierr.ExitUnavailable:
+		return regionResult{Region: region, Result: protocol.OrderUnknown, Reason: err.Error()}
+	}
+	return regionResult{Region: region, Result: protocol.OrderRefused, Reason: err.Error()}
+}
+
+func (view promotedKeys) write(w io.Writer, quiet bool) {
+	var removed []string
+	for _, k := range view.Keys {
+		if quiet {
+			fmt.Fprintln(w, k.Key)
+			continue
+		}
+		k.write(w, view.Primary, view.DryRun)
+		removed = append(removed, k.Removed...)
+	}
+	if view.DryRun && !quiet {
+		fmt.Fprintln(w, "nothing was done")
+		return
+	}
+	slices.Sort(removed)
+	for _, region := range slices.Compact(removed) {
+		fmt.Fprintf(w, "! %s still holds the current versions. If it may be in the wrong hands, rotate these keys.\n", region)
+		fmt.Fprintf(w, "  to add it again: meridian key replica add --all --to %s --take-over --region %s\n",
+			region, view.Primary)
+	}
+}
+
+func (k *promotedKey) write(w io.Writer, primary string, dryRun bool) {
+	is := "is"
+	if dryRun {
+		is = "would be"
+	}
+	fmt.Fprintf(w, "%s %s the primary region of key %s\n", primary, is, k.Key)
+	writeRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r regionResult) bool {
+		return dryRun && r.Result == protocol.OrderDone
+	}))
+	for _, region := range k.Removed {
+		fmt.Fprintf(w, "  %s %s removed\n", region, is)
+	}
+}

@@ -1,0 +1,218 @@
+package key
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// scopeHelp ends the help of the commands that have scopeFlags.
+const scopeHelp = `A key with replicas needs --everywhere or --here. --everywhere works in the key's
+primary region, and prints a result for each region: done, refused, or unknown if
+the region did not respond within five seconds. That region gets the change when
+it returns. The exit code is 1 after a refusal, and 5 if a result is unknown.`
+
+// scopeFlags say whether a change of a key's state applies to all its regions or only to this one.
+type scopeFlags struct{ everywhere, here bool }
+
+func (f *scopeFlags) addTo(c *cobra.Command) {
+	c.Flags().BoolVar(&f.everywhere, "everywhere", false, "change a replicated key in all its regions")
+	c.Flags().BoolVar(&f.here, "here", false, "change a replicated key only in this region")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if f.everywhere && f.here {
+			return clierr.UsageError("--everywhere and --here cannot be used together")
+		}
+		return nil
+	}
+}
+
+// check returns an error if the flags do not suit the key. operation is the name of the subcommand.
+func (f scopeFlags) check(k cli.Key, operation string) error {
+	r := k.MultiRegion
+	switch {
+	case r == nil:
+		return nil
+	case f.everywhere:
+		return k.CheckPrimary("--everywhere")
+	case k.IsShared() && !f.here:
+		return clierr.UsageError("key %s is in the regions %s: pass --everywhere to %s it in all of them, or --here "+
+			"for %s alone", k.ID, r, operation, k.Region)
+	case operation == "delete" && k.IsShared() && r.Primary == k.Region:
+		return fmt.Errorf("key %s cannot be deleted in its primary region alone: pass --everywhere, or first remove "+
+			"its replicas or promote one of them", k.ID)
+	case operation == "enable" && isBlockedByOrder(r):
+		return fmt.Errorf("key %s was %sd everywhere, and one region cannot undo that: run %s in its primary region",
+			k.ID, r.LastOrder, liftOrderCommand(k.ID, r))
+	}
+	return nil
+}
+
+func isBlockedByOrder(r *cli.KeyRegions) bool {
+	return r != nil && (r.LastOrder == "disable" || r.LastOrder == "delete")
+}
+
+// liftOrderCommand returns the command that undoes the order which blocks a key.
+func liftOrderCommand(id string, r *cli.KeyRegions) string {
+	if r.LastOrder == "delete" {
+		return "meridian key undelete " + id + " --everywhere"
+	}
+	return "meridian key enable " + id + " --everywhere"
+}
+
+// rejectStates is like cli.RejectStates, but allows an order that repeats the last one, because that may not have
+// reached every region. An order also does not depend on whether this region has the key's imported material.
+func (f scopeFlags) rejectStates(k cli.Key, operation string, states ...string) error {
+	if r := k.MultiRegion; f.everywhere && r != nil {
+		switch {
+		case operation == "delete":
+			return nil
+		case operation != "undelete":
+			return cli.RejectStates(k, operation, "PendingDeletion")
+		case r.LastOrder == "delete", r.LastOrder == "enable":
+			return nil
+		}
+	}
+	return cli.RejectStates(k, operation, states...)
+}
+
+// findKey returns the id of a key after checking the flags against it. A key that is given by id or ARN passes if it
+// cannot be described, because the change itself needs no such permission and also applies to a soft-deleted key.
+func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation string) (string, error) {
+	ref, k, err := s.Find(ctx, key)
+	isHidden := cli.IsPermissionDenied(err) || isKeyNotFound(err)
+	switch {
+	case isHidden && ref != "" && !cli.IsAliasRef(ref):
+		return ref, nil
+	case err != nil:
+		return "", err
+	}
+	return k.ID, f.check(k, operation)
+}
+
+// dryRun checks that the state of a key allows a change, and prints what would be done.
+func (f scopeFlags) dryRun(ctx context.Context, s *cli.Session, id, operation string, invalidStates ...string) error {
+k, err := s.Describe(ctx, id)
+if err != nil {
+return err
+}
+if err := f.rejectStates(k, operation, invalidStates...); err != nil {
+return err
+}
+return printDryRun(s, operation, f.subject(k), "")
+}
+
+// subject names a key in the result of a dry run.
+func (f scopeFlags) subject(k cli.Key) string {
+	switch {
+	case f.everywhere && k.IsShared():
+		return "key " + k.ID + " in " + strings.Join(k.MultiRegion.Regions, ", ")
+	case k.IsShared():
+		return "key " + k.ID + " in " + k.Region + " alone"
+	}
+	return "key " + k.ID
+}
+
+// regionResult is the result of a change in one region of a key.
+type regionResult struct {
+	Region string               `json:"region"`
+	Result protocol.OrderResult `json:"result"` // done, refused or unknown
+	State  string               `json:"state,omitempty"`
+	Reason string               `json:"reason,omitempty"`
+}
+
+// apply is like applyChange. Under --everywhere, it prints the result of each region, and fails unless all are done.
+func (f scopeFlags) apply(
+	ctx context.Context, s *cli.Session, action string, params map[string]string, result changeResult, message string,
+) error {
+	if f.here {
+		message += " in this region"
+	}
+	if !f.everywhere {
+		return applyChange(ctx, s, action, params, result, message)
+	}
+	var body struct {
+		Regions struct {
+			Region []struct {
+				RegionId, KeyState, Reason string
+				Result                     protocol.OrderResult
+			}
+		}
+	}
+	params["Scope"] = "all"
+	resp, err := s.Call(ctx, action, params, &body)
+	if err != nil {
+		return err
+	}
+	result.ResponseInfo = cli.NewResponseInfo(resp)
+	for _, r := range body.Regions.Region {
+		result.Regions = append(result.Regions, regionResult{r.RegionId, r.Result, r.KeyState, r.Reason})
+	}
+	if len(result.Regions) == 0 { // the service has no multi-region keys
+		return printChange(s, result, message)
+	}
+	result.State = result.Regions[0].State
+	incomplete := checkAllDone(result.Regions, "repeat the command to check again")
+	if incomplete != nil {
+		message += " in some of its regions"
+	}
+	err = s.Value(result, func(w io.Writer) {
+		if s.Quiet {
+			fmt.Fprintln(w, result.Key)
+			return
+		}
+		fmt.Fprintln(w, message)
+		writeRegionResults(w, result.Regions)
+	})
+	if err != nil {
+		return err
+	}
+	if action == protocol.ActionEnableKey || action == protocol.ActionCancelKeyDeletion {
+		warnStillDisabled(s, result)
+	}
+	return incomplete
+}
+
+// warnStillDisabled names the regions whose own disable outlasts an order to enable.
+func warnStillDisabled(s *cli.Session, result changeResult) {
+	for _, r := range result.Regions {
+		if r.Result == protocol.OrderDone && r.State == "Disabled" {
+			s.WarnAlways("The key was also disabled in %s alone. To enable it there: meridian key enable %s --here "+
+				"--region %s", r.Region, result.Key, r.Region)
+		}
+	}
+}
+
+func writeRegionResults(w io.Writer, results []regionResult) {
+	var pairs []string
+	for _, r := range results {
+		line := fmt.Sprintf("%-7s  %s", r.Result, strings.TrimSpace(r.State+"  "+r.Reason))
+		pairs = append(pairs, "  "+cliout.Printable(r.Region), strings.TrimSpace(line))
+	}
+	cliout.Fields(w, pairs...)
+}
+
+// checkAllDone returns an error, which ends with advice, unless the result of every region is done.
+func checkAllDone(results []regionResult, advice string) error {
+	var others []string
+	code := clierr.ExitUnavailable
+	for _, r := range results {
+		if r.Result != protocol.OrderDone {
+			others = append(others, fmt.Sprintf("%s (%s)", r.Region, r.Result))
+		}
+		if r.Result == protocol.OrderRefused {
+			code = clierr.ExitFailed
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return clierr.Fail(code, fmt.Errorf("the change is not confirmed in %s: %s", strings.Join(others, ", "), advice))
+}
