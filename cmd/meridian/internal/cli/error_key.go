@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"strings"
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
@@ -46,10 +47,10 @@ func keyErrorText(e *client.Error) (string, bool) {
 				"To rotate sooner, lower that setting on every node and restart the nodes"
 		}
 	case protocol.CodeRejectedReplication:
-text = strings.ReplaceAll(text, "(Scope=all)", "(--everywhere)")
-case protocol.CodeRejectedReplicationPending:
-text += ". This region keeps trying, and the command can be repeated. To see each region: " +
-"meridian key replica list " + id
+		text = strings.ReplaceAll(text, "(Scope=all)", "(--everywhere)")
+	case protocol.CodeRejectedReplicationPending:
+		text += ". This region keeps trying, and the command can be repeated. To see each region: " +
+			"meridian key replica list " + id
 	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument,
 		protocol.CodeRejectedStateModifiedFailed:
 		// The server's message is enough.

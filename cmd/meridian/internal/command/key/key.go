@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -37,7 +36,7 @@ of the id is enough.`,
 		newKeyDescribeCommand(v),
 		newKeyVersionsCommand(v),
 		newKeyRotateCommand(v),
-newKeyEnableCommand(v),
+		newKeyEnableCommand(v),
 		newKeyUndeleteCommand(v),
 		newKeyDeletedCommand(v),
 		newKeyDisableCommand(v),
@@ -49,8 +48,8 @@ newKeyEnableCommand(v),
 		newKeyExportPublicCommand(v),
 		newKeyImportCommand(v),
 		newKeyDeleteMaterialCommand(v),
-newKeyReplicaCommand(v),
-newKeyPromoteCommand(v),
+		newKeyReplicaCommand(v),
+		newKeyPromoteCommand(v),
 	)
 	for _, newSubcommand := range extra {
 		c.AddCommand(newSubcommand(v))
@@ -110,10 +109,10 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
 	})
 	header := []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}
-hasReplicas := slices.ContainsFunc(keys, func(k cli.Key) bool { return k.MultiRegion != nil })
-if hasReplicas {
-header = append(header, "REGIONS")
-}
+	hasReplicas := slices.ContainsFunc(keys, func(k cli.Key) bool { return k.MultiRegion != nil })
+	if hasReplicas {
+		header = append(header, "REGIONS")
+	}
 	return cliout.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k cli.Key) []string {
 		cells := []string{
 			k.ID,
@@ -123,29 +122,29 @@ header = append(header, "REGIONS")
 			joinShort(k.Aliases, 3),
 			cliout.Printable(truncate(k.Description, 40)),
 		}
-if hasReplicas {
-cells = append(cells, regionsCell(k.MultiRegion))
-}
-return cells
+		if hasReplicas {
+			cells = append(cells, regionsCell(k.MultiRegion))
+		}
+		return cells
 	})
 }
 
 // regionsCell describes a key's regions in a table, with its last order and whether a version is pending.
 func regionsCell(r *cli.KeyRegions) string {
-if r == nil {
-return ""
-}
-text := r.String()
-if r.Primary == "" {
-text += "; no primary"
-}
-if r.LastOrder != "" {
-text += "; last order: " + r.LastOrder
-}
-if r.PendingVersion != "" {
-text += "; a version is pending"
-}
-return text
+	if r == nil {
+		return ""
+	}
+	text := r.String()
+	if r.Primary == "" {
+		text += "; no primary"
+	}
+	if r.LastOrder != "" {
+		text += "; last order: " + r.LastOrder
+	}
+	if r.PendingVersion != "" {
+		text += "; a version is pending"
+	}
+	return text
 }
 
 func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {

@@ -24,9 +24,10 @@ type promotedKeys struct {
 }
 
 type promotedKey struct {
-	Key     string         `json:"key_id"`
-	Regions []regionResult `json:"regions"`           // whether each other region follows the new primary region
-	Removed []string       `json:"removed,omitempty"` // the regions that the key no longer lists
+	Key      string         `json:"key_id"`
+	Regions  []regionResult `json:"regions"`            // whether each other region follows the new primary region
+	Removed  []string       `json:"removed,omitempty"`  // the regions that the key no longer lists
+	Detached bool           `json:"detached,omitempty"` // this region had been removed, and its copy is now a key of its own
 }
 
 type promoteFlags struct {
@@ -114,6 +115,7 @@ func (f *promoteFlags) promote(
 	}
 	followers, removed := f.splitRegions(k)
 	result := &promotedKey{Key: k.ID, Regions: []regionResult{}, Removed: removed}
+	result.Detached = !k.MultiRegion.Has(k.Region)
 	for _, region := range followers {
 		err := others.follow(ctx, region, k, f.dryRun)
 		if err != nil && region == k.MultiRegion.Primary {
@@ -140,15 +142,15 @@ func (f *promoteFlags) promoteHere(ctx context.Context, s *cli.Session, k cli.Ke
 }
 
 // splitRegions divides the other regions of a key into those that must follow the new primary region, with the old one
-// first, and those that the promotion removes. The copy in a removed region becomes a key of its own.
+// first, and those that the promotion removes. Both are empty for the copy in a removed region.
 func (f *promoteFlags) splitRegions(k cli.Key) (followers, removed []string) {
-	if k.MultiRegion == nil { // under --explain-api
+	if !k.MultiRegion.Has(k.Region) {
 		return nil, nil
 	}
 	for _, region := range k.MultiRegion.Regions {
 		switch {
 		case region == k.Region:
-		case slices.Contains(f.lost, region), !k.MultiRegion.Has(k.Region):
+		case slices.Contains(f.lost, region):
 			removed = append(removed, region)
 		case region == k.MultiRegion.Primary:
 			followers = slices.Insert(followers, 0, region)
@@ -200,6 +202,9 @@ func (k *promotedKey) write(w io.Writer, primary string, dryRun bool) {
 	writeRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r regionResult) bool {
 		return dryRun && r.Result == protocol.OrderDone
 	}))
+	if k.Detached {
+		fmt.Fprintf(w, "! %s had been removed from the key, so its copy %s independent of the other regions\n", primary, is)
+	}
 	for _, region := range k.Removed {
 		fmt.Fprintf(w, "  %s %s removed\n", region, is)
 	}

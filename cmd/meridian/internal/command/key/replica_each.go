@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // maxConcurrentKeys is how many keys a command with --all works on at a time.
@@ -74,7 +75,7 @@ func forEachKey[T any](
 				mu.Lock()
 				defer mu.Unlock()
 				failures = append(failures, err)
-				s.WarnAlways("key %s: %v", k.ID, err)
+				fmt.Fprintf(s.Err, "meridian: key %s: %s\n", k.ID, cliout.Printable(err.Error()))
 			}
 			return err
 		})

@@ -109,8 +109,8 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 	}
 	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
 if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
-s.WarnAlways("The key keeps working with its current version. Repeating the command adds no second version. "+
-"To go on without a region: meridian key replica remove %s REGION", ref)
+return fmt.Errorf("%w\nThe key keeps working with its current version. Repeating the command adds no second "+
+"version. To go on without a region: meridian key replica remove %s REGION", err, ref)
 }
 	if err != nil {
 		return err

@@ -184,7 +184,7 @@ func (f scopeFlags) apply(
 func warnStillDisabled(s *cli.Session, result changeResult) {
 	for _, r := range result.Regions {
 		if r.Result == protocol.OrderDone && r.State == "Disabled" {
-			s.WarnAlways("The key was also disabled in %s alone. To enable it there: meridian key enable %s --here "+
+			s.WarnAlways("the key was also disabled in %s alone. To enable it there: meridian key enable %s --here "+
 				"--region %s", r.Region, result.Key, r.Region)
 		}
 	}

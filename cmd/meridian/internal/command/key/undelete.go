@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
@@ -79,7 +80,7 @@ func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []
 // deleted, restores it from the soft-deleted keys.
 func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
 	var dryRun bool
-var scope scopeFlags
+	var scope scopeFlags
 	c := &cobra.Command{
 		Use:   "undelete KEY",
 		Short: "Cancel the deletion of a key, or restore a recently deleted key",
@@ -99,15 +100,15 @@ aliases. That works in one region at a time.
 			return err
 		}
 		err = cancelDeletion(ctx, s, scope, id, dryRun)
-switch {
-case !isKeyNotFound(err):
-return err
-case scope.everywhere:
-return clierr.Wrap(err, "a key that is already deleted is restored in one region at a time, with --here: ")
-}
-return restoreDeletedKey(ctx, s, id, dryRun, err)
+		switch {
+		case !isKeyNotFound(err):
+			return err
+		case scope.everywhere:
+			return clierr.Wrap(err, "a key that is already deleted is restored in one region at a time, with --here: ")
+		}
+		return restoreDeletedKey(ctx, s, id, dryRun, err)
 	})
-scope.addTo(c)
+	scope.addTo(c)
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
@@ -120,7 +121,7 @@ func cancelDeletion(ctx context.Context, s *cli.Session, scope scopeFlags, id st
 		return scope.apply(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is no longer "+
 			"scheduled for deletion")
 	}
-return scope.dryRun(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
+	return scope.dryRun(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 }
 
 // restoreDeletedKey restores a soft-deleted key, given by id or ARN, after cancelDeletion failed with notFound. It
