@@ -211,6 +211,16 @@ func Must[T any](t testing.TB, c *client.Client, action string, params map[strin
 	return out
 }
 
+// MustMeridian is like Must for an action of Meridian's own API version.
+func MustMeridian[T any](t testing.TB, c *client.Client, action string, params map[string]string) T {
+	t.Helper()
+	var out T
+	if _, err := c.CallMeridian(t.Context(), action, params, &out); err != nil {
+		t.Fatalf("%s: %v", action, err)
+	}
+	return out
+}
+
 // The fields of API responses that the tests read.
 type (
 	KeyResponse struct {

@@ -1,0 +1,158 @@
+//go:build faults
+
+package failover
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+// key is a key with the promises that the API has made about it. They only grow while the load runs.
+type key struct {
+	id            string
+	first         ciphertext  // made before the key was replicated
+	confirmed     atomic.Bool // ReplicateKey has succeeded
+	mayBeDisabled atomic.Bool // an order to disable has been sent
+	disabledIn    sync.Map    // each *site that was reported done
+}
+
+type ciphertext struct {
+	key             *key
+	madeIn          *site
+	version         string
+	blob, plaintext []byte
+}
+
+func (c ciphertext) String() string {
+	return fmt.Sprintf("a ciphertext of %s under version %s of key %s", c.madeIn.ID, c.version, c.key.id)
+}
+
+var errWrongPlaintext = errors.New("the plaintext is wrong")
+
+func (c ciphertext) open(ctx context.Context, at *client.Client) error {
+	opened, err := at.Decrypt(ctx, client.DecryptRequest{CiphertextBlob: c.blob})
+	if err == nil && !bytes.Equal(opened.Plaintext, c.plaintext) {
+		return errWrongPlaintext
+	}
+	return err
+}
+
+// load encrypts in each region, decrypts the result in the other at once, and keeps every ciphertext.
+type load struct {
+	t      *testing.T
+	stop   func()
+	opened [2]atomic.Int64 // by the region that has made the ciphertext
+
+	mu          sync.Mutex
+	keys        []*key
+	ciphertexts []ciphertext
+}
+
+func startLoad(t *testing.T, a, b *site) *load {
+	ctx, cancel := context.WithCancel(t.Context())
+	var workers sync.WaitGroup
+	l := &load{t: t}
+	l.stop = func() {
+		cancel()
+		workers.Wait()
+	}
+	t.Cleanup(l.stop)
+	sites := [2]*site{a, b}
+	for i := range 4 {
+		from := i % 2
+		workers.Go(func() {
+			for wait.Sleep(ctx, 20*time.Millisecond, nil) == nil {
+				if k := l.pick(); k != nil && l.roundTrip(ctx, k, sites[from], sites[1-from]) {
+					l.opened[from].Add(1)
+				}
+			}
+		})
+	}
+	return l
+}
+
+func (l *load) add(k *key) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.keys = append(l.keys, k)
+}
+
+// pick prefers the newest key, which a test is working on, and the oldest, which stays enabled.
+func (l *load) pick() *key {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch n := len(l.keys); {
+	case n == 0:
+		return nil
+	case rand.IntN(2) == 0:
+		return l.keys[n-1]
+	case rand.IntN(2) == 0:
+		return l.keys[0]
+	default:
+		return l.keys[rand.IntN(n)]
+	}
+}
+
+func (l *load) encrypt(ctx context.Context, s *site, at *client.Client, k *key) (ciphertext, error) {
+	plaintext := fmt.Append(nil, rand.Uint64())
+	made, err := at.Encrypt(ctx, client.EncryptRequest{KeyID: k.id, Plaintext: plaintext})
+	if err != nil {
+		return ciphertext{}, err
+	}
+	c := ciphertext{key: k, madeIn: s, version: made.KeyVersionID, blob: made.CiphertextBlob, plaintext: plaintext}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ciphertexts = append(l.ciphertexts, c)
+	return c, nil
+}
+
+// roundTrip reports whether it could encrypt in one region and decrypt in the other.
+func (l *load) roundTrip(ctx context.Context, k *key, from, to *site) bool {
+	var c ciphertext
+	encrypt := func(at *client.Client) (err error) {
+		c, err = l.encrypt(ctx, from, at, k)
+		return err
+	}
+	decrypt := func(at *client.Client) error { return c.open(ctx, at) }
+	return l.call("Encrypt", k, from, encrypt) && l.call("Decrypt", k, to, decrypt)
+}
+
+// call makes a call at a random node, checks the result against the promises, and reports whether the call succeeded.
+func (l *load) call(action string, k *key, s *site, do func(*client.Client) error) bool {
+	mustHaveKey := k.confirmed.Load() && !s.behind.Load()
+	_, mustReject := k.disabledIn.Load(s)
+	at := s.clients[rand.IntN(len(s.clients))]
+	err := do(at)
+	switch {
+	case err == nil && mustReject:
+		l.t.Errorf("%s with key %s succeeds at %s, after %s was reported done", action, k.id, at.Endpoint(), s.ID)
+	case err == nil, isOutage(err):
+	case errorCode(err) == protocol.CodeRejectedDisabled && k.mayBeDisabled.Load():
+	case errors.Is(err, errWrongPlaintext), mustHaveKey && !s.behind.Load():
+		l.t.Errorf("%s with key %s fails in %s: %v", action, k.id, s.ID, err)
+	}
+	return err == nil
+}
+
+// waitForProgress waits until each region has opened some more ciphertexts of the other.
+func (l *load) waitForProgress() {
+	l.t.Helper()
+	const calls = 5
+	first := l.opened[0].Load() + calls
+	second := l.opened[1].Load() + calls
+	if !clitest.Eventually(func() bool { return l.opened[0].Load() >= first && l.opened[1].Load() >= second }) {
+		l.t.Fatal("the regions do not open each other's ciphertexts")
+	}
+}

@@ -1,0 +1,167 @@
+//go:build faults
+
+package failover
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/store/storepb"
+)
+
+// The primary region is lost in the middle of a rotation, and the replica is promoted. The lost region is restored from
+// an old backup, gets its keys and versions back, and becomes the primary region again.
+func TestLossPromotionAndReturn(t *testing.T) {
+	withEachSize(t, func(t *testing.T, nodes int) {
+		backups := t.TempDir()
+		p := startPair(t, nodes, "backups.to="+backups, "backups.every=0s")
+		a := p.a.clients[0]
+		b := p.b.clients[0]
+		rotated := p.addReplicatedKey()
+		disabledBeforeLoss := p.addReplicatedKey()
+		disabledAfterLoss := p.addReplicatedKey()
+		replicatedAfterBackup := p.addKey()
+		backup := filepath.Join(t.TempDir(), "old.backup")
+		p.run("backup", "save", backup, "--regions", p.RegionsFile(), "--region", p.a.ID)
+
+		createdAfterBackup := p.addReplicatedKey()
+		p.retry("adding a replica", func() error { return p.replicate(a, replicatedAfterBackup, p.b) })
+		p.retry("rotating", func() error { return p.rotate(a, rotated) })
+		p.retry("disabling", func() error { return p.disable(a, disabledBeforeLoss) })
+		list := filepath.Join(backups, p.a.ID+".destroyed")
+		p.waitForRevocation(list, disabledBeforeLoss)
+		p.load.waitForProgress()
+		p.loseAfterSwitch(rotated)
+
+		if err := p.promote(p.b, rotated, ""); errorCode(err) != protocol.CodeRejectedReplication {
+			t.Errorf("a promotion that does not name the lost region returns %v", err)
+		}
+		keys := []*key{rotated, disabledBeforeLoss, disabledAfterLoss, replicatedAfterBackup, createdAfterBackup}
+		for _, k := range keys {
+			p.retry("promoting", func() error { return p.promote(p.b, k, p.a.ID) })
+		}
+		p.retry("rotating in the promoted region", func() error { return p.rotate(b, rotated) })
+		p.retry("disabling in the promoted region", func() error { return p.disable(b, disabledAfterLoss) })
+
+		p.restore(p.a, backup, list)
+		p.wantDisabled(p.a, disabledBeforeLoss)
+		for _, k := range []*key{rotated, replicatedAfterBackup} {
+			if err := p.rotate(a, k); errorCode(err) != protocol.CodeRejectedReplication {
+				t.Errorf("a rotation of key %s in the restored region returns %v", k.id, err)
+			}
+			p.versionInUse(p.a, k) // this ciphertext must open in the other region too
+		}
+		p.link()
+		for _, k := range keys {
+			if k != createdAfterBackup {
+				p.retry("following the promoted region", func() error { return p.follow(p.a, k, p.b) })
+			}
+			p.retry("adding the restored region", func() error { return p.replicate(b, k, p.a) })
+		}
+		p.a.behind.Store(false)
+		p.wantDisabled(p.a, disabledAfterLoss)
+		p.load.waitForProgress()
+
+		for _, k := range keys {
+			p.retry("following the restored region", func() error { return p.follow(p.b, k, p.a) })
+			p.retry("promoting the restored region", func() error { return p.promote(p.a, k, "") })
+		}
+		p.retry("rotating in the restored region", func() error { return p.rotate(a, rotated) })
+		p.waitForVersion(p.b, rotated, p.versionInUse(p.a, rotated))
+		p.finish(p.a)
+	})
+}
+
+// loseAfterSwitch kills all of a once it encrypts under a new version that is still pending in b.
+func (p *pair) loseAfterSwitch(k *key) {
+	p.T.Helper()
+	old := p.versionInUse(p.a, k)
+	p.waitForVersion(p.b, k, old)
+	p.setFilter(func(_ context.Context, m harness.Message) bool {
+		request := new(storepb.SyncRequest)
+		if m.IsResponse {
+			return true
+		}
+		if err := proto.Unmarshal(m.Body, request); err != nil {
+			p.T.Errorf("a request between the regions: %v", err)
+		}
+		return slices.ContainsFunc(request.Keys, func(s *storepb.KeyShare) bool { return len(s.PendingVersion) > 0 })
+	})
+	p.retry("rotating", func() error { return p.rotate(p.a.clients[0], k) })
+	last, err := p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	p.a.behind.Store(true)
+	p.Kill(p.a.Nodes...)
+	if last.version == old || p.versionInUse(p.b, k) != old {
+		p.T.Fatal("the region was not lost between its switch and that of the replica")
+	}
+	p.retry("decrypting with the pending version", func() error { return last.open(p.T.Context(), p.b.clients[0]) })
+	p.filter.Store(nil)
+}
+
+func (p *pair) promote(s *site, k *key, lost string) error {
+	request := params{"KeyId": k.id, "Region": s.ID}
+	if lost != "" {
+		request["Lost"] = lost
+	}
+	_, err := s.clients[0].CallMeridian(p.T.Context(), protocol.ActionUpdatePrimaryRegion, request, nil)
+	return err
+}
+
+func (p *pair) follow(s *site, k *key, primary *site) error {
+	request := params{"KeyId": k.id, "Region": primary.ID}
+	_, err := s.clients[0].CallMeridian(p.T.Context(), protocol.ActionUpdatePrimaryRegion, request, nil)
+	return err
+}
+
+// waitForRevocation waits until the revocation list says that a key is disabled.
+func (p *pair) waitForRevocation(list string, k *key) {
+	p.T.Helper()
+	entry := fmt.Sprintf(`{"key":%q,"state":"Disabled"`, k.id)
+	p.retry("waiting for the revocation list", func() error {
+		text, err := os.ReadFile(list)
+		if err == nil && !bytes.Contains(text, []byte(entry)) {
+			return fmt.Errorf("it lacks %s:\n%s", entry, text)
+		}
+		return err
+	})
+}
+
+// restore replaces a lost region with one node that is restored from a backup, at the addresses of its first node.
+func (p *pair) restore(s *site, backup, list string) {
+	p.T.Helper()
+	n := s.Nodes[0]
+	dir := p.T.TempDir()
+	p.run("backup", "restore", backup, "--destroyed", list, "--root-key", filepath.Join(s.Dir, "root.key"),
+		"--dir", dir, "--name", "restored", "--address", "127.0.0.1", "--no-start",
+		"--set", "listen.api.address="+n.API,
+		"--set", "listen.http.address="+n.HTTP,
+		"--set", "listen.ops.address="+n.Ops,
+		"--set", "listen.cluster.address="+n.Cluster,
+		"--set", "listen.cluster.advertise="+n.Cluster)
+	n.ConfigFile = filepath.Join(dir, "restored.yaml")
+	s.CAFile = filepath.Join(dir, "ca.crt")
+	s.Nodes = s.Nodes[:1]
+	p.Start(n)
+	p.WaitReady(n)
+}
+
+// run runs a subcommand, which must succeed.
+func (p *pair) run(args ...string) {
+	p.T.Helper()
+	if out, err := exec.Command(harness.Binary, args...).CombinedOutput(); err != nil {
+		p.T.Fatalf("meridian %q: %v: %s", args, err, out)
+	}
+}

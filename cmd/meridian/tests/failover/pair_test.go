@@ -1,0 +1,263 @@
+//go:build faults
+
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+)
+
+type params = map[string]string
+
+// site is a region with a client for each of its nodes. The clients use plain HTTP, so they outlast a restore.
+type site struct {
+	*devregion.Region
+	clients []*client.Client
+	// behind is set while the region may lack keys, versions and orders, because it is lost or has just been restored.
+	behind atomic.Bool
+}
+
+// pair is two linked regions under load. Keys are created in a.
+type pair struct {
+	*harness.Regions
+	a, b   *site
+	filter atomic.Pointer[harness.Filter] // for the traffic between the regions; nil passes everything
+	load   *load
+}
+
+// withEachSize runs a test on regions of one node, where a kill takes a whole region down, and of three nodes.
+func withEachSize(t *testing.T, test func(t *testing.T, nodes int)) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint("nodes=", nodes), func(t *testing.T) { test(t, nodes) })
+	}
+}
+
+func startPair(t *testing.T, nodes int, set ...string) *pair {
+	p := &pair{Regions: harness.StartRegions(t, 2, nodes, set...)}
+	p.a = newSite(t, p.Layout.Regions[0])
+	p.b = newSite(t, p.Layout.Regions[1])
+	p.link()
+	p.load = startLoad(t, p.a, p.b)
+	return p
+}
+
+func newSite(t *testing.T, region *devregion.Region) *site {
+	s := &site{Region: region}
+	for _, n := range region.Nodes {
+		c, err := client.New(client.Config{
+			Endpoints:   []string{n.HTTPEndpoint()},
+			AccessKeyID: devregion.AccessKeyID,
+			Secret:      crypto.Secret(devregion.AccessKeySecret),
+			Timeout:     clitest.Timeout,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		s.clients = append(s.clients, c)
+	}
+	return s
+}
+
+func (p *pair) link() {
+	filter := func(ctx context.Context, m harness.Message) bool {
+		current := p.filter.Load()
+		return current == nil || (*current)(ctx, m)
+	}
+	p.Link(p.ProxyRoute(p.a.Region, filter), p.ProxyRoute(p.b.Region, filter))
+}
+
+func (p *pair) setFilter(f harness.Filter) { p.filter.Store(&f) }
+
+// partition holds all messages between the regions without a response. heal drops them and lets later ones pass.
+func (p *pair) partition() (heal func()) {
+	healed := make(chan struct{})
+	p.setFilter(func(ctx context.Context, _ harness.Message) bool {
+		select {
+		case <-healed:
+		case <-ctx.Done():
+		}
+		return false
+	})
+	return func() {
+		p.filter.Store(nil)
+		close(healed)
+	}
+}
+
+// errorCode returns the API's error code, or "" if err is not a response of the API.
+func errorCode(err error) string {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// isOutage reports whether a call has failed because its node is down or cannot serve for now.
+func isOutage(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	if ok {
+		return e.Status == http.StatusServiceUnavailable
+	}
+	return err != nil && !errors.Is(err, errWrongPlaintext)
+}
+
+// retry repeats an operation until it succeeds, as an operator would.
+func (p *pair) retry(what string, operation func() error) {
+	p.T.Helper()
+	var err error
+	succeeds := func() bool {
+		err = operation()
+		return err == nil
+	}
+	if !clitest.Eventually(succeeds) {
+		p.T.Fatalf("%s: %v", what, err)
+	}
+}
+
+// addKey creates a key in a, and returns once it has a ciphertext.
+func (p *pair) addKey() *key {
+	p.T.Helper()
+	k := new(key)
+	p.retry("creating a key", func() error {
+		created, err := p.a.clients[0].CreateKey(p.T.Context(), client.CreateKeyRequest{})
+		if err == nil {
+			k.id = created.KeyMetadata.KeyID
+		}
+		return err
+	})
+	p.load.add(k)
+	p.retry("encrypting", func() (err error) {
+		k.first, err = p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
+		return err
+	})
+	return k
+}
+
+func (p *pair) addReplicatedKey() *key {
+	p.T.Helper()
+	k := p.addKey()
+	p.retry("adding a replica", func() error { return p.replicate(p.a.clients[0], k, p.b) })
+	return k
+}
+
+func (p *pair) replicate(c *client.Client, k *key, to *site) error {
+	_, err := c.CallMeridian(p.T.Context(), protocol.ActionReplicateKey, params{"KeyId": k.id, "Region": to.ID}, nil)
+	if err == nil {
+		k.confirmed.Store(true)
+	}
+	return err
+}
+
+// rotate creates a key version. If that succeeds, the region must encrypt under the version.
+func (p *pair) rotate(c *client.Client, k *key) error {
+	var created struct{ KeyVersion struct{ KeyVersionId string } }
+	if _, err := c.Call(p.T.Context(), "CreateKeyVersion", params{"KeyId": k.id}, &created); err != nil {
+		return err
+	}
+	used, err := c.Encrypt(p.T.Context(), client.EncryptRequest{KeyID: k.id, Plaintext: []byte("x")})
+	if err == nil && used.KeyVersionID != created.KeyVersion.KeyVersionId {
+		p.T.Errorf("key %s was rotated to %s, but encrypts under %s", k.id, created.KeyVersion.KeyVersionId, used.KeyVersionID)
+	}
+	return nil
+}
+
+// versionInUse returns the version under which a region encrypts.
+func (p *pair) versionInUse(s *site, k *key) (version string) {
+	p.T.Helper()
+	p.retry("encrypting in "+s.ID, func() error {
+		made, err := p.load.encrypt(p.T.Context(), s, s.clients[0], k)
+		version = made.version
+		return err
+	})
+	return version
+}
+
+// waitForVersion waits until a region encrypts under a version.
+func (p *pair) waitForVersion(s *site, k *key, version string) {
+	p.T.Helper()
+	if !clitest.Eventually(func() bool { return p.versionInUse(s, k) == version }) {
+		p.T.Fatalf("%s does not start to encrypt under version %s of key %s", s.ID, version, k.id)
+	}
+}
+
+// disable disables a key everywhere, and checks each region that is reported done at once. It returns an error unless
+// all listed regions are.
+func (p *pair) disable(c *client.Client, k *key) error {
+	k.mayBeDisabled.Store(true)
+	response, err := p.order(c, "DisableKey", k)
+	for _, s := range []*site{p.a, p.b} {
+		if response.Result(s.Region) == protocol.OrderDone {
+			k.disabledIn.Store(s, true)
+			p.wantDisabled(s, k)
+		}
+	}
+	return err
+}
+
+func (p *pair) order(c *client.Client, action string, k *key) (response harness.OrderResponse, err error) {
+	if _, err := c.Call(p.T.Context(), action, params{"KeyId": k.id, "Scope": "all"}, &response); err != nil {
+		return response, err
+	}
+	for _, region := range response.Regions.Region {
+		if region.Result != string(protocol.OrderDone) {
+			return response, fmt.Errorf("%s in %s: %s: %s", action, region.RegionId, region.Result, region.Reason)
+		}
+	}
+	return response, nil
+}
+
+// wantDisabled checks that no node of a region decrypts with a key. Nodes may be down.
+func (p *pair) wantDisabled(s *site, k *key) {
+	p.T.Helper()
+	for _, c := range s.clients {
+		err := k.first.open(p.T.Context(), c)
+		if !isOutage(err) && errorCode(err) != protocol.CodeRejectedDisabled {
+			p.T.Errorf("key %s must be disabled in %s, but Decrypt at %s returns: %v", k.id, s.ID, c.Endpoint(), err)
+		}
+	}
+}
+
+// finish stops the load, checks the disabled keys and enables them, and opens every ciphertext in both regions.
+func (p *pair) finish(primary *site) {
+	p.T.Helper()
+	p.load.waitForProgress()
+	p.load.stop()
+	for _, k := range p.load.keys {
+		if !k.mayBeDisabled.Load() {
+			continue
+		}
+		p.wantDisabled(p.a, k)
+		p.wantDisabled(p.b, k)
+		p.retry("enabling a key", func() error {
+			_, err := p.order(primary.clients[0], "EnableKey", k)
+			return err
+		})
+	}
+	made := map[*site]int{}
+	for i, c := range p.load.ciphertexts {
+		made[c.madeIn]++
+		for _, s := range []*site{p.a, p.b} {
+			var err error
+			clitest.Eventually(func() bool {
+				err = c.open(p.T.Context(), s.clients[i%len(s.Nodes)])
+				return !isOutage(err)
+			})
+			if err != nil {
+				p.T.Fatalf("%v does not open in %s: %v", c, s.ID, err)
+			}
+		}
+	}
+	p.T.Logf("%d ciphertexts of %s and %d of %s open in both regions", made[p.a], p.a.ID, made[p.b], p.b.ID)
+}

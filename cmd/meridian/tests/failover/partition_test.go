@@ -1,0 +1,52 @@
+//go:build faults
+
+package failover
+
+import (
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+// During a partition, a rotation stays pending and an order is not reported done. Both finish unaided afterwards, even
+// though the leader that began them has been killed.
+func TestPartition(t *testing.T) {
+	withEachSize(t, func(t *testing.T, nodes int) {
+		p := startPair(t, nodes)
+		rotated := p.addReplicatedKey()
+		disabled := p.addReplicatedKey()
+		old := rotated.first.version
+
+		heal := p.partition()
+		if err := p.rotate(p.a.clients[0], rotated); errorCode(err) != protocol.CodeRejectedReplicationPending {
+			t.Fatalf("a rotation during the partition returns %v, want %s", err, protocol.CodeRejectedReplicationPending)
+		}
+		if err := p.disable(p.a.clients[0], disabled); err == nil {
+			t.Fatal("an order is reported done during the partition")
+		}
+		leader := p.Leader(p.a.Region)
+		p.Kill(leader)
+		p.Start(leader)
+		p.WaitReady(leader)
+		p.load.waitForProgress()
+		for _, s := range []*site{p.a, p.b} {
+			if version := p.versionInUse(s, rotated); version != old {
+				t.Errorf("%s encrypts under the pending version %s", s.ID, version)
+			}
+		}
+
+		heal()
+		if !clitest.Eventually(func() bool { return p.versionInUse(p.a, rotated) != old }) {
+			t.Fatal("the rotation does not finish after the partition")
+		}
+		p.waitForVersion(p.b, rotated, p.versionInUse(p.a, rotated))
+		for _, c := range p.b.clients {
+			isDisabled := func() bool { return errorCode(disabled.first.open(t.Context(), c)) == protocol.CodeRejectedDisabled }
+			if !clitest.Eventually(isDisabled) {
+				t.Fatalf("the order does not reach %s after the partition", c.Endpoint())
+			}
+		}
+		p.finish(p.a)
+	})
+}
