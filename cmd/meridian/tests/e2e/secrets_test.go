@@ -196,7 +196,7 @@ func strangers(t *testing.T, region *devregion.Region, plant func(string, []byte
 }
 
 // regionKeys opens a stopped region's keys, from the root key down: the root
-// key, the key-encryption key, and the material of every key.
+// key, the key-encryption key, the material of every key version, and the secret of every link.
 func regionKeys(t *testing.T, region *devregion.Region) []secret {
 	t.Helper()
 	path := filepath.Join(region.Dir, "root.key")
@@ -245,15 +245,17 @@ func regionKeys(t *testing.T, region *devregion.Region) []secret {
 		t.Fatalf("%d keys, %v", len(all), err)
 	}
 	for _, k := range all {
-		version, err := view.Version(k.ID, k.PrimaryVersion)
+		versions, err := view.Versions(k.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
-		material, err := ring.Unwrap(crypto.MaterialBinding(of.Region, k.ID, version.ID, version.Algorithm), version.Wrapped)
-		if err != nil {
-			t.Fatal(err)
+		for _, version := range versions {
+			material, err := ring.Unwrap(crypto.MaterialBinding(of.Region, k.ID, version.ID, version.Algorithm), version.Wrapped)
+			if err != nil {
+				t.Fatal(err)
+			}
+			keys = append(keys, newSecret("the material of key "+k.ID.String(), material))
 		}
-		keys = append(keys, newSecret("the material of key "+k.ID.String(), material))
 	}
-	return keys
+	return append(keys, linkSecrets(t, view, ring, of.Region)...)
 }
