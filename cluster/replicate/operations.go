@@ -200,6 +200,10 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 	if slices.Contains(k.Replication.GetRegions(), s.cfg.RegionID) { // a removed region starts over alone
 		peers = slices.DeleteFunc(s.others(k), func(peer string) bool { return slices.Contains(lost, peer) })
 	}
+	// The store rejects this too, but by then the other regions would follow this one.
+	if k.State == store.PendingDeletion && k.Replication.GetOrder().GetKind() != storepb.Order_DELETE && len(peers) > 0 {
+		return reject("the key is pending deletion in %s alone: undelete it there, or promote another region", s.cfg.RegionID)
+	}
 	for _, o := range s.ask(ctx, peers, k.asQuery(), modeCompare) {
 		switch {
 		case o.Err != nil:

@@ -189,8 +189,10 @@ func (run *randomRun) merge(k *trackedKey) *region {
 		y := b.key(k)
 		return cmp.Or(cmp.Compare(x.Replication.GetRevision(), y.Replication.GetRevision()), cmp.Compare(x.Versions, y.Versions))
 	})
-	if primary.key(k).State == store.PendingDeletion {
-		primary.mustApply(&storepb.CancelKeyDeletion{KeyId: k.id[:]})
+	for _, r := range holders {
+		if r.key(k).State == store.PendingDeletion {
+			r.mustApply(&storepb.CancelKeyDeletion{KeyId: k.id[:]})
+		}
 	}
 	run.ok(primary.promote(k))
 	for _, r := range holders {

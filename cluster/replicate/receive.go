@@ -40,12 +40,28 @@ func (s *Service) Receive(
 		reports, _, err = s.preview(ctx, c)
 	} else if c.Versions, err = s.rewrap(ctx, from, request); err == nil {
 		reports, err = s.apply(ctx, c, request.Confirm, propose)
+		if err == nil && request.Confirm && wasOvertaken(c, reports) {
+			reports, err = s.apply(ctx, c, true, propose)
+		}
 	}
 	if err != nil {
 		return Reply{}, err
 	}
 	response, err := proto.Marshal(&storepb.SyncResponse{Keys: reports})
 	return Reply{response, responseMAC(secret, request.Challenge, response)}, err
+}
+
+// wasOvertaken reports whether another request has brought the last versions of a key after the command for c. The
+// report on that key would neither acknowledge the versions nor ask for any. This is common, because an operation and
+// the sender's leader deliver the same change.
+func wasOvertaken(c *storepb.SyncReplicas, reports []*storepb.KeyReport) bool {
+	for i, r := range reports {
+		lacksNothing := r.PrimaryRegion == c.From && r.Refusal == storepb.Refusal_NOT_REFUSED && len(r.MissingVersions) == 0
+		if lacksNothing && !r.Complete && !replica.IsQuery(c.Keys[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // assumeAllMaterial returns a placeholder for the material of every version, for a dry run.

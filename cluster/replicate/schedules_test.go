@@ -234,6 +234,30 @@ func TestAcknowledgementOfOrderWaitsForSlowNode(t *testing.T) {
 	})
 }
 
+func TestLeaderOvertakesOperation(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		s.a.depose()
+		must(s.a.startRotation(s.k))
+		s.locked(func() { s.b.lag = 2 * time.Second })
+		s.running.Go(func() { // b gets the material while the rotation's first request waits for the slow node
+			time.Sleep(time.Second)
+			s.locked(func() { s.b.lag = 0 })
+			s.a.deliver(s.ctx, "b", []*snapshot{must(s.a.snapshotOf(s.ctx, s.k.id))}, modeSync)
+		})
+		s.requireUse(true, s.mustRotate(s.a), s.a, s.b)
+	})
+}
+
+func TestRegionThatDeletesItsReplicaIsNotPromoted(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b)
+		s.b.mustApply(&storepb.ScheduleKeyDeletion{KeyId: s.k.id[:], Days: 7})
+		s.rejected(s.b.promote(s.k), "pending deletion in b alone")
+		s.requireConverged(s.k, s.a)
+	})
+}
+
 func TestLeaderWaitsForItsOwnSlowNode(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.replicate(s.b)

@@ -191,7 +191,9 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	for _, v := range p.Versions {
 		p.addVersion(v.Id, !m.Symmetric)
 	}
-	// A share of the same revision is applied again, because versions or room may have arrived since.
+	// A share of the same revision is applied again, because versions or room may have arrived since. The first share of
+	// a new primary region is applied at any revision, because the former one may have gone on alone. If that share is a
+	// replay, the properties go back until the current one arrives. Orders and versions never do.
 	if m.Revision < r.Revision && r.Author == m.From {
 		return
 	}
