@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
 	"meridian/crypto"
@@ -158,7 +159,8 @@ func (r *Recorder) finishInternal(record *PendingRecord, outcome string, start t
 // an error, the material must not be sent.
 func (r *Recorder) RecordTransfer(peer string, versions []KeyUse) error {
 	record := &PendingRecord{
-		RequestID: uuid.NewString(), Action: "SendKeyMaterial", Who: cluster.Principal, IsChange: true, Keys: versions,
+		RequestID: uuid.NewString(), Action: protocol.EventSendKeyMaterial, Who: cluster.Principal,
+		IsChange: true, Keys: versions,
 	}
 	record.AddParam("To", peer)
 	r.Encode(record)

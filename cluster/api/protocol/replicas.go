@@ -24,6 +24,9 @@ const (
 	ReplicaAliasConflict ReplicaProblem = "alias_conflict"
 )
 
+// EventSendKeyMaterial is the action of the audit record that a region writes before it sends key versions to another.
+const EventSendKeyMaterial = "SendKeyMaterial"
+
 // LinkKeyPrefix, followed by a region's id, is the access key id with which that region signs SyncKeys.
 const LinkKeyPrefix = "link:"
 

@@ -48,16 +48,19 @@ var CommandBody = new(storepb.Command).ProtoReflect().Descriptor().Oneofs().ByNa
 // events and commands.
 func InternalActions() []string {
 	names := slices.Collect(maps.Values(roster.StepActions))
-	names = append(names, protocol.EventRestore, protocol.EventRecover, protocol.EventRollback)
+	names = append(names, protocol.EventRestore, protocol.EventRecover, protocol.EventRollback, protocol.EventSendKeyMaterial)
 	for i := range CommandBody.Fields().Len() {
 		names = append(names, string(CommandBody.Fields().Get(i).Message().Name()))
 	}
 	return names
 }
 
-// InternalOutcomes returns the outcome names that are not error codes of the API.
+// InternalOutcomes returns the outcome names that are not error codes of the API. It omits the result code REFUSED,
+// because filters ignore case and would take OutcomeRejected for it. OutcomeRejected matches that code too.
 func InternalOutcomes() []string {
-	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
+	codes := maps.Clone(storepb.Code_value)
+	delete(codes, storepb.Code_REFUSED.String())
+	return append(slices.Collect(maps.Keys(codes)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
 }
 
 // EncodeField returns a string field as it appears in records, or "" if value is empty.
