@@ -102,6 +102,11 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 	case len(k.share.Versions) == 0:
 		return nil, reject("the key has no material in %s: import it first", s.cfg.RegionID)
 	}
+	secret, _, err := s.Secret(ctx, r.Region) // ask would blame the other region for a fault of this node
+	secret.Wipe()
+	if err != nil {
+		return nil, err
+	}
 	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
 	if refusal := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID}); refusal != storepb.Refusal_NOT_REFUSED {
 		return nil, reject("%s", Explain(refusal, s.cfg.RegionID, ""))
