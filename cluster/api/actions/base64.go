@@ -35,8 +35,10 @@ func base64Problem(value string, low, high int64) string {
 	switch {
 	case n < 0:
 		return ReasonNotBase64
+	case n < low && low == 1:
+		return "it must contain at least 1 byte"
 	case n < low:
-		return "it must contain at least " + Decimal(low) + " byte"
+		return "it must contain at least " + Decimal(low) + " bytes"
 	case high > 0 && n > high:
 		return "it is longer than " + Decimal(high) + " bytes"
 	}

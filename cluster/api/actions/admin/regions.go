@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -15,6 +16,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/replicate"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -105,7 +107,7 @@ func handleTrustRegion(ctx context.Context, c *actions.Call) error {
 		return err
 	}
 	if c.IsDryRun() {
-		return c.Read(ctx, func(v *store.View) error { return dryRunTrustRegion(v, region.Id) })
+		return c.Read(ctx, func(v *store.View) error { return dryRunTrustRegion(c, v, region) })
 	}
 	body := &storepb.TrustRegion{Region: region, Limit: maxTrustedRegions}
 	command := &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}
@@ -114,7 +116,7 @@ func handleTrustRegion(ctx context.Context, c *actions.Call) error {
 }
 
 // dryRunTrustRegion returns the error with which a dry run of TrustRegion responds.
-func dryRunTrustRegion(v *store.View, id string) error {
+func dryRunTrustRegion(c *actions.Call, v *store.View, region *storepb.TrustedRegion) error {
 	if local, _ := v.Region(); local.FeatureLevel < store.TrustLevel {
 		return &cluster.LevelError{Needed: store.TrustLevel, Levels: cluster.Levels{Region: local.FeatureLevel}}
 	}
@@ -122,8 +124,11 @@ func dryRunTrustRegion(v *store.View, id string) error {
 	if err != nil {
 		return err
 	}
-	alreadyTrusted := slices.ContainsFunc(trusted, func(r *storepb.TrustedRegion) bool { return r.Id == id })
-	if len(trusted) >= maxTrustedRegions && !alreadyTrusted {
+	old := store.FindTrustedRegion(trusted, region.Id)
+	if old.GetLink() != nil && !bytes.Equal(old.TransportKey, region.TransportKey) {
+		return &replicate.RejectedError{Text: replicate.Explain(storepb.Refusal_LINK_IN_USE, c.Config().RegionID, "")}
+	}
+	if len(trusted) >= maxTrustedRegions && old == nil {
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
 	}
 	return actions.ErrDryRun()

@@ -9,6 +9,10 @@ import (
 	"meridian/store/storepb"
 )
 
+var stateChangeErrors = keyErrors(
+	protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation,
+)
+
 var enableKeyAction = actions.Action{
 	Version:        protocol.KMSVersion,
 	Name:           protocol.ActionEnableKey,
@@ -16,7 +20,7 @@ var enableKeyAction = actions.Action{
 	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
 	ResponseFields: orderFields,
 	States:         enableDisableStates,
-	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Errors:         stateChangeErrors,
 	Handle:         handleEnableKey,
 }
 
@@ -38,7 +42,7 @@ var disableKeyAction = actions.Action{
 	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
 	ResponseFields: orderFields,
 	States:         enableDisableStates,
-	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Errors:         stateChangeErrors,
 	Handle:         handleDisableKey,
 }
 
@@ -68,7 +72,7 @@ var scheduleKeyDeletionAction = actions.Action{
 	States:         exceptPendingDeletion,
 	Errors: keyErrors(
 		protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection,
-		protocol.CodeInvalidParameter, protocol.CodeRejectedReplication,
+		protocol.CodeInvalidParameter, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation,
 	),
 	Handle: handleScheduleKeyDeletion,
 }
@@ -92,7 +96,7 @@ var cancelKeyDeletionAction = actions.Action{
 	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
 	ResponseFields: orderFields,
 	States:         onlyPendingDeletion,
-	Errors:         keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedReplication),
+	Errors:         stateChangeErrors,
 	Handle:         handleCancelKeyDeletion,
 }
 
