@@ -54,6 +54,13 @@ func rowFixture(carries string, body func(tb testing.TB, message []byte, key str
 	}
 }
 
+// linkFixture creates a key, and links the region with a new one.
+func linkFixture(tb testing.TB, h *harness) params {
+	other := newPeer(tb, freshName(), Limits{})
+	link(tb, asPeer(tb, h), other)
+	return params{"KeyId": h.newKey(tb), "Region": other.id}
+}
+
 // moreFixtures are of RAM, STS and Meridian's own actions. One that is for the root alone needs none.
 var moreFixtures = map[string]fixture{
 	"CreateUser":              newUserFixture,
@@ -108,6 +115,11 @@ var moreFixtures = map[string]fixture{
 	},
 	"RecordReport":         func(testing.TB, *harness) params { return params{"Digest": strings.Repeat("0f", 32)} },
 	"GetAuditCheckpoints":  emptyFixture,
+	"ReplicateKey":         linkFixture,
+	"RemoveKeyReplica":     after(linkFixture, "ReplicateKey"),
+	"UpdatePrimaryRegion":  after(linkFixture, "ReplicateKey"),
+	"DescribeKeyReplicas":  keyFixture("Enabled"),
+	"ListReplicatedKeys":   emptyFixture,
 	"DescribeKeys":         emptyFixture,
 	"DescribeFeatureLevel": emptyFixture,
 	"ListTrustedRegions":   emptyFixture,
@@ -135,6 +147,8 @@ func fixtureOf(tb testing.TB, h *harness, a *actions.Action) params {
 	for _, spec := range a.Params {
 		if spec.Required && spec.Enum != nil {
 			p[spec.Name] = spec.Enum[0]
+		} else if spec.Required && spec.Type == actions.TypeBase64 && spec.Min > 0 {
+			p[spec.Name] = b64(strings.Repeat("x", int(spec.Min)))
 		} else if spec.Required {
 			p[spec.Name] = "1111" // a text, a number and Base64
 		}

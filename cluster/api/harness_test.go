@@ -61,7 +61,7 @@ func newHarnessOf(tb testing.TB, limits Limits, region, account string) *harness
 	tb.Helper()
 	clock := new(testClock)
 	clock.at.Store(time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC).UnixNano())
-	h := &harness{testRegion: newRegionOf(tb, clock.now, region, account), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true}, shared: map[string]string{}}
+	h := &harness{testRegion: newRegionOf(tb, clock.now, region, account), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true, ExportKeys: true}, shared: map[string]string{}}
 	h.server, h.identity = h.newServer(tb, limits)
 	return h
 }

@@ -265,6 +265,12 @@ func TestSystemPolicies(t *testing.T) {
 		}
 		for _, a := range allActions() {
 			named := len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, func(need protocol.Permission) bool { return !slices.Contains(d.Statement[0].Action, need.Action) })
+			if len(a.Permissions) > 0 && a.Permissions[0].Action == protocol.PermissionReplicateKey {
+				if named {
+					t.Errorf("%s allows %s, which no system policy may", p.Name, a.Name)
+				}
+				continue
+			}
 			if p.Name == "AdministratorAccess" && !named && len(a.Permissions) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != protocol.KindRead {
 				t.Errorf("%s allows %s: %v", p.Name, a.Name, named)
 			}

@@ -1,0 +1,426 @@
+package api
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/policycatalog"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/replicate"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const adviceToLink = "meridian region trust --both --replicas"
+
+var (
+	replicaActions = []string{"ReplicateKey", "RemoveKeyReplica", "UpdatePrimaryRegion"}
+	// orderActions take Scope=all. In this order, each of them succeeds on an enabled key.
+	orderActions = []string{"DisableKey", "EnableKey", "ScheduleKeyDeletion", "CancelKeyDeletion"}
+)
+
+func everywhere(key string) params {
+	return params{"KeyId": key, "Scope": "all", "PendingWindowInDays": "7"}
+}
+
+// wantNoReplica requires that ReplicateKey and its dry run are rejected with a text, and change neither region.
+func wantNoReplica(t *testing.T, a, b *peer, key, text string) {
+	t.Helper()
+	unchanged(t, []*peer{a, b}, func() {
+		for _, dryRun := range []string{"true", "false"} {
+			a.failsSaying(t, rejectedReplication, text, "ReplicateKey", params{"KeyId": key, "Region": b.id, "DryRun": dryRun})
+		}
+	})
+}
+
+func TestReplicationNeedsALinkOnBothSides(t *testing.T) {
+	a := newPeer(t, regionA, Limits{})
+	b := newPeer(t, regionB, Limits{})
+	key := a.newKey(t)
+	wantNoReplica(t, a, b, key, regionA+" is not linked with "+regionB)
+	unchanged(t, []*peer{a, b}, func() {
+		a.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", b.trustParams(t))
+		for _, dryRun := range []string{"true", "false"} {
+			p := params{"KeyId": key, "Region": regionB, "DryRun": dryRun}
+			a.failsSaying(t, rejectedReplication, adviceToLink, "UpdatePrimaryRegion", p)
+		}
+	})
+	trust(t, a, b)
+	wantNoReplica(t, a, b, key, regionA+" is not linked with "+regionB)
+	if n := len(b.takeMessages()); n != 0 {
+		t.Errorf("a region without a link got %d messages", n)
+	}
+
+	link(t, a, b)
+	a.ok(t, "LinkRegion", b.trustParams(t)) // a new secret, which the other region never gets
+	wantNoReplica(t, a, b, key, regionB+" does not accept the link")
+
+	link(t, a, b)
+	a.fails(t, protocol.CodeDryRunOperationError, "ReplicateKey", params{"KeyId": key, "Region": regionB, "DryRun": "true"})
+	b.ok(t, "UntrustRegion", params{"Region": regionA})
+	wantNoReplica(t, a, b, key, regionB+" does not accept the link")
+}
+
+func TestInvitationOpensOnlyBetweenItsRegions(t *testing.T) {
+	a := newPeer(t, regionA, Limits{})
+	b := newPeer(t, regionB, Limits{})
+	c := newPeer(t, regionC, Limits{})
+	trust(t, a, b)
+	trust(t, a, c)
+	trust(t, b, c)
+	invitation := a.ok(t, "LinkRegion", b.trustParams(t)).text("Invitation")
+	unchanged(t, []*peer{b, c}, func() {
+		c.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(a.trustParams(t), "Invitation", invitation))
+		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(c.trustParams(t), "Invitation", invitation))
+		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(a.trustParams(t), "Invitation", b64("short")))
+	})
+}
+
+func TestReplicationNeedsTheFeatureLevelOnBothSides(t *testing.T) {
+	h := newHarnessOf(t, Limits{}, regionB, testAccount)
+	h.keepsLevel = true
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.ReplicaLevel - 1)})
+	older := asPeer(t, h)
+	newer := newPeer(t, regionA, Limits{})
+	trust(t, newer, older)
+	invitation := newer.ok(t, "LinkRegion", older.trustParams(t)).text("Invitation")
+	key := older.newKey(t)
+	needed := fmt.Sprint("needs feature level ", store.ReplicaLevel)
+	unchanged(t, []*peer{newer, older}, func() {
+		for _, invitation := range []string{"-", invitation} {
+			p := with(newer.trustParams(t), "Invitation", invitation)
+			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, "LinkRegion", p)
+		}
+		for _, action := range slices.Concat(replicaActions, orderActions) {
+			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, action, with(everywhere(key), "Region", regionA))
+		}
+	})
+	wantNoReplica(t, newer, older, newer.newKey(t), "older build")
+}
+
+func TestReplicationNeedsARegionThatServes(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.newKey(t)
+	b.sealed = true
+	wantNoReplica(t, a, b, key, "sealed")
+	b.sealed = false
+
+	b.down.Store(true)
+	wantNoReplica(t, a, b, key, "cannot reach "+regionB)
+	b.down.Store(false)
+
+	a.sealed = true
+	unchanged(t, []*peer{a, b}, func() {
+		p := params{"KeyId": key, "Region": regionB}
+		a.failsSaying(t, protocol.CodeServiceUnavailableTemporary, "sealed", "ReplicateKey", p)
+	})
+	a.sealed = false
+	a.replicate(t, key, b)
+}
+
+func TestKeyMaterialIsSentOnlyWithExportKeys(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	b.setExportKeys(false) // receiving does not need the setting
+	replicated := a.replicate(t, a.newKey(t), b)
+	a.setExportKeys(false)
+	wantTexts(t, a.ok(t, "ListTrustedRegions", nil), "ExportKeys", "false")
+	wantNoReplica(t, a, b, a.newKey(t), "set export.keys to on")
+
+	a.failsSaying(t, replicationPending, "set export.keys to on", "CreateKeyVersion", params{"KeyId": replicated})
+	a.catchUp(t)
+	if n := b.key(t, replicated).Versions; n != 1 {
+		t.Errorf("the replica has %d versions, want 1", n)
+	}
+	wantTexts(t, a.ok(t, "DisableKey", everywhere(replicated)), "Regions.Region[].Result", "done", "done")
+}
+
+func TestReplicationNeedsItsOwnPermission(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	replicated := a.replicate(t, a.newKey(t), b)
+	local := a.newKey(t)
+	u := a.newUser(t, allow("kms:*", "*"), allow(protocol.PermissionReplicateKey, kmsARN+"key/"+absentKey))
+	admin := a.newUser(t)
+	for _, policy := range policycatalog.SystemPolicies {
+		admin.root().ok(t, "AttachPolicyToUser", admin.named("PolicyName", policy.Name, "PolicyType", "System"))
+	}
+	b.takeMessages()
+	unchanged(t, []*peer{a, b}, func() {
+		for _, caller := range []*harness{u, admin} {
+			for _, key := range []string{replicated, local} {
+				for _, action := range slices.Concat(replicaActions, orderActions) {
+					p := with(everywhere(key), "Region", regionB)
+					caller.failsSaying(t, forbidden, protocol.PermissionReplicateKey, action, p)
+				}
+			}
+		}
+		u.may(t, allow(protocol.PermissionReplicateKey, "*"))
+		for _, action := range orderActions {
+			u.failsSaying(t, forbidden, "kms:"+action, action, everywhere(replicated))
+		}
+	})
+	if n := len(b.takeMessages()); n != 0 {
+		t.Errorf("denied requests caused %d messages", n)
+	}
+
+	u.may(t, allow("kms:* "+protocol.PermissionReplicateKey, kmsARN+"key/"+replicated))
+	for _, action := range orderActions {
+		wantTexts(t, u.ok(t, action, everywhere(replicated)), "Regions.Region[].Result", "done", "done")
+	}
+	u.ok(t, "CreateKeyVersion", params{"KeyId": replicated})
+}
+
+func TestFullRegionTakesNoReplica(t *testing.T) {
+	for setting, limits := range map[string]Limits{
+		"limits.keys": {Keys: 1}, "limits.key_versions": {KeyVersions: 2}, "limits.aliases": {Aliases: 1},
+	} {
+		t.Run(setting, func(t *testing.T) {
+			a, b := linkedPair(t, limits)
+			b.ok(t, "CreateAlias", params{"KeyId": b.newKey(t), "AliasName": "alias/own"})
+			key := a.newKey(t)
+			a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+			a.ok(t, "CreateKeyVersion", params{"KeyId": key})
+			wantNoReplica(t, a, b, key, "raise "+setting+" there")
+		})
+	}
+}
+
+func TestAliasConflictIsRejectedUnlessKept(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.newKey(t)
+	unrelated := b.newKey(t)
+	a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+	a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/free"})
+	b.ok(t, "CreateAlias", params{"KeyId": unrelated, "AliasName": "alias/pay"})
+	wantNoReplica(t, a, b, key, "in "+regionB+", alias/pay names another key")
+
+	r := a.ok(t, "ReplicateKey", params{"KeyId": key, "Region": regionB, "KeepAliasConflicts": "true"})
+	wantTexts(t, r, "AliasConflicts.AliasName[]", "alias/pay")
+	wantTexts(t, b.ok(t, "DescribeKey", params{"KeyId": "alias/pay"}), "KeyMetadata.KeyId", unrelated)
+	wantTexts(t, b.ok(t, "DescribeKey", params{"KeyId": "alias/free"}), "KeyMetadata.KeyId", key)
+	wantTexts(t, a.ok(t, "DescribeKeyReplicas", params{"KeyId": key}), "Replicas.Replica[].Problem", "alias_conflict")
+}
+
+func TestSharedPropertiesChangeOnlyInThePrimaryRegion(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.newKey(t)
+	a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+	a.replicate(t, key, b)
+	local := a.newKey(t)
+	unchanged(t, []*peer{a, b}, func() {
+		p := with(everywhere(key), "Region", regionA, "EnableAutomaticRotation", "true", "RotationInterval", "30d")
+		changes := []string{"CreateKeyVersion", "UpdateRotationPolicy", "ReplicateKey", "RemoveKeyReplica"}
+		for _, action := range slices.Concat(changes, orderActions) {
+			b.failsSaying(t, rejectedReplication, "primary region is "+regionA, action, p)
+		}
+		a.failsSaying(t, rejectedReplication, "name another region", "ReplicateKey", p)
+		a.failsSaying(t, rejectedReplication, "promote another region first", "RemoveKeyReplica", p)
+		a.failsSaying(t, rejectedReplication, "the key has replicas", "ScheduleKeyDeletion", with(p, "Scope", "-"))
+		a.failsSaying(t, rejectedReplication, "replicate the new key first", "UpdateAlias",
+			params{"AliasName": "alias/pay", "KeyId": local})
+	})
+}
+
+// syncParams returns the parameters of SyncKeys for a request.
+func syncParams(t *testing.T, request *storepb.SyncRequest) params {
+	t.Helper()
+	encoded, err := proto.Marshal(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return params{rowsParam: string(encoded)}
+}
+
+// lastRequest returns the last request that the region has received and that match accepts.
+func (p *peer) lastRequest(t *testing.T, match func(*storepb.SyncRequest) bool) (peerMessage, *storepb.SyncRequest) {
+	t.Helper()
+	for _, m := range slices.Backward(p.takeMessages()) {
+		request := new(storepb.SyncRequest)
+		if err := proto.Unmarshal(m.body, request); err != nil {
+			t.Fatal(err)
+		}
+		if match(request) {
+			return m, request
+		}
+	}
+	t.Fatalf("%s has received no such request", p.id)
+	return peerMessage{}, nil
+}
+
+func anyRequest(*storepb.SyncRequest) bool { return true }
+
+// resend sends a message to the region's socket with its original headers, and returns the error code.
+func (p *peer) resend(t *testing.T, m peerMessage) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.listener.URL, bytes.NewReader(m.body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header = m.header
+	response, err := p.listener.Client().Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	var failure struct{ Code string }
+	if err != nil || json.Unmarshal(body, &failure) != nil {
+		t.Fatalf("response %q: %v", body, err)
+	}
+	return failure.Code
+}
+
+// refusalIn returns the refusal in a response of SyncKeys about one key.
+func refusalIn(t *testing.T, r reply) storepb.Refusal {
+	t.Helper()
+	response := new(storepb.SyncResponse)
+	if err := proto.Unmarshal(unb64(t, r.text("Response")), response); err != nil || len(response.Keys) != 1 {
+		t.Fatalf("response %v: %v", response, err)
+	}
+	return response.Keys[0].Refusal
+}
+
+// disabling returns a request that would disable a replica if its primary region sent it.
+func disabling(t *testing.T, a, b *peer, key string) *storepb.SyncRequest {
+	t.Helper()
+	a.ok(t, "EnableKey", everywhere(key))
+	_, request := b.lastRequest(t, anyRequest)
+	share := request.Keys[0]
+	share.Revision++
+	share.Order = &storepb.Order{Kind: storepb.Order_DISABLE, Revision: share.Revision}
+	return request
+}
+
+func TestOnlyThePrimaryRegionCanSyncAKey(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	c := newPeer(t, regionC, Limits{})
+	link(t, a, c)
+	link(t, b, c)
+	key := a.replicate(t, a.newKey(t), b, c)
+	p := syncParams(t, disabling(t, a, b, key))
+	user := b.newUser(t, allow("* meridian:*", "*"))
+	unchanged(t, []*peer{b}, func() {
+		b.failsSaying(t, protocol.CodeUnsupportedOperation, "only a linked region", "SyncKeys", p)
+		user.fails(t, forbidden, "SyncKeys", p)
+
+		forger := b.asLink(t, c)
+		if got := refusalIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Refusal_OTHER_PRIMARY {
+			t.Errorf("a replica's order is answered with %v", got)
+		}
+		forger.accessKey = protocol.LinkKeyPrefix + regionA
+		forger.fails(t, protocol.CodeSignatureDoesNotMatch, "SyncKeys", p)
+		for _, region := range []string{"unknown", regionB, "", "../x"} {
+			forger.accessKey = protocol.LinkKeyPrefix + region
+			forger.fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "SyncKeys", p)
+		}
+	})
+	b.asLink(t, a).ok(t, "SyncKeys", p)
+	wantKeyState(t, key, "Disabled", b)
+}
+
+func TestLinkSecretPermitsNoOtherAction(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.replicate(t, a.newKey(t), b)
+	caller := b.asLink(t, a)
+	unchanged(t, []*peer{b}, func() {
+		for _, action := range allActions() {
+			if action.Name != protocol.ActionSyncKeys {
+				r := caller.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action.Name, params{"KeyId": key})
+				if r.code != protocol.CodeInvalidAccessKeyIdNotFound {
+					t.Errorf("%s: %s", action.Name, r.raw)
+				}
+			}
+		}
+	})
+}
+
+func TestReplayedOrAlteredMessageChangesNothing(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.replicate(t, a.newKey(t), b)
+	a.ok(t, "EnableKey", everywhere(key))
+	enable, request := b.lastRequest(t, anyRequest)
+	a.ok(t, "DisableKey", everywhere(key))
+	unchanged(t, []*peer{b}, func() {
+		if code := b.resend(t, enable); code != protocol.CodeSignatureNonceUsed {
+			t.Errorf("a replay is answered with %q", code)
+		}
+		b.asLink(t, a).ok(t, "SyncKeys", syncParams(t, request)) // a message that was delayed has a fresh nonce
+
+		request.Keys[0].Revision += 10
+		request.Keys[0].Order.Revision += 10
+		enable.body = []byte(syncParams(t, request)[rowsParam])
+		if code := b.resend(t, enable); code != protocol.CodeSignatureDoesNotMatch {
+			t.Errorf("an altered body is answered with %q", code)
+		}
+		enable.header.Set("X-Acs-Content-Sha256", fmt.Sprintf("%x", sha256.Sum256(enable.body)))
+		if code := b.resend(t, enable); code != protocol.CodeSignatureDoesNotMatch {
+			t.Errorf("an altered body with its hash is answered with %q", code)
+		}
+	})
+	wantKeyState(t, key, "Disabled", b)
+}
+
+func TestMalformedOrOversizedMessageChangesNothing(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.replicate(t, a.newKey(t), b)
+	_, transfer := b.lastRequest(t, func(r *storepb.SyncRequest) bool { return len(r.SealedMaterial) > 0 })
+	valid := disabling(t, a, b, key)
+	sender := b.asLink(t, a)
+	unknownField := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
+	for text, change := range map[string]func(*storepb.SyncRequest){
+		"has a field that this build does not know": func(r *storepb.SyncRequest) {
+			r.Keys[0].Order.ProtoReflect().SetUnknown(unknownField)
+		},
+		"it has no challenge":           func(r *storepb.SyncRequest) { r.Challenge = nil },
+		"a key id has the wrong length": func(r *storepb.SyncRequest) { r.Keys = append(r.Keys, new(storepb.KeyShare)) },
+		"more than 64 keys": func(r *storepb.SyncRequest) {
+			for range replicate.MaxKeysPerRequest {
+				r.Keys = append(r.Keys, &storepb.KeyShare{KeyId: randomID()})
+			}
+		},
+		" bytes": func(r *storepb.SyncRequest) { r.SealedMaterial = make([]byte, 2*replicate.MaxShareBytes) },
+		"not encrypted to a transport key": func(r *storepb.SyncRequest) {
+			r.SealedMaterial = slices.Clone(transfer.SealedMaterial)
+			r.SealedMaterial[len(r.SealedMaterial)-1] ^= 1
+		},
+	} {
+		request := proto.CloneOf(valid)
+		change(request)
+		unchanged(t, []*peer{b}, func() { sender.failsSaying(t, rejectedReplication, text, "SyncKeys", syncParams(t, request)) })
+	}
+	unchanged(t, []*peer{b}, func() {
+		sender.failsSaying(t, rejectedReplication, "malformed", "SyncKeys", params{rowsParam: "\xff"})
+		sender.failsSaying(t, protocol.CodeParseRequestParameterException, "body", "SyncKeys",
+			params{rowsParam: strings.Repeat("x", batch.MaxBytes+1)})
+	})
+	sender.ok(t, "SyncKeys", syncParams(t, valid))
+	wantKeyState(t, key, "Disabled", b)
+}
+
+func TestReplayedResponseAcknowledgesNothing(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.replicate(t, a.newKey(t), b)
+	var genuine []byte
+	b.alterResponses(func(response []byte) []byte {
+		genuine = response
+		return response
+	})
+	inUse := a.ok(t, "CreateKeyVersion", params{"KeyId": key}).text("KeyVersion.KeyVersionId")
+	b.alterResponses(func([]byte) []byte { return genuine })
+
+	wantNoReplica(t, a, b, a.newKey(t), "forged")
+	a.failsSaying(t, replicationPending, "forged", "CreateKeyVersion", params{"KeyId": key})
+	wantEncryptsWith(t, key, inUse, a, b)
+	wantTexts(t, a.ok(t, "DisableKey", everywhere(key)), "Regions.Region[].Result", "done", "unknown")
+}
