@@ -53,6 +53,8 @@ type Config struct {
 	Peers []string
 	// RootKeys returns a digest of the access keys that the node accepts for root, which Status shows. It may be nil.
 	RootKeys func() []byte
+	// Replication returns the node's report on multi-region keys, which Status shows. It may be nil, and must not block.
+	Replication func() *protocol.ReplicationStatus
 	// Seal holds the root key. If it is nil, the node replicates but stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()

@@ -44,6 +44,9 @@ func (n *Node) Status() protocol.NodeStatus {
 		Backups:      n.backups.service.Scheduler.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
+	if n.cfg.Replication != nil {
+		s.Replication = n.cfg.Replication()
+	}
 	if o := n.status.admissionBlocker(); o != nil {
 		s.Obstacle = o.Text
 	}

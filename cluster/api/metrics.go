@@ -72,7 +72,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	}
 	var problems []error
 	for _, c := range []prometheus.Collector{
-		m.requests, m.duration, m.inFlight, m.panics,
+		m.requests, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport},
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),

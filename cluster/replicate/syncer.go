@@ -42,6 +42,8 @@ type Syncer struct {
 	mu      sync.Mutex
 	peers   map[string]*peerState
 	pending map[crypto.KeyID]time.Time // the keys with a version that waits for other regions, with its creation time
+	// sources are the keys with replicas whose primary region is this one. A deleted key stays until the next comparison.
+	sources map[crypto.KeyID]bool
 }
 
 // peerState holds what is left to do for one region.
@@ -54,8 +56,9 @@ type peerState struct {
 
 // problem is why a key must be tried again. It has no kind if the key only waits for another region.
 type problem struct {
-	kind protocol.ReplicaProblem
-	text string
+	kind  protocol.ReplicaProblem
+	text  string
+	since time.Time // since when the key has had a problem of any kind in that region
 }
 
 // NewSyncer returns the Syncer for a new term.
@@ -65,6 +68,7 @@ func (s *Service) NewSyncer() *Syncer {
 		links:   map[string][]byte{},
 		peers:   map[string]*peerState{},
 		pending: map[crypto.KeyID]time.Time{},
+		sources: map[crypto.KeyID]bool{},
 	}
 }
 
@@ -94,6 +98,7 @@ func (y *Syncer) Step(ctx context.Context) (more bool, err error) {
 		y.cursor = cursor
 		y.compareEnd = index
 		y.compareDue = now.Add(CompareInterval)
+		y.locked(func() { clear(y.sources) })
 	}
 	if err := y.syncChanged(ctx, changed); err != nil {
 		return false, err
@@ -255,8 +260,12 @@ func (y *Syncer) note(ids []crypto.KeyID, keys []*snapshot, outcomes map[crypto.
 	for _, id := range ids {
 		var peers []string
 		delete(y.pending, id)
+		delete(y.sources, id)
 		if i := slices.IndexFunc(keys, func(k *snapshot) bool { return k.ID == id }); i >= 0 {
 			peers = y.peersOf(keys[i])
+			if len(peers) > 0 && !replica.IsQuery(keys[i].share) {
+				y.sources[id] = true
+			}
 			if needsAcknowledgements(keys[i]) && !keys[i].NextVersion.IsZero() {
 				y.pending[id] = keys[i].LastRotation
 			}
@@ -286,7 +295,11 @@ func (y *Syncer) noteOutcome(o *Outcome) {
 		state = &peerState{problems: map[crypto.KeyID]problem{}, retryAt: retryAt, delay: minRetryDelay}
 		y.peers[o.Region] = state
 	}
-	state.problems[o.key.ID] = problem{kind, text}
+	since := y.service.cfg.Now()
+	if previous := state.problems[o.key.ID]; previous.kind != "" {
+		since = previous.since
+	}
+	state.problems[o.key.ID] = problem{kind, text, since}
 	if kind == protocol.ReplicaUnreachable {
 		state.down = o.Err
 	}
@@ -319,6 +332,7 @@ type Status struct {
 	Problems      []ProblemCount // sorted by region and kind
 	PendingKeys   int            // keys with a version that waits for other regions
 	OldestPending time.Time      // when the oldest such version was created
+	HasReplicas   bool           // this is the primary region of a key that has replicas
 }
 
 // ProblemCount counts the keys that have one kind of problem in one region.
@@ -328,13 +342,14 @@ type ProblemCount struct {
 	Keys   int
 	Key    crypto.KeyID // the one with the lowest id
 	Text   string       // describes the problem of that key
+	Since  time.Time    // when this leader found the oldest of these problems
 }
 
 // Status returns the problems that the last deliveries have found.
 func (y *Syncer) Status() Status {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	status := Status{PendingKeys: len(y.pending)}
+	status := Status{PendingKeys: len(y.pending), HasReplicas: len(y.sources) > 0}
 	for _, since := range y.pending {
 		if status.OldestPending.IsZero() || since.Before(status.OldestPending) {
 			status.OldestPending = since
@@ -345,7 +360,10 @@ func (y *Syncer) Status() Status {
 		for id, p := range y.peers[peer].problems {
 			count := counts[p.kind]
 			if count.Keys == 0 || bytes.Compare(id[:], count.Key[:]) < 0 {
-				count = ProblemCount{Region: peer, Kind: p.kind, Keys: count.Keys, Key: id, Text: p.text}
+				count = ProblemCount{Region: peer, Kind: p.kind, Keys: count.Keys, Key: id, Text: p.text, Since: count.Since}
+			}
+			if count.Keys == 0 || p.since.Before(count.Since) {
+				count.Since = p.since
 			}
 			count.Keys++
 			counts[p.kind] = count

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
 )
 
@@ -125,4 +126,12 @@ func (s *server) checkAPIReady() error {
 		}
 	}
 	return s.api.Ready()
+}
+
+// replicationStatus returns the API server's report on multi-region keys, or nil until that server has started.
+func (s *server) replicationStatus() *protocol.ReplicationStatus {
+	if !s.serving.Load() {
+		return nil
+	}
+	return s.api.ReplicationStatus()
 }

@@ -45,6 +45,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Metrics = s.metrics
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.sockets.cluster, nil }
 	c.API = s.checkAPIReady
+	c.Replication = s.replicationStatus
 	c.Phase = s.ops.setPhase
 	c.Settings = s.joinerSettings
 	c.Exit = s.exit

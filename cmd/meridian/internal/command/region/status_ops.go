@@ -194,6 +194,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
 	view.Problems = addDuplicateNodes(view.Problems, members, duplicates)
 	view.addBackupStatus(members, time.Now())
 	view.addConflicts(members)
+	view.addReplicationStatus(members, summary.leader)
 	for _, s := range nonMembers {
 		view.Problems = append(view.Problems, fmt.Sprintf(
 			"--ops: %s of region %s is not a member of region %s: query nodes of one region at a time",

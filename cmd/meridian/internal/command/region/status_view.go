@@ -49,6 +49,8 @@ type regionStatus struct {
 	Peers    []string          `json:"peer_regions,omitempty"`
 	Problems []string          `json:"problems"` // each with advice; the worst first
 
+	Replication *replicationStatus `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
+
 	hasLeader bool // a quorum follows a leader
 	electing  bool // there is no such leader, but an election may produce one soon
 }
@@ -216,6 +218,9 @@ func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
 		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.summary()))
+	}
+	if r.Replication != nil {
+		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.summary()))
 	}
 	if r.Root != nil {
 		fmt.Fprintf(w, "root     access key %s\n", cliout.Printable(rootUseText(r.Root)))

@@ -1,0 +1,97 @@
+package region
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// linkedMembers returns the members of a healthy region that is linked with sh. The first one has the given role.
+func linkedMembers(role string) []protocol.MemberStatus {
+	all := []protocol.MemberStatus{serving("a", role, 10), serving("b", "follower", 10), serving("c", "follower", 10)}
+	for _, m := range all {
+		m.Status.Replication = &protocol.ReplicationStatus{Linked: []string{"sh"}, ExportKeys: true}
+	}
+	return all
+}
+
+func statusFromFollower(all []protocol.MemberStatus) regionStatus {
+	return statusFromOps(&cli.OpsStatus{Ready: true, Status: all[1].Status, Members: all})
+}
+
+func TestOnlyLastingReplicaProblemsDegradeARegion(t *testing.T) {
+	problem := func(kind protocol.ReplicaProblem, age time.Duration) protocol.ReplicationProblem {
+		return protocol.ReplicationProblem{Region: "sh", Kind: kind, Keys: 3, Key: "k1", Text: string(kind), Age: age}
+	}
+	alias := problem(protocol.ReplicaAliasConflict, time.Hour)
+	type problems = []protocol.ReplicationProblem
+	for name, c := range map[string]struct {
+		problems   problems
+		pendingAge time.Duration
+		state      string
+		first      string // part of the first problem; empty if there must be none
+	}{
+		"healthy":          {state: stateOK},
+		"a rotation":       {pendingAge: time.Second, state: stateOK},
+		"a stuck rotation": {pendingAge: time.Hour, state: stateDegraded, first: "1 new key version waits"},
+		"a short outage": {
+			problems: problems{problem(protocol.ReplicaUnreachable, 59*time.Second)},
+			state:    stateOK,
+			first:    "key k1 and 2 more, for 59s: unreachable",
+		},
+		"an alias conflict": {problems: problems{alias}, state: stateOK, first: "alias_conflict"},
+		"a long outage comes before a warning": {
+			problems: problems{alias, problem(protocol.ReplicaUnreachable, time.Minute)},
+			state:    stateDegraded,
+			first:    "--lost sh",
+		},
+	} {
+		all := linkedMembers("leader")
+		report := all[0].Status.Replication
+		report.Problems = c.problems
+		if c.pendingAge > 0 {
+			report.Pending = 1
+			report.PendingAge = c.pendingAge
+		}
+		view := statusFromFollower(all)
+		if view.State != c.state || (c.first == "") != (len(view.Problems) == 0) ||
+			!strings.Contains(view.checkSummary(false), c.first) {
+			t.Errorf("%s: got %q, want state %s and %q", name, view.checkSummary(false), c.state, c.first)
+		}
+		if len(view.Replication.Problems) != len(c.problems) {
+			t.Errorf("%s: the JSON result has %+v, want %+v", name, view.Replication.Problems, c.problems)
+		}
+	}
+}
+
+func TestStatusWarnsOfExportKeysOnlyInAPrimaryRegion(t *testing.T) {
+	all := linkedMembers("leader")
+	all[2].Status.Replication.ExportKeys = false
+	if view := statusFromFollower(all); len(view.Problems) > 0 {
+		t.Errorf("a region that only holds replicas has the problems %q", view.Problems)
+	}
+	all[0].Status.Replication.HasReplicas = true
+	view := statusFromFollower(all)
+	if view.State != stateOK || !strings.HasPrefix(view.worstProblem(), "export.keys is off on c,") {
+		t.Errorf("got %q, want only a warning about c", view.checkSummary(false))
+	}
+}
+
+func TestStatusShowsLinksWithoutALeader(t *testing.T) {
+	view := statusFromFollower(linkedMembers("candidate"))
+	if got, want := view.Replication.summary(), "linked with sh; not compared without a leader"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestStatusOmitsReplicationWithoutLinks(t *testing.T) {
+	for _, role := range []string{"leader", "candidate"} {
+		view := statusFromFollower([]protocol.MemberStatus{serving("a", role, 10), serving("b", "follower", 10)})
+		if view.Replication != nil {
+			t.Errorf("with a %s: got %+v, want nil", role, view.Replication)
+		}
+	}
+}
