@@ -286,3 +286,40 @@ groups:
         annotations:
           summary: "{{ $labels.job }} uses 80 % or more of limits.key_versions: rotation stops before the limit"
           runbook_url: docs/runbooks/rotations-held.md
+
+      # Multi-region keys. Only the leader reports these series, and a new leader must first compare the keys again. The
+      # rules therefore drop the instance and look back three minutes, so that an election does not reset an alert.
+      - alert: MeridianReplicaUnreachable
+        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem="unreachable"}[3m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} cannot reach {{ $labels.peer }}: rotations and changes of multi-region keys wait for it"
+          runbook_url: docs/runbooks/replica-unreachable.md
+      - alert: MeridianReplicaIncomplete
+        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem=~"lacks_key|lacks_version|refused"}[3m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.peer }} lacks or refuses keys or key versions of {{ $labels.job }}: a failover may not decrypt everything"
+          runbook_url: docs/runbooks/replica-incomplete.md
+      - alert: MeridianPrimaryRegionDiffers
+        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem="other_primary"}[3m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} and {{ $labels.peer }} disagree on the primary region of a key, or the key has none"
+          runbook_url: docs/runbooks/primary-region-differs.md
+      - alert: MeridianPrimaryLacksVersion
+        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem="extra_version"}[3m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.peer }} has key versions that their primary region {{ $labels.job }} lacks"
+          runbook_url: docs/runbooks/primary-lacks-version.md
+      - alert: MeridianKeyVersionPending
+        expr: max by (job) (max_over_time(meridian_replica_pending_age_seconds[3m])) > 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "A new key version of {{ $labels.job }} has waited for other regions for over an hour: the previous version stays in use"
+          runbook_url: docs/runbooks/version-pending.md

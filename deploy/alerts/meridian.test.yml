@@ -669,3 +669,103 @@ tests:
             exp_annotations:
               summary: "meridian-a uses 80 % or more of limits.key_versions: rotation stops before the limit"
               runbook_url: docs/runbooks/rotations-held.md
+
+  # Region b is away. The leader changes before the alert fires and again afterwards, and neither change resets it.
+  # Region c is away for only two minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="b", problem="unreachable"}', values: "5x4 stale" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n2", peer="b", problem="unreachable"}', values: "0x6 5x4 0x13" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n3", peer="b", problem="unreachable"}', values: "0x13 5x2 0x8" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="c", problem="unreachable"}', values: "5x1 0x2 stale" }
+    alert_rule_test:
+      - { alertname: MeridianReplicaUnreachable, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianReplicaUnreachable
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: b }
+            exp_annotations:
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              runbook_url: docs/runbooks/replica-unreachable.md
+      - alertname: MeridianReplicaUnreachable
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: b }
+            exp_annotations:
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              runbook_url: docs/runbooks/replica-unreachable.md
+      - alertname: MeridianReplicaUnreachable
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: b }
+            exp_annotations:
+              summary: "meridian-a cannot reach b: rotations and changes of multi-region keys wait for it"
+              runbook_url: docs/runbooks/replica-unreachable.md
+      - { alertname: MeridianReplicaUnreachable, eval_time: 20m, exp_alerts: [] }
+
+  # Each other kind of problem has its alert, except for an alias conflict, which an operator may have chosen to keep.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="b", problem="lacks_key"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="c", problem="lacks_version"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="d", problem="refused"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="e", problem="other_primary"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="f", problem="extra_version"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="g", problem="alias_conflict"}', values: "1x11" }
+    alert_rule_test:
+      - { alertname: MeridianReplicaIncomplete, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianReplicaIncomplete
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: b }
+            exp_annotations:
+              summary: "b lacks or refuses keys or key versions of meridian-a: a failover may not decrypt everything"
+              runbook_url: docs/runbooks/replica-incomplete.md
+          - exp_labels: { severity: ticket, job: meridian-a, peer: c }
+            exp_annotations:
+              summary: "c lacks or refuses keys or key versions of meridian-a: a failover may not decrypt everything"
+              runbook_url: docs/runbooks/replica-incomplete.md
+          - exp_labels: { severity: ticket, job: meridian-a, peer: d }
+            exp_annotations:
+              summary: "d lacks or refuses keys or key versions of meridian-a: a failover may not decrypt everything"
+              runbook_url: docs/runbooks/replica-incomplete.md
+      - { alertname: MeridianPrimaryRegionDiffers, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianPrimaryRegionDiffers
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: e }
+            exp_annotations:
+              summary: "meridian-a and e disagree on the primary region of a key, or the key has none"
+              runbook_url: docs/runbooks/primary-region-differs.md
+      - { alertname: MeridianPrimaryLacksVersion, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianPrimaryLacksVersion
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, peer: f }
+            exp_annotations:
+              summary: "f has key versions that their primary region meridian-a lacks"
+              runbook_url: docs/runbooks/primary-lacks-version.md
+      - { alertname: MeridianReplicaUnreachable, eval_time: 11m, exp_alerts: [] }
+
+  # A version has been pending for almost an hour. The alert outlasts a change of leader, and ends after the switch.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_replica_pending_age_seconds{job="meridian-a", instance="n1"}', values: "3480+60x3 stale" }
+      - { series: 'meridian_replica_pending_age_seconds{job="meridian-a", instance="n2"}', values: "0x5 3840 0x5" }
+    alert_rule_test:
+      - { alertname: MeridianKeyVersionPending, eval_time: 2m, exp_alerts: [] }
+      - alertname: MeridianKeyVersionPending
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "A new key version of meridian-a has waited for other regions for over an hour: the previous version stays in use"
+              runbook_url: docs/runbooks/version-pending.md
+      - alertname: MeridianKeyVersionPending
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "A new key version of meridian-a has waited for other regions for over an hour: the previous version stays in use"
+              runbook_url: docs/runbooks/version-pending.md
+      - { alertname: MeridianKeyVersionPending, eval_time: 10m, exp_alerts: [] }
