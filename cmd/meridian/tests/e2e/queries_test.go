@@ -137,8 +137,9 @@ type metricSet map[string]map[string][]string
 // scrapeNode starts a node, and returns the metrics that Prometheus would have after scraping it.
 func scrapeNode(t *testing.T) metricSet {
 	t.Helper()
-	r := harness.StartRegions(t, 1, 1)
+	r := harness.StartRegions(t, 2, 1)
 	region := r.Layout.Regions[0]
+	r.Link(r.DirectRoute(region), r.DirectRoute(r.Layout.Regions[1])) // some series exist only for linked regions
 	harness.CreateKey(t, r.Client(region))
 	status, text := r.Get(region.Nodes[0], "/metrics")
 	if status != http.StatusOK {

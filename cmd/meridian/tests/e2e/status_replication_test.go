@@ -1,0 +1,64 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// Status and metrics show a lost region and the rotation that waits for it, also after a change of leader.
+func TestStatusShowsALostReplica(t *testing.T) {
+	t.Parallel()
+	r := harness.StartRegions(t, 2, 3)
+	primary := r.Layout.Regions[0]
+	replica := r.Layout.Regions[1]
+	r.Link(r.DirectRoute(primary), r.DirectRoute(replica))
+	c := r.Client(primary)
+	key := harness.CreateKey(t, c)
+	harness.MustMeridian[struct{}](t, c, protocol.ActionReplicateKey, map[string]string{"KeyId": key, "Region": replica.ID})
+	leaderExports := func(pending int) {
+		t.Helper()
+		wantMetrics(r, primary,
+			fmt.Sprintf(`meridian_replica_problem_keys{peer=%q,problem="unreachable"} %d`, replica.ID, pending),
+			fmt.Sprint("meridian_replica_pending_versions ", pending),
+		)
+	}
+	leaderExports(0)
+
+	r.Kill(replica.Nodes...)
+	if _, err := c.Call(t.Context(), "CreateKeyVersion", map[string]string{"KeyId": key}, nil); err == nil {
+		t.Fatal("the key was rotated without its replica")
+	}
+	leaderExports(1)
+	leader := r.Leader(primary)
+	follower := harness.Others(primary, leader)[0]
+	want := []string{"replicas linked with " + replica.ID + "; 1 key version is pending", key, "cannot reach " + replica.ID}
+	shown(r, follower, 0, want...)
+
+	r.Kill(leader)
+	leaderExports(1)
+	shown(r, follower, 0, want...)
+
+	r.Start(replica.Nodes...)
+	leaderExports(0)
+}
+
+// wantMetrics waits until the region's leader exports all the given samples.
+func wantMetrics(r *harness.Regions, region *devregion.Region, samples ...string) {
+	r.T.Helper()
+	for _, sample := range samples {
+		if !clitest.Eventually(func() bool {
+			_, text := harness.TryGet(r.Leader(region).OpsURL() + "/metrics")
+			return strings.Contains(text, "\n"+sample+"\n")
+		}) {
+			r.T.Fatalf("the leader of %s does not export %s", region.ID, sample)
+		}
+	}
+}
