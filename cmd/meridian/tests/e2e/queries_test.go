@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -139,7 +140,7 @@ func scrapeNode(t *testing.T) metricSet {
 	t.Helper()
 	r := harness.StartRegions(t, 2, 1)
 	region := r.Layout.Regions[0]
-	r.Link(r.DirectRoute(region), r.DirectRoute(r.Layout.Regions[1])) // some series exist only for linked regions
+	linkTwoRegions(r) // some series exist only for linked regions
 	harness.CreateKey(t, r.Client(region))
 	status, text := r.Get(region.Nodes[0], "/metrics")
 	if status != http.StatusOK {
@@ -165,6 +166,34 @@ func scrapeNode(t *testing.T) metricSet {
 	metrics.add("up", "")
 	metrics.add("ALERTS", `alertname="",alertstate="firing"`)
 	return metrics
+}
+
+// linkTwoRegions links the first two regions with each other.
+func linkTwoRegions(r *harness.Regions) {
+	r.T.Helper()
+	must := func(err error) {
+		r.T.Helper()
+		if err != nil {
+			r.T.Fatal(err)
+		}
+	}
+	ctx := r.T.Context()
+	var sessions [2]*cli.Session
+	var descriptors [2]*cli.RegionDescriptor
+	for i, region := range r.Layout.Regions[:2] {
+		sessions[i] = &cli.Session{Client: r.Client(region), Target: new(cli.Target)}
+		key, err := r.Client(region).GetTransportKey(ctx)
+		must(err)
+		ready := cli.ReadyRegion{ID: region.ID, CAFile: region.CAFile, TransportKey: key.Fingerprint}
+		for _, n := range region.Nodes {
+			ready.Endpoints = append(ready.Endpoints, n.Endpoint())
+		}
+		descriptors[i], err = ready.Descriptor()
+		must(err)
+	}
+	must(sessions[0].TrustRegion(ctx, *descriptors[1], false))
+	must(sessions[1].TrustRegion(ctx, *descriptors[0], false))
+	must(cli.LinkRegions(ctx, sessions[0], sessions[1]))
 }
 
 // add records one series, with the labels that Prometheus adds to it.

@@ -19,10 +19,13 @@ func TestStatusShowsALostReplica(t *testing.T) {
 	r := harness.StartRegions(t, 2, 3)
 	primary := r.Layout.Regions[0]
 	replica := r.Layout.Regions[1]
-	r.Link(r.DirectRoute(primary), r.DirectRoute(replica))
+	linkTwoRegions(r)
 	c := r.Client(primary)
 	key := harness.CreateKey(t, c)
-	harness.MustMeridian[struct{}](t, c, protocol.ActionReplicateKey, map[string]string{"KeyId": key, "Region": replica.ID})
+	params := map[string]string{"KeyId": key, "Region": replica.ID}
+	if _, err := c.CallMeridian(t.Context(), protocol.ActionReplicateKey, params, nil); err != nil {
+		t.Fatal(err)
+	}
 	leaderExports := func(pending int) {
 		t.Helper()
 		wantMetrics(r, primary,
