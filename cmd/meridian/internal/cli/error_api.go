@@ -88,7 +88,7 @@ func apiErrorExitCode(e *client.Error) int {
 		code == protocol.CodeMalformedPolicyDocument:
 		return clierr.ExitUsage
 	case code == protocol.CodeRejectedReplicationPending: // like an unknown outcome: repeating the call settles it
-return clierr.ExitUnavailable
+		return clierr.ExitUnavailable
 	case e.Status == http.StatusNotFound:
 		return clierr.ExitNotFound
 	case e.Status == http.StatusForbidden, e.Status == http.StatusUnauthorized:

@@ -15,34 +15,34 @@ import (
 
 // KeyMetadata is the API's description of a key, with a method that converts it for printing.
 type KeyMetadata struct {
-client.KeyMetadata
-MultiRegion *MultiRegion
+	client.KeyMetadata
+	MultiRegion *MultiRegion
 }
 
 // Key is a key in the form in which commands print it.
 type Key struct {
-	ID                 string    `json:"key_id"`
-	ARN                string    `json:"arn"`
-	State              string    `json:"state"`
-	Spec               string    `json:"spec"`
-	Usage              string    `json:"usage"`
-	Origin             string    `json:"origin"`
-	ProtectionLevel    string    `json:"protection_level"`
-	Description        string    `json:"description"`
-	Creator            string    `json:"creator"`
-	Created            string    `json:"created"`
-	DeleteAt           string    `json:"delete_at,omitempty"`
-	PrimaryVersion     string    `json:"primary_version,omitempty"`
-	Rotation           string    `json:"automatic_rotation,omitempty"`
-	RotationInterval   string    `json:"rotation_interval,omitempty"`
-	LastRotation       string    `json:"last_rotation,omitempty"`
-	NextRotation       string    `json:"next_rotation,omitempty"`
-	DeletionProtection string    `json:"deletion_protection,omitempty"`
-	ProtectionReason   string    `json:"deletion_protection_description,omitempty"`
-	MaterialExpires    string    `json:"material_expires,omitempty"`
-	Aliases            []string  `json:"aliases"`
-MultiRegion *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
-	Use                *KeyUsage `json:"use,omitempty"` // set only by key describe and by previews
+	ID                 string      `json:"key_id"`
+	ARN                string      `json:"arn"`
+	State              string      `json:"state"`
+	Spec               string      `json:"spec"`
+	Usage              string      `json:"usage"`
+	Origin             string      `json:"origin"`
+	ProtectionLevel    string      `json:"protection_level"`
+	Description        string      `json:"description"`
+	Creator            string      `json:"creator"`
+	Created            string      `json:"created"`
+	DeleteAt           string      `json:"delete_at,omitempty"`
+	PrimaryVersion     string      `json:"primary_version,omitempty"`
+	Rotation           string      `json:"automatic_rotation,omitempty"`
+	RotationInterval   string      `json:"rotation_interval,omitempty"`
+	LastRotation       string      `json:"last_rotation,omitempty"`
+	NextRotation       string      `json:"next_rotation,omitempty"`
+	DeletionProtection string      `json:"deletion_protection,omitempty"`
+	ProtectionReason   string      `json:"deletion_protection_description,omitempty"`
+	MaterialExpires    string      `json:"material_expires,omitempty"`
+	Aliases            []string    `json:"aliases"`
+	MultiRegion        *KeyRegions `json:"multi_region,omitempty"` // set if the key has ever been replicated
+	Use                *KeyUsage   `json:"use,omitempty"`          // set only by key describe and by previews
 	ResponseInfo
 }
 
@@ -69,7 +69,7 @@ func (m KeyMetadata) View(r client.Response) Key {
 		ProtectionReason:   m.DeletionProtectionDescription,
 		MaterialExpires:    m.MaterialExpireTime,
 		Aliases:            []string{},
-MultiRegion: m.MultiRegion.View(),
+		MultiRegion:        m.MultiRegion.View(),
 		ResponseInfo:       NewResponseInfo(r),
 	}
 }
@@ -91,11 +91,11 @@ func (k Key) Write(w io.Writer) {
 		"aliases", strings.Join(k.Aliases, ", "),
 		"state", k.State,
 		"to be deleted", k.DeleteAt,
-		"spec", k.Spec+"  "+k.Usage,
-		"origin", k.Origin+"  "+k.ProtectionLevel,
+		"spec", k.Spec + "  " + k.Usage,
+		"origin", k.Origin + "  " + k.ProtectionLevel,
 		"material expires", k.MaterialExpires,
 		"description", k.Description,
-		"created", k.Created+"  by "+k.Creator,
+		"created", k.Created + "  by " + k.Creator,
 		"version", k.PrimaryVersion,
 		"rotation", rotation,
 		"last rotation", k.LastRotation,
@@ -104,7 +104,7 @@ func (k Key) Write(w io.Writer) {
 		"last used", used,
 		"not counted", gaps,
 	}
-cliout.Fields(w, append(fields, k.regionFields()...)...)
+	cliout.Fields(w, append(fields, k.regionFields()...)...)
 }
 
 // protectionText returns "protected", followed by the reason if there is one, or "" if deletion protection is off.
@@ -146,7 +146,7 @@ func (k Key) Preview(w io.Writer, ref string, lines ...string) {
 		aliases = strings.Join(k.Aliases, ", ")
 	}
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
-pairs = append(pairs, "  regions", k.MultiRegion.String())
+	pairs = append(pairs, "  regions", k.MultiRegion.String())
 	if k.Use != nil {
 		pairs = append(pairs, k.Use.previewFields()...)
 	}

@@ -126,9 +126,9 @@ func (d *demo) runSteps(ctx context.Context) error {
 		return err
 	}
 	if err := d.migrateRows(ctx, first, second); err != nil {
-return err
-}
-return d.loseRegion(ctx, first, second)
+		return err
+	}
+	return d.loseRegion(ctx, first, second)
 }
 
 // createKey creates a key on one node of a region, and its alias on another.

@@ -27,9 +27,9 @@ type changeResult struct {
 	DeleteAt string              `json:"delete_at,omitempty"`
 	Expires  string              `json:"material_expires,omitempty"`
 	Reason   string              `json:"reason,omitempty"`
-	Use      *cli.KeyUsage       `json:"use,omitempty"`    // recent use of the key; dry runs only
-	Rights   *cli.PermissionDiff `json:"rights,omitempty"` // permissions gained and lost; dry runs only
-Regions []regionResult `json:"regions,omitempty"` // with --everywhere: each region, this one first
+	Use      *cli.KeyUsage       `json:"use,omitempty"`     // recent use of the key; dry runs only
+	Rights   *cli.PermissionDiff `json:"rights,omitempty"`  // permissions gained and lost; dry runs only
+	Regions  []regionResult      `json:"regions,omitempty"` // with --everywhere: each region, this one first
 	cli.ResponseInfo
 }
 
@@ -99,49 +99,49 @@ func printChange(s *cli.Session, c changeResult, message string) error {
 }
 
 func newKeyEnableCommand(v *cli.APICommand) *cobra.Command {
-var dryRun bool
-var scope scopeFlags
-c := &cobra.Command{
-Use: "enable KEY",
-Short: "Enable a disabled key",
-Long: `Enables a disabled key. --everywhere undoes "meridian key disable --everywhere",
+	var dryRun bool
+	var scope scopeFlags
+	c := &cobra.Command{
+		Use:   "enable KEY",
+		Short: "Enable a disabled key",
+		Long: `Enables a disabled key. --everywhere undoes "meridian key disable --everywhere",
 but a replica that was disabled with --here stays so.
 
 ` + scopeHelp,
-Example: `  meridian key enable alias/payments
+		Example: `  meridian key enable alias/payments
   meridian key enable alias/payments --everywhere`,
-}
-v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-id, err := scope.findKey(ctx, s, key, "enable")
-if err != nil {
-return err
-}
-if dryRun && !s.Explain {
-return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
-}
-result := changeResult{Done: "enabled", Key: id, State: "Enabled"}
-params := map[string]string{"KeyId": id}
-return scope.apply(ctx, s, protocol.ActionEnableKey, params, result, "key "+id+" is enabled")
-})
-scope.addTo(c)
-cli.AddDryRun(c, &dryRun)
-return c
+	}
+	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		id, err := scope.findKey(ctx, s, key, "enable")
+		if err != nil {
+			return err
+		}
+		if dryRun && !s.Explain {
+			return scope.dryRun(ctx, s, id, "enable", "PendingDeletion", "PendingImport")
+		}
+		result := changeResult{Done: "enabled", Key: id, State: "Enabled"}
+		params := map[string]string{"KeyId": id}
+		return scope.apply(ctx, s, protocol.ActionEnableKey, params, result, "key "+id+" is enabled")
+	})
+	scope.addTo(c)
+	cli.AddDryRun(c, &dryRun)
+	return c
 }
 
 func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
-var scope scopeFlags
+	var scope scopeFlags
 	c := &cobra.Command{
 		Use:   "disable KEY",
 		Short: "Disable a key until it is enabled again",
-Long: "Disables a key until it is enabled again.\n\n" + scopeHelp,
+		Long:  "Disables a key until it is enabled again.\n\n" + scopeHelp,
 		Example: `  meridian key disable alias/payments
   meridian key disable alias/payments --yes --reason "leak drill"
   meridian key disable alias/payments --everywhere`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
-scope: &scope,
+			scope:     &scope,
 			operation: "disable",
 			action:    protocol.ActionDisableKey,
 			outcome:   "disabled",
@@ -154,7 +154,7 @@ scope: &scope,
 		})
 	})
 	f.AddTo(c)
-scope.addTo(c)
+	scope.addTo(c)
 	return c
 }
 
@@ -162,7 +162,7 @@ scope.addTo(c)
 // waiting period.
 func newKeyDeleteCommand(v *cli.APICommand) *cobra.Command {
 	var f cli.ConfirmFlags
-var scope scopeFlags
+	var scope scopeFlags
 	days := cli.DefaultDeletionDays
 	c := &cobra.Command{
 		Use:   "delete KEY",
@@ -185,7 +185,7 @@ After that, all data encrypted under the key is permanently lost.
 		}
 		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return confirmAndApply(ctx, s, &f, key, destructiveChange{
-scope: &scope,
+			scope:     &scope,
 			operation: "delete",
 			action:    protocol.ActionScheduleKeyDeletion,
 			outcome:   "waiting to be deleted",
@@ -203,7 +203,7 @@ scope: &scope,
 		})
 	})
 	f.AddTo(c)
-scope.addTo(c)
+	scope.addTo(c)
 	c.Flags().IntVar(&days, "days", cli.DefaultDeletionDays,
 		"waiting period in days before the key is deleted, 7 to 366")
 	return c
@@ -222,7 +222,7 @@ type destructiveChange struct {
 	previewLines  []string            // label and value pairs that the preview adds
 	invalidStates []string            // key states that rule the change out
 	check         func(cli.Key) error // an additional precondition; may be nil
-scope *scopeFlags // nil if the change is always regional
+	scope         *scopeFlags         // nil if the change is always regional
 }
 
 // confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
@@ -241,13 +241,13 @@ func confirmAndApply(
 	if err != nil {
 		return err
 	}
-var scope scopeFlags
-if change.scope != nil {
-scope = *change.scope
-if err := scope.check(k, change.operation); err != nil {
-return err
-}
-}
+	var scope scopeFlags
+	if change.scope != nil {
+		scope = *change.scope
+		if err := scope.check(k, change.operation); err != nil {
+			return err
+		}
+	}
 	if err := scope.rejectStates(k, change.operation, change.invalidStates...); err != nil {
 		return err
 	}
@@ -256,10 +256,10 @@ return err
 			return err
 		}
 	}
-prompt := change.prompt
-if scope.everywhere {
-prompt += " in all its regions"
-}
+	prompt := change.prompt
+	if scope.everywhere {
+		prompt += " in all its regions"
+	}
 	if err := f.Confirm(ctx, s, &k, ref, prompt, change.previewLines...); err != nil {
 		return err
 	}

@@ -108,10 +108,10 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 		KeyVersion struct{ KeyId, KeyVersionId string }
 	}
 	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
-if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
-return fmt.Errorf("%w\nThe key keeps working with its current version. Repeating the command adds no second "+
-"version. To go on without a region: meridian key replica remove %s REGION", err, ref)
-}
+	if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
+		return fmt.Errorf("%w\nThe key keeps working with its current version. Repeating the command adds no second "+
+			"version. To go on without a region: meridian key replica remove %s REGION", err, ref)
+	}
 	if err != nil {
 		return err
 	}
@@ -164,8 +164,8 @@ func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.
 		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
 			"key %s has origin EXTERNAL, so it can have only one version", k.ID))
 	}
-if err == nil {
-err = k.CheckPrimary("rotation")
-}
+	if err == nil {
+		err = k.CheckPrimary("rotation")
+	}
 	return k, err
 }

@@ -99,14 +99,14 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 
 // dryRun checks that the state of a key allows a change, and prints what would be done.
 func (f scopeFlags) dryRun(ctx context.Context, s *cli.Session, id, operation string, invalidStates ...string) error {
-k, err := s.Describe(ctx, id)
-if err != nil {
-return err
-}
-if err := f.rejectStates(k, operation, invalidStates...); err != nil {
-return err
-}
-return printDryRun(s, operation, f.subject(k), "")
+	k, err := s.Describe(ctx, id)
+	if err != nil {
+		return err
+	}
+	if err := f.rejectStates(k, operation, invalidStates...); err != nil {
+		return err
+	}
+	return printDryRun(s, operation, f.subject(k), "")
 }
 
 // subject names a key in the result of a dry run.
