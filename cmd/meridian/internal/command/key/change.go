@@ -148,7 +148,7 @@ func newKeyDisableCommand(v *cli.APICommand) *cobra.Command {
 			newState:  "Disabled",
 			prompt:    "disable it",
 			previewLines: []string{
-				"  takes effect", "on every node when this command returns; to undo: meridian key enable",
+				"  takes effect", "on every node when this command returns; to undo: meridian key enable" + scope.flag(),
 			},
 			invalidStates: []string{"PendingDeletion", "PendingImport"},
 		})
@@ -196,7 +196,7 @@ After that, all data encrypted under the key is permanently lost.
 			previewLines: []string{
 				"  unusable", "on every node when this command returns",
 				"  destroyed", cliout.FormatDate(deleteAt) + ", after which data encrypted under it is lost",
-				"  to cancel", "meridian key undelete",
+				"  to cancel", "meridian key undelete" + scope.flag(),
 			},
 			invalidStates: []string{"PendingDeletion"},
 			check:         cli.CheckUnprotected,

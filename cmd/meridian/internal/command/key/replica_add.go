@@ -199,7 +199,8 @@ func (r *addedReplica) write(w io.Writer, region string) {
 	case r.before.State == "Disabled", r.before.MultiRegion.Has(region), r.TakenOver:
 		fmt.Fprintln(w, "! The replica is disabled. To enable it:", enable)
 	default:
-		fmt.Fprintln(w, "! The replica starts disabled. That happens if the key has a key policy, because user ids are regional.")
+		fmt.Fprintln(w, "! The replica starts disabled. That happens if the key has a key policy, "+
+			"because user ids are regional.")
 		fmt.Fprintf(w, "  to review the policy: meridian key policy get %s --region %s\n", r.Key, region)
 		fmt.Fprintln(w, "  to enable the replica:", enable)
 	}

@@ -34,7 +34,9 @@ A version that is still pending is abandoned, and never encrypts.`,
 		Example: `  meridian key replica remove alias/payments cn-local-2`,
 		Args:    cobra.ExactArgs(2),
 	}
-	c.ValidArgsFunction = func(c *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	c.ValidArgsFunction = func(
+		c *cobra.Command, args []string, prefix string,
+	) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) == 1 {
 			return v.Complete(otherRegions)(c, args, prefix)
 		}

@@ -109,8 +109,8 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 	}
 	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
 	if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
-		return fmt.Errorf("%w\nThe key keeps working with its current version. Repeating the command adds no second "+
-			"version. To go on without a region: meridian key replica remove %s REGION", err, ref)
+		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
+			"region that is lost: meridian key replica remove %s REGION", ref)
 	}
 	if err != nil {
 		return err

@@ -34,6 +34,17 @@ func (f *scopeFlags) addTo(c *cobra.Command) {
 	}
 }
 
+// flag returns the flag that was given, after a space, for use in a suggested command.
+func (f scopeFlags) flag() string {
+	switch {
+	case f.everywhere:
+		return " --everywhere"
+	case f.here:
+		return " --here"
+	}
+	return ""
+}
+
 // check returns an error if the flags do not suit the key. operation is the name of the subcommand.
 func (f scopeFlags) check(k cli.Key, operation string) error {
 	r := k.MultiRegion
@@ -159,7 +170,7 @@ func (f scopeFlags) apply(
 		return printChange(s, result, message)
 	}
 	result.State = result.Regions[0].State
-	incomplete := checkAllDone(result.Regions, "repeat the command to check again")
+	incomplete := checkAllDone(result.Regions, "remove the cause, then repeat the command")
 	if incomplete != nil {
 		message += " in some of its regions"
 	}
