@@ -397,7 +397,9 @@ func TestMalformedOrOversizedMessageChangesNothing(t *testing.T) {
 	} {
 		request := proto.CloneOf(valid)
 		change(request)
-		unchanged(t, []*peer{b}, func() { sender.failsSaying(t, rejectedReplication, text, "SyncKeys", syncParams(t, request)) })
+		unchanged(t, []*peer{b}, func() {
+			sender.failsSaying(t, rejectedReplication, text, "SyncKeys", syncParams(t, request))
+		})
 	}
 	unchanged(t, []*peer{b}, func() {
 		sender.failsSaying(t, rejectedReplication, "malformed", "SyncKeys", params{rowsParam: "\xff"})

@@ -187,7 +187,8 @@ func TestPendingAsymmetricVersionOnlyDecryptsAndVerifies(t *testing.T) {
 		c.down.Store(true)
 		a.fails(t, replicationPending, "CreateKeyVersion", params{"KeyId": key})
 		pending := a.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.MultiRegion.PendingKeyVersion")
-		p := params{"KeyId": key, "KeyVersionId": pending, "Algorithm": tc.algorithm, "Digest": testDigest, "Plaintext": b64("x")}
+		p := params{"KeyId": key, "KeyVersionId": pending, "Algorithm": tc.algorithm}
+		p = with(p, "Digest", testDigest, "Plaintext", b64("x"))
 		for _, region := range []*peer{a, b} {
 			for _, action := range []string{tc.produce, "GetPublicKey"} {
 				region.failsSaying(t, protocol.CodeRejectedUnsupportedOperation, "only decrypts and verifies", action, p)
@@ -229,7 +230,8 @@ func TestImportedMaterialIsRegionalOnceReplicated(t *testing.T) {
 	a.ok(t, "EnableKey", everywhere(key))
 	wantKeyState(t, key, "PendingImport", b)
 	wantKeyState(t, key, "Enabled", a)
-	if r := b.call(t, "ImportKeyMaterial", b.importParams(t, key, scheme, strings.Repeat("x", len(testMaterial)))); r.code == "" {
+	different := b.importParams(t, key, scheme, strings.Repeat("x", len(testMaterial)))
+	if r := b.call(t, "ImportKeyMaterial", different); r.code == "" {
 		t.Fatal("the replica accepts different material")
 	}
 
@@ -443,7 +445,8 @@ func TestIdleComparisonIsNoChange(t *testing.T) {
 			t.Fatalf("%s got %d messages, want two comparisons", receiver.id, n)
 		}
 		if got := len(receiver.searches(t, changes)); got != records || receiver.Applied() != index {
-			t.Errorf("%s has %d new changes in its audit log, and %d new commands", receiver.id, got-records, receiver.Applied()-index)
+			t.Errorf("%s has %d new changes in its audit log, and %d new commands",
+				receiver.id, got-records, receiver.Applied()-index)
 		}
 	}
 }
