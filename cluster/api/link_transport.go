@@ -50,8 +50,8 @@ func (t *linkTransport) Send(
 		return replicate.Reply{}, err
 	}
 	var reply replicate.Reply
-	// The client does not repeat a write whose response was lost, but this one is idempotent.
-	for range max(2, len(peer.Endpoints)) {
+	// The client tries each endpoint once. A second round covers a lone endpoint whose idle connection has broken.
+	for range 2 {
 		_, err = c.SendRows(ctx, protocol.ActionSyncKeys, nil, request, &reply)
 		if !errors.Is(err, client.ErrOutcomeUnknown) || ctx.Err() != nil {
 			break

@@ -327,10 +327,11 @@ func shouldFailOver(ctx context.Context, action string, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}
+	isIdempotent := !IsWrite(action) || action == protocol.ActionSyncKeys
 	if apiErr, ok := errors.AsType[*Error](err); ok {
-		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && !IsWrite(action)
+		return apiErr.Status == http.StatusServiceUnavailable || isUnavailableStatus(apiErr.Status) && isIdempotent
 	}
-	canRepeat := !IsWrite(action) && !errors.Is(err, errMalformedResponse)
+	canRepeat := isIdempotent && !errors.Is(err, errMalformedResponse)
 	return wasNotSent(err) || canRepeat
 }
 

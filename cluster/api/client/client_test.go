@@ -112,6 +112,7 @@ func TestFailover(t *testing.T) {
 		{"breaks, crypto", abortConnection, "GenerateDataKey", true},
 		{"breaks, read", abortConnection, "DescribeKey", true},
 		{"breaks, write", abortConnection, "CreateKey", false},
+		{"breaks, request of a linked region", abortConnection, "SyncKeys", true},
 		{"404, read", respondWith(404, notFoundBody), "DescribeKey", false},
 		{"500, read", respondWith(500, `{"Code":"InternalFailure","Message":"x"}`), "DescribeKey", false},
 		{"no JSON, read", respondWith(200, "<html>"), "DescribeKey", false},
