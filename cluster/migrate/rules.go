@@ -9,7 +9,6 @@ import (
 
 // Rules select rows to skip and change encryption contexts. The zero value changes nothing.
 type Rules struct {
-	Region   string          // the source region
 	Skip     map[string]bool // ids of source keys whose rows are left unchanged
 	Contexts ContextRules    // for rows that do not name a target context themselves
 }
@@ -21,7 +20,7 @@ func (r Rules) Apply(row *rowfile.Row) {
 		return
 	}
 	if len(r.Skip) > 0 {
-		if r.Skip[blobKeyID(r.Region, row.Blob)] {
+		if r.Skip[blobKeyID(row.Blob)] {
 			row.Skip = true
 			return
 		}
@@ -38,16 +37,13 @@ func (r Rules) Apply(row *rowfile.Row) {
 	row.Target = &target
 }
 
-// blobKeyID returns the key id that a blob claims to be under, or "" for a Meridian blob of another region. For any
-// other input it returns the text from [ForeignKeyHint], which need not be a key id.
-func blobKeyID(region string, blob []byte) string {
+// blobKeyID returns the key id that a blob claims to be under, whichever region made the blob. For any other input it
+// returns the text from [ForeignKeyHint], which need not be a key id.
+func blobKeyID(blob []byte) string {
 	b, err := crypto.ParseBlob(blob)
 	if err != nil {
 		key, _ := ForeignKeyHint(blob)
 		return key
-	}
-	if b.Region != region {
-		return ""
 	}
 	return b.KeyID.String()
 }

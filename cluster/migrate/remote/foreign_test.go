@@ -233,12 +233,12 @@ func TestSkipKeyOfAnotherService(t *testing.T) {
 			t.Fatal(err)
 		}
 		row := &rowfile.Row{Blob: blob}
-		if (migrate.Rules{Region: "cn-a", Skip: map[string]bool{skip: true}}).Apply(row); row.Skip != want {
+		if (migrate.Rules{Skip: map[string]bool{skip: true}}).Apply(row); row.Skip != want {
 			t.Errorf("--skip-key %s skips a row of %s: %v", skip, from.key, row.Skip)
 		}
-		row = &rowfile.Row{Blob: blob[len(from.foreign):]} // with its header, which names the region
-		if (migrate.Rules{Region: "cn-b", Skip: map[string]bool{from.key.String(): true}}).Apply(row); row.Skip {
-			t.Error("a row of another region is skipped")
+		row = &rowfile.Row{Blob: blob[len(from.foreign):]} // with its header
+		if (migrate.Rules{Skip: map[string]bool{skip: true}}).Apply(row); row.Skip != want {
+			t.Errorf("--skip-key %s skips a Meridian row of %s: %v", skip, from.key, row.Skip)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func TestPlanEstimatesWhatIsMoved(t *testing.T) {
 		legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), // 4
 		"broken", newFakeRegion(t, "cn-c", 1).row(t, "of another region", ""), // 2
 	}
-	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{legacy.key.String(): true}}
+	rules := migrate.Rules{Skip: map[string]bool{legacy.key.String(): true}}
 	plan := func(rows ...string) *Plan {
 		t.Helper()
 		p, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), Rules: rules}, nil)

@@ -222,6 +222,8 @@ type Key struct {
 	Spec  string
 	Usage string
 	Names []string // id and aliases
+
+	isReplicated bool // the key has ever been replicated, so the region also decrypts other regions' ciphertexts
 }
 
 // Key looks up the key with the given id, ARN or alias, and lists its aliases.
@@ -240,11 +242,14 @@ func (r *Region) describeKey(ctx context.Context, name string) (Key, error) {
 	var described struct {
 		KeyMetadata struct {
 			KeyId, KeyState, KeySpec, KeyUsage string
+			MultiRegion                        *struct{}
 		}
 	}
 	err := r.Call(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": name}, &described)
 	m := described.KeyMetadata
-	return Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}, err
+	k := Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}
+	k.isReplicated = m.MultiRegion != nil
+	return k, err
 }
 
 // listAliases returns all aliases of the key with the given id.

@@ -28,6 +28,7 @@ type router struct {
 	sources lookupCache[string]   // source key id -> target name from the mapping; empty if no rule matches
 	targets lookupCache[string]   // target name -> destination key id
 	hints   lookupCache[struct{}] // key ids found at the start of foreign blobs
+	shared  lookupCache[bool]     // key id of another region's blob -> whether the source holds that key too
 }
 
 func newRouter(from, to *Region, mapping Mapping) *router {
@@ -35,7 +36,9 @@ func newRouter(from, to *Region, mapping Mapping) *router {
 }
 
 // lookupCount returns the number of cached lookups, which approximates the calls made to find the routes so far.
-func (r *router) lookupCount() int64 { return r.sources.count() + r.targets.count() + r.hints.count() }
+func (r *router) lookupCount() int64 {
+	return r.sources.count() + r.targets.count() + r.hints.count() + r.shared.count()
+}
 
 // routeKey holds the parts of a row that determine its route.
 type routeKey struct {
@@ -163,18 +166,21 @@ func (u keyRef) name() string {
 }
 
 // routeFromKey returns the route of a row whose blob is under the given, possibly incomplete, key reference. The row's
-// own To takes precedence over the mapping. A blob of the destination region is kept if it is under the target key, and
-// rejected otherwise.
+// own To takes precedence over the mapping. A blob of the destination region is kept if it is under the target key. Any
+// other blob is rejected unless the source can decrypt it.
 func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
 	found := route{source: ref.name()}
-	if ref.region != r.from.ID && ref.region != r.to.ID {
+	inSource, err := r.sourceHolds(ctx, ref)
+	if err != nil {
+		return found, nil, err
+	}
+	if !inSource && ref.region != r.to.ID {
 		return found, rowfile.RowErrorf(rowfile.CodeRegion, "the ciphertext belongs to region %s", ref.region), nil
 	}
 	name := row.To
 	if name == "" {
 		var rowErr *rowfile.RowError
-		var err error
-		name, rowErr, err = r.mappedName(ctx, ref)
+		name, rowErr, err = r.mappedName(ctx, ref, inSource)
 		if rowErr != nil || err != nil {
 			return found, rowErr, err
 		}
@@ -194,7 +200,7 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	found.id, _ = crypto.ParseKeyID(target) // another service's ids may not parse
 	// The version is ignored, so that a rotation of the target key does not turn moved rows into failures.
 	found.kept = ref.region == r.to.ID && ref.key == target
-	if ref.region == r.to.ID && !found.kept {
+	if !inSource && !found.kept {
 		return found, rowfile.RowErrorf(
 			rowfile.CodeRegion,
 			"the ciphertext already belongs to the destination region %s, but under a different key", ref.region,
@@ -203,10 +209,26 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	return found, nil, nil
 }
 
+// sourceHolds reports whether the source has the key of a blob: the blob is the source's own, or its key is replicated
+// there. A key that the source refuses to describe counts as absent.
+func (r *router) sourceHolds(ctx context.Context, ref keyRef) (bool, error) {
+	if ref.region == r.from.ID {
+		return true, nil
+	}
+	if !r.from.isMeridian || ref.version == "" {
+		return false, nil
+	}
+	isReplicated, _, err := r.shared.lookup(ref.key, func() (bool, error) {
+		k, err := r.from.describeKey(ctx, ref.key)
+		return k.isReplicated, err
+	})
+	return isReplicated, err
+}
+
 // mappedName returns the target name that the mapping assigns to a source key. A blob from the destination region maps
-// to its own key.
-func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.RowError, error) {
-	if ref.region == r.to.ID {
+// to its own key, unless the source holds that key too and a rule matches it.
+func (r *router) mappedName(ctx context.Context, ref keyRef, inSource bool) (string, *rowfile.RowError, error) {
+	if !inSource {
 		return ref.key, nil, nil
 	}
 	if ref.key == "" {
@@ -228,6 +250,9 @@ func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.R
 		return name, nil
 	})
 	if name == "" && rowErr == nil && err == nil {
+		if ref.region == r.to.ID {
+			return ref.key, nil, nil
+		}
 		rowErr = rowfile.RowErrorf(
 			rowfile.CodeNoTarget, "the row names no destination key, and no mapping matches key %s", ref.key,
 		)

@@ -81,7 +81,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		strings.Replace(to.row(t, "the same", `{"app":"old"}`), "{", `{"context_to":{"app":"old"},`, 1),
 		to.row(t, "by the rule", `{"app":"old"}`),
 	}, "\n") + "\n"
-	rules := migrate.Rules{Region: "cn-a"}
+	rules := migrate.Rules{}
 	var err error
 	if rules.Contexts, err = migrate.ParseContextRules([]string{"app=pay"}); err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestSkippedKeys(t *testing.T) {
 	if err != nil || len(skip) != 1 {
 		t.Fatal(skip, err)
 	}
-	cfg.Rules = migrate.Rules{Region: "cn-a", Skip: skip}
+	cfg.Rules = migrate.Rules{Skip: skip}
 	plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: cfg.Rules}, nil)
 	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
 		t.Errorf("the plan: %+v, %v", plan, err)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"strings"
 
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
@@ -12,7 +14,7 @@ import (
 
 // Count is the number of blobs whose header names one version of a key.
 type Count struct {
-	Region  string `json:"region"`
+	Region  string `json:"region"` // the region that made the blobs; for a replicated key, several with commas
 	Key     string `json:"key"`
 	Version string `json:"version"`
 	Blobs   int64  `json:"blobs"`
@@ -29,14 +31,20 @@ type Census struct {
 	Unreadable int64  `json:"unreadable,omitempty"`
 	FirstError string `json:"fault,omitempty"`
 
-	counts map[Count]int64
+	counts map[keyVersion]map[string]int64 // by region
+}
+
+// keyVersion identifies a version of a key in all regions that hold it.
+type keyVersion struct {
+	key     crypto.KeyID
+	version crypto.VersionID
 }
 
 // Add counts the rows of a file, except those marked Skip, and updates Counts. If every row lacks the ciphertext field,
 // they all count as unreadable. After an error the census is incomplete.
 func (c *Census) Add(rows rowfile.Format) error {
 	if c.counts == nil {
-		c.counts = map[Count]int64{}
+		c.counts = map[keyVersion]map[string]int64{}
 	}
 	before := c.Rows
 	absent := int64(0)
@@ -81,14 +89,22 @@ func (c *Census) count(row *rowfile.Row) {
 		c.NotBlobs++
 		return
 	}
-	c.counts[Count{Region: blob.Region, Key: blob.KeyID.String(), Version: blob.VersionID.String()}]++
+	id := keyVersion{blob.KeyID, blob.VersionID}
+	if c.counts[id] == nil {
+		c.counts[id] = map[string]int64{}
+	}
+	c.counts[id][blob.Region]++
 }
 
 // sortCounts rebuilds Counts from the map of counters.
 func (c *Census) sortCounts() {
 	c.Counts = make([]Count, 0, len(c.counts))
-	for count, blobs := range c.counts {
-		count.Blobs = blobs
+	for id, byRegion := range c.counts {
+		regions := strings.Join(slices.Sorted(maps.Keys(byRegion)), ",")
+		count := Count{Region: regions, Key: id.key.String(), Version: id.version.String()}
+		for _, blobs := range byRegion {
+			count.Blobs += blobs
+		}
 		c.Counts = append(c.Counts, count)
 	}
 	slices.SortFunc(c.Counts, func(a, b Count) int {

@@ -50,7 +50,7 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		return nil
 	}}
 	journalFile := journalPath(t)
-	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{skipped.String(): true}}
+	rules := migrate.Rules{Skip: map[string]bool{skipped.String(): true}}
 	table := f.table(t)
 	medium := table.NewStore(method, rules, table.Name(), undo.Path(journalFile))
 	medium.batchRows = method.BatchSize()

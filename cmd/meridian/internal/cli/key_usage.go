@@ -27,6 +27,7 @@ type UsageCoverage struct {
 	KnownSince       string   `json:"known_since,omitempty"`  // earlier uses may be missing
 	UnreachableNodes []string `json:"silent_nodes,omitempty"` // uses on these nodes are missing
 	Truncated        bool     `json:"uses_truncated,omitempty"`
+	OtherRegions     []string `json:"uncounted_regions,omitempty"` // these regions hold the key too, and count their own uses
 }
 
 // UsageCoverageResponse holds the fields of an API response that correspond to UsageCoverage.
@@ -42,7 +43,7 @@ func (a UsageCoverageResponse) View(from string) UsageCoverage {
 	if a.KnownSince < from {
 		a.KnownSince = ""
 	}
-	return UsageCoverage{a.KnownSince, a.SilentNodes.NodeId, a.UsesTruncated}
+	return UsageCoverage{KnownSince: a.KnownSince, UnreachableNodes: a.SilentNodes.NodeId, Truncated: a.UsesTruncated}
 }
 
 // UsageWindowStart returns the time UsageDays ago, in RFC 3339.
@@ -52,12 +53,15 @@ func UsageWindowStart() string {
 
 // IsComplete reports whether all uses of the last UsageDays days were counted.
 func (c UsageCoverage) IsComplete() bool {
-	return len(c.UnreachableNodes) == 0 && !c.Truncated && c.KnownSince < UsageWindowStart()
+	return len(c.UnreachableNodes)+len(c.OtherRegions) == 0 && !c.Truncated && c.KnownSince < UsageWindowStart()
 }
 
 // Gaps describes the uses that may be missing, or returns "" if there are none.
 func (c UsageCoverage) Gaps() string {
 	var gaps []string
+	if len(c.OtherRegions) > 0 {
+		gaps = append(gaps, c.otherRegionsGap())
+	}
 	if len(c.UnreachableNodes) > 0 {
 		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no response, or an older build")
 	}
@@ -68,6 +72,10 @@ func (c UsageCoverage) Gaps() string {
 		gaps = append(gaps, "all but the most recent callers and keys: there are too many")
 	}
 	return strings.Join(gaps, "; ")
+}
+
+func (c UsageCoverage) otherRegionsGap() string {
+	return "uses in " + strings.Join(c.OtherRegions, ", ") + ": each region counts only its own"
 }
 
 // LastUse says when a key or key version was last used.
@@ -151,6 +159,9 @@ func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyU
 	if u.Never { // a gap in the second of the key's creation must have preceded the creation
 		u.KnownSince = ""
 	}
+	if r := k.MultiRegion; r != nil {
+		u.OtherRegions = slices.DeleteFunc(slices.Clone(r.Regions), func(region string) bool { return region == k.Region })
+	}
 	for _, c := range resp.Callers.Caller {
 		u.Callers = append(u.Callers, Caller(c))
 	}
@@ -182,6 +193,8 @@ func (u *KeyUsage) FormatLastUse(last LastUse) string {
 		return "unknown: " + u.Unknown
 	case last.LastUsed != "":
 		return formatAgo(last.LastUsed)
+	case last.Never && len(u.OtherRegions) > 0:
+		return "never in this region"
 	case last.Never:
 		return "never"
 	case u.KnownSince != "":
@@ -190,16 +203,20 @@ func (u *KeyUsage) FormatLastUse(last LastUse) string {
 	return "no known use"
 }
 
-// FormatVersionUse describes the last use of a key version, and names the nodes that did not respond.
+// FormatVersionUse describes the last use of a key version, and names the nodes and regions that it omits.
 func (u *KeyUsage) FormatVersionUse(id string) string {
 	at := slices.IndexFunc(u.Versions, func(v VersionUsage) bool { return v.ID == id })
-	switch {
-	case at < 0:
+	if at < 0 {
 		return "unknown: " + cmp.Or(u.Unknown, "the region does not report usage for this version")
-	case len(u.UnreachableNodes) > 0:
-		return u.FormatLastUse(u.Versions[at].LastUse) + "; no response from " + strings.Join(u.UnreachableNodes, ", ")
 	}
-	return u.FormatLastUse(u.Versions[at].LastUse)
+	text := u.FormatLastUse(u.Versions[at].LastUse)
+	if len(u.UnreachableNodes) > 0 {
+		text += "; no response from " + strings.Join(u.UnreachableNodes, ", ")
+	}
+	if len(u.OtherRegions) > 0 {
+		text += "; not counted: " + u.otherRegionsGap()
+	}
+	return text
 }
 
 // formatAgo converts an RFC 3339 time to a relative one, such as "5 min ago". It returns an invalid or future time

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/replica"
 )
 
 // keyUseCounts counts the keys by how the drill exercised them.
@@ -36,12 +38,14 @@ const (
 func exerciseKeys(ctx context.Context, s *scratchNode) (u keyUseCounts, err error) {
 	for offset := 0; ; offset += keyPageSize {
 		var page []*store.Key
+		var region store.Region
 		err := s.node.Read(ctx, func(v *store.View) (err error) {
+			region, _ = v.Region()
 			page, _, err = v.Keys(offset, keyPageSize, nil)
 			return err
 		})
 		if err == nil {
-			err = u.exercisePage(ctx, s.session, page)
+			err = u.exercisePage(ctx, s.session, region.Region, page)
 		}
 		if err != nil || len(page) < keyPageSize {
 			return u, err
@@ -51,7 +55,7 @@ func exerciseKeys(ctx context.Context, s *scratchNode) (u keyUseCounts, err erro
 
 // exercisePage exercises the keys concurrently and counts them. It skips keys whose material is missing or expires
 // within a minute.
-func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, page []*store.Key) error {
+func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, region string, page []*store.Key) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentKeys)
 	for _, k := range page {
@@ -66,7 +70,7 @@ func (u *keyUseCounts) exercisePage(ctx context.Context, s *cli.Session, page []
 		default:
 			u.Decrypted++
 		}
-		group.Go(func() error { return exerciseKey(ctx, s, k, check) })
+		group.Go(func() error { return exerciseKey(ctx, s, region, k, check) })
 	}
 	return group.Wait()
 }
@@ -82,15 +86,24 @@ type keyTrial struct {
 }
 
 // exerciseKey makes a disabled or pending-deletion key usable on the scratch node, and runs check on it.
-func exerciseKey(ctx context.Context, s *cli.Session, k *store.Key, check func(*keyTrial) bool) error {
+func exerciseKey(
+	ctx context.Context, s *cli.Session, region string, k *store.Key, check func(*keyTrial) bool,
+) error {
 	payload := make([]byte, crypto.DigestBytes)
 	rand.Read(payload)
 	t := &keyTrial{ctx: ctx, session: s, key: k, payload: base64.StdEncoding.EncodeToString(payload)}
+	var scope []string
+	if r := k.Replication; replica.IsBlocked(r) { // only another order lifts an order, and only a primary gives one
+		lost := strings.Join(replica.Others(r, region), ",")
+		promotion := map[string]string{"KeyId": k.ID.String(), "Region": region, "Lost": lost}
+		_, t.err = s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, promotion, nil)
+		scope = []string{"Scope", "all"}
+	}
 	switch k.State {
 	case store.Disabled:
-		t.call(protocol.ActionEnableKey)
+		t.call(protocol.ActionEnableKey, scope...)
 	case store.PendingDeletion:
-		t.call(protocol.ActionCancelKeyDeletion)
+		t.call(protocol.ActionCancelKeyDeletion, scope...)
 	}
 	if !check(t) {
 		cause := cmp.Or(t.err, errors.New("the node returned a wrong result"))

@@ -29,7 +29,7 @@ type changeResult struct {
 	Reason   string              `json:"reason,omitempty"`
 	Use      *cli.KeyUsage       `json:"use,omitempty"`     // recent use of the key; dry runs only
 	Rights   *cli.PermissionDiff `json:"rights,omitempty"`  // permissions gained and lost; dry runs only
-	Regions  []regionResult      `json:"regions,omitempty"` // with --everywhere: each region, this one first
+	Regions  []cli.RegionResult  `json:"regions,omitempty"` // with --everywhere: each region, this one first
 	cli.ResponseInfo
 }
 

@@ -24,10 +24,10 @@ type promotedKeys struct {
 }
 
 type promotedKey struct {
-	Key      string         `json:"key_id"`
-	Regions  []regionResult `json:"regions"`            // whether each other region follows the new primary region
-	Removed  []string       `json:"removed,omitempty"`  // the regions that the key no longer lists
-	Detached bool           `json:"detached,omitempty"` // this region had been removed, and its copy is now a key of its own
+	Key      string             `json:"key_id"`
+	Regions  []cli.RegionResult `json:"regions"`            // whether each other region follows the new primary region
+	Removed  []string           `json:"removed,omitempty"`  // the regions that the key no longer lists
+	Detached bool               `json:"detached,omitempty"` // this region had been removed, and its copy is now a key of its own
 }
 
 type promoteFlags struct {
@@ -114,7 +114,7 @@ func (f *promoteFlags) promote(
 		return nil, err
 	}
 	followers, removed := f.splitRegions(k)
-	result := &promotedKey{Key: k.ID, Regions: []regionResult{}, Removed: removed}
+	result := &promotedKey{Key: k.ID, Regions: []cli.RegionResult{}, Removed: removed}
 	result.Detached = !k.MultiRegion.Has(k.Region)
 	for _, region := range followers {
 		err := others.follow(ctx, region, k, f.dryRun)
@@ -128,7 +128,7 @@ func (f *promoteFlags) promote(
 			return nil, clierr.Wrap(err, "the promotion is not finished (run the same command again): ")
 		}
 	}
-	return result, checkAllDone(result.Regions, "the key cannot rotate until you repeat the command successfully")
+	return result, cli.CheckAllDone(result.Regions, "the key cannot rotate until you repeat the command successfully")
 }
 
 // promoteHere calls UpdatePrimaryRegion in the region that described the key.
@@ -161,14 +161,14 @@ func (f *promoteFlags) splitRegions(k cli.Key) (followers, removed []string) {
 	return followers, removed
 }
 
-func followResult(region string, err error) regionResult {
+func followResult(region string, err error) cli.RegionResult {
 	switch {
 	case err == nil:
-		return regionResult{Region: region, Result: protocol.OrderDone}
+		return cli.RegionResult{Region: region, Result: protocol.OrderDone}
 	case clierr.ExitCode(err) == clierr.ExitUnavailable:
-		return regionResult{Region: region, Result: protocol.OrderUnknown, Reason: err.Error()}
+		return cli.RegionResult{Region: region, Result: protocol.OrderUnknown, Reason: err.Error()}
 	}
-	return regionResult{Region: region, Result: protocol.OrderRefused, Reason: err.Error()}
+	return cli.RegionResult{Region: region, Result: protocol.OrderRefused, Reason: err.Error()}
 }
 
 func (view promotedKeys) write(w io.Writer, quiet bool) {
@@ -199,7 +199,7 @@ func (k *promotedKey) write(w io.Writer, primary string, dryRun bool) {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "%s %s the primary region of key %s\n", primary, is, k.Key)
-	writeRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r regionResult) bool {
+	cli.WriteRegionResults(w, slices.DeleteFunc(slices.Clone(k.Regions), func(r cli.RegionResult) bool {
 		return dryRun && r.Result == protocol.OrderDone
 	}))
 	if k.Detached {

@@ -11,7 +11,6 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // scopeHelp ends the help of the commands that have scopeFlags.
@@ -131,14 +130,6 @@ func (f scopeFlags) subject(k cli.Key) string {
 	return "key " + k.ID
 }
 
-// regionResult is the result of a change in one region of a key.
-type regionResult struct {
-	Region string               `json:"region"`
-	Result protocol.OrderResult `json:"result"` // done, refused or unknown
-	State  string               `json:"state,omitempty"`
-	Reason string               `json:"reason,omitempty"`
-}
-
 // apply is like applyChange. Under --everywhere, it prints the result of each region, and fails unless all are done.
 func (f scopeFlags) apply(
 	ctx context.Context, s *cli.Session, action string, params map[string]string, result changeResult, message string,
@@ -149,28 +140,17 @@ func (f scopeFlags) apply(
 	if !f.everywhere {
 		return applyChange(ctx, s, action, params, result, message)
 	}
-	var body struct {
-		Regions struct {
-			Region []struct {
-				RegionId, KeyState, Reason string
-				Result                     protocol.OrderResult
-			}
-		}
-	}
-	params["Scope"] = "all"
-	resp, err := s.Call(ctx, action, params, &body)
+	regions, resp, err := s.CallEverywhere(ctx, action, params)
 	if err != nil {
 		return err
 	}
 	result.ResponseInfo = cli.NewResponseInfo(resp)
-	for _, r := range body.Regions.Region {
-		result.Regions = append(result.Regions, regionResult{r.RegionId, r.Result, r.KeyState, r.Reason})
-	}
+	result.Regions = regions
 	if len(result.Regions) == 0 { // the service has no multi-region keys
 		return printChange(s, result, message)
 	}
 	result.State = result.Regions[0].State
-	incomplete := checkAllDone(result.Regions, "remove the cause, then repeat the command")
+	incomplete := cli.CheckAllDone(result.Regions, "remove the cause, then repeat the command")
 	if incomplete != nil {
 		message += " in some of its regions"
 	}
@@ -180,7 +160,7 @@ func (f scopeFlags) apply(
 			return
 		}
 		fmt.Fprintln(w, message)
-		writeRegionResults(w, result.Regions)
+		cli.WriteRegionResults(w, result.Regions)
 	})
 	if err != nil {
 		return err
@@ -199,31 +179,4 @@ func warnStillDisabled(s *cli.Session, result changeResult) {
 				"--region %s", r.Region, result.Key, r.Region)
 		}
 	}
-}
-
-func writeRegionResults(w io.Writer, results []regionResult) {
-	var pairs []string
-	for _, r := range results {
-		line := fmt.Sprintf("%-7s  %s", r.Result, strings.TrimSpace(r.State+"  "+r.Reason))
-		pairs = append(pairs, "  "+cliout.Printable(r.Region), strings.TrimSpace(line))
-	}
-	cliout.Fields(w, pairs...)
-}
-
-// checkAllDone returns an error, which ends with advice, unless the result of every region is done.
-func checkAllDone(results []regionResult, advice string) error {
-	var others []string
-	code := clierr.ExitUnavailable
-	for _, r := range results {
-		if r.Result != protocol.OrderDone {
-			others = append(others, fmt.Sprintf("%s (%s)", r.Region, r.Result))
-		}
-		if r.Result == protocol.OrderRefused {
-			code = clierr.ExitFailed
-		}
-	}
-	if len(others) == 0 {
-		return nil
-	}
-	return clierr.Fail(code, fmt.Errorf("the change is not confirmed in %s: %s", strings.Join(others, ", "), advice))
 }

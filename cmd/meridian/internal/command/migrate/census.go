@@ -22,9 +22,10 @@ func NewCensusCommand(v *cli.APICommand) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "census FILE...",
 		Short: "Count the ciphertexts in files, a directory or a table by key and version",
-		Long: `Reads ciphertext headers and counts the ciphertexts by region, key and version.
-Use it to see how many data keys still depend on a key version before you retire
-that version. It calls no region and decrypts nothing.
+		Long: `Reads ciphertext headers and counts the ciphertexts by key and version,
+whichever regions made them. Use it to see how many data keys still depend on a
+key version before you retire that version. It calls no region and decrypts
+nothing.
 
 The ciphertexts can be in:
   - files of rows: JSON lines, CSV or TSV, optionally compressed with gzip or

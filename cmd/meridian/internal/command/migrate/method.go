@@ -161,7 +161,7 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cliout.Prin
 		w.Close()
 		return nil, clierr.Wrap(f.regions.callError(err), "--skip-key: ")
 	}
-	w.rules = migrate.Rules{Region: from.ID, Skip: skip, Contexts: contexts}
+	w.rules = migrate.Rules{Skip: skip, Contexts: contexts}
 	if len(contexts) > 0 {
 		w.options["contexts"] = journal.RedactValues(f.contexts)
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
@@ -37,8 +39,12 @@ type retirement struct {
 	Reason    string        `json:"reason,omitempty"`
 	DryRun    bool          `json:"dry_run,omitempty"`
 	Use       *cli.KeyUsage `json:"use,omitempty"` // of the key
+	// Regions has the result of the deletion in each region of a key with replicas.
+	Regions []cli.RegionResult `json:"regions,omitempty"`
 	cli.ResponseInfo
 	onlyVersion bool     // the key has no other version, so retiring this one deletes the key
+	everywhere  bool     // the key has replicas, so it is deleted in all its regions
+	incomplete  error    // set if a region has not confirmed the deletion
 	hasNonFiles bool     // Census includes a directory or a table
 	empty       []string // entries of Census that had no rows
 }
@@ -71,6 +77,8 @@ other versions, the command prints a retirement statement and changes nothing,
 so the region can still decrypt ciphertexts that were not in the files. If this
 is the only version, the command asks for confirmation and schedules the key for
 deletion. "meridian key undelete" cancels that during the waiting period.
+A key with replicas is deleted in all its regions, from its primary region. The
+last use that the statement shows covers only the region that was called.
 
 The check covers only the places that you pass, so include every place that
 stores ciphertexts. Use --dir and --glob for a directory of files that hold one
@@ -133,7 +141,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 		return err
 	}
 	if s.Explain {
-		return deleteRetired(ctx, s, f, ref, k, &retirement{})
+		return deleteRetired(ctx, s, f, ref, k, &retirement{everywhere: k.IsShared()})
 	}
 	r, err := f.findVersion(k, versions)
 	if err != nil {
@@ -149,6 +157,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	r.ResponseInfo = k.ResponseInfo
 	r.DryRun = f.DryRun
 	r.onlyVersion = len(versions) == 1
+	r.everywhere = k.IsShared()
 	if !r.onlyVersion {
 		return s.Value(r, r.statement)
 	}
@@ -272,6 +281,13 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 // deleteRetired asks for confirmation, schedules the deletion of a key whose only version is being retired, and prints
 // the statement. With --dry-run it schedules nothing.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
+	prompt := "delete it"
+	if r.everywhere {
+		prompt += " in all its regions"
+		if err := k.CheckPrimary("retiring the only version"); err != nil {
+			return err
+		}
+	}
 	if !s.Explain {
 		if err := errors.Join(
 			cli.RejectStates(k, "retiring its only version", "PendingDeletion"), cli.CheckUnprotected(k), f.Check(s),
@@ -280,7 +296,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.Confirm(ctx, s, &k, ref, "delete it",
+	if err := f.Confirm(ctx, s, &k, ref, prompt,
 		"  version", fmt.Sprintf("%d is the only version, so retiring it "+
 			"deletes the key", r.Number),
 		"  census", r.censusSummary(), "  destroyed",
@@ -293,18 +309,27 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
-	resp, err := s.Call(
-		ctx, protocol.ActionScheduleKeyDeletion,
-		f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)}), nil,
-	)
-	if err != nil {
+	params := f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)})
+	if err := r.scheduleDeletion(ctx, s, params); err != nil {
 		return err
 	}
 	r.Destroyed = true
 	r.DeleteAt = at
 	r.Reason = f.Reason
+	return cmp.Or(s.Value(r, r.statement), r.incomplete)
+}
+
+// scheduleDeletion schedules the deletion of the key, by an order if it has replicas, and records the response in r.
+func (r *retirement) scheduleDeletion(ctx context.Context, s *cli.Session, params map[string]string) (err error) {
+	var resp client.Response
+	if r.everywhere {
+		r.Regions, resp, err = s.CallEverywhere(ctx, protocol.ActionScheduleKeyDeletion, params)
+	} else {
+		resp, err = s.Call(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
+	}
 	r.ResponseInfo = cli.NewResponseInfo(resp)
-	return s.Value(r, r.statement)
+	r.incomplete = cli.CheckAllDone(r.Regions, "to try again, run meridian key delete "+r.Key+" --everywhere")
+	return err
 }
 
 // checkStillOnlyVersion returns an error if the key was rotated during the census, which did not count the new version.
@@ -341,7 +366,13 @@ func (r *retirement) censusSummary() string {
 // statement prints the retirement as text.
 func (r *retirement) statement(w io.Writer) {
 	outcome := "is not needed by the ciphertexts that were checked"
+	scope := ""
+	if r.everywhere {
+		scope = " --everywhere"
+	}
 	switch {
+	case r.incomplete != nil:
+		outcome = "is not yet retired in all its regions"
 	case r.Destroyed:
 		outcome = "is retired"
 	case r.DryRun && r.onlyVersion:
@@ -352,13 +383,19 @@ func (r *retirement) statement(w io.Writer) {
 		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
 		strings.Join(r.Census, ", "), "  last use", r.Use.FormatVersionUse(r.Version),
 	)
+	if len(r.Regions) > 0 {
+		fmt.Fprintln(w)
+		cli.WriteRegionResults(w, r.Regions)
+	}
 	switch {
+	case r.incomplete != nil:
+		fmt.Fprintf(w, "\nTo cancel the deletion: meridian key undelete %s%s\n", r.Key, scope)
 	case r.Destroyed:
 		fmt.Fprintf(
 			w,
 			"\nThis was the only version: the key is now unusable and will be destroyed on %s. To cancel before then: "+
-				"meridian key undelete %s\n",
-			cliout.FormatDate(r.DeleteAt), r.Key,
+				"meridian key undelete %s%s\n",
+			cliout.FormatDate(r.DeleteAt), r.Key, scope,
 		)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")
@@ -366,8 +403,8 @@ func (r *retirement) statement(w io.Writer) {
 		fmt.Fprintf(
 			w,
 			"\nThe version still decrypts: a region cannot destroy one version of a key and keep the others.\n"+
-				"Only deleting the key, with all its versions, ends that: meridian key delete %s\n",
-			r.Key,
+				"Only deleting the key, with all its versions, ends that: meridian key delete %s%s\n",
+			r.Key, scope,
 		)
 	}
 }
