@@ -171,8 +171,7 @@ func (w *world) checkProgress(r *region, before nodeState) {
 			if k.madeIn[version] == nil {
 				k.madeIn[version] = r
 			}
-			maker := k.madeIn[version]
-			if maker.name != r.name && !maker.audited[VersionRef{k.id, version}] {
+			if k.madeIn[version].name != r.name && !w.audited[transfer{r.name, VersionRef{k.id, version}}] {
 				w.violate(transferNoRecord, "%s has version %s of %s", r.name, version, k.name)
 			}
 		}

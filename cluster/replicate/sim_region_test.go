@@ -46,8 +46,7 @@ type region struct {
 	onPropose  func(*storepb.Command) // runs before a command enters the log, and may block
 	syncer     *Syncer                // nil while the region has no leader
 	endTerm    context.CancelFunc
-	audited    map[VersionRef]bool // the versions that have an audit record of a transfer
-	largest    int                 // the size of the largest command
+	largest    int // the size of the largest command
 }
 
 // nodeState is what a node would serve for the keys that the simulation follows.
@@ -64,7 +63,7 @@ type keyState struct {
 
 // newRegion opens an empty store. The caller must fill it.
 func (w *world) newRegion(name string, ring *crypto.Keyring, transportKey *crypto.TransportKey) *region {
-	r := &region{Keyring: ring, w: w, name: name, transportKey: transportKey, audited: map[VersionRef]bool{}}
+	r := &region{Keyring: ring, w: w, name: name, transportKey: transportKey}
 	w.locked(func() {
 		w.opened++
 		r.rng = w.newRand(fmt.Sprint("region", w.opened))
@@ -109,10 +108,10 @@ func randomID() []byte {
 
 func (r *region) now() time.Time { return time.Now().Add(r.skew + time.Duration(r.w.skipped.Load())) }
 
-func (r *region) recordTransfer(_ string, versions []VersionRef) error {
+func (r *region) recordTransfer(peer string, versions []VersionRef) error {
 	r.w.locked(func() {
 		for _, v := range versions {
-			r.audited[v] = true
+			r.w.audited[transfer{peer, v}] = true
 		}
 	})
 	return nil

@@ -52,6 +52,13 @@ type world struct {
 	sent      []message
 	events    []string
 	violated  map[string]bool
+	audited   map[transfer]bool
+}
+
+// transfer is an audit record of key material that was sent.
+type transfer struct {
+	to      string
+	version VersionRef
 }
 
 // check stops at an error that no schedule should cause. It panics because it may run on any goroutine.
@@ -81,6 +88,7 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 			cuts:      map[[2]string]bool{},
 			linkRands: map[string]*rand.Rand{},
 			violated:  map[string]bool{},
+			audited:   map[transfer]bool{},
 		}
 		defer func() {
 			stop()

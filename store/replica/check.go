@@ -77,7 +77,7 @@ func checkOrder(s *storepb.KeyShare) error {
 
 func checkVersions(s *storepb.KeyShare) error {
 	for _, v := range s.Versions {
-		if len(v.Id) != idBytes || crypto.VersionID(v.Id).IsZero() || !areTimes(v.CreatedMs) {
+		if len(v.Id) != idBytes || crypto.VersionID(v.Id).IsZero() || v.CreatedMs == 0 || !areTimes(v.CreatedMs) {
 			return errors.New("a version is malformed")
 		}
 	}
