@@ -283,7 +283,11 @@ func TestRemovedRegionGetsNoNewVersion(t *testing.T) {
 	a, b := linkedPair(t, Limits{})
 	key := a.replicate(t, a.newKey(t), b)
 	old := a.encrypt(t, key, "old")
-	wantTexts(t, a.ok(t, "RemoveKeyReplica", params{"KeyId": key, "Region": regionB}), "Told", "true")
+	mistyped := params{"KeyId": key, "Region": regionB + "x"}
+	a.failsSaying(t, rejectedReplication, "neither a region of the key", "RemoveKeyReplica", mistyped)
+	for range 2 {
+		wantTexts(t, a.ok(t, "RemoveKeyReplica", params{"KeyId": key, "Region": regionB}), "Told", "true")
+	}
 	a.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	a.catchUp(t)
 	wantTexts(t, b.ok(t, "ListKeyVersions", params{"KeyId": key}), "TotalCount", "1")

@@ -137,6 +137,9 @@ func (s *Service) Remove(ctx context.Context, id crypto.KeyID, region string, pr
 	if before.Replication == nil {
 		return false, reject("the key has no replicas")
 	}
+	if err := s.checkRemovable(ctx, before, region); err != nil {
+		return false, err
+	}
 	body := &storepb.RemoveReplica{KeyId: id[:], Region: region}
 	if _, err := s.propose(ctx, propose, &storepb.Command{Body: &storepb.Command_RemoveReplica{RemoveReplica: body}}); err != nil {
 		return false, err
@@ -151,6 +154,20 @@ func (s *Service) Remove(ctx context.Context, id crypto.KeyID, region string, pr
 		return false, &IncompleteError{region + " is removed, but not every other region knows yet: " + reason}
 	}
 	return outcomes[len(remaining)].Report.GetFinal(), nil
+}
+
+// checkRemovable rejects a region that the key does not list and that is not linked, because its name is probably
+// mistyped. A linked region passes, so that a removal can be repeated.
+func (s *Service) checkRemovable(ctx context.Context, k *snapshot, region string) error {
+	if slices.Contains(k.Replication.Regions, region) {
+		return nil
+	}
+	secret, _, err := s.Secret(ctx, region)
+	secret.Wipe()
+	if isRejected(err) {
+		return reject("%s is neither a region of the key nor linked with %s", region, s.cfg.RegionID)
+	}
+	return err
 }
 
 // Order changes the state of a key in this region and all others. It returns the key as it is here, and an outcome for
