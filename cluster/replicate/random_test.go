@@ -171,6 +171,9 @@ func (run *randomRun) heal() {
 		primaries[k] = run.region("a")
 		if run.mix.promotions {
 			primaries[k] = run.merge(k)
+		} else if state := primaries[k].key(k); !replica.IsShared(state.Replication, "a") && !state.NextVersion.IsZero() {
+			// The job for ordinary keys does this, and is not part of the simulation.
+			primaries[k].mustApply(&storepb.SwitchPrimary{KeyId: k.id[:], VersionId: state.NextVersion[:]})
 		}
 	}
 	if run.mix.promotions {
@@ -207,12 +210,16 @@ func (run *randomRun) merge(k *trackedKey) *region {
 	run.ok(err)
 	_, err = primary.order(k, undelete)
 	run.ok(err)
-	for _, r := range holders {
+	for range 2 * len(holders) {
 		time.Sleep(maxRetryDelay + time.Second)
-		if !maps.Equal(r.key(k).material, primary.key(k).material) || !slices.Equal(r.key(k).inUse(), primary.key(k).inUse()) {
-			run.ok(r.promote(k))
-			primary = r
+		ahead := slices.DeleteFunc(slices.Clone(holders), func(r *region) bool {
+			return maps.Equal(r.key(k).material, primary.key(k).material) && slices.Equal(r.key(k).inUse(), primary.key(k).inUse())
+		})
+		if len(ahead) == 0 {
+			break
 		}
+		primary = slices.MaxFunc(ahead, func(a, b *region) int { return cmp.Compare(a.key(k).Versions, b.key(k).Versions) })
+		run.ok(primary.promote(k))
 	}
 	return primary
 }
