@@ -107,6 +107,9 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNotForgotten(ctx, k, r.Region); err != nil {
+		return nil, err
+	}
 	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
 	if refusal := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID}); refusal != storepb.Refusal_NOT_REFUSED {
 		return nil, reject("%s", Explain(refusal, s.cfg.RegionID, ""))
@@ -125,6 +128,24 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
 	}
 	return o.Report, nil
+}
+
+// checkNotForgotten rejects the first replica of a key if the peer already has one. This region was then restored from
+// before the key was replicated, and its new list of regions would drop the key's other replicas without a removal.
+func (s *Service) checkNotForgotten(ctx context.Context, k *snapshot, peer string) error {
+	if k.Replication != nil {
+		return nil
+	}
+	o := s.ask(ctx, []string{peer}, k.asQuery(), modeCompare)[0]
+	if o.Err != nil {
+		_, text := o.Problem()
+		return reject("%s", text)
+	}
+	if o.Report.Revision > 0 {
+		return reject("%s already has the key, but %s was restored from before it was replicated: run meridian key "+
+			"promote in %s", peer, s.cfg.RegionID, peer)
+	}
+	return nil
 }
 
 // Remove removes a region from a key, and returns once the remaining regions know. It tells the removed region once, and

@@ -676,6 +676,20 @@ func TestPrimaryIsRestoredFromBeforeReplication(t *testing.T) {
 	})
 }
 
+func TestPrimaryIsRestoredFromBeforeReplicationWithoutTheList(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		backup := s.a.backup()
+		s.replicate(s.b, s.c)
+		s.a.stop()
+		a := s.a.restore(backup, nil)
+		a.linkAll()
+		s.rejected(a.add(s.k, s.b), "run meridian key promote in b")
+		s.ok(s.b.promote(s.k))
+		s.converge(s.b)
+		s.requireUse(true, s.mustRotate(s.b), a, s.c)
+	})
+}
+
 func TestImportedMaterialIsDeletedInReplica(t *testing.T) {
 	schedule(t, []keyKind{imported}, func(s *scene) {
 		s.replicate(s.b, s.c)
@@ -711,7 +725,9 @@ func TestOtherMaterialIsImportedAfterRestore(t *testing.T) {
 		a = a.restore(backup, nil)
 		a.linkAll()
 		w.ok(a.importMaterial(k.id, crypto.NewVersionID(), imported.newMaterial()))
-		w.rejected(a.add(k, b), "a different key")
+		w.rejected(a.add(k, b), "already has the key")
+		w.ok(b.promote(k))
+		w.rejected(b.add(k, a), "a different key")
 	})
 }
 

@@ -202,15 +202,6 @@ func (k *trackedKey) noteChange(r *region, old, now *keyState) {
 			k.leaveGroup(r.name)
 		}
 	}
-	// A known limit: a primary region that was restored without the list, from before the key had replicas, knows none of
-	// them. If an operator adds one of them again, the others are dropped without a removal.
-	hasNewShare := primary != r.name && now.Replication.GetRevision() != old.Replication.GetRevision()
-	isInGroup := slices.ContainsFunc(replica.Others(old.Replication, r.name), func(other string) bool {
-		return k.together(r.name, other)
-	})
-	if hasNewShare && isInGroup && !k.together(r.name, primary) {
-		k.leaveGroup(r.name)
-	}
 	for _, listed := range old.Replication.GetRegions() {
 		if primary == r.name && !slices.Contains(now.Replication.Regions, listed) {
 			k.leaveGroup(listed)
