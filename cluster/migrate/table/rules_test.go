@@ -32,7 +32,7 @@ func sealedBlob(t *testing.T, region string, key crypto.KeyID) string {
 func TestSkippedKeyMeanwhile(t *testing.T) {
 	skipped := crypto.NewKeyID()
 	old, mine := sealedBlob(t, "cn-a", skipped), sealedBlob(t, "cn-a", crypto.NewKeyID())
-	elsewhere := sealedBlob(t, "cn-c", skipped) // the same id means another key there
+	elsewhere := sealedBlob(t, "cn-c", skipped) // made by a replica of the skipped key
 	f := newFake("a", "b", "c", "d", old)
 	f.before = func(call int, _ []change) error {
 		if call == 1 {
@@ -57,13 +57,13 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 	last, err := migrate.Run(t.Context(), migrate.Config{
 		Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method, CheckpointInterval: 1, Parallel: 1, Store: medium, Rules: rules,
 	})
-	if err != nil || last.Counts != (journal.Counts{Moved: 3, Skipped: 2}) {
+	if err != nil || last.Counts != (journal.Counts{Moved: 2, Skipped: 3}) {
 		t.Errorf("%+v, %v", last, err)
 	}
-	f.wantBlobs(t, old, "moved:"+mine, "moved:"+elsewhere, "moved:d", old)
-	if want := []string{"01", "02", "03", "04", "02", "03"}; !slices.Equal(moved, want) {
+	f.wantBlobs(t, old, "moved:"+mine, elsewhere, "moved:d", old)
+	if want := []string{"01", "02", "03", "04", "02"}; !slices.Equal(moved, want) {
 		t.Errorf("moved %s, want %s", strings.Join(moved, " "), strings.Join(want, " "))
 	}
 	f.before = nil
-	rollBack(t, f, journalFile, undo.Result{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
+	rollBack(t, f, journalFile, undo.Result{Restored: 2, Left: 2}, old, mine, elsewhere, "d", old)
 }
