@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/tests/harness"
 )
 
@@ -171,29 +170,7 @@ func scrapeNode(t *testing.T) metricSet {
 // linkTwoRegions links the first two regions with each other.
 func linkTwoRegions(r *harness.Regions) {
 	r.T.Helper()
-	must := func(err error) {
-		r.T.Helper()
-		if err != nil {
-			r.T.Fatal(err)
-		}
-	}
-	ctx := r.T.Context()
-	var sessions [2]*cli.Session
-	var descriptors [2]*cli.RegionDescriptor
-	for i, region := range r.Layout.Regions[:2] {
-		sessions[i] = &cli.Session{Client: r.Client(region), Target: new(cli.Target)}
-		key, err := r.Client(region).GetTransportKey(ctx)
-		must(err)
-		ready := cli.ReadyRegion{ID: region.ID, CAFile: region.CAFile, TransportKey: key.Fingerprint}
-		for _, n := range region.Nodes {
-			ready.Endpoints = append(ready.Endpoints, n.Endpoint())
-		}
-		descriptors[i], err = ready.Descriptor()
-		must(err)
-	}
-	must(sessions[0].TrustRegion(ctx, *descriptors[1], false))
-	must(sessions[1].TrustRegion(ctx, *descriptors[0], false))
-	must(cli.LinkRegions(ctx, sessions[0], sessions[1]))
+	r.Link(r.DirectRoute(r.Layout.Regions[0]), r.DirectRoute(r.Layout.Regions[1]))
 }
 
 // add records one series, with the labels that Prometheus adds to it.
