@@ -117,5 +117,12 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 		return nil, hostError(err)
 	}
 	saved := &Trust{Trusted: []RegionDescriptor{d}, ResponseInfo: ResponseInfo{Region: h.Region.ID}}
-	return f.trustedTarget(home, saved, id, s.In)
+	t, err := f.trustedTarget(home, saved, id, s.In)
+	if err == nil && v.Flags.hasExplicitKey() && s.Target.AccessKeyID != t.AccessKeyID {
+		// The stored access key is root's. With it, a dry run would pass although the region lacks the caller's user.
+		t.AccessKeyID = s.Target.AccessKeyID
+		t.Secret = slices.Clone(s.Target.Secret)
+		t.KeySource = s.Target.KeySource
+	}
+	return t, err
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,5 +44,21 @@ func checkFlagValue(f *pflag.Flag) error {
 			}
 		}
 	}
+	return nil
+}
+
+// OnceFlag is a string flag that rejects a second value. It is for flags that people expect to be repeatable, where an
+// ordinary flag would silently drop the first value.
+type OnceFlag string
+
+func (f *OnceFlag) String() string { return string(*f) }
+func (f *OnceFlag) Type() string   { return "string" }
+
+// Set implements pflag.Value.
+func (f *OnceFlag) Set(value string) error {
+	if *f != "" {
+		return errors.New("this flag takes only one value: run the command once for each")
+	}
+	*f = OnceFlag(value)
 	return nil
 }

@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -22,21 +21,7 @@ import (
 // filterFlags are the flags with which search and tail select audit records.
 type filterFlags struct {
 	users, actions, contexts                 []string
-	key, request, outcome, node, file, since onceFlag
-}
-
-// onceFlag is a string flag that rejects a second value. Silently dropping the first would hide records.
-type onceFlag string
-
-func (f *onceFlag) String() string { return string(*f) }
-func (f *onceFlag) Type() string   { return "string" }
-
-func (f *onceFlag) Set(value string) error {
-	if *f != "" {
-		return errors.New("this flag takes only one value: run a separate search for each")
-	}
-	*f = onceFlag(value)
-	return nil
+	key, request, outcome, node, file, since cli.OnceFlag
 }
 
 func (f *filterFlags) addTo(c *cobra.Command) {

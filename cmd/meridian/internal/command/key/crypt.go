@@ -152,9 +152,10 @@ fails over after a denial, a disabled key, throttling or a bad certificate.
 
 The second region must be in --regions or the dev instance, or have been trusted
 on this host with "meridian region trust". Its endpoints, CA and access key come
-from there; the access key flags apply only to the first region. An unknown region
-is an error even while the first one is up. With --dry-run, the command succeeds
-only if the second region would decrypt too.`,
+from there, except that a user's access key is never replaced by the root access
+key that "region trust" has stored: copy the user to the second region. An unknown
+region is an error even while the first one is up. With --dry-run, the command
+succeeds only if the second region would decrypt too.`,
 		Example: `  meridian decrypt < card.enc > card.json
   meridian decrypt --in card.enc --out card.json --context app=pay
   meridian decrypt --key alias/transport --in wrapped.bin --out key.bin
@@ -208,7 +209,7 @@ only if the second region would decrypt too.`,
 	addContextFlag(c, &contexts)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
-	c.Flags().StringVar(&failoverID, "failover", "", "`REGION` that decrypts if the first region is unreachable")
+	c.Flags().Var((*cli.OnceFlag)(&failoverID), "failover", "`REGION` that decrypts if the first region is unreachable")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c

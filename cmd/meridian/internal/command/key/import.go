@@ -218,6 +218,7 @@ func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.
 			k.ID,
 		))
 	}
+	warnMaterialIsRegional(s, k)
 	return k, cli.RejectStates(k, "import", "PendingDeletion")
 }
 
@@ -263,7 +264,10 @@ the root key.`,
 				"  to restore",
 				"meridian key import with the same material; without it, all data encrypted under the key is lost",
 			},
-			check: checkExternalOrigin,
+			check: func(k cli.Key) error {
+				warnMaterialIsRegional(s, k)
+				return checkExternalOrigin(k)
+			},
 		})
 	})
 	f.AddTo(c)

@@ -65,7 +65,7 @@ is. --take-over needs an access key for the other region.`,
 		return f.run(ctx, s, others, args)
 	})
 	fl := c.Flags()
-	fl.StringVar(&f.to, "to", "", "`REGION` that gets the replica")
+	fl.Var((*cli.OnceFlag)(&f.to), "to", "`REGION` that gets the replica")
 	fl.BoolVar(&f.all, "all", false, "add all replicated keys whose primary region this is")
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
 		"go on if an alias of the key names another key in that region, and leave that alias as it is")
@@ -193,6 +193,9 @@ func (r *addedReplica) write(w io.Writer, region string) {
 	}
 	enable := fmt.Sprintf("meridian key enable %s --here --region %s", r.Key, region)
 	switch {
+	case r.State == "PendingDeletion":
+		fmt.Fprintf(w, "! The replica does not decrypt. To cancel its deletion: meridian key undelete %s --here --region %s\n",
+			r.Key, region)
 	case r.State != "Disabled":
 	case isBlockedByOrder(r.before.MultiRegion):
 		fmt.Fprintln(w, "! The key is disabled everywhere. To enable it:", liftOrderCommand(r.Key, r.before.MultiRegion))

@@ -104,7 +104,19 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 	case err != nil:
 		return "", err
 	}
+	if operation == "undelete" && f.here && k.IsShared() && k.MultiRegion.LastOrder == "delete" {
+		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
+			k.ID, liftOrderCommand(k.ID, k.MultiRegion))
+	}
 	return k.ID, f.check(k, operation)
+}
+
+// warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
+func warnMaterialIsRegional(s *cli.Session, k cli.Key) {
+	if k.IsShared() {
+		s.WarnAlways("Imported material and its expiry are regional: this command affects only %s. "+
+			"Repeat it in the key's other regions (%s).", k.Region, k.MultiRegion)
+	}
 }
 
 // dryRun checks that the state of a key allows a change, and prints what would be done.
