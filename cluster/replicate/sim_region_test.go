@@ -291,9 +291,11 @@ func (r *region) depose() {
 // setLimits changes the region's limits while nothing reads them.
 func (r *region) setLimits(keys, versions, aliases int) {
 	synctest.Wait()
-	r.cfg.MaxKeys = keys
-	r.cfg.MaxVersions = versions
-	r.cfg.MaxAliases = aliases
+	r.w.locked(func() { // a request that wakes later takes this lock before it reads the limits
+		r.cfg.MaxKeys = keys
+		r.cfg.MaxVersions = versions
+		r.cfg.MaxAliases = aliases
+	})
 }
 
 // key returns the key as the fast node has it, or nil.
