@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	mathrand "math/rand/v2"
@@ -267,7 +268,8 @@ func (r *region) elect() {
 	r.w.running.Go(func() {
 		for pause := phase; wait.Sleep(ctx, pause, nil) == nil; {
 			more, err := syncer.Step(ctx)
-			if err != nil && ctx.Err() == nil {
+			// A stopped region returns context.Canceled a moment before the cancellation reaches the term's context.
+			if err != nil && ctx.Err() == nil && !errors.Is(err, context.Canceled) {
 				r.w.t.Errorf("the leader of %s fails: %v", r.name, err)
 			}
 			pause = PollInterval
