@@ -21,7 +21,7 @@ const syncBytes = 2 << 20
 // PartialFile is a hidden temporary file that gets its final name only when it is complete. The temporary name is
 // fixed, so the next writer reuses the file that a crashed writer has left.
 type PartialFile struct {
-	file       *os.File
+	file       *disk.LockedFile
 	checkSpace func() error // returns an error if there is too little free space to continue
 	unsynced   int
 	committed  bool
@@ -35,15 +35,14 @@ func CreatePartial(path string) (*PartialFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot write to %s: %w", filepath.Dir(path), errors.Unwrap(err))
 	}
-	if !disk.TryLock(f) {
-		err = fmt.Errorf("another process is writing %s: wait for it to finish", path)
-	} else {
-		err = f.Truncate(0)
-	}
+	locked, err := disk.TryLock(f, disk.Exclusive)
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, fmt.Errorf("another process is writing %s: wait for it to finish", path)
 	}
-	return &PartialFile{file: f, checkSpace: func() error { return nil }}, nil
+	if err := locked.Truncate(0); err != nil {
+		return nil, errors.Join(err, locked.Close())
+	}
+	return &PartialFile{file: locked, checkSpace: func() error { return nil }}, nil
 }
 
 // Write appends to the file. At regular intervals it syncs the file and checks the free space.
@@ -51,7 +50,7 @@ func (p *PartialFile) Write(b []byte) (int, error) {
 	p.unsynced += len(b)
 	if p.unsynced >= syncBytes {
 		p.unsynced = 0
-		if err := cmp.Or(durable.Sync(p.file), p.checkSpace()); err != nil {
+		if err := cmp.Or(durable.Sync(p.file.File), p.checkSpace()); err != nil {
 			return 0, err
 		}
 	}
@@ -61,7 +60,7 @@ func (p *PartialFile) Write(b []byte) (int, error) {
 // Commit syncs the file and renames it to path, which must be in the same directory. It replaces any file at path. The
 // caller must still call Close.
 func (p *PartialFile) Commit(path string) error {
-	if err := durable.Sync(p.file); err != nil {
+	if err := durable.Sync(p.file.File); err != nil {
 		return err
 	}
 	if err := os.Rename(p.file.Name(), path); err != nil {

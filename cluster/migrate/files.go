@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
@@ -28,7 +29,7 @@ type Files struct {
 
 	input  *rowfile.Feed
 	format rowfile.Format
-	file   *os.File // the output file; nil for a stream
+	file   *disk.LockedFile // the output file; nil for a stream
 	sink   *sink
 	text   []byte // reused buffer for one encoded row
 }

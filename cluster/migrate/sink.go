@@ -4,18 +4,18 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/migrate/rowfile"
 )
 
 // sink appends rows to the output, compressing them if required. The rows between two syncs form one gzip member or
 // zstd frame, so the file stays valid when it is truncated to a sync point and appended to.
 type sink struct {
-	file       *os.File // nil if the output cannot be synced
+	file       *disk.LockedFile // nil if the output cannot be synced
 	buffer     *bufio.Writer
 	compressor compressor // nil for uncompressed output
 	inFrame    bool       // the compressor has an open frame

@@ -73,7 +73,7 @@ func (c *Config) setDefaults() {
 // MaintenanceDue is signalled.
 type Log struct {
 	cfg               Config
-	lockedDir         *os.File // holds the file lock on cfg.Dir
+	lockedDir         *disk.LockedFile // holds the file lock on cfg.Dir
 	changes, uses     *writer
 	prealloc          preallocator
 	maintenanceDue    chan struct{}
@@ -115,10 +115,10 @@ func Open(cfg Config) (*Log, error) {
 
 // lockDir locks dir without waiting, and fails if another node holds the lock. Closing the returned file releases the
 // lock.
-func lockDir(dir string) (*os.File, error) {
-	locked, err := os.Open(dir)
-	if err == nil && !disk.TryLock(locked) {
-		return nil, errors.Join(fmt.Errorf("another node is writing its audit log to %s", dir), locked.Close())
+func lockDir(dir string) (*disk.LockedFile, error) {
+	locked, err := disk.LockDir(dir)
+	if errors.Is(err, disk.ErrLocked) {
+		return nil, fmt.Errorf("another node is writing its audit log to %s", dir)
 	}
 	return locked, err
 }

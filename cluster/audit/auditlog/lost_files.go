@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"meridian/cluster/disk"
 	"meridian/cluster/wait"
 )
 
@@ -115,7 +114,7 @@ func (l *Log) restoreDirectories() error {
 	if err := os.MkdirAll(filepath.Join(l.cfg.Dir, l.Chain()), 0o700); err != nil {
 		return err
 	}
-	if !disk.TryLock(l.lockedDir) { // the open directory is no longer the one at cfg.Dir
+	if !l.lockedDir.IsAtPath() {
 		lockedDir, err := lockDir(l.cfg.Dir)
 		if err != nil {
 			return err

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
 )
@@ -37,8 +37,12 @@ func InUse(dir string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close()
-	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) // bbolt's lock
+	locked, err := disk.TryLock(f, disk.Shared) // conflicts with bbolt's lock
+	if err != nil {
+		return true
+	}
+	_ = locked.Close() // it was only open for reading
+	return false
 }
 
 // RequireLog returns ErrNoLog if a data directory has neither a Raft log nor staged files. Only a node that is to form

@@ -28,17 +28,15 @@ const (
 )
 
 // Lock is an exclusive lock on a data directory. No node can start on the directory until the Lock is closed.
-type Lock struct{ *os.File }
+type Lock struct{ *disk.LockedFile }
 
 // Acquire locks a data directory. It returns ErrInUse if another process holds the lock. A node holds the lock only
 // while it opens its Raft log, so success does not show that no node is running; see InUse.
 func Acquire(dir string) (Lock, error) {
-	f, err := os.Open(dir)
-	if err == nil && !disk.TryLock(f) {
-		err = errors.Join(
-			fmt.Errorf("%w: a server start, restore or recovery is in progress in %s; wait for it to finish", raftlog.ErrInUse, dir),
-			f.Close(),
-		)
+	f, err := disk.LockDir(dir)
+	if errors.Is(err, disk.ErrLocked) {
+		err = fmt.Errorf("%w: a server start, restore or recovery is in progress in %s; wait for it to finish",
+			raftlog.ErrInUse, dir)
 	}
 	return Lock{f}, err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
 	"meridian/store/durable"
@@ -34,7 +35,7 @@ import (
 // A last line with a bad checksum is a torn write and is truncated. A bad checksum on any earlier line is corruption,
 // and the journal is rejected.
 type Journal struct {
-	file    *os.File
+	file    *disk.LockedFile
 	size    int64
 	version int
 	names   groupIndex
@@ -197,7 +198,7 @@ func Create(path string, header Header) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	advertiseLock(file)
+	file.Advertise()
 	return &Journal{file: file, size: int64(len(line)), version: header.Version}, nil
 }
 
@@ -208,7 +209,7 @@ func Open(path string, header Header) (*Journal, History, error) {
 	if err != nil {
 		return nil, History{}, err
 	}
-	advertiseLock(file)
+	file.Advertise()
 	found, history, validBytes, err := parse(file, nil)
 	if err == nil {
 		err = checkSameRun(found, header)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"meridian/cluster/disk"
 )
 
 // RunStatus says whether a process is working on a run, as far as the operating system can tell.
@@ -36,7 +38,7 @@ func isInProgress(path string) *bool {
 		return nil
 	}
 	defer file.Close()
-	locked, known := isLockAdvertised(file)
+	locked, known := disk.IsLockAdvertised(file)
 	if !known {
 		return nil
 	}

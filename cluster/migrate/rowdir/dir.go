@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
@@ -56,9 +57,9 @@ type Dir struct {
 	cfg      Config
 	runID    string // distinguishes this run's temporary files from those of other runs
 	root     *os.Root
-	out      *os.Root  // nil for an in-place run
-	lock     *os.File  // on the directory that is written to
-	undo     *undo.Log // nil unless the run is in place
+	out      *os.Root         // nil for an in-place run
+	lock     *disk.LockedFile // on the directory that is written to
+	undo     *undo.Log        // nil unless the run is in place
 	walk     *walker
 	maxBytes int // the largest file that is read
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"meridian/cluster/disk"
 )
 
 var (
@@ -19,58 +19,37 @@ var (
 
 // OpenLocked opens a file and holds an exclusive lock on it until it is closed. It returns [ErrInUse] instead of
 // waiting, and also if the file is renamed or removed before it is locked. A file that it creates has mode 0600.
-func OpenLocked(path string, flags int) (*os.File, error) {
+func OpenLocked(path string, flags int) (*disk.LockedFile, error) {
 	file, err := os.OpenFile(path, flags, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	if err := lockNamed(file); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+	return lock(file, disk.Exclusive, ErrInUse)
 }
 
-// lockNamed locks a file and checks that its path still refers to it. Another process may have renamed the file between
-// the open and the lock, and then it no longer belongs to this run.
-func lockNamed(file *os.File) error {
-	if err := flock(file, unix.LOCK_EX); err != nil {
-		return err
-	}
-	opened, err := file.Stat()
+// lock returns errInUse if the file is locked. It also fails on a file system without locks, where two runs could
+// overwrite each other's work.
+func lock(file *os.File, mode disk.LockMode, errInUse error) (*disk.LockedFile, error) {
+	locked, err := disk.TryLock(file, mode)
 	if err != nil {
-		return err
+		return nil, errInUse
 	}
-	if named, err := os.Stat(file.Name()); err != nil || !os.SameFile(opened, named) {
-		return ErrInUse
+	if locked.Unenforced != nil {
+		return nil, errors.Join(locked.Unenforced, locked.Close())
 	}
-	return nil
-}
-
-// flock takes a lock without waiting. It returns [ErrInUse] if a conflicting lock is held.
-func flock(file *os.File, how int) error {
-	err := unix.Flock(int(file.Fd()), how|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		return ErrInUse
-	}
-	return err
+	return locked, nil
 }
 
 // LockDir locks a directory until the returned file is closed, or returns [ErrDirInUse] instead of waiting. Processes
 // that change disjoint sets of files take a shared lock, which excludes only processes that want an exclusive lock.
-func LockDir(root *os.Root, shared bool) (*os.File, error) {
+func LockDir(root *os.Root, shared bool) (*disk.LockedFile, error) {
 	dir, err := root.Open(".")
 	if err != nil {
 		return nil, err
 	}
-	how := unix.LOCK_EX
+	mode := disk.Exclusive
 	if shared {
-		how = unix.LOCK_SH
+		mode = disk.Shared
 	}
-	if err = flock(dir, how); errors.Is(err, ErrInUse) {
-		err = fmt.Errorf("%s: %w", root.Name(), ErrDirInUse)
-	}
-	if err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	return dir, nil
+	return lock(dir, mode, fmt.Errorf("%s: %w", root.Name(), ErrDirInUse))
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"unicode/utf8"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/runfile"
 	"meridian/store/durable"
@@ -33,7 +34,7 @@ import (
 // valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is
 // corrupt.
 type Log struct {
-	file    *os.File
+	file    *disk.LockedFile
 	pending []byte // not written yet
 	synced  int64  // size of the synced part of the file
 }
@@ -153,7 +154,7 @@ func Open(path, input string, covered int64) (*Log, error) {
 // resume checks the header and truncates the log after its last complete line. It returns [ErrRolledBack] if a rollback
 // has started.
 func (u *Log) resume(path, input string, covered int64) error {
-	r := newReader(u.file)
+	r := newReader(u.file.File)
 	header, err := r.readHeader()
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -200,7 +201,7 @@ func openForRollback(f File) (*Log, error) {
 		return nil, err
 	}
 	u := &Log{file: file}
-	r := newReader(file)
+	r := newReader(file.File)
 	r.covered = f.Covered
 	_, err = r.readHeader()
 	if err == nil {

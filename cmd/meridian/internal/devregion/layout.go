@@ -21,8 +21,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
+	"meridian/cluster/disk"
 	"meridian/store/bounded"
 )
 
@@ -54,7 +54,7 @@ type Layout struct {
 
 	hosts    []string // Options.Hosts of this run
 	reserved reservations
-	lock     *os.File // the locked directory
+	lock     *disk.LockedFile // the locked directory
 }
 
 // Region is one region of a Layout.
@@ -102,20 +102,12 @@ func (l *Layout) Close() {
 var ErrInUse = errors.New("in use by another meridian dev; stop that instance, or choose another directory")
 
 // lockDir locks dir until the returned file is closed.
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, err
+func lockDir(dir string) (*disk.LockedFile, error) {
+	f, err := disk.LockDir(dir)
+	if errors.Is(err, disk.ErrLocked) {
+		return nil, fmt.Errorf("%s: %w", dir, ErrInUse)
 	}
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if err == nil {
-		return f, nil
-	}
-	_ = f.Close() // nothing was done with it
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = ErrInUse
-	}
-	return nil, fmt.Errorf("%s: %w", dir, err)
+	return f, err
 }
 
 // Nodes returns the nodes of all regions.

@@ -27,14 +27,13 @@ func Exists(path string) bool {
 // LockDir syncs a node's configuration directory to disk and locks it until release is called. It fails
 // immediately if another process holds the lock.
 func LockDir(dir string) (release func() error, err error) {
-	f, err := os.Open(dir)
-	if err != nil {
+	f, err := disk.LockDir(dir)
+	if errors.Is(err, disk.ErrLocked) {
+		return nil, fmt.Errorf("another init, join or restore is running in %s: wait for it to finish", dir)
+	} else if err != nil {
 		return nil, err
 	}
-	err = errors.Join(durable.Sync(f), durable.SyncDir(filepath.Dir(dir)))
-	if !disk.TryLock(f) {
-		err = fmt.Errorf("another init, join or restore is running in %s: wait for it to finish", dir)
-	}
+	err = errors.Join(durable.Sync(f.File), durable.SyncDir(filepath.Dir(dir)))
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

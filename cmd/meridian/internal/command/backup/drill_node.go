@@ -77,26 +77,24 @@ func (s *scratchNode) start(ctx context.Context, o *offlineBackup, parentDir str
 func (s *scratchNode) makeTempDir(parentDir string) (string, error) {
 	others, _ := fs.Glob(os.DirFS(parentDir), scratchPrefix+"*/node.key") // the pattern is right
 	for _, name := range others {
-		// A directory that cannot be opened belongs to another user.
-		if f, err := os.Open(filepath.Join(parentDir, filepath.Dir(name))); err == nil {
-			if disk.TryLock(f) {
-				err = os.RemoveAll(f.Name())
-			}
-			if err := cmp.Or(err, f.Close()); err != nil && !errors.Is(err, fs.ErrPermission) {
-				return "", err
-			}
+		f, err := disk.LockDir(filepath.Join(parentDir, filepath.Dir(name)))
+		if err != nil { // the directory is in use, or belongs to another user
+			continue
+		}
+		if err := cmp.Or(os.RemoveAll(f.Name()), f.Close()); err != nil && !errors.Is(err, fs.ErrPermission) {
+			return "", err
 		}
 	}
 	dir, err := os.MkdirTemp(parentDir, scratchPrefix)
 	if err != nil {
 		return "", err
 	}
-	f, err := os.Open(dir)
-	s.cleanups = append(s.cleanups, f.Close, func() error { return os.RemoveAll(dir) })
-	if err == nil && !disk.TryLock(f) {
-		err = fmt.Errorf("another process has locked %s", dir)
+	f, err := disk.LockDir(dir)
+	if err != nil {
+		return "", errors.Join(fmt.Errorf("%s: %w", dir, err), os.RemoveAll(dir))
 	}
-	return dir, err
+	s.cleanups = append(s.cleanups, f.Close, func() error { return os.RemoveAll(dir) })
+	return dir, nil
 }
 
 // listen opens a listener on a free loopback port. remove closes it.
