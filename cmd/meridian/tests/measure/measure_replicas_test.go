@@ -155,6 +155,7 @@ func BenchmarkReplicaKeys(b *testing.B) {
 
 func measureManyReplicas(b *testing.B, nodes, keys int) {
 	r, primary, replica := startLinked(b, nodes, "limits.keys=200000", "limits.key_versions=200000")
+	settle(r)
 	c := r.Client(primary)
 	ids := make([]string, keys)
 	forEachKey := func(name string, call func(i int) error) {

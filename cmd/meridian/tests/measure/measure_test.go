@@ -73,7 +73,7 @@ func loadAs(r *harness.Regions, cfg loadgen.Config, action string, params map[st
 	}
 }
 
-// settle waits until no region does work of its own accord: ten seconds after its start a node makes key pairs ahead of need.
+// settle waits until the regions are idle. Ten seconds after its start, a node generates key pairs in advance.
 func settle(r *harness.Regions) {
 	r.T.Helper()
 	all := func() (used time.Duration) {
@@ -82,7 +82,7 @@ func settle(r *harness.Regions) {
 		}
 		return used
 	}
-	const rest = 11 * time.Second // from the start to the first of them, and a look
+	const rest = 11 * time.Second // longer than the delay before the first key pair
 	for limit, before := time.Now().Add(2*time.Minute), all(); ; {
 		time.Sleep(rest)
 		used := all() - before
