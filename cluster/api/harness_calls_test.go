@@ -1,0 +1,157 @@
+package api
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+)
+
+// requestStyle selects a request's HTTP method, signature version and response format.
+type requestStyle struct {
+	method string
+	v3     bool
+	xml    bool
+}
+
+func (w requestStyle) String() string {
+	text := w.method + " V1 JSON"
+	if w.v3 {
+		text = w.method + " V3"
+	} else if w.xml {
+		text = w.method + " V1 XML"
+	}
+	return text
+}
+
+// requestStyles lists all supported request styles.
+var requestStyles = []requestStyle{
+	{method: http.MethodGet}, {method: http.MethodPost}, {method: http.MethodGet, xml: true}, {method: http.MethodPost, xml: true},
+	{method: http.MethodGet, v3: true}, {method: http.MethodPost, v3: true},
+}
+
+type params = map[string]string
+
+// with returns a copy of p with changes; the value "-" leaves a parameter out.
+func with(p params, changes ...string) params {
+	p = maps.Clone(p)
+	if p == nil {
+		p = params{}
+	}
+	for i := 0; i < len(changes); i += 2 {
+		if changes[i+1] == "-" {
+			delete(p, changes[i])
+		} else {
+			p[changes[i]] = changes[i+1]
+		}
+	}
+	return p
+}
+
+// reply is a response. Its fields have the same form whether it was JSON or XML.
+type reply struct {
+	status int
+	code   string // empty if it is no error
+	raw    string
+	header http.Header
+	body   map[string]any
+}
+
+func (r reply) text(path string) string {
+	var at any = r.body
+	for _, name := range strings.Split(path, ".") {
+		object, _ := at.(map[string]any)
+		at = object[name]
+	}
+	text, _ := at.(string)
+	return text
+}
+
+func (r reply) message() string { return r.text("Message") }
+
+// number returns a numeric field of a JSON response.
+func (r reply) number(name string) int {
+	n, _ := r.body[name].(float64)
+	return int(n)
+}
+
+// list returns one string field of each item of a list.
+func (r reply) list(outer, inner, member string) []string {
+	object, _ := r.body[outer].(map[string]any)
+	items, _ := object[inner].([]any)
+	texts := []string{}
+	for _, item := range items {
+		text, _ := item.(map[string]any)[member].(string)
+		texts = append(texts, text)
+	}
+	return texts
+}
+
+// call sends an action as POST with a V1 signature, and asks for JSON.
+func (h *harness) call(tb testing.TB, action string, p params) reply {
+	tb.Helper()
+	return h.callWithStyle(tb, requestStyle{method: http.MethodPost}, action, p)
+}
+
+func (h *harness) callWithStyle(tb testing.TB, w requestStyle, action string, p params) reply {
+	tb.Helper()
+	r := h.send(tb, h.server, w, h.request(w, action, p))
+	// On a busy machine a key pair may take longer than a caller waits.
+	for end := time.Now().Add(time.Minute); strings.Contains(r.raw, "are arriving faster than this node can process them") && time.Now().Before(end); {
+		r = h.send(tb, h.server, w, h.request(w, action, p))
+	}
+	checkCode(tb, action, r.code)
+	return r
+}
+
+// ok sends an action that must succeed.
+func (h *harness) ok(tb testing.TB, action string, p params) reply {
+	tb.Helper()
+	r := h.call(tb, action, p)
+	if r.code != "" {
+		tb.Fatalf("%s %v: %s", action, slices.Sorted(maps.Keys(p)), r.raw)
+	}
+	return r
+}
+
+// fails sends an action that must fail with code, and returns the response.
+func (h *harness) fails(tb testing.TB, code, action string, p params) reply {
+	tb.Helper()
+	r := h.call(tb, action, p)
+	if r.code != code {
+		tb.Fatalf("%s %v: answered %q, want code %s", action, p, r.raw, code)
+	}
+	return r
+}
+
+// send passes a request to a server and parses the response.
+func (h *harness) send(tb testing.TB, s *Server, w requestStyle, request *http.Request) reply {
+	tb.Helper()
+	recorder := httptest.NewRecorder()
+	s.ServeHTTP(recorder, request)
+	r := reply{status: recorder.Code, raw: recorder.Body.String(), header: recorder.Header()}
+	var err error
+	switch {
+	case r.header.Get("Content-Type") == batch.ContentType, r.header.Get("Content-Type") == actions.BackupContentType:
+	case w.xml:
+		r.body, err = readXML(r.raw)
+	default:
+		err = json.Unmarshal(recorder.Body.Bytes(), &r.body)
+	}
+	if err != nil {
+		tb.Fatalf("answer %q: %v", r.raw, err)
+	}
+	r.code = r.text("Code")
+	if (r.code == "") != (r.status == http.StatusOK) {
+		tb.Fatalf("status %d with code %q", r.status, r.code)
+	}
+	checkAuditRecords(tb, s, r)
+	return r
+}

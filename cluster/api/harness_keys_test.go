@@ -1,0 +1,80 @@
+package api
+
+import (
+	"encoding/base64"
+	"testing"
+)
+
+// newKey makes a key and returns its id.
+func (h *harness) newKey(tb testing.TB) string {
+	tb.Helper()
+	return h.ok(tb, "CreateKey", nil).text("KeyMetadata.KeyId")
+}
+
+// keyIn creates a key in the given state.
+func (h *harness) keyIn(tb testing.TB, state string) string {
+	tb.Helper()
+	if state == "PendingImport" {
+		return h.ok(tb, "CreateKey", params{"Origin": "EXTERNAL"}).text("KeyMetadata.KeyId")
+	}
+	id := h.newKey(tb)
+	switch state {
+	case "Disabled":
+		h.ok(tb, "DisableKey", params{"KeyId": id})
+	case "PendingDeletion":
+		h.ok(tb, "ScheduleKeyDeletion", params{"KeyId": id, "PendingWindowInDays": "7"})
+	}
+	return id
+}
+
+// newKeyOf makes a key of a spec and usage; an empty usage is the spec's own.
+func (h *harness) newKeyOf(tb testing.TB, spec, usage string) string {
+	tb.Helper()
+	return h.ok(tb, "CreateKey", params{"KeySpec": spec, "KeyUsage": usage}).text("KeyMetadata.KeyId")
+}
+
+// sharedKey is one key of a spec and usage that tests use without changing it: RSA keys take long to make.
+func (h *harness) sharedKey(tb testing.TB, spec, usage string) string {
+	tb.Helper()
+	if h.shared[spec+usage] == "" {
+		h.shared[spec+usage] = h.newKeyOf(tb, spec, usage)
+	}
+	return h.shared[spec+usage]
+}
+
+// newestVersion is the id of a key's newest version.
+func (h *harness) newestVersion(tb testing.TB, key string) string {
+	tb.Helper()
+	versions := h.ok(tb, "ListKeyVersions", params{"KeyId": key}).list("KeyVersions", "KeyVersion", "KeyVersionId")
+	if len(versions) == 0 {
+		tb.Fatalf("key %s has no version", key)
+	}
+	return versions[0]
+}
+
+// encrypt encrypts plaintext and returns the blob in Base64.
+func (h *harness) encrypt(tb testing.TB, key, plaintext string, more ...string) string {
+	tb.Helper()
+	return h.ok(tb, "Encrypt", with(params{"KeyId": key, "Plaintext": b64(plaintext)}, more...)).text("CiphertextBlob")
+}
+
+func b64(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+
+func unb64(tb testing.TB, text string) []byte {
+	tb.Helper()
+	b, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		tb.Fatalf("not Base64: %q", text)
+	}
+	return b
+}
+
+// makesNoPair fails the test if a key pair is generated from now on, which it detects by counting wraps.
+func (h *harness) makesNoPair(t *testing.T) {
+	before := h.wraps.Load()
+	t.Cleanup(func() {
+		if h.wraps.Load() != before {
+			t.Error("a key pair was made for a request that is refused")
+		}
+	})
+}

@@ -1,0 +1,82 @@
+package api
+
+import (
+	"encoding/xml"
+	"errors"
+	"strings"
+)
+
+// readXML parses an XML response into the map that the same response in JSON gives. It recognizes lists by their names in
+// xmlLists.
+func readXML(text string) (map[string]any, error) {
+	d := xml.NewDecoder(strings.NewReader(text))
+	for {
+		token, err := d.Token()
+		if err != nil {
+			return nil, err
+		}
+		if root, ok := token.(xml.StartElement); ok {
+			value, err := readElement(d, root.Name.Local)
+			if err != nil {
+				return nil, err
+			}
+			if root.Name.Local != "KMS" && root.Name.Local != "Error" && !strings.HasSuffix(root.Name.Local, "Response") {
+				return nil, errors.New("root " + root.Name.Local)
+			}
+			object, ok := value.(map[string]any)
+			if !ok {
+				return nil, errors.New("root holds no members")
+			}
+			return object, nil
+		}
+	}
+}
+
+// xmlLists maps the outer name of each list in a response to its inner name.
+var xmlLists = map[string]string{
+	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag", "TagResources": "TagResource",
+	"Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy", "PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
+	"ExportedTo": "RegionId", "SilentNodes": "NodeId",
+}
+
+// readElement reads up to the end of an element: a text, or a map of its children.
+func readElement(d *xml.Decoder, outer string) (any, error) {
+	children, text := map[string]any{}, ""
+	for {
+		token, err := d.Token()
+		if err != nil {
+			return nil, err
+		}
+		switch token := token.(type) {
+		case xml.CharData:
+			text += string(token)
+		case xml.StartElement:
+			name := token.Name.Local
+			value, err := readElement(d, name)
+			if err != nil {
+				return nil, err
+			}
+			if inner, ok := xmlLists[name]; ok {
+				if value == "" {
+					value = map[string]any{}
+				}
+				list := value.(map[string]any)
+				if list[inner] == nil {
+					list[inner] = []any{}
+				}
+			}
+			if list, ok := children[name].([]any); ok {
+				children[name] = append(list, value)
+			} else if xmlLists[outer] == name {
+				children[name] = []any{value}
+			} else {
+				children[name] = value
+			}
+		case xml.EndElement:
+			if len(children) == 0 {
+				return text, nil
+			}
+			return children, nil
+		}
+	}
+}

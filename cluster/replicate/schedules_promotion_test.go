@@ -1,0 +1,166 @@
+package replicate
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func TestRegionThatDeletesItsReplicaIsNotPromoted(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b)
+		s.b.mustApply(&storepb.ScheduleKeyDeletion{KeyId: s.k.id[:], Days: 7})
+		s.rejected(s.b.promote(s.k), "pending deletion in b alone")
+		s.requireConverged(s.k, s.a)
+	})
+}
+
+// The new primary region abandons the version, and the switch of the former one is applied only afterwards.
+func TestFormerPrimaryDoesNotSwitch(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.a.depose()
+		proposed := make(chan bool)
+		resume := make(chan bool)
+		s.locked(func() {
+			s.a.onPropose = func(c *storepb.Command) {
+				if c.GetSwitchPrimary() != nil {
+					proposed <- true
+					<-resume
+				}
+			}
+		})
+		var rotation sync.WaitGroup
+		var v2 crypto.VersionID
+		var err error
+		rotation.Go(func() { v2, err = s.a.rotate(s.k) })
+		<-proposed
+		s.b.depose()
+		s.ok(s.b.promote(s.k))
+		s.b.mustApply(&storepb.RemoveReplica{KeyId: s.k.id[:], Region: "c"})
+		close(resume)
+		rotation.Wait()
+		s.incomplete(err, "no longer the key's primary region")
+		s.requireUse(false, v2, s.a)
+	})
+}
+
+func TestOldPrimaryReturnsAfterPromotion(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.cut(s.a)
+		s.ok(s.b.promote(s.k, "a"))
+		v2 := s.mustRotate(s.b)
+		s.reconnect()
+		stray := s.stuckRotation(s.a, "primary region is b")
+		s.mustOrder(s.a, disable, "b refused, c refused")
+		s.requireState(s.b, store.Enabled)
+		s.rejected(s.b.add(s.k, s.a), "--take-over")
+		s.ok(s.b.takeOver(s.k, s.a))
+		s.requireUse(true, v2, s.a)
+		s.requireUse(false, stray, s.a)
+		time.Sleep(time.Second)
+		s.requireProblem(s.b, "a", protocol.ReplicaRefused, "later order")
+		s.mustOrder(s.b, enable, "a done, c done")
+		time.Sleep(time.Second)
+		s.requireProblem(s.b, "a", protocol.ReplicaExtraVersion, "promote it")
+		s.ok(s.a.promote(s.k))
+		s.converge(s.a)
+	})
+}
+
+// promoteBoth promotes b and c at the same moment.
+func (s *scene) promoteBoth() {
+	s.t.Helper()
+	s.locked(func() {
+		s.b.onPropose = func(*storepb.Command) { time.Sleep(time.Second) }
+		s.c.onPropose = s.b.onPropose
+	})
+	var errB, errC error
+	var wg sync.WaitGroup
+	wg.Go(func() { errB = s.b.promoteHere(s.k) })
+	wg.Go(func() { errC = s.c.promoteHere(s.k) })
+	wg.Wait()
+	s.ok(errB)
+	s.ok(errC)
+	s.locked(func() {
+		s.b.onPropose = nil
+		s.c.onPropose = nil
+	})
+}
+
+func TestTwoRegionsArePromotedAtOnce(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.ok(s.a.follow(s.k, s.b))
+		s.promoteBoth()
+		s.requireUse(false, s.stuckRotation(s.b, "meridian key promote"), s.a, s.b)
+		version := s.stuckRotation(s.c, "meridian key promote")
+		s.requireProblem(s.b, "c", protocol.ReplicaOtherPrimary, "promote")
+		s.rejected(s.b.promote(s.k), "c has seen a later change")
+		s.ok(s.c.promote(s.k))
+		time.Sleep(retryTime)
+		s.requireUse(true, version, s.a, s.b, s.c)
+		s.ok(s.b.promote(s.k)) // b has a version that c lacks
+		s.converge(s.b)
+	})
+}
+
+func TestOrdersOfTwoPrimariesHaveSameRevision(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.cut(s.b)
+		s.b.mustApply(&storepb.SetPrimaryRegion{KeyId: s.k.id[:], Region: "b", Revision: s.b.key(s.k).Replication.Revision})
+		time.Sleep(time.Second)
+		s.a.mustApply(&storepb.GiveOrder{KeyId: s.k.id[:], Kind: storepb.Order_ENABLE})
+		s.b.mustApply(&storepb.GiveOrder{KeyId: s.k.id[:], Kind: storepb.Order_DISABLE})
+		time.Sleep(time.Second)
+		s.ok(s.a.follow(s.k, s.b))
+		s.ok(s.c.follow(s.k, s.b))
+		s.reconnect()
+		s.converge(s.b)
+		s.requireState(s.c, store.Disabled)
+	})
+}
+
+func TestRegionsRemoveEachOtherAndBothRotate(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		s.cut(s.a)
+		s.ok(s.a.remove(s.k, s.b))
+		s.ok(s.b.promote(s.k, "a"))
+		inA := s.mustRotate(s.a)
+		inB := s.mustRotate(s.b)
+		s.reconnect()
+		s.ok(s.b.takeOver(s.k, s.a))
+		time.Sleep(time.Second)
+		s.requireProblem(s.b, "a", protocol.ReplicaExtraVersion, "promote it")
+		s.ok(s.a.promote(s.k))
+		time.Sleep(time.Second)
+		s.ok(s.b.promote(s.k))
+		s.converge(s.b)
+		s.require(s.holds(s.b, inA) && s.holds(s.a, inB), "the versions were not merged")
+	})
+}
+
+func TestRegionWithoutAllVersionsIsNotPromoted(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		backup := s.b.backup()
+		s.mustRotate(s.a)
+		s.b.stop()
+		b := s.b.restore(backup, nil)
+		s.dropMaterial(b)
+		b.linkAll()
+		time.Sleep(time.Second)
+		s.rejected(b.promote(s.k), "a has versions of the key that b lacks")
+		s.setIntercept(nil)
+		s.converge(s.a)
+		s.ok(b.promote(s.k))
+	})
+}

@@ -1,0 +1,169 @@
+package replicate
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store/storepb"
+)
+
+func TestPrimaryIsLostBeforeReplicaHearsOfSwitch(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.dropSwitch()
+		v2 := s.mustRotate(s.a)
+		s.a.stop()
+		s.setIntercept(nil)
+		s.requireUse(false, v2, s.b)
+		s.require(s.holds(s.b, v2), "b lacks the version")
+		s.rejected(s.b.promote(s.k), "--lost a")
+		s.ok(s.b.promote(s.k, "a"))
+		s.mustRotate(s.b)
+		s.converge(s.b)
+	})
+}
+
+func TestReplicaIsCutOffDuringRotation(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.cut(s.b)
+		v2 := s.stuckRotation(s.a, "cannot reach b")
+		s.require(s.stuckRotation(s.a, "cannot reach b") == v2, "a retry has added a second version")
+		time.Sleep(retryTime)
+		s.requireUse(false, v2, s.a, s.c)
+		s.requireProblem(s.a, "b", protocol.ReplicaUnreachable, "cannot reach b")
+		s.require(s.a.status().PendingKeys == 1, "a does not report the pending version")
+		s.reconnect()
+		s.converge(s.a)
+		s.requireUse(true, v2, s.a, s.b, s.c)
+	})
+}
+
+// Each leader is killed a little later than the previous one, so that every step of a rotation is hit.
+func TestLeaderIsKilledAtEachStepOfRotation(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		for life := time.Duration(0); life < 2*PollInterval; life += 20 * time.Millisecond {
+			s.a.depose()
+			version := must(s.a.startRotation(s.k))
+			s.cut(s.b)
+			s.a.elect()
+			time.Sleep(life)
+			s.a.depose()
+			s.requireUse(false, version, s.a, s.c)
+			s.reconnect()
+			s.a.elect()
+			time.Sleep(life)
+			s.a.elect()
+			time.Sleep(2 * time.Second)
+			s.requireUse(true, version, s.a, s.b, s.c)
+		}
+		s.requireConverged(s.k, s.a)
+	})
+}
+
+func TestAcknowledgementOfRetryWaitsForSlowNode(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		s.a.depose()
+		s.setIntercept(func(m message) (Reply, error) {
+			if len(m.decoded().SealedMaterial) > 0 {
+				s.locked(func() { s.b.lag = time.Minute })
+			}
+			return s.serve(m)
+		})
+		v2 := s.stuckRotation(s.a, "cannot reach b")
+		s.require(s.holds(s.b, v2), "the fast node of b lacks the version")
+		s.stuckRotation(s.a, "cannot reach b") // this request changes nothing in b
+		s.locked(func() { s.b.lag = 0 })
+		s.mustRotate(s.a)
+		s.requireUse(true, v2, s.a, s.b)
+	})
+}
+
+func TestLeaderOvertakesOperation(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		s.a.depose()
+		must(s.a.startRotation(s.k))
+		s.locked(func() { s.b.lag = 2 * time.Second })
+		s.running.Go(func() { // b gets the material while the rotation's first request waits for the slow node
+			time.Sleep(time.Second)
+			s.locked(func() { s.b.lag = 0 })
+			s.a.deliver(s.ctx, "b", []*snapshot{must(s.a.snapshotOf(s.ctx, s.k.id))}, modeSync)
+		})
+		s.requireUse(true, s.mustRotate(s.a), s.a, s.b)
+	})
+}
+
+func TestLeaderWaitsForItsOwnSlowNode(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b)
+		s.locked(func() { s.a.lag = 10 * time.Second })
+		v2 := must(s.a.startRotation(s.k))
+		s.converge(s.a)
+		s.requireUse(true, v2, s.a, s.b)
+	})
+}
+
+func TestRegionIsAddedBetweenAcknowledgementAndSwitch(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b)
+		s.a.depose()
+		var once sync.Once
+		s.locked(func() {
+			s.a.onPropose = func(c *storepb.Command) {
+				if c.GetSwitchPrimary() == nil {
+					return
+				}
+				once.Do(func() {
+					s.cut(s.c)
+					s.a.mustApply(&storepb.AddReplica{KeyId: s.k.id[:], Region: "c"})
+				})
+			}
+		})
+		v2 := s.stuckRotation(s.a, "cannot reach c")
+		s.requireUse(false, v2, s.a, s.b)
+		s.reconnect()
+		s.a.elect()
+		s.converge(s.a)
+		s.requireUse(true, v2, s.a, s.b, s.c)
+	})
+}
+
+func TestRemovalAbandonsPendingVersion(t *testing.T) {
+	schedule(t, rotatingKinds, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.dropMaterial(s.b)
+		v2 := s.stuckRotation(s.a, "cannot reach b")
+		s.require(s.holds(s.c, v2), "c lacks the pending version")
+		s.ok(s.a.remove(s.k, s.c))
+		s.setIntercept(nil)
+		s.converge(s.a)
+		s.requireUse(false, v2, s.a, s.b, s.c)
+		v3 := s.mustRotate(s.a)
+		time.Sleep(retryTime)
+		s.require(v3 != v2 && !s.holds(s.c, v3), "the removed region has the new version")
+	})
+}
+
+// A replica that cannot take the primary region's versions into use yet must still drop an abandoned pending version.
+func TestIncompleteReplicaAbandonsPendingVersion(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b, s.c)
+		s.dropMaterial(s.c)
+		s.stuckRotation(s.a, "cannot reach c")
+		backup := s.b.backup()
+		s.ok(s.a.remove(s.k, s.c))
+		s.mustRotate(s.a)
+		s.b.stop()
+		b := s.b.restore(backup, nil)
+		s.dropMaterial(b)
+		b.linkAll()
+		time.Sleep(retryTime)
+		s.require(len(b.key(s.k).Replication.Regions) == 2, "b has not heard of the removal")
+		s.require(b.key(s.k).NextVersion.IsZero(), "b would switch to the abandoned version if it were promoted")
+	})
+}

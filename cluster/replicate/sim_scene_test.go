@@ -1,0 +1,125 @@
+package replicate
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+var (
+	allKinds      = []keyKind{symmetric, asymmetric, imported}
+	rotatingKinds = []keyKind{symmetric, asymmetric}
+)
+
+// scene is the start of a schedule: three linked regions, and a key in a that has no replicas yet.
+type scene struct {
+	*world
+	a, b, c *region
+	k       *trackedKey
+}
+
+// schedule runs a test once for each kind of key.
+func schedule(t *testing.T, kinds []keyKind, test func(*scene)) {
+	for _, kind := range kinds {
+		t.Run(string(kind), func(t *testing.T) {
+			simulate(t, 1, func(w *world) {
+				s := &scene{world: w, a: w.addRegion("a"), b: w.addRegion("b"), c: w.addRegion("c")}
+				s.k = s.a.createKey(kind)
+				test(s)
+			})
+		})
+	}
+}
+
+// replicate adds replicas, and lets the leaders finish their work.
+func (s *scene) replicate(regions ...*region) {
+	s.t.Helper()
+	for _, r := range regions {
+		s.ok(s.a.add(s.k, r))
+	}
+	time.Sleep(time.Second)
+}
+
+func (s *scene) mustRotate(r *region) crypto.VersionID {
+	s.t.Helper()
+	version, err := r.rotate(s.k)
+	s.ok(err)
+	return version
+}
+
+// stuckRotation starts a rotation that cannot finish for the given reason.
+func (s *scene) stuckRotation(r *region, reason string) crypto.VersionID {
+	s.t.Helper()
+	version, err := r.rotate(s.k)
+	s.incomplete(err, reason)
+	return version
+}
+
+func (s *scene) mustOrder(r *region, order *storepb.GiveOrder, want string) {
+	s.t.Helper()
+	got, err := r.order(s.k, order)
+	s.ok(err)
+	s.require(got == want, "the results of the order are %q, want %q", got, want)
+}
+
+func (s *scene) holds(r *region, version crypto.VersionID) bool {
+	return r.key(s.k) != nil && r.key(s.k).material[version] != ""
+}
+
+func (s *scene) uses(r *region, version crypto.VersionID) bool {
+	return slices.Contains(r.key(s.k).inUse(), version)
+}
+
+func (s *scene) requireUse(want bool, version crypto.VersionID, regions ...*region) {
+	s.t.Helper()
+	for _, r := range regions {
+		s.require(s.uses(r, version) == want, "%s uses version %s: %t, want %t", r.name, version, !want, want)
+	}
+}
+
+func (s *scene) requireState(r *region, want store.KeyState) {
+	s.t.Helper()
+	s.require(r.key(s.k) != nil && r.key(s.k).State == want, "the key in %s is %v, want %s", r.name, r.key(s.k), want)
+}
+
+func (s *scene) requireProblem(r *region, peer string, kind protocol.ReplicaProblem, text string) {
+	s.t.Helper()
+	status := r.status()
+	found := slices.ContainsFunc(status.Problems, func(p ProblemCount) bool {
+		return p.Region == peer && p.Kind == kind && strings.Contains(p.Text, text)
+	})
+	s.require(found, "%s reports %+v, want the problem %s in %s with %q", r.name, status, kind, peer, text)
+}
+
+// converge waits for the leaders' retries, and checks the result.
+func (s *scene) converge(primary *region) {
+	s.t.Helper()
+	time.Sleep(retryTime)
+	s.requireConverged(s.k, primary)
+}
+
+// dropSwitch loses every request that would tell a region of the switch to a version.
+func (s *scene) dropSwitch() {
+	s.setIntercept(func(m message) (Reply, error) {
+		if len(m.decoded().Keys[0].PendingVersion) == 0 {
+			return Reply{}, errNoResponse
+		}
+		return s.serve(m)
+	})
+}
+
+// dropMaterial loses every request with key material for a region.
+func (s *scene) dropMaterial(r *region) {
+	s.setIntercept(func(m message) (Reply, error) {
+		if m.to == r.name && len(m.decoded().SealedMaterial) > 0 {
+			return Reply{}, errNoResponse
+		}
+		return s.serve(m)
+	})
+}
