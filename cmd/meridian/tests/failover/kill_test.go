@@ -28,6 +28,8 @@ var operations = []operation{
 	{"add", 6, (*pair).addKey, func(p *pair, c *client.Client, k *key) error { return p.replicate(c, k, p.b) }},
 	{"rotate", 6, (*pair).addReplicatedKey, (*pair).rotate},
 	{"disable", 2, (*pair).addReplicatedKey, (*pair).disable},
+	{"enable", 2, (*pair).addDisabledKey, (*pair).enable},
+	{"delete", 2, (*pair).addReplicatedKey, (*pair).delete},
 }
 
 // The leader of either region is killed at the first message of an operation, then at the second of another, and so on,
@@ -54,7 +56,7 @@ func TestKillAtEachStep(t *testing.T) {
 	})
 }
 
-// killAtStep runs an operation on a new key at the primary region's leader, and reports whether it has reached the step.
+// killAtStep runs an operation on a new key at the primary region's leader, and reports whether it reached the step.
 func (p *pair) killAtStep(o operation, victim *site, step int) (killed bool) {
 	began := time.Now()
 	k := o.newKey(p)
@@ -73,9 +75,9 @@ func (p *pair) killAtStep(o operation, victim *site, step int) (killed bool) {
 		what := fmt.Sprintf("repeating the call after %s was killed at step %d (%v)", node.ID, step, err)
 		p.retry(what, func() error { return o.call(p, p.a.clients[0], k) })
 	}
-	if k.mayBeDisabled.Load() {
-		p.wantDisabled(p.a, k)
-		p.wantDisabled(p.b, k)
+	if k.lastOrder != nil {
+		p.wantOrderInForce(p.a, k)
+		p.wantOrderInForce(p.b, k)
 	} else {
 		p.waitForVersion(p.b, k, p.versionInUse(p.a, k))
 	}

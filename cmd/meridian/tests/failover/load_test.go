@@ -14,18 +14,18 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
-// key is a key with the promises that the API has made about it. They only grow while the load runs.
+// key is a key with the promises that the API has made about it.
 type key struct {
 	id            string
 	first         ciphertext  // made before the key was replicated
 	confirmed     atomic.Bool // ReplicateKey has succeeded
-	mayBeDisabled atomic.Bool // an order to disable has been sent
-	disabledIn    sync.Map    // each *site that was reported done
+	mayBeDisabled atomic.Bool // an order to disable or delete has been sent
+	disabledIn    sync.Map    // each *site that was reported done, until an order to enable is sent
+	lastOrder     *order      // the load does not use this field
 }
 
 type ciphertext struct {
@@ -132,14 +132,15 @@ func (l *load) roundTrip(ctx context.Context, k *key, from, to *site) bool {
 // call makes a call at a random node, checks the result against the promises, and reports whether the call succeeded.
 func (l *load) call(action string, k *key, s *site, do func(*client.Client) error) bool {
 	mustHaveKey := k.confirmed.Load() && !s.behind.Load()
-	_, mustReject := k.disabledIn.Load(s)
+	_, disabledBefore := k.disabledIn.Load(s)
 	at := s.clients[rand.IntN(len(s.clients))]
 	err := do(at)
+	_, disabledAfter := k.disabledIn.Load(s)
 	switch {
-	case err == nil && mustReject:
+	case err == nil && disabledBefore && disabledAfter:
 		l.t.Errorf("%s with key %s succeeds at %s, after %s was reported done", action, k.id, at.Endpoint(), s.ID)
 	case err == nil, isOutage(err):
-	case errorCode(err) == protocol.CodeRejectedDisabled && k.mayBeDisabled.Load():
+	case (disableOrder.explains(err) || deleteOrder.explains(err)) && k.mayBeDisabled.Load():
 	case errors.Is(err, errWrongPlaintext), mustHaveKey && !s.behind.Load():
 		l.t.Errorf("%s with key %s fails in %s: %v", action, k.id, s.ID, err)
 	}

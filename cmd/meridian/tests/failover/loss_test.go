@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
 	"meridian/store/storepb"
 )
@@ -54,7 +55,7 @@ func TestLossPromotionAndReturn(t *testing.T) {
 		p.retry("disabling in the promoted region", func() error { return p.disable(b, disabledAfterLoss) })
 
 		p.restore(p.a, backup, list)
-		p.wantDisabled(p.a, disabledBeforeLoss)
+		p.wantOrderInForce(p.a, disabledBeforeLoss)
 		for _, k := range []*key{rotated, replicatedAfterBackup} {
 			if err := p.rotate(a, k); errorCode(err) != protocol.CodeRejectedReplication {
 				t.Errorf("a rotation of key %s in the restored region returns %v", k.id, err)
@@ -69,7 +70,7 @@ func TestLossPromotionAndReturn(t *testing.T) {
 			p.retry("adding the restored region", func() error { return p.replicate(b, k, p.a) })
 		}
 		p.a.behind.Store(false)
-		p.wantDisabled(p.a, disabledAfterLoss)
+		p.wantOrderInForce(p.a, disabledAfterLoss)
 		p.load.waitForProgress()
 
 		for _, k := range keys {
@@ -80,6 +81,75 @@ func TestLossPromotionAndReturn(t *testing.T) {
 		p.waitForVersion(p.b, rotated, p.versionInUse(p.a, rotated))
 		p.finish(p.a)
 	})
+}
+
+// The replica's region is lost and restored from an old backup. Once it is linked again, it gets the keys, versions and
+// orders that it lacks without another command.
+func TestRestoreOfTheReplica(t *testing.T) {
+	withEachSize(t, func(t *testing.T, nodes int) {
+		backups := t.TempDir()
+		p := startPair(t, nodes, "backups.to="+backups, "backups.every=0s")
+		a := p.a.clients[0]
+		rotated := p.addReplicatedKey()
+		disabledBeforeLoss := p.addReplicatedKey()
+		disabledAfterLoss := p.addReplicatedKey()
+		backup := filepath.Join(t.TempDir(), "old.backup")
+		p.run("backup", "save", backup, "--regions", p.RegionsFile(), "--region", p.b.ID)
+
+		createdAfterBackup := p.addReplicatedKey()
+		p.retry("rotating", func() error { return p.rotate(a, rotated) })
+		p.retry("disabling", func() error { return p.disable(a, disabledBeforeLoss) })
+		list := filepath.Join(backups, p.b.ID+".destroyed")
+		p.waitForRevocation(list, disabledBeforeLoss)
+		lostVersion := p.versionInUse(p.a, rotated)
+		p.load.waitForProgress()
+
+		p.b.behind.Store(true)
+		p.Kill(p.b.Nodes...)
+		if err := p.disable(a, disabledAfterLoss); err == nil {
+			t.Fatal("an order is reported done in a lost region")
+		}
+		p.restore(p.b, backup, list)
+		p.wantOrderInForce(p.b, disabledBeforeLoss)
+		p.wantPendingRotation(rotated) // the restored region rejects the old link
+		if version := p.versionInUse(p.b, rotated); version != rotated.first.version {
+			t.Errorf("before it is linked, the restored region encrypts under %s, which its backup lacks", version)
+		}
+
+		p.link()
+		if !clitest.Eventually(func() bool { return p.versionInUse(p.a, rotated) != lostVersion }) {
+			t.Fatal("the rotation does not finish after the regions are linked again")
+		}
+		for _, k := range []*key{rotated, createdAfterBackup} {
+			p.waitForVersion(p.b, k, p.versionInUse(p.a, k))
+		}
+		p.waitForOrder(p.b, disabledAfterLoss)
+		p.b.behind.Store(false)
+		p.enableAfterRevocation(disabledBeforeLoss)
+		p.finish(p.a)
+	})
+}
+
+// enableAfterRevocation enables a key that b's restore has disabled because of the revocation list. An order does not
+// undo that: the key must also be enabled in b.
+func (p *pair) enableAfterRevocation(k *key) {
+	p.T.Helper()
+	k.disabledIn.Delete(p.a)
+	p.retry("enabling everywhere", func() error {
+		var response harness.OrderResponse
+		_, err := p.a.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id, "Scope": "all"}, &response)
+		if err == nil && response.Result(p.b.Region) != protocol.OrderDone {
+			return fmt.Errorf("the results are %+v", response)
+		}
+		return err
+	})
+	p.wantOrderInForce(p.b, k) // lastOrder is still the order to disable
+	k.disabledIn.Delete(p.b)
+	p.retry("enabling in the restored region", func() error {
+		_, err := p.b.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id}, nil)
+		return err
+	})
+	k.lastOrder = enableOrder
 }
 
 // loseAfterSwitch kills all of a once it encrypts under a new version that is still pending in b.
@@ -98,13 +168,15 @@ func (p *pair) loseAfterSwitch(k *key) {
 		return slices.ContainsFunc(request.Keys, func(s *storepb.KeyShare) bool { return len(s.PendingVersion) > 0 })
 	})
 	p.retry("rotating", func() error { return p.rotate(p.a.clients[0], k) })
-	last, err := p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
-	if err != nil {
-		p.T.Fatal(err)
-	}
+	var last ciphertext
+	p.retry("encrypting under the new version", func() (err error) {
+		last, err = p.load.encrypt(p.T.Context(), p.a, p.a.clients[0], k)
+		return err
+	})
 	p.a.behind.Store(true)
 	p.Kill(p.a.Nodes...)
-	if last.version == old || p.versionInUse(p.b, k) != old {
+	// If the rotation was repeated, b may use the version of the first attempt.
+	if last.version == old || p.versionInUse(p.b, k) == last.version {
 		p.T.Fatal("the region was not lost between its switch and that of the replica")
 	}
 	p.retry("decrypting with the pending version", func() error { return last.open(p.T.Context(), p.b.clients[0]) })

@@ -1,7 +1,7 @@
 //go:build faults
 
 // Package failover checks multi-region keys on two regions of real server processes, with partitions, kill -9, the loss
-// of a region and its return. Clients encrypt in each region and decrypt in the other throughout. Every test checks that
+// of a region and its return. Clients encrypt in each region and decrypt in the other throughout. The tests check that
 //
 //   - every ciphertext opens in both regions, once the replica has been confirmed;
 //   - no region serves a key after it was reported to have disabled it.

@@ -167,10 +167,28 @@ func (p *pair) rotate(c *client.Client, k *key) error {
 		return err
 	}
 	used, err := c.Encrypt(p.T.Context(), client.EncryptRequest{KeyID: k.id, Plaintext: []byte("x")})
-	if err == nil && used.KeyVersionID != created.KeyVersion.KeyVersionId {
-		p.T.Errorf("key %s was rotated to %s, but encrypts under %s", k.id, created.KeyVersion.KeyVersionId, used.KeyVersionID)
+	want := created.KeyVersion.KeyVersionId
+	switch {
+	case isOutage(err):
+	case err != nil:
+		p.T.Errorf("encrypting with key %s after its rotation: %v", k.id, err)
+	case used.KeyVersionID != want:
+		p.T.Errorf("key %s was rotated to %s, but encrypts under %s", k.id, want, used.KeyVersionID)
 	}
 	return nil
+}
+
+// wantPendingRotation rotates a key in a, and requires that the new version waits for b.
+func (p *pair) wantPendingRotation(k *key) {
+	p.T.Helper()
+	var err error
+	clitest.Eventually(func() bool {
+		err = p.rotate(p.a.clients[0], k)
+		return !isOutage(err)
+	})
+	if want := protocol.CodeRejectedReplicationPending; errorCode(err) != want {
+		p.T.Fatalf("a rotation that cannot reach the replica returns %v, want %s", err, want)
+	}
 }
 
 // versionInUse returns the version under which a region encrypts.
@@ -192,58 +210,20 @@ func (p *pair) waitForVersion(s *site, k *key, version string) {
 	}
 }
 
-// disable disables a key everywhere, and checks each region that is reported done at once. It returns an error unless
-// all listed regions are.
-func (p *pair) disable(c *client.Client, k *key) error {
-	k.mayBeDisabled.Store(true)
-	response, err := p.order(c, "DisableKey", k)
-	for _, s := range []*site{p.a, p.b} {
-		if response.Result(s.Region) == protocol.OrderDone {
-			k.disabledIn.Store(s, true)
-			p.wantDisabled(s, k)
-		}
-	}
-	return err
-}
-
-func (p *pair) order(c *client.Client, action string, k *key) (response harness.OrderResponse, err error) {
-	if _, err := c.Call(p.T.Context(), action, params{"KeyId": k.id, "Scope": "all"}, &response); err != nil {
-		return response, err
-	}
-	for _, region := range response.Regions.Region {
-		if region.Result != string(protocol.OrderDone) {
-			return response, fmt.Errorf("%s in %s: %s: %s", action, region.RegionId, region.Result, region.Reason)
-		}
-	}
-	return response, nil
-}
-
-// wantDisabled checks that no node of a region decrypts with a key. Nodes may be down.
-func (p *pair) wantDisabled(s *site, k *key) {
-	p.T.Helper()
-	for _, c := range s.clients {
-		err := k.first.open(p.T.Context(), c)
-		if !isOutage(err) && errorCode(err) != protocol.CodeRejectedDisabled {
-			p.T.Errorf("key %s must be disabled in %s, but Decrypt at %s returns: %v", k.id, s.ID, c.Endpoint(), err)
-		}
-	}
-}
-
-// finish stops the load, checks the disabled keys and enables them, and opens every ciphertext in both regions.
+// finish stops the load, checks and undoes the orders, and opens every ciphertext in both regions.
 func (p *pair) finish(primary *site) {
 	p.T.Helper()
 	p.load.waitForProgress()
 	p.load.stop()
 	for _, k := range p.load.keys {
-		if !k.mayBeDisabled.Load() {
+		if k.lastOrder == nil {
 			continue
 		}
-		p.wantDisabled(p.a, k)
-		p.wantDisabled(p.b, k)
-		p.retry("enabling a key", func() error {
-			_, err := p.order(primary.clients[0], "EnableKey", k)
-			return err
-		})
+		p.wantOrderInForce(p.a, k)
+		p.wantOrderInForce(p.b, k)
+		if undo := k.lastOrder.undo; undo != nil {
+			p.retry(undo.action, func() error { return p.give(primary.clients[0], undo, k) })
+		}
 	}
 	made := map[*site]int{}
 	for i, c := range p.load.ciphertexts {

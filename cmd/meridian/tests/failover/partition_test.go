@@ -5,7 +5,6 @@ package failover
 import (
 	"testing"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
@@ -19,9 +18,7 @@ func TestPartition(t *testing.T) {
 		old := rotated.first.version
 
 		heal := p.partition()
-		if err := p.rotate(p.a.clients[0], rotated); errorCode(err) != protocol.CodeRejectedReplicationPending {
-			t.Fatalf("a rotation during the partition returns %v, want %s", err, protocol.CodeRejectedReplicationPending)
-		}
+		p.wantPendingRotation(rotated)
 		if err := p.disable(p.a.clients[0], disabled); err == nil {
 			t.Fatal("an order is reported done during the partition")
 		}
@@ -41,12 +38,7 @@ func TestPartition(t *testing.T) {
 			t.Fatal("the rotation does not finish after the partition")
 		}
 		p.waitForVersion(p.b, rotated, p.versionInUse(p.a, rotated))
-		for _, c := range p.b.clients {
-			isDisabled := func() bool { return errorCode(disabled.first.open(t.Context(), c)) == protocol.CodeRejectedDisabled }
-			if !clitest.Eventually(isDisabled) {
-				t.Fatalf("the order does not reach %s after the partition", c.Endpoint())
-			}
-		}
+		p.waitForOrder(p.b, disabled)
 		p.finish(p.a)
 	})
 }
