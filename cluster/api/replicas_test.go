@@ -80,7 +80,10 @@ func (p *peer) wantOpensInEveryAction(t *testing.T, blob, plaintext string) {
 		t.Errorf("ExportDataKey in %s: %q, %v; want %q", p.id, got, err, plaintext)
 	}
 
-	message, _ := p.exportRow(t, blob, "data-keys")
+	message, row := p.exportRow(t, blob, "data-keys")
+	if row.code != "" {
+		t.Fatalf("ExportDataKeys in %s rejects the row with %s", p.id, row.code)
+	}
 	imported := outcomes(t, p.callRows(t, "ImportDataKeys", importBody(t, message, sealedFor{local, ""})), true)
 	wantDecrypts(t, imported[0].blob, plaintext, p)
 	message, want := p.exportRow(t, moved, "tags")
@@ -127,8 +130,11 @@ func TestForeignCiphertextOfAnUnreplicatedKeyIsRejected(t *testing.T) {
 		}
 	}
 	// A region can have a key with the same id, for example after a restore from before the key was replicated.
-	foreignID, _ := crypto.ParseKeyID(foreign)
-	localID, _ := crypto.ParseKeyID(local)
+	foreignID, isForeignID := crypto.ParseKeyID(foreign)
+	localID, isLocalID := crypto.ParseKeyID(local)
+	if !isForeignID || !isLocalID {
+		t.Fatalf("%q or %q is not a key id", foreign, local)
+	}
 	sameID := strings.Replace(string(unb64(t, blob)), string(foreignID[:]), string(localID[:]), 1)
 	b.failsSaying(t, code, regionA, "Decrypt", params{"CiphertextBlob": b64(sameID)})
 
@@ -191,7 +197,8 @@ func TestPendingAsymmetricVersionOnlyDecryptsAndVerifies(t *testing.T) {
 		p = with(p, "Digest", testDigest, "Plaintext", b64("x"))
 		for _, region := range []*peer{a, b} {
 			for _, action := range []string{tc.produce, "GetPublicKey"} {
-				region.failsSaying(t, protocol.CodeRejectedUnsupportedOperation, "only decrypts and verifies", action, p)
+				region.failsSaying(t, protocol.CodeRejectedUnsupportedOperation,
+					"only decrypts and verifies", action, p)
 			}
 			versions := region.ok(t, "ListKeyVersions", params{"KeyId": key})
 			wantTexts(t, versions, "KeyVersions.KeyVersion[].KeyVersionId", old)
@@ -260,7 +267,8 @@ func TestOrdersReachEveryRegion(t *testing.T) {
 					t.Errorf("after %s, the %s keys of %s are %s", action, state, region.id, listed.raw)
 				}
 			}
-			if r := region.call(t, "Decrypt", params{"CiphertextBlob": blob}); (r.code == "") != (states[i] == "Enabled") {
+			r := region.call(t, "Decrypt", params{"CiphertextBlob": blob})
+			if (r.code == "") != (states[i] == "Enabled") {
 				t.Errorf("after %s, Decrypt in %s: %s", action, region.id, r.raw)
 			}
 		}
@@ -302,7 +310,8 @@ func TestPromotionNeedsEveryRegionThatIsNotLost(t *testing.T) {
 	a.down.Store(true)
 	unchanged(t, []*peer{a, b}, func() {
 		b.failsSaying(t, rejectedReplication, "pass --lost "+regionA, "UpdatePrimaryRegion", promoteB)
-		b.fails(t, protocol.CodeDryRunOperationError, "UpdatePrimaryRegion", with(promoteB, "Lost", regionA, "DryRun", "true"))
+		b.fails(t, protocol.CodeDryRunOperationError, "UpdatePrimaryRegion",
+			with(promoteB, "Lost", regionA, "DryRun", "true"))
 		a.fails(t, protocol.CodeInvalidParameter, "UpdatePrimaryRegion", with(promoteB, "Lost", regionA))
 	})
 	b.ok(t, "UpdatePrimaryRegion", with(promoteB, "Lost", regionA))
@@ -314,6 +323,38 @@ func TestPromotionNeedsEveryRegionThatIsNotLost(t *testing.T) {
 	a.ok(t, "UpdatePrimaryRegion", promoteB)
 	b.replicate(t, key, a)
 	wantDecrypts(t, blob, "x", a)
+}
+
+func TestUserWithThePermissionManagesReplicas(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.newKey(t)
+	blob := a.encrypt(t, key, "x")
+	userIn := func(p *peer) *harness {
+		permissions := protocol.PermissionReplicateKey + " kms:" + strings.Join(orderActions, " kms:")
+		return p.newUser(t, allow(permissions, "acs:kms:"+p.id+":"+testAccount+":key/"+key))
+	}
+	inA := userIn(a)
+	inB := userIn(b)
+	giveOrders := func(user *harness) {
+		t.Helper()
+		for i, state := range []string{"Disabled", "Enabled", "PendingDeletion", "Enabled"} {
+			wantTexts(t, user.ok(t, orderActions[i], everywhere(key)), "Regions.Region[].Result", "done", "done")
+			wantKeyState(t, key, state, a, b)
+		}
+	}
+
+	regionOfB := params{"KeyId": key, "Region": regionB}
+	inA.ok(t, "ReplicateKey", regionOfB)
+	wantDecrypts(t, blob, "x", b)
+	giveOrders(inA)
+
+	inA.ok(t, "UpdatePrimaryRegion", regionOfB)
+	inB.ok(t, "UpdatePrimaryRegion", regionOfB)
+	giveOrders(inB)
+
+	wantTexts(t, inB.ok(t, "RemoveKeyReplica", params{"KeyId": key, "Region": regionA}), "Told", "true")
+	described := b.ok(t, "DescribeKey", params{"KeyId": key})
+	wantTexts(t, described, "KeyMetadata.MultiRegion.Regions.RegionId[]", regionB)
 }
 
 func TestReplicaOfAKeyWithAPolicyStartsDisabled(t *testing.T) {
