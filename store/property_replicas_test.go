@@ -33,8 +33,10 @@ func syncOfKey(peer string, n int, revision int64, versions ...int) *storepb.Syn
 	c := &storepb.SyncReplicas{From: peer, Keys: []*storepb.KeyShare{share}}
 	for _, v := range versions {
 		share.PrimaryVersion = versionOf(v)
-		share.Versions = append(share.Versions, &storepb.SharedVersion{Id: versionOf(v), CreatedMs: baseTimestamp - dayMs})
-		c.Versions = append(c.Versions, &storepb.VersionMaterial{KeyId: idOf(n), VersionId: versionOf(v), Material: material(v)})
+		share.Versions = append(share.Versions,
+			&storepb.SharedVersion{Id: versionOf(v), CreatedMs: baseTimestamp - dayMs})
+		c.Versions = append(c.Versions,
+			&storepb.VersionMaterial{KeyId: idOf(n), VersionId: versionOf(v), Material: material(v)})
 	}
 	return c
 }
@@ -67,7 +69,8 @@ func drawReplicaBody(rt *rapid.T, revisions []int64) any {
 	case 6:
 		return linkingBodies(peer)[2]
 	}
-	c := syncOfKey(peer, n, revision, rapid.SampledFrom([][]int{{n}, {n, 10 + n}, {n, 10 + n, 15}}).Draw(rt, "versions")...)
+	c := syncOfKey(peer, n, revision,
+		rapid.SampledFrom([][]int{{n}, {n, 10 + n}, {n, 10 + n, 15}}).Draw(rt, "versions")...)
 	c.UseVersions = rapid.Bool().Draw(rt, "use versions")
 	if rapid.Bool().Draw(rt, "with order") {
 		c.Keys[0].Order = order

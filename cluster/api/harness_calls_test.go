@@ -33,7 +33,8 @@ func (w requestStyle) String() string {
 
 // requestStyles lists all supported request styles.
 var requestStyles = []requestStyle{
-	{method: http.MethodGet}, {method: http.MethodPost}, {method: http.MethodGet, xml: true}, {method: http.MethodPost, xml: true},
+	{method: http.MethodGet}, {method: http.MethodPost},
+	{method: http.MethodGet, xml: true}, {method: http.MethodPost, xml: true},
 	{method: http.MethodGet, v3: true}, {method: http.MethodPost, v3: true},
 }
 
@@ -104,7 +105,8 @@ func (h *harness) callWithStyle(tb testing.TB, w requestStyle, action string, p 
 	tb.Helper()
 	r := h.send(tb, h.server, w, h.request(w, action, p))
 	// On a busy machine a key pair may take longer than a caller waits.
-	for end := time.Now().Add(time.Minute); strings.Contains(r.raw, "are arriving faster than this node can process them") && time.Now().Before(end); {
+	end := time.Now().Add(time.Minute)
+	for strings.Contains(r.raw, "are arriving faster than this node can process them") && time.Now().Before(end) {
 		r = h.send(tb, h.server, w, h.request(w, action, p))
 	}
 	checkCode(tb, action, r.code)

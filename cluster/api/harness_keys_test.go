@@ -74,7 +74,7 @@ func (h *harness) makesNoPair(t *testing.T) {
 	before := h.wraps.Load()
 	t.Cleanup(func() {
 		if h.wraps.Load() != before {
-			t.Error("a key pair was made for a request that is refused")
+			t.Error("a key pair was made for a request that is rejected")
 		}
 	})
 }

@@ -34,7 +34,8 @@ const rowsParam = "(rows)"
 // request makes a signed request.
 func (h *harness) request(w requestStyle, action string, p params) *http.Request {
 	if rows, ok := p[rowsParam]; ok {
-		r := httptest.NewRequest(http.MethodPost, "http://"+testHost+"/?"+query(with(p, rowsParam, "-")), strings.NewReader(rows))
+		r := httptest.NewRequest(http.MethodPost, "http://"+testHost+"/?"+query(with(p, rowsParam, "-")),
+			strings.NewReader(rows))
 		r.Header.Set("Content-Type", batch.ContentType)
 		return h.signV3(r, action, rows)
 	}
@@ -50,7 +51,8 @@ func (h *harness) requestWithNonce(nonce, action string, p params) *http.Request
 }
 
 func (h *harness) requestV1(w requestStyle, nonce, action string, p params) *http.Request {
-	all := with(p, "Action", nameOf(action), "Version", versionOf(action), "AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
+	all := with(p, "Action", nameOf(action), "Version", versionOf(action),
+		"AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
 		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(wire.TimeLayout))
 	if w.xml {
 		all["Format"] = "XML"
@@ -81,8 +83,9 @@ func (h *harness) requestV3(w requestStyle, action string, p params) *http.Reque
 
 func (h *harness) signV3(r *http.Request, action, body string) *http.Request {
 	signed := map[string]string{
-		"host": testHost, "x-acs-action": nameOf(action), "x-acs-version": versionOf(action), "x-acs-date": h.clock.now().Format(wire.TimeLayout),
-		"x-acs-signature-nonce": newNonce(), "x-acs-content-sha256": hexSHA256(body),
+		"host": testHost, "x-acs-action": nameOf(action), "x-acs-version": versionOf(action),
+		"x-acs-date": h.clock.now().Format(wire.TimeLayout), "x-acs-signature-nonce": newNonce(),
+		"x-acs-content-sha256": hexSHA256(body),
 	}
 	if body != "" {
 		signed["content-type"] = r.Header.Get("Content-Type")
@@ -99,7 +102,10 @@ func (h *harness) signV3(r *http.Request, action, body string) *http.Request {
 	canonical += "\n" + list + "\n" + signed["x-acs-content-sha256"]
 	mac := hmac.New(sha256.New, []byte(cmp.Or(h.secret, testSecret)))
 	io.WriteString(mac, "ACS3-HMAC-SHA256\n"+hexSHA256(canonical))
-	r.Header.Set("Authorization", "ACS3-HMAC-SHA256 Credential="+cmp.Or(h.accessKey, testAccessKey)+",SignedHeaders="+list+",Signature="+hex.EncodeToString(mac.Sum(nil)))
+	credential := cmp.Or(h.accessKey, testAccessKey)
+	signature := hex.EncodeToString(mac.Sum(nil))
+	r.Header.Set("Authorization",
+		"ACS3-HMAC-SHA256 Credential="+credential+",SignedHeaders="+list+",Signature="+signature)
 	return r
 }
 

@@ -41,7 +41,12 @@ func newHarnessOf(tb testing.TB, limits Limits, region, account string) *harness
 	tb.Helper()
 	clock := new(testClock)
 	clock.at.Store(time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC).UnixNano())
-	h := &harness{testRegion: newRegionOf(tb, clock.now, region, account), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true, ExportKeys: true}, shared: map[string]string{}}
+	h := &harness{
+		testRegion: newRegionOf(tb, clock.now, region, account),
+		clock:      clock,
+		peers:      actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true, ExportKeys: true},
+		shared:     map[string]string{},
+	}
 	h.server, h.identity = h.newServer(tb, limits)
 	return h
 }
@@ -59,7 +64,8 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 	}
 	cfg := Config{
 		Backend: h.testRegion, RegionID: h.id, Account: h.account, NodeID: "hz-1", Peers: h.peers,
-		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(), Audit: h.newRecorder(tb),
+		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
+		Audit: h.newRecorder(tb),
 	}
 	for _, change := range changes {
 		change(&cfg)

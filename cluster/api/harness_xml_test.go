@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// readXML parses an XML response into the map that the same response in JSON gives. It recognizes lists by their names in
-// xmlLists.
+// readXML parses an XML response into the map that the same response in JSON gives. It recognizes lists by their names
+// in xmlLists.
 func readXML(text string) (map[string]any, error) {
 	d := xml.NewDecoder(strings.NewReader(text))
 	for {
@@ -20,8 +20,9 @@ func readXML(text string) (map[string]any, error) {
 			if err != nil {
 				return nil, err
 			}
-			if root.Name.Local != "KMS" && root.Name.Local != "Error" && !strings.HasSuffix(root.Name.Local, "Response") {
-				return nil, errors.New("root " + root.Name.Local)
+			name := root.Name.Local
+			if name != "KMS" && name != "Error" && !strings.HasSuffix(name, "Response") {
+				return nil, errors.New("root " + name)
 			}
 			object, ok := value.(map[string]any)
 			if !ok {
@@ -34,8 +35,9 @@ func readXML(text string) (map[string]any, error) {
 
 // xmlLists maps the outer name of each list in a response to its inner name.
 var xmlLists = map[string]string{
-	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag", "TagResources": "TagResource",
-	"Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy", "PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
+	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag",
+	"TagResources": "TagResource", "Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy",
+	"PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
 	"ExportedTo": "RegionId", "SilentNodes": "NodeId",
 }
 

@@ -110,13 +110,14 @@ func (p *peer) setExportKeys(on bool) {
 func (p *peer) trustParams(tb testing.TB) params {
 	tb.Helper()
 	key := p.ok(tb, "GetTransportKey", nil)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.listener.Certificate().Raw})
 	return params{
 		"Region":              p.id,
 		"PublicKey":           key.text("PublicKey"),
 		"TransportKeyVersion": fmt.Sprint(key.body["TransportKeyVersion"]),
 		"Fingerprint":         fmt.Sprintf("sha256:%x", sha256.Sum256(unb64(tb, key.text("PublicKey")))),
 		"Endpoints":           p.listener.URL,
-		"CA":                  string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.listener.Certificate().Raw})),
+		"CA":                  string(ca),
 	}
 }
 

@@ -40,7 +40,8 @@ func wantNoReplica(t *testing.T, a, b *peer, key, text string) {
 	t.Helper()
 	unchanged(t, []*peer{a, b}, func() {
 		for _, dryRun := range []string{"true", "false"} {
-			a.failsSaying(t, rejectedReplication, text, "ReplicateKey", params{"KeyId": key, "Region": b.id, "DryRun": dryRun})
+			a.failsSaying(t, rejectedReplication, text, "ReplicateKey",
+				params{"KeyId": key, "Region": b.id, "DryRun": dryRun})
 		}
 	})
 }
@@ -68,7 +69,8 @@ func TestReplicationNeedsALinkOnBothSides(t *testing.T) {
 	wantNoReplica(t, a, b, key, regionB+" does not accept the link")
 
 	link(t, a, b)
-	a.fails(t, protocol.CodeDryRunOperationError, "ReplicateKey", params{"KeyId": key, "Region": regionB, "DryRun": "true"})
+	a.fails(t, protocol.CodeDryRunOperationError, "ReplicateKey",
+		params{"KeyId": key, "Region": regionB, "DryRun": "true"})
 	b.ok(t, "UntrustRegion", params{"Region": regionA})
 	wantNoReplica(t, a, b, key, regionB+" does not accept the link")
 }
@@ -82,9 +84,12 @@ func TestInvitationOpensOnlyBetweenItsRegions(t *testing.T) {
 	trust(t, b, c)
 	invitation := a.ok(t, "LinkRegion", b.trustParams(t)).text("Invitation")
 	unchanged(t, []*peer{b, c}, func() {
-		c.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(a.trustParams(t), "Invitation", invitation))
-		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(c.trustParams(t), "Invitation", invitation))
-		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion", with(a.trustParams(t), "Invitation", b64("short")))
+		c.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion",
+			with(a.trustParams(t), "Invitation", invitation))
+		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion",
+			with(c.trustParams(t), "Invitation", invitation))
+		b.failsSaying(t, rejectedReplication, adviceToLink, "LinkRegion",
+			with(a.trustParams(t), "Invitation", b64("short")))
 	})
 }
 
@@ -104,7 +109,8 @@ func TestReplicationNeedsTheFeatureLevelOnBothSides(t *testing.T) {
 			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, "LinkRegion", p)
 		}
 		for _, action := range slices.Concat(replicaActions, orderActions) {
-			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, action, with(everywhere(key), "Region", regionA))
+			older.failsSaying(t, protocol.CodeUnsupportedOperation, needed, action,
+				with(everywhere(key), "Region", regionA))
 		}
 	})
 	wantNoReplica(t, newer, older, newer.newKey(t), "older build")
@@ -281,8 +287,8 @@ func (p *peer) resend(t *testing.T, m peerMessage) string {
 	return failure.Code
 }
 
-// refusalIn returns the refusal in a response of SyncKeys about one key.
-func refusalIn(t *testing.T, r reply) storepb.Refusal {
+// rejectionIn returns the rejection in a response of SyncKeys about one key.
+func rejectionIn(t *testing.T, r reply) storepb.Refusal {
 	t.Helper()
 	response := new(storepb.SyncResponse)
 	if err := proto.Unmarshal(unb64(t, r.text("Response")), response); err != nil || len(response.Keys) != 1 {
@@ -315,7 +321,7 @@ func TestOnlyThePrimaryRegionCanSyncAKey(t *testing.T) {
 		user.fails(t, forbidden, "SyncKeys", p)
 
 		forger := b.asLink(t, c)
-		if got := refusalIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Refusal_OTHER_PRIMARY {
+		if got := rejectionIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Refusal_OTHER_PRIMARY {
 			t.Errorf("a replica's order is answered with %v", got)
 		}
 		forger.accessKey = protocol.LinkKeyPrefix + regionA
@@ -336,7 +342,8 @@ func TestLinkSecretPermitsNoOtherAction(t *testing.T) {
 	unchanged(t, []*peer{b}, func() {
 		for _, action := range allActions() {
 			if action.Name != protocol.ActionSyncKeys {
-				r := caller.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action.Name, params{"KeyId": key})
+				r := caller.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action.Name,
+					params{"KeyId": key})
 				if r.code != protocol.CodeInvalidAccessKeyIdNotFound {
 					t.Errorf("%s: %s", action.Name, r.raw)
 				}
@@ -382,8 +389,10 @@ func TestMalformedOrOversizedMessageChangesNothing(t *testing.T) {
 		"has a field that this build does not know": func(r *storepb.SyncRequest) {
 			r.Keys[0].Order.ProtoReflect().SetUnknown(unknownField)
 		},
-		"it has no challenge":           func(r *storepb.SyncRequest) { r.Challenge = nil },
-		"a key id has the wrong length": func(r *storepb.SyncRequest) { r.Keys = append(r.Keys, new(storepb.KeyShare)) },
+		"it has no challenge": func(r *storepb.SyncRequest) { r.Challenge = nil },
+		"a key id has the wrong length": func(r *storepb.SyncRequest) {
+			r.Keys = append(r.Keys, new(storepb.KeyShare))
+		},
 		"more than 64 keys": func(r *storepb.SyncRequest) {
 			for range replicate.MaxKeysPerRequest {
 				r.Keys = append(r.Keys, &storepb.KeyShare{KeyId: randomID()})

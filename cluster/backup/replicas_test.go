@@ -32,7 +32,8 @@ func (r *region) link(wrappedFor string) {
 }
 
 func (r *region) addReplica(id crypto.KeyID) {
-	r.apply(&storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: &storepb.AddReplica{KeyId: id[:], Region: "r2"}}})
+	body := &storepb.AddReplica{KeyId: id[:], Region: "r2"}
+	r.apply(&storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: body}})
 }
 
 // receive applies a message with which r2 sends a key that it created a year ago. order may be NONE.
@@ -77,7 +78,8 @@ func (r *region) wantKey(id crypto.KeyID, state store.KeyState, primary string) 
 	r.Helper()
 	k := must(store.FromView(r.state, func(v *store.View) (*store.Key, error) { return v.Key(id) }))
 	if k.State != state || k.Replication == nil || k.Replication.PrimaryRegion != primary {
-		r.Errorf("key %s is %v with {%v}; want %v with the primary region %q", id, k.State, k.Replication, state, primary)
+		r.Errorf("key %s is %v with {%v}; want %v with the primary region %q",
+			id, k.State, k.Replication, state, primary)
 	}
 }
 
@@ -123,7 +125,9 @@ func TestRestoreDeletesLinksAndLeavesPrimaryKeysWithoutAPrimaryRegion(t *testing
 
 	_, c = r.restore(backup, nil)
 	r.wantIDs("without a primary region and without a list", c.Changes.WithoutPrimary, early)
-	recovered := must(store.FromView(r.state, func(v *store.View) (Changes, error) { return ChangesOf(v, new(Revocations)) }))
+	recovered := must(store.FromView(r.state, func(v *store.View) (Changes, error) {
+		return ChangesOf(v, new(Revocations))
+	}))
 	r.wantIDs("without a primary region after a recovery", recovered.WithoutPrimary, early, late, absent)
 }
 
@@ -243,7 +247,8 @@ func TestReceivedVersionCountsAsMissingFromEarlierBackups(t *testing.T) {
 	r.receive(crypto.KeyID{1}, storepb.Order_NONE)
 	after := must(store.FromView(r.state, CoverageOf))
 	if missing(before) != 1 || missing(after) != 0 {
-		t.Errorf("the earlier backup lacks %d versions and the later one %d; want 1 and 0", missing(before), missing(after))
+		t.Errorf("the earlier backup lacks %d versions and the later one %d; want 1 and 0",
+			missing(before), missing(after))
 	}
 }
 

@@ -26,14 +26,18 @@ func TestDecide(t *testing.T) {
 		{"first", "a:1", nil, "found"},
 		{"not first", "b:1", nil, "wait: no peer has the region yet, and a:1"},
 		{"unreachable", "a:1", map[string]func(*peerReply){"c:1": unreachable}, "wait: cannot reach c:1"},
-		{"one member is enough", "a:1", map[string]func(*peerReply){"b:1": unreachable, "c:1": member("r")}, "join c:1"},
+		{"one member is enough", "a:1", map[string]func(*peerReply){"b:1": unreachable, "c:1": member("r")},
+			"join c:1"},
 		{"two members", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("r")}, "join b:1 c:1"},
-		{"two regions", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("s")}, "fail: b:1 belongs to"},
+		{"two regions", "a:1", map[string]func(*peerReply){"b:1": member("r"), "c:1": member("s")},
+			"fail: b:1 belongs to"},
 		{"two regions of one name", "a:1", map[string]func(*peerReply){
 			"b:1": identity("x"), "c:1": identity("y"),
 		}, "fail: b:1 and c:1 belong to two regions that are both named r"},
-		{"one identity", "a:1", map[string]func(*peerReply){"b:1": identity("x"), "c:1": identity("x")}, "join b:1 c:1"},
-		{"an unknown identity", "a:1", map[string]func(*peerReply){"b:1": identity(""), "c:1": identity("x")}, "join b:1 c:1"},
+		{"one identity", "a:1", map[string]func(*peerReply){"b:1": identity("x"), "c:1": identity("x")},
+			"join b:1 c:1"},
+		{"an unknown identity", "a:1", map[string]func(*peerReply){"b:1": identity(""), "c:1": identity("x")},
+			"join b:1 c:1"},
 		{"another region", "a:1", map[string]func(*peerReply){
 			"a:1": func(r *peerReply) { r.status.Region = "s" }, "b:1": member("r"),
 		}, "fail: b:1 belongs to region r, but this host"},
@@ -58,10 +62,14 @@ func TestDecide(t *testing.T) {
 		{"a peer wants an account", "a:1", map[string]func(*peerReply){
 			"b:1": func(r *peerReply) { r.status.Account = "2" },
 		}, "wait: b:1 has --account 2"},
-		{"own backups", "a:1", map[string]func(*peerReply){"a:1": backups}, "fail: refusing to create a new region: has"},
-		{"a peer's backups", "a:1", map[string]func(*peerReply){"c:1": backups}, "fail: refusing to create a new region: on c:1"},
-		{"backups, not first", "b:1", map[string]func(*peerReply){"b:1": backups}, "wait: no peer has the region, and none"},
-		{"backups do not prevent joining", "a:1", map[string]func(*peerReply){"a:1": backups, "b:1": member("r")}, "join b:1"},
+		{"own backups", "a:1", map[string]func(*peerReply){"a:1": backups},
+			"fail: refusing to create a new region: has"},
+		{"a peer's backups", "a:1", map[string]func(*peerReply){"c:1": backups},
+			"fail: refusing to create a new region: on c:1"},
+		{"backups, not first", "b:1", map[string]func(*peerReply){"b:1": backups},
+			"wait: no peer has the region, and none"},
+		{"backups do not prevent joining", "a:1", map[string]func(*peerReply){"a:1": backups, "b:1": member("r")},
+			"join b:1"},
 	} {
 		var all []peerReply
 		for _, address := range peers {

@@ -53,7 +53,8 @@ func (r *region) requestFor(shares ...*storepb.KeyShare) *storepb.SyncRequest {
 	for _, v := range material.Versions {
 		v.Material = symmetric.newMaterial()
 	}
-	return &storepb.SyncRequest{Challenge: randomID(), Keys: shares, TransportVersion: 1, SealedMaterial: r.sealFromA(material)}
+	return &storepb.SyncRequest{Challenge: randomID(), Keys: shares, TransportVersion: 1,
+		SealedMaterial: r.sealFromA(material)}
 }
 
 func (r *region) sealFromA(material *storepb.SyncMaterial) []byte {
@@ -116,7 +117,9 @@ func TestBadRequestChangesNothing(t *testing.T) {
 			want   string
 			change func(*request)
 		}{
-			{"more than 64 keys", func(r *request) { proto.Merge(r, b.fullRequest(MaxKeysPerRequest, MaxKeysPerRequest)) }},
+			{"more than 64 keys", func(r *request) {
+				proto.Merge(r, b.fullRequest(MaxKeysPerRequest, MaxKeysPerRequest))
+			}},
 			{"more than 256 versions", func(r *request) { proto.Merge(r, b.fullRequest(1, MaxVersionsPerRequest+1)) }},
 			{"bytes", func(r *request) { padTo(r, maxRequestBytes+1) }},
 			{"no challenge", func(r *request) { r.Challenge = nil }},
@@ -156,7 +159,8 @@ func TestBadRequestChangesNothing(t *testing.T) {
 		r.Keys[0].Regions = nil
 		r.Keys[0].PrimaryVersion = nil
 		err := b.receiveFromA(r)
-		w.require(err != nil && !strings.Contains(err.Error(), "\n"), "a share with two mistakes gets the error %q", err)
+		w.require(err != nil && !strings.Contains(err.Error(), "\n"),
+			"a share with two mistakes gets the error %q", err)
 		after, _ := b.store.Applied()
 		w.require(after == before, "the requests have caused %d commands", after-before)
 	})
@@ -183,7 +187,9 @@ func TestForgedResponseIsNoAcknowledgement(t *testing.T) {
 			"no MAC":          func(m message) Reply { return Reply{Response: must(proto.Marshal(agree(m)))} },
 			"another secret":  func(m message) Reply { return sign(randomID(), m.decoded().Challenge, agree(m)) },
 			"another request": func(m message) Reply { return sign(m.secret, earlier, agree(m)) },
-			"no report":       func(m message) Reply { return sign(m.secret, m.decoded().Challenge, new(storepb.SyncResponse)) },
+			"no report": func(m message) Reply {
+				return sign(m.secret, m.decoded().Challenge, new(storepb.SyncResponse))
+			},
 			"altered": func(m message) Reply {
 				reply := sign(m.secret, m.decoded().Challenge, &storepb.SyncResponse{Keys: []*storepb.KeyReport{{}}})
 				reply.Response = must(proto.Marshal(agree(m)))
@@ -339,14 +345,17 @@ func (h hangingTransport) Send(
 	return Reply{}, ctx.Err()
 }
 
-// FuzzDecodeRequest applies each request that the decoder accepts to a region, first with material for all its versions.
-// The region must stay consistent, and must be able to pass the keys on if it is promoted.
+// FuzzDecodeRequest applies each request that the decoder accepts to a region, first with material for all its
+// versions. The region must stay consistent, and must be able to pass the keys on if it is promoted.
 func FuzzDecodeRequest(f *testing.F) {
 	id := func(b byte) []byte { return bytes.Repeat([]byte{b}, 16) }
 	const now = 946684800000 // where the simulated clock starts
 	plain := &storepb.KeyShare{
 		KeyId: id(1), Revision: now, Regions: []string{"a", "b"}, PrimaryVersion: id(2), PendingVersion: id(3),
-		Versions:           []*storepb.SharedVersion{{Id: id(2), CreatedMs: now}, {Id: id(3), CreatedMs: now, Unused: true}},
+		Versions: []*storepb.SharedVersion{
+			{Id: id(2), CreatedMs: now},
+			{Id: id(3), CreatedMs: now, Unused: true},
+		},
 		Aliases:            []*storepb.SharedAlias{{Name: "alias/a", MovedMs: now}},
 		RotationIntervalMs: 1 << 30,
 		Initial:            &storepb.InitialProperties{CreatedMs: now, Tags: []*storepb.Tag{{Key: "k", Value: "v"}}},

@@ -27,11 +27,13 @@ var mutants = []struct {
 	},
 	{
 		"an older order is applied", "TestMessagesAreReplayedAndReordered", disabledServes, true,
-		mutant.Edit{Path: "store/replica", Old: "!isLater(order, r.Order)", New: "order == nil || proto.Equal(order, r.Order)"},
+		mutant.Edit{Path: "store/replica", Old: "!isLater(order, r.Order)",
+			New: "order == nil || proto.Equal(order, r.Order)"},
 	},
 	{
 		"older properties are applied", "TestMessagesAreReplayedAndReordered", stateGoesBack, true,
-		mutant.Edit{Path: "store/replica", Old: "m.Revision < r.Revision && r.Author == m.From", New: "false && r == nil"},
+		mutant.Edit{Path: "store/replica", Old: "m.Revision < r.Revision && r.Author == m.From",
+			New: "false && r == nil"},
 	},
 	{
 		"a removal keeps the pending version", "TestRemovalAbandonsPendingVersion", removedGetsKey, true,
@@ -43,15 +45,18 @@ var mutants = []struct {
 		mutant.Edit{Path: "store/replica", Old: "isComplete && m.UseVersions", New: "isComplete"},
 	},
 	{
-		"the leader switches before its own nodes have the version", "TestLeaderWaitsForItsOwnSlowNode", ciphertextLost, false,
+		"the leader switches before its own nodes have the version", "TestLeaderWaitsForItsOwnSlowNode",
+		ciphertextLost, false,
 		mutant.Edit{Path: "cluster/replicate", Old: "s.cfg.Region.Propose(ctx, barrier)", New: "barrier, error(nil)"},
 	},
 	{
-		"a retried version is acknowledged without a command", "TestAcknowledgementOfRetryWaitsForSlowNode", ciphertextLost, false,
+		"a retried version is acknowledged without a command", "TestAcknowledgementOfRetryWaitsForSlowNode",
+		ciphertextLost, false,
 		acknowledgeFromPreview,
 	},
 	{
-		"a retried order is acknowledged without a command", "TestAcknowledgementOfOrderWaitsForSlowNode", disabledServes, false,
+		"a retried order is acknowledged without a command", "TestAcknowledgementOfOrderWaitsForSlowNode",
+		disabledServes, false,
 		acknowledgeFromPreview,
 	},
 }
@@ -66,8 +71,8 @@ var acknowledgeFromPreview = mutant.Edit{
 		}`,
 }
 
-// TestMutants shows, with -replicate.mutants, that the simulation catches each bug. Without the flag it only checks that
-// each can still be planted.
+// TestMutants shows, with -replicate.mutants, that the simulation catches each bug. Without the flag it only checks
+// that each can still be planted.
 func TestMutants(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
@@ -76,7 +81,8 @@ func TestMutants(t *testing.T) {
 				return
 			}
 			binary := t.TempDir() + "/mutant.test"
-			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-vet=off", "-o", binary, ".")
+			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-vet=off",
+				"-o", binary, ".")
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}

@@ -30,9 +30,9 @@ var mixes = []mix{
 	{name: "restores", promotions: true, restores: true},
 }
 
-// TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions converge.
-// To repeat one schedule, pass -run TestRandomSchedules/MIX/SEED$ and a higher number of seeds. Two events at the same
-// instant may still happen in either order.
+// TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions
+// converge. To repeat one schedule, pass -run TestRandomSchedules/MIX/SEED$ and a higher number of seeds. Two events at
+// the same instant may still happen in either order.
 func TestRandomSchedules(t *testing.T) {
 	for _, mix := range mixes {
 		for seed := range *seeds {
@@ -141,7 +141,8 @@ func (run *randomRun) chooseOperation(r *region) func() error {
 	case n < 70:
 		return func() error { _, err := primary.startRotation(k); return err }
 	case n < 92:
-		order := pick(run.rng, []*storepb.GiveOrder{enable, enable, enable, undelete, undelete, disable, disable, destroy})
+		order := pick(run.rng,
+			[]*storepb.GiveOrder{enable, enable, enable, undelete, undelete, disable, disable, destroy})
 		return func() error { _, err := primary.order(k, order); return err }
 	case n < 94:
 		return func() error { return r.apply(&storepb.DisableKey{KeyId: k.id[:]}) }
@@ -156,11 +157,13 @@ func (w *world) holders(k *trackedKey) []*region {
 }
 
 func (w *world) primaries(k *trackedKey) []*region {
-	return slices.DeleteFunc(w.holders(k), func(r *region) bool { return !replica.IsPrimary(r.key(k).Replication, r.name) })
+	return slices.DeleteFunc(w.holders(k), func(r *region) bool {
+		return !replica.IsPrimary(r.key(k).Replication, r.name)
+	})
 }
 
-// heal ends the faults. With a single primary region, the leaders must converge unaided. Otherwise an operator does what
-// the alerts advise, and then no region may have lost a version.
+// heal ends the faults. With a single primary region, the leaders must converge unaided. Otherwise an operator does
+// what the alerts advise, and then no region may have lost a version.
 func (run *randomRun) heal() {
 	run.locked(func() { run.faults = faults{} })
 	run.reconnect()
@@ -171,7 +174,8 @@ func (run *randomRun) heal() {
 		primaries[k] = run.region("a")
 		if run.mix.promotions {
 			primaries[k] = run.merge(k)
-		} else if state := primaries[k].key(k); !replica.IsShared(state.Replication, "a") && !state.NextVersion.IsZero() {
+		} else if state := primaries[k].key(k); !replica.IsShared(state.Replication, "a") &&
+			!state.NextVersion.IsZero() {
 			// The job for ordinary keys does this, and is not part of the simulation.
 			primaries[k].mustApply(&storepb.SwitchPrimary{KeyId: k.id[:], VersionId: state.NextVersion[:]})
 		}
@@ -190,7 +194,8 @@ func (run *randomRun) merge(k *trackedKey) *region {
 	primary := slices.MaxFunc(holders, func(a, b *region) int {
 		x := a.key(k)
 		y := b.key(k)
-		return cmp.Or(cmp.Compare(x.Replication.GetRevision(), y.Replication.GetRevision()), cmp.Compare(x.Versions, y.Versions))
+		return cmp.Or(cmp.Compare(x.Replication.GetRevision(), y.Replication.GetRevision()),
+			cmp.Compare(x.Versions, y.Versions))
 	})
 	for _, r := range holders {
 		if r.key(k).State == store.PendingDeletion {
@@ -213,12 +218,15 @@ func (run *randomRun) merge(k *trackedKey) *region {
 	for range 2 * len(holders) {
 		time.Sleep(maxRetryDelay + time.Second)
 		ahead := slices.DeleteFunc(slices.Clone(holders), func(r *region) bool {
-			return maps.Equal(r.key(k).material, primary.key(k).material) && slices.Equal(r.key(k).inUse(), primary.key(k).inUse())
+			return maps.Equal(r.key(k).material, primary.key(k).material) &&
+				slices.Equal(r.key(k).inUse(), primary.key(k).inUse())
 		})
 		if len(ahead) == 0 {
 			break
 		}
-		primary = slices.MaxFunc(ahead, func(a, b *region) int { return cmp.Compare(a.key(k).Versions, b.key(k).Versions) })
+		primary = slices.MaxFunc(ahead, func(a, b *region) int {
+			return cmp.Compare(a.key(k).Versions, b.key(k).Versions)
+		})
 		run.ok(primary.promote(k))
 	}
 	return primary

@@ -132,7 +132,8 @@ func TestReplicaIsFullSealedOrOlder(t *testing.T) {
 				v2 := s.stuckRotation(s.a, obstacle.reason)
 				second := s.a.createKey(s.k.kind)
 				s.rejected(s.a.add(second, s.b), obstacle.reason)
-				s.require(s.a.key(second).Replication == nil && s.b.key(second) == nil, "a rejected call has changed a region")
+				s.require(s.a.key(second).Replication == nil && s.b.key(second) == nil,
+					"a rejected call has changed a region")
 				time.Sleep(retryTime)
 				s.requireUse(false, v2, s.a)
 				obstacle.set(s, false)

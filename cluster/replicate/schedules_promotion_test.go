@@ -115,7 +115,8 @@ func TestOrdersOfTwoPrimariesHaveSameRevision(t *testing.T) {
 	schedule(t, []keyKind{symmetric}, func(s *scene) {
 		s.replicate(s.b, s.c)
 		s.cut(s.b)
-		s.b.mustApply(&storepb.SetPrimaryRegion{KeyId: s.k.id[:], Region: "b", Revision: s.b.key(s.k).Replication.Revision})
+		s.b.mustApply(&storepb.SetPrimaryRegion{KeyId: s.k.id[:], Region: "b",
+			Revision: s.b.key(s.k).Replication.Revision})
 		time.Sleep(time.Second)
 		s.a.mustApply(&storepb.GiveOrder{KeyId: s.k.id[:], Kind: storepb.Order_ENABLE})
 		s.b.mustApply(&storepb.GiveOrder{KeyId: s.k.id[:], Kind: storepb.Order_DISABLE})

@@ -25,15 +25,16 @@ const (
 
 // trackedKey holds the promises that operations have made about a key. The world's mutex guards it.
 //
-// The simulation assumes full load: a node encrypts or signs with every version as soon as it may. A ciphertext opens on
-// a node if that node unwraps the same material for its version.
+// The simulation assumes full load: a node encrypts or signs with every version as soon as it may. A ciphertext opens
+// on a node if that node unwraps the same material for its version.
 type trackedKey struct {
 	id   crypto.KeyID
 	name string
 	kind keyKind
 
-	// group numbers the sets of regions that must open each other's ciphertexts. A region joins its primary region's group
-	// when it is confirmed. It gets a group of its own when it is removed, restored or told to follow an outsider.
+	// group numbers the sets of regions that must open each other's ciphertexts. A region joins its primary region's
+	// group when it is confirmed. It gets a group of its own when it is removed, restored or told to follow an
+	// outsider.
 	group    map[string]int
 	groups   int
 	mustOpen map[string]map[crypto.VersionID]string  // by region: the material of the ciphertexts that it must open
@@ -157,8 +158,8 @@ func (k *keyState) inUse() []crypto.VersionID {
 	})
 }
 
-// checkProgress compares a region's keys with those before a command. It notes what the command has done to the promises,
-// and checks that nothing has gone back.
+// checkProgress compares a region's keys with those before a command. It notes what the command has done to the
+// promises, and checks that nothing has gone back.
 func (w *world) checkProgress(r *region, before nodeState) {
 	for _, k := range w.keys {
 		old := before.keys[k.id]
@@ -184,12 +185,14 @@ func (w *world) checkProgress(r *region, before nodeState) {
 
 func (k *keyState) String() string {
 	r := k.Replication
-	return fmt.Sprintf("%s, follows %q, regions %v, revision %d by %s, order {%v}, in use %.8s, pending %.8s, %d versions",
+	return fmt.Sprintf("%s, follows %q, regions %v, revision %d by %s, order {%v}, "+
+		"in use %.8s, pending %.8s, %d versions",
 		k.State, r.GetPrimaryRegion(), r.GetRegions(), r.GetRevision(), r.GetAuthor(), r.GetOrder(), k.inUse(),
 		k.NextVersion, len(k.material))
 }
 
-// noteChange ends the promises that an operator has given up, by removing a region or by choosing another primary region.
+// noteChange ends the promises that an operator has given up, by removing a region or by choosing another primary
+// region.
 func (k *trackedKey) noteChange(r *region, old, now *keyState) {
 	primary := now.Replication.GetPrimaryRegion()
 	isFirstReplica := old.Replication == nil && primary == r.name
@@ -216,7 +219,8 @@ func (w *world) checkForward(r *region, k *trackedKey, old, now *keyState) {
 		return now.material[v] != old.material[v]
 	})
 	isRevisionLower := is.GetRevision() < was.GetRevision() && is.GetAuthor() == was.GetAuthor()
-	if isVersionGone && k.kind != imported || isRevisionLower || is.GetOrder().GetRevision() < was.GetOrder().GetRevision() {
+	isOrderOlder := is.GetOrder().GetRevision() < was.GetOrder().GetRevision()
+	if isVersionGone && k.kind != imported || isRevisionLower || isOrderOlder {
 		w.violate(stateGoesBack, "%s in %s was\n%s, and is\n%s", k.name, r.name, old, now)
 	}
 }
@@ -277,7 +281,8 @@ func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
 	order := state.Replication.GetOrder()
 	isLifted := order.GetKind() == storepb.Order_ENABLE && order.Revision > k.disabledAt[region]
 	if k.disabledAt[region] != 0 && state.State == store.Enabled && !isLifted {
-		w.violate(disabledServes, "%s in %s, which has acknowledged the order at %d", k.name, region, k.disabledAt[region])
+		w.violate(disabledServes, "%s in %s, which has acknowledged the order at %d",
+			k.name, region, k.disabledAt[region])
 	}
 	if removal := k.removals[region]; removal != nil {
 		for version := range state.material {
@@ -288,8 +293,8 @@ func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
 	}
 }
 
-// requireConverged checks that every region that the primary region lists has its shared properties and its versions, and
-// that no version is pending.
+// requireConverged checks that every region that the primary region lists has its shared properties and its versions,
+// and that no version is pending.
 func (w *world) requireConverged(k *trackedKey, primary *region) {
 	w.t.Helper()
 	want := primary.key(k)
@@ -308,5 +313,6 @@ func (w *world) requireConverged(k *trackedKey, primary *region) {
 		w.require(agree, "%s: %s is\n%s in %s, but\n%s in %s", regionsDisagree, k.name, want, primary.name, got, name)
 	}
 	status := primary.status()
-	w.require(len(status.Problems) == 0 && status.PendingKeys == 0, "%s: %s reports %+v", regionsDisagree, primary.name, status)
+	w.require(len(status.Problems) == 0 && status.PendingKeys == 0, "%s: %s reports %+v",
+		regionsDisagree, primary.name, status)
 }

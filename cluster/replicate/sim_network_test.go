@@ -45,7 +45,9 @@ func (m message) decoded() *storepb.SyncRequest { return must(DecodeRequest(m.re
 // endpoint is a region's Transport.
 type endpoint struct{ r *region }
 
-func (e endpoint) Send(ctx context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, request []byte) (Reply, error) {
+func (e endpoint) Send(
+	ctx context.Context, peer *storepb.TrustedRegion, secret crypto.Secret, request []byte,
+) (Reply, error) {
 	if err := ctx.Err(); err != nil {
 		return Reply{}, err
 	}
@@ -113,7 +115,8 @@ func (w *world) serve(m message) (Reply, error) {
 	return r.Receive(r.ctx, m.from, secret, m.request, r.Propose)
 }
 
-// replay delivers a request again after a delay. Unlike the API, the simulation accepts a signature any number of times.
+// replay delivers a request again after a delay. Unlike the API, the simulation accepts a signature any number of
+// times.
 func (w *world) replay(m message, after time.Duration) {
 	w.running.Go(func() {
 		if wait.Sleep(w.ctx, after, nil) == nil {

@@ -23,8 +23,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// region is a simulated region with a real store and a real keyring. It stands for two nodes. The fast node has a command
-// as soon as it is applied, and serves all reads of the Service. The slow node has it only when Propose returns.
+// region is a simulated region with a real store and a real keyring. It stands for two nodes. The fast node has a
+// command as soon as it is applied, and serves all reads of the Service. The slow node has it only when Propose
+// returns.
 //
 // A restore makes a new region with the same name, so that the former nodes can keep running.
 type region struct {
@@ -142,8 +143,8 @@ func (r *region) Read(ctx context.Context, f func(*store.View) error) error {
 	return f(v)
 }
 
-// Propose applies a command after a delay, and returns once the slow node has it too. As in Raft, a caller that gives up
-// does not take the command back.
+// Propose applies a command after a delay, and returns once the slow node has it too. As in Raft, a caller that gives
+// up does not take the command back.
 func (r *region) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -356,5 +357,7 @@ func (r *region) restore(backup []byte, list []store.KeyRevocation) *region {
 
 // versions returns the ids of the key's versions, sorted.
 func (k *keyState) versions() []crypto.VersionID {
-	return slices.SortedFunc(maps.Keys(k.material), func(a, b crypto.VersionID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.SortedFunc(maps.Keys(k.material), func(a, b crypto.VersionID) int {
+		return bytes.Compare(a[:], b[:])
+	})
 }

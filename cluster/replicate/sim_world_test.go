@@ -1,7 +1,7 @@
 package replicate
 
-// The simulation runs real stores, keyrings, Services and Syncers on a simulated clock and a simulated network. It checks
-// the invariants of package replica after every command; see sim_invariants_test.go.
+// The simulation runs real stores, keyrings, Services and Syncers on a simulated clock and a simulated network. It
+// checks the invariants of package replica after every command; see sim_invariants_test.go.
 
 import (
 	"context"

@@ -26,12 +26,16 @@ func TestWhichMemberAHostWithTheSecretReplaces(t *testing.T) {
 		{"old configuration", "", "n2", Application{Name: "x", Address: "x:1", Former: "n2"}, "x replaces n2"},
 		{"another host", "", "n2", Application{Name: "x", Address: "x:1"}, "x replaces none"},
 		{"the name responds", "", "", Application{Name: "n2", Address: "x:1"}, "still responds at n2:1"},
-		{"the address responds", "", "", Application{Name: "x", AnyName: true, Address: "n2:1"}, "is the address of n2"},
-		{"a default name responds", "", "", Application{Name: "n2", AnyName: true, Address: "x:1"}, "n2-2 replaces none"},
+		{"the address responds", "", "", Application{Name: "x", AnyName: true, Address: "n2:1"},
+			"is the address of n2"},
+		{"a default name responds", "", "", Application{Name: "n2", AnyName: true, Address: "x:1"},
+			"n2-2 replaces none"},
 		{"the last of a name", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces n3"},
 		{"not an earlier one", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "x:1"}, "vm replaces none"},
-		{"unless at its address", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "n1:1"}, "vm replaces n1"},
-		{"not another peer", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1", Peers: all}, "vm replaces none"},
+		{"unless at its address", "vm", "n1", Application{Name: "vm", AnyName: true, Address: "n1:1"},
+			"vm replaces n1"},
+		{"not another peer", "vm", "n3", Application{Name: "vm", AnyName: true, Address: "x:1", Peers: all},
+			"vm replaces none"},
 	} {
 		r := regionOf(3, tc.dead)
 		r.JoinSecret = verifier

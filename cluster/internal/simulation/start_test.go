@@ -13,7 +13,8 @@ import (
 	"meridian/store"
 )
 
-var allStarts = flag.Bool("simulation.starts", false, "try each fault at each step of a start, and many random schedules")
+var allStarts = flag.Bool("simulation.starts", false,
+	"try each fault at each step of a start, and many random schedules")
 
 // startSteps is the number of steps in which three hosts form a region: three on each host, two additions and two
 // promotions.
@@ -295,7 +296,8 @@ func TestStartAfterAllAddressesHaveChangedAndAHostIsLost(t *testing.T) {
 	})
 }
 
-// Hosts are killed, cut off and wiped at random. At most one host is without its data at a time, once the region serves.
+// Hosts are killed, cut off and wiped at random. At most one host is without its data at a time, once the region
+// serves.
 func TestStartWithRandomFaults(t *testing.T) {
 	seeds := 2
 	if *allStarts {

@@ -58,7 +58,8 @@ func TestWhichGroupsMayAccessASecret(t *testing.T) {
 	} {
 		p := processIdentity{user: tt.user, groups: []int{fsGroup, primary}, etc: tt.etc}
 		if got := p.trustsGroup(tt.mode, tt.owner, tt.group); got != tt.want {
-			t.Errorf("%s (mode %04o, %d:%d): accepted is %t, want %t", tt.name, tt.mode, tt.owner, tt.group, got, tt.want)
+			t.Errorf("%s (mode %04o, %d:%d): accepted is %t, want %t",
+				tt.name, tt.mode, tt.owner, tt.group, got, tt.want)
 		}
 	}
 }

@@ -21,7 +21,8 @@ func TestInstallProgram(t *testing.T) {
 		{name: "the package", packaged: this},
 		{name: "the package and its link", packaged: this, local: link},
 		{name: "another package", packaged: other, wantError: "starts /usr/bin/meridian, which is a different build"},
-		{name: "the package and a copy", packaged: this, local: this, wantError: "hides the package's /usr/bin/meridian"},
+		{name: "the package and a copy", packaged: this, local: this,
+			wantError: "hides the package's /usr/bin/meridian"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			root := t.TempDir()

@@ -29,7 +29,8 @@ import (
 )
 
 // TestNoSecretTravelsBetweenRegions replicates keys of each kind through a proxy that terminates TLS. It then looks for
-// key material, the regions' own keys and the link's secret in that traffic, and in both regions' files, logs and metrics.
+// key material, the regions' own keys and the link's secret in that traffic, and in both regions' files, logs and
+// metrics.
 func TestNoSecretTravelsBetweenRegions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
@@ -48,8 +49,9 @@ func TestNoSecretTravelsBetweenRegions(t *testing.T) {
 	rotated := harness.CreateKey(t, from)
 	imported := importKey(t, from, material)
 	signing := map[string]string{"KeySpec": "EC_P256", "KeyUsage": "SIGN/VERIFY"}
-	for _, id := range []string{rotated, imported, harness.Must[harness.KeyResponse](t, from, "CreateKey", signing).KeyMetadata.KeyId} {
-		harness.MustMeridian[struct{}](t, from, protocol.ActionReplicateKey, map[string]string{"KeyId": id, "Region": replica.ID})
+	asymmetric := harness.Must[harness.KeyResponse](t, from, "CreateKey", signing).KeyMetadata.KeyId
+	for _, id := range []string{rotated, imported, asymmetric} {
+		addReplica(t, from, id, replica)
 	}
 	harness.Must[struct{}](t, from, "CreateKeyVersion", map[string]string{"KeyId": rotated})
 	for _, id := range []string{rotated, imported} {
@@ -81,11 +83,12 @@ func TestNoSecretTravelsBetweenRegions(t *testing.T) {
 		t.Errorf("the search has %d secrets, want %d", len(secrets), want)
 	}
 	wire := traffic.decode(t)
-	if id, _ := crypto.ParseKeyID(imported); !bytes.Contains(wire, id[:]) {
+	if id, ok := crypto.ParseKeyID(imported); !ok || !bytes.Contains(wire, id[:]) {
 		t.Error("the recorded traffic does not name the imported key")
 	}
+	places := map[string][]byte{"the traffic": wire, "a metric or a status": []byte(reported.String())}
 	for _, s := range secrets {
-		for place, text := range map[string][]byte{"the traffic": wire, "a metric or a status": []byte(reported.String())} {
+		for place, text := range places {
 			if forms := s.findIn(text); len(forms) > 0 {
 				t.Errorf("%s holds %s (%s)", place, s.name, strings.Join(forms, ", "))
 			}
@@ -115,8 +118,8 @@ func (r *recordedTraffic) record(_ context.Context, m harness.Message) bool {
 	return true
 }
 
-// decode returns every message, followed by its body. It checks that the bodies are not in an encoding that would hide a
-// secret from the search, and that key material was sent.
+// decode returns every message, followed by its body. It checks that the bodies are not in an encoding that would hide
+// a secret from the search, and that key material was sent.
 func (r *recordedTraffic) decode(t *testing.T) (all []byte) {
 	t.Helper()
 	r.mu.Lock()
@@ -178,7 +181,8 @@ func linkSecrets(t *testing.T, view *store.View, ring *crypto.Keyring, region st
 			continue
 		}
 		name := fmt.Sprintf("%s/%d/%x", peer.Id, peer.Link.TransportVersion, sha256.Sum256(peer.Link.TransportKey))
-		value, err := ring.Unwrap(crypto.Binding{Region: region, Purpose: crypto.PurposeLink, Name: name}, peer.Link.Wrapped)
+		value, err := ring.Unwrap(crypto.Binding{Region: region, Purpose: crypto.PurposeLink, Name: name},
+			peer.Link.Wrapped)
 		if err != nil {
 			t.Fatal(err)
 		}

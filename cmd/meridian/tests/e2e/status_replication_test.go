@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/devregion"
@@ -22,10 +23,7 @@ func TestStatusShowsALostReplica(t *testing.T) {
 	linkTwoRegions(r)
 	c := r.Client(primary)
 	key := harness.CreateKey(t, c)
-	params := map[string]string{"KeyId": key, "Region": replica.ID}
-	if _, err := c.CallMeridian(t.Context(), protocol.ActionReplicateKey, params, nil); err != nil {
-		t.Fatal(err)
-	}
+	addReplica(t, c, key, replica)
 	leaderExports := func(pending int) {
 		t.Helper()
 		wantMetrics(r, primary,
@@ -42,7 +40,8 @@ func TestStatusShowsALostReplica(t *testing.T) {
 	leaderExports(1)
 	leader := r.Leader(primary)
 	follower := harness.Others(primary, leader)[0]
-	want := []string{"replicas linked with " + replica.ID + "; 1 key version is pending", key, "cannot reach " + replica.ID}
+	want := []string{"replicas linked with " + replica.ID + "; 1 key version is pending", key,
+		"cannot reach " + replica.ID}
 	shown(r, follower, 0, want...)
 
 	r.Kill(leader)
@@ -51,6 +50,20 @@ func TestStatusShowsALostReplica(t *testing.T) {
 
 	r.Start(replica.Nodes...)
 	leaderExports(0)
+}
+
+// addReplica repeats ReplicateKey until it succeeds, because on a busy machine the other region may respond too late.
+func addReplica(t *testing.T, c *client.Client, key string, to *devregion.Region) {
+	t.Helper()
+	params := map[string]string{"KeyId": key, "Region": to.ID}
+	var err error
+	succeeds := func() bool {
+		_, err = c.CallMeridian(t.Context(), protocol.ActionReplicateKey, params, nil)
+		return err == nil
+	}
+	if !clitest.Eventually(succeeds) {
+		t.Fatal(err)
+	}
 }
 
 // wantMetrics waits until the region's leader exports all the given samples.
