@@ -223,14 +223,14 @@ func (v *View) PreviewSync(c *storepb.SyncReplicas, now time.Time) (reports []*s
 			}
 			plan := replica.Receive(local, syncMessage(c, s), env)
 			changes = changes || plan.Changes(local) || plan.Waiting
-			reports = append(reports, reportOf(&plan, region.Region, now))
+			reports = append(reports, reportOf(&plan, region.Region, c.From, now))
 		}
 		return nil
 	})
 	return reports, changes, err
 }
 
-func reportOf(plan *replica.Plan, region string, now time.Time) *storepb.KeyReport {
+func reportOf(plan *replica.Plan, region, sender string, now time.Time) *storepb.KeyReport {
 	report := &storepb.KeyReport{
 		Refusal:         plan.Refusal,
 		MissingVersions: plan.Missing,
@@ -245,6 +245,7 @@ func reportOf(plan *replica.Plan, region string, now time.Time) *storepb.KeyRepo
 		report.Versions = k.Versions
 		if k.Replication != nil {
 			report.PrimaryRegion = k.Replication.PrimaryRegion
+			report.SenderRemoved = !slices.Contains(k.Replication.Regions, sender)
 		}
 	}
 	return report

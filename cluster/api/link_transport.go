@@ -68,8 +68,9 @@ func (t *linkTransport) classify(peer string, err error) error {
 	}
 	switch e.Code {
 	case protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeSignatureDoesNotMatch:
-		return &replicate.RejectedError{Text: peer + " does not accept the link with " + t.region + ", because it was " +
-			"restored, untrusted or linked again, or runs an older build: run meridian region trust --both --replicas"}
+		return &replicate.RejectedError{Text: peer + " does not accept the link with " + t.region + ", because " +
+			"it was restored, untrusted or linked again, or runs an older build: " +
+			"run meridian region trust --both --replicas"}
 	}
 	return &replicate.RejectedError{Text: peer + " responds: " + strings.TrimSuffix(actions.Excerpt(e.Message), ".")}
 }

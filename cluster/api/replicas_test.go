@@ -467,7 +467,7 @@ func TestBothRegionsAuditTransfers(t *testing.T) {
 		t.Errorf("DisableKey is recorded as %+v", ordered)
 	}
 	isOrder := func(r auditRecord) bool {
-		return strings.Contains(r.Params["Orders"], key+":DISABLE") && strings.Contains(r.Who, regionA)
+		return strings.Contains(r.Params["Orders"], key+":DisableKey") && strings.Contains(r.Who, regionA)
 	}
 	if !slices.ContainsFunc(received, isOrder) {
 		t.Errorf("the receiver has no record of the order: %+v", received)

@@ -98,7 +98,8 @@ func (r *replication) lead(ctx, term context.Context, cfg *Config) {
 		isNew := err != nil && ctx.Err() == nil && err.Error() != lastError && !errors.Is(err, cluster.ErrUnavailable)
 		if isNew {
 			lastError = err.Error()
-			cfg.Logger.Warn("failed to synchronize multi-region keys", "event", "replication_failed", "error", lastError)
+			cfg.Logger.Warn("failed to synchronize multi-region keys",
+				"event", "replication_failed", "error", lastError)
 		}
 		if !more {
 			_ = wait.Sleep(ctx, replicate.PollInterval, nil) // the loop condition checks ctx

@@ -84,6 +84,8 @@ var problemLabels = []protocol.ReplicaProblem{
 	protocol.ReplicaLacksVersion,
 	protocol.ReplicaExtraVersion,
 	protocol.ReplicaAliasConflict,
+	protocol.ReplicaUnusable,
+	protocol.ReplicaLocalFault,
 }
 
 var (

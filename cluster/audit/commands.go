@@ -155,6 +155,16 @@ func (r *Recorder) finishInternal(record *PendingRecord, outcome string, start t
 	r.logError(r.Finish(record, outcome, time.Since(start)))
 }
 
+// RecordOrder records that a linked region has changed the state of keys here, under the name of the action that was
+// called in that region. who is the principal of the link.
+func (r *Recorder) RecordOrder(action, who, peer string, keys []KeyUse) error {
+	record := &PendingRecord{RequestID: uuid.NewString(), Action: action, Who: who, IsChange: true, Keys: keys}
+	record.AddParam("From", peer)
+	record.AddParam("Scope", "all")
+	r.Encode(record)
+	return r.Finish(record, auditsearch.OutcomeOK, 0)
+}
+
 // RecordTransfer records that the region is about to send the material of key versions to another region. If it returns
 // an error, the material must not be sent.
 func (r *Recorder) RecordTransfer(peer string, versions []KeyUse) error {

@@ -32,7 +32,8 @@ func (s *Service) Link(ctx context.Context, r LinkRequest, propose ProposeFunc) 
 	if len(r.Invitation) > 0 {
 		secret, err = s.open(ctx, r.Peer, 0, crypto.CarriesLinkSecret, r.Invitation)
 	} else {
-		invitation, err = r.TransportKey.Seal(s.transferTo(r.Peer, r.TransportVersion, crypto.CarriesLinkSecret), secret)
+		transfer := s.transferTo(r.Peer, r.TransportVersion, crypto.CarriesLinkSecret)
+		invitation, err = r.TransportKey.Seal(transfer, secret)
 	}
 	if err != nil {
 		return nil, err
@@ -55,8 +56,8 @@ func (s *Service) transferTo(peer string, version uint32, purpose crypto.Transfe
 	return crypto.TransferContext{From: s.cfg.RegionID, To: peer, Version: version, Purpose: purpose}
 }
 
-// open decrypts a message from a peer with a version of this region's transport key, or with the newest if version is 0.
-// The caller must wipe the result.
+// open decrypts a message from a peer with a version of this region's transport key, or with the newest if version is
+// 0. The caller must wipe the result.
 func (s *Service) open(
 	ctx context.Context, from string, version uint32, purpose crypto.TransferPurpose, message []byte,
 ) (crypto.Secret, error) {
@@ -91,7 +92,7 @@ func (s *Service) Secret(ctx context.Context, peer string) (crypto.Secret, *stor
 		return err
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, localError{err}
 	}
 	const advice = "run meridian region trust --both --replicas"
 	if trusted.GetLink() == nil {
@@ -99,9 +100,13 @@ func (s *Service) Secret(ctx context.Context, peer string) (crypto.Secret, *stor
 	}
 	secret, err := s.cfg.Region.Unwrap(keys.LinkBinding(s.cfg.RegionID, peer, trusted.Link), trusted.Link.Wrapped)
 	if errors.Is(err, crypto.ErrUnwrap) {
-		return nil, nil, reject("the link of %s with %s has been altered and does not open: %s", s.cfg.RegionID, peer, advice)
+		return nil, nil, reject("the link of %s with %s has been altered and does not open: %s",
+			s.cfg.RegionID, peer, advice)
 	}
-	return secret, trusted, err
+	if err != nil {
+		return nil, nil, localError{err}
+	}
+	return secret, trusted, nil
 }
 
 // responseMAC authenticates a response, and binds it to the request with this challenge.

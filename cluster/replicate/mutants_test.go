@@ -27,7 +27,7 @@ var mutants = []struct {
 	},
 	{
 		"an older order is applied", "TestMessagesAreReplayedAndReordered", disabledServes, true,
-		mutant.Edit{Path: "store/replica", Old: "!isLater(order, r.Order)",
+		mutant.Edit{Path: "store/replica", Old: "!IsLater(order, r.Order)",
 			New: "order == nil || proto.Equal(order, r.Order)"},
 	},
 	{

@@ -1,11 +1,13 @@
 package replicate
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/store"
 	"meridian/store/replica"
 	"meridian/store/storepb"
 )
@@ -24,9 +26,10 @@ func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState
 
 // wantsMaterial reports whether the region lacks versions that it may have and would store.
 func (o *Outcome) wantsMaterial() bool {
-	refusal := o.Report.GetRefusal()
-	wouldStore := refusal == storepb.Refusal_NOT_REFUSED || refusal == storepb.Refusal_ALIAS_LIMIT && o.hasKey()
-	return o.Err == nil && wouldStore && len(o.Report.GetMissingVersions()) > 0 && slices.Contains(o.key.share.Regions, o.Region)
+	rejection := o.Report.GetRefusal()
+	wouldStore := rejection == storepb.Refusal_NOT_REFUSED || rejection == storepb.Refusal_ALIAS_LIMIT && o.hasKey()
+	isListed := slices.Contains(o.key.share.Regions, o.Region)
+	return o.Err == nil && wouldStore && isListed && len(o.Report.GetMissingVersions()) > 0
 }
 
 // holdsAllVersions reports whether every node of the region holds every version of the share. That is the
@@ -49,42 +52,91 @@ func (o *Outcome) acknowledgesDeletion() bool {
 	return o.hasOrder() || o.Report.GetRefusal() == storepb.Refusal_KEY_DELETED
 }
 
+// localError is a fault of this node, such as a failed read, that has stopped a delivery. It says nothing about the
+// other region.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
 // Problem returns what is wrong with the key in that region, as a kind and as one line that says what to do. Both are
 // empty if nothing is.
 func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
+	switch {
+	case isRejected(o.Err):
+		return protocol.ReplicaRefused, o.Err.Error()
+	case errors.As(o.Err, new(localError)):
+		return protocol.ReplicaLocalFault, fmt.Sprintf("a fault in %s keeps it from sending to %s: %s",
+			o.self, o.Region, oneLine(o.Err))
+	case o.Err != nil:
+		return protocol.ReplicaUnreachable, fmt.Sprintf("cannot reach %s: %s", o.Region, oneLine(o.Err))
+	}
+	if kind, text := o.primaryProblem(); kind != "" {
+		return kind, text
+	}
+	return o.copyProblem()
+}
+
+// primaryProblem returns a disagreement about the key's primary region, or about this region's membership.
+func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 	r := o.Report
 	primary := o.self
 	if replication := o.key.Replication; replication != nil {
 		primary = replication.PrimaryRegion
 	}
-	// Otherwise the region may simply have received a later share.
-	isCurrent := !replica.IsQuery(o.key.share) && r.GetRevision() <= o.key.share.Revision
+	isPeerPrimary := o.hasKey() && r.PrimaryRegion == o.Region
+	rejoin := fmt.Sprintf("meridian key replica add %s --to %s --take-over --region %s", o.key.ID, o.self, o.Region)
 	switch {
-	case isRejected(o.Err):
-		return protocol.ReplicaRefused, o.Err.Error()
-	case o.Err != nil:
-		return protocol.ReplicaUnreachable, fmt.Sprintf("cannot reach %s: %s", o.Region, oneLine(o.Err))
+	case isPeerPrimary && r.SenderRemoved:
+		text := fmt.Sprintf("the key's primary region is %s, which has removed %s and sends it no new versions: "+
+			"to add it again, run %s", o.Region, o.self, rejoin)
+		if primary == o.Region {
+			return protocol.ReplicaRefused, text
+		}
+		return protocol.ReplicaOtherPrimary, text
+	case isPeerPrimary && primary == "":
+		return protocol.ReplicaOtherPrimary, fmt.Sprintf("%s is the key's primary region, but %s has not followed it "+
+			"since it was restored: run %s", o.Region, o.self, rejoin)
 	case primary == "":
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.self, "")
 	case o.hasKey() && r.PrimaryRegion == "":
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.Region, "")
 	case o.hasKey() && r.PrimaryRegion != primary:
-		return protocol.ReplicaOtherPrimary, fmt.Sprintf("the key's primary region is %s according to %s, but %s according "+
-			"to %s: run meridian key promote in the region that should be primary", r.PrimaryRegion, o.Region, primary, o.self)
-	case r.Refusal == storepb.Refusal_KEY_DELETED && o.key.Replication.GetOrder().GetKind() == storepb.Order_DELETE:
+		return protocol.ReplicaOtherPrimary, fmt.Sprintf("the key's primary region is %s according to %s, but %s "+
+			"according to %s: run meridian key promote in the region that should be primary",
+			r.PrimaryRegion, o.Region, primary, o.self)
+	}
+	return "", ""
+}
+
+// copyProblem returns what is wrong with the copy in a region that agrees on the key's primary region.
+func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
+	r := o.Report
+	order := o.key.Replication.GetOrder()
+	isDeleted := order.GetKind() == storepb.Order_DELETE
+	// Otherwise the region may simply have received a later share.
+	isCurrent := !replica.IsQuery(o.key.share) && r.GetRevision() <= o.key.share.Revision
+	// A state that an order has set, or that both regions have, is intended.
+	hasSameOrder := r.GetOrderRevision() == order.GetRevision()
+	hasOwnState := !isDeleted && hasSameOrder && store.KeyState(r.GetState()) != o.key.State
+	switch {
+	case r.Refusal == storepb.Refusal_KEY_DELETED && isDeleted:
 		return "", ""
 	case r.Refusal != storepb.Refusal_NOT_REFUSED:
 		return protocol.ReplicaRefused, Explain(r.Refusal, o.Region, r.PrimaryRegion)
 	case !o.hasKey():
 		return protocol.ReplicaLacksKey, o.Region + " lacks the key"
 	case len(r.MissingVersions) > 0:
-		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions", o.Region, len(r.MissingVersions))
+		return protocol.ReplicaLacksVersion, fmt.Sprintf("%s lacks %d of the key's versions",
+			o.Region, len(r.MissingVersions))
 	case isCurrent && r.OrderRevision > o.key.share.Order.GetRevision():
-		return protocol.ReplicaRefused, fmt.Sprintf("%s obeys a later order from a former primary region: disable or enable "+
-			"the key everywhere again", o.Region)
+		return protocol.ReplicaRefused, o.Region + " obeys a later order from a former primary region: disable or " +
+			"enable the key everywhere again"
 	case isCurrent && r.ExtraVersions > 0:
-		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: promote it "+
-			"once, so that it sends them", o.Region, r.ExtraVersions)
+		return protocol.ReplicaExtraVersion, fmt.Sprintf("%s has %d versions that the primary region lacks: "+
+			"promote it once, so that it sends them", o.Region, r.ExtraVersions)
+	case hasOwnState && (r.State == storepb.KeyState_PENDING_DELETION || r.State == storepb.KeyState_PENDING_IMPORT):
+		state := store.KeyState(r.State).String()
+		return protocol.ReplicaUnusable, protocol.ExplainRegionalState(o.key.ID.String(), o.Region, state)
 	case len(r.AliasConflicts) > 0:
 		return protocol.ReplicaAliasConflict, o.describeAliasConflicts()
 	}
@@ -98,7 +150,7 @@ func (o *Outcome) describeAliasConflicts() string {
 
 // reason says why the region has not acknowledged something.
 func (o *Outcome) reason() string {
-	if _, text := o.Problem(); text != "" {
+	if kind, text := o.Problem(); kind != "" && kind != protocol.ReplicaUnusable {
 		return text
 	}
 	return o.Region + " has seen a later change of the key"

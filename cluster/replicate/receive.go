@@ -56,8 +56,8 @@ func (s *Service) Receive(
 // the sender's leader deliver the same change.
 func wasOvertaken(c *storepb.SyncReplicas, reports []*storepb.KeyReport) bool {
 	for i, r := range reports {
-		lacksNothing := r.PrimaryRegion == c.From && r.Refusal == storepb.Refusal_NOT_REFUSED && len(r.MissingVersions) == 0
-		if lacksNothing && !r.Complete && !replica.IsQuery(c.Keys[i]) {
+		isAccepted := r.PrimaryRegion == c.From && r.Refusal == storepb.Refusal_NOT_REFUSED
+		if isAccepted && len(r.MissingVersions) == 0 && !r.Complete && !replica.IsQuery(c.Keys[i]) {
 			return true
 		}
 	}

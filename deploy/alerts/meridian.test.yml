@@ -712,6 +712,7 @@ tests:
       - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="e", problem="other_primary"}', values: "1x11" }
       - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="f", problem="extra_version"}', values: "1x11" }
       - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="g", problem="alias_conflict"}', values: "1x11" }
+      - { series: 'meridian_replica_problem_keys{job="meridian-a", instance="n1", peer="h", problem="unusable"}', values: "1x11" }
     alert_rule_test:
       - { alertname: MeridianReplicaIncomplete, eval_time: 9m, exp_alerts: [] }
       - alertname: MeridianReplicaIncomplete
@@ -728,6 +729,10 @@ tests:
           - exp_labels: { severity: ticket, job: meridian-a, peer: d }
             exp_annotations:
               summary: "d lacks or refuses keys or key versions of meridian-a: a failover may not decrypt everything"
+              runbook_url: docs/runbooks/replica-incomplete.md
+          - exp_labels: { severity: ticket, job: meridian-a, peer: h }
+            exp_annotations:
+              summary: "h lacks or refuses keys or key versions of meridian-a: a failover may not decrypt everything"
               runbook_url: docs/runbooks/replica-incomplete.md
       - { alertname: MeridianPrimaryRegionDiffers, eval_time: 9m, exp_alerts: [] }
       - alertname: MeridianPrimaryRegionDiffers

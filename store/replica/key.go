@@ -211,9 +211,9 @@ func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
 	applyOrder(k, &storepb.Order{Kind: kind, Revision: r.Revision, Days: days}, env)
 }
 
-// isLater reports whether an order replaces the last one. Two regions that both act as primary can give different orders
+// IsLater reports whether an order replaces the last one. Two regions that both act as primary can give different orders
 // at the same revision. Then the stricter order wins, so that an acknowledged disable holds.
-func isLater(order, last *storepb.Order) bool {
+func IsLater(order, last *storepb.Order) bool {
 	return cmp.Or(cmp.Compare(order.GetRevision(), last.GetRevision()), cmp.Compare(order.GetKind(), last.GetKind())) > 0
 }
 
@@ -222,7 +222,7 @@ func isLater(order, last *storepb.Order) bool {
 // a deletion that an order has started, because this region may have missed the order that did so.
 func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 	r := k.Replication
-	if !isLater(order, r.Order) {
+	if !IsLater(order, r.Order) {
 		return
 	}
 	before := State(k)

@@ -731,6 +731,7 @@ type KeyReport struct {
 	Final           bool                   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`        // the region has accepted the share in a command that all its nodes have applied
 	Complete        bool                   `protobuf:"varint,10,opt,name=complete,proto3" json:"complete,omitempty"` // final, and at that command the region held every version
 	Versions        uint32                 `protobuf:"varint,11,opt,name=versions,proto3" json:"versions,omitempty"`
+	SenderRemoved   bool                   `protobuf:"varint,12,opt,name=sender_removed,json=senderRemoved,proto3" json:"sender_removed,omitempty"` // the region's list of the key's regions lacks the sender
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -842,6 +843,13 @@ func (x *KeyReport) GetVersions() uint32 {
 	return 0
 }
 
+func (x *KeyReport) GetSenderRemoved() bool {
+	if x != nil {
+		return x.SenderRemoved
+	}
+	return false
+}
+
 var File_store_storepb_replica_proto protoreflect.FileDescriptor
 
 const file_store_storepb_replica_proto_rawDesc = "" +
@@ -897,7 +905,7 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\fSyncMaterial\x12;\n" +
 	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\"=\n" +
 	"\fSyncResponse\x12-\n" +
-	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\"\xa1\x03\n" +
+	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\"\xc8\x03\n" +
 	"\tKeyReport\x121\n" +
 	"\arefusal\x18\x01 \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12%\n" +
@@ -910,7 +918,8 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\x05final\x18\t \x01(\bR\x05final\x12\x1a\n" +
 	"\bcomplete\x18\n" +
 	" \x01(\bR\bcomplete\x12\x1a\n" +
-	"\bversions\x18\v \x01(\rR\bversions*\xa4\x02\n" +
+	"\bversions\x18\v \x01(\rR\bversions\x12%\n" +
+	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved*\xa4\x02\n" +
 	"\aRefusal\x12\x0f\n" +
 	"\vNOT_REFUSED\x10\x00\x12\x11\n" +
 	"\rOTHER_PRIMARY\x10\x01\x12\x0e\n" +

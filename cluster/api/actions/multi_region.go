@@ -11,11 +11,20 @@ import (
 func MultiRegionFields(prefix string) []ResponseField {
 	prefix += "MultiRegion."
 	return []ResponseField{
-		{Path: prefix + "PrimaryRegion", Type: "string", Note: "MultiRegion is Meridian's own, and present only if the " +
-			"key has ever been replicated. PrimaryRegion is empty after that region has been restored"},
-		{Path: prefix + "Regions.RegionId[]", Type: "string", Note: "lacks this region if its copy was removed from the key"},
-		{Path: prefix + "Order", Type: "string", Note: "the last change with Scope=all: enable, disable, delete or empty"},
-		{Path: prefix + "PendingKeyVersion", Type: "string", Note: "the version that waits for other regions, or empty"},
+		{Path: prefix + "PrimaryRegion", Type: "string", Note: "MultiRegion is Meridian's own, and present only " +
+			"if the key has ever been replicated. PrimaryRegion is empty after that region has been restored"},
+		{
+			Path: prefix + "Regions.RegionId[]", Type: "string",
+			Note: "lacks this region if its copy was removed from the key",
+		},
+		{
+			Path: prefix + "Order", Type: "string",
+			Note: "the last change with Scope=all: enable, disable, delete or empty",
+		},
+		{
+			Path: prefix + "PendingKeyVersion", Type: "string",
+			Note: "the version that waits for other regions, or empty",
+		},
 	}
 }
 

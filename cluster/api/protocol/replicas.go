@@ -1,5 +1,7 @@
 package protocol
 
+import "fmt"
+
 // OrderResult says what became of a change with Scope=all in one region.
 type OrderResult string
 
@@ -22,6 +24,8 @@ const (
 	ReplicaLacksVersion  ReplicaProblem = "lacks_version"
 	ReplicaExtraVersion  ReplicaProblem = "extra_version" // it has a version that the primary region lacks
 	ReplicaAliasConflict ReplicaProblem = "alias_conflict"
+	ReplicaUnusable      ReplicaProblem = "unusable"    // its copy is pending deletion, or lacks its imported material
+	ReplicaLocalFault    ReplicaProblem = "local_fault" // a fault of the asking region, not of the other
 )
 
 // EventSendKeyMaterial is the action of the audit record that a region writes before it sends key versions to another.
@@ -32,3 +36,20 @@ const LinkKeyPrefix = "link:"
 
 // PermissionReplicateKey allows adding and removing the replicas of a key, promoting them, and changes with Scope=all.
 const PermissionReplicateKey = "meridian:ReplicateKey"
+
+// ExplainRegionalState says why a region's own state keeps a key from serving there, and what to do. It returns "" for
+// the state Enabled.
+func ExplainRegionalState(key, region, state string) string {
+	switch state {
+	case "Disabled":
+		return fmt.Sprintf("the key was disabled in %s alone: run meridian key enable %s --here --region %[1]s",
+			region, key)
+	case "PendingDeletion":
+		return fmt.Sprintf("the key is pending deletion in %s, and does not decrypt there: run "+
+			"meridian key undelete %s --here --region %[1]s", region, key)
+	case "PendingImport":
+		return fmt.Sprintf("%s lacks the key's imported material, and does not decrypt: run meridian key import %s "+
+			"--region %[1]s", region, key)
+	}
+	return ""
+}

@@ -8,7 +8,7 @@ type ReplicationStatus struct {
 	ExportKeys bool     `json:"export_keys"`      // the node's setting export.keys
 
 	// Only the leader compares keys with other regions, so only the leader sets the following fields.
-	HasReplicas bool                 `json:"has_replicas,omitempty"` // this is the primary region of a key with replicas
+	HasReplicas bool                 `json:"has_replicas,omitempty"` // a key here is primary and has replicas
 	Problems    []ReplicationProblem `json:"problems,omitempty"`     // sorted by region and kind
 	Pending     int                  `json:"pending_versions,omitempty"`
 	PendingAge  time.Duration        `json:"pending_age_ns,omitempty"` // of the oldest pending version

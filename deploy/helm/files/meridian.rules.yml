@@ -298,7 +298,7 @@ groups:
           summary: "{{ $labels.job }} cannot reach {{ $labels.peer }}: rotations and changes of multi-region keys wait for it"
           runbook_url: docs/runbooks/replica-unreachable.md
       - alert: MeridianReplicaIncomplete
-        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem=~"lacks_key|lacks_version|refused"}[3m])) > 0
+        expr: max by (job, peer) (max_over_time(meridian_replica_problem_keys{problem=~"lacks_key|lacks_version|refused|unusable"}[3m])) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:

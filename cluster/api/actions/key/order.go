@@ -14,15 +14,21 @@ import (
 
 var scopeParam = actions.ParamSpec{
 	Name: "Scope", Enum: []string{"region", "all"}, Default: "region",
-	Note: "Meridian's own. In the primary region of a multi-region key, all changes the key in every region, and also " +
-		"needs the permission " + protocol.PermissionReplicateKey,
+	Note: "Meridian's own. In the primary region of a multi-region key, all changes the key in every region, and " +
+		"also needs the permission " + protocol.PermissionReplicateKey,
 }
 
 var orderFields = []actions.ResponseField{
-	{Path: "Regions.Region[].RegionId", Type: "string", Note: "only with Scope=all: each region of the key, this one first"},
-	{Path: "Regions.Region[].Result", Type: "string", Note: "done, refused, or unknown after five seconds without a response"},
+	{
+		Path: "Regions.Region[].RegionId", Type: "string",
+		Note: "only with Scope=all: each region of the key, this one first",
+	},
+	{
+		Path: "Regions.Region[].Result", Type: "string",
+		Note: "done, refused, or unknown after five seconds without a response",
+	},
 	{Path: "Regions.Region[].KeyState", Type: "string", Note: "empty if it is unknown"},
-	{Path: "Regions.Region[].Reason", Type: "string", Note: "empty if Result is done"},
+	{Path: "Regions.Region[].Reason", Type: "string", Note: "why Result is not done, or why the key does not serve"},
 }
 
 func isOrder(c *actions.Call) bool { return c.Param(scopeParam.Name) == "all" }
@@ -45,6 +51,13 @@ func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) e
 		return err
 	}
 	write := func(region string, result protocol.OrderResult, state, reason string) {
+		if result == protocol.OrderDone && order.Kind == storepb.Order_ENABLE {
+			reason = protocol.ExplainRegionalState(id.String(), region, state)
+			// A cancellation has succeeded even if the key was out of use before its deletion.
+			if reason != "" && (!order.CancelDeletion || state == store.PendingDeletion.String()) {
+				result = protocol.OrderRefused
+			}
+		}
 		c.Response.Item()
 		c.Response.Text("RegionId", region)
 		c.Response.Text("Result", string(result))

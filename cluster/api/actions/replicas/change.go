@@ -48,14 +48,16 @@ var replicateKeyAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionReplicateKey,
 	DryRun:  true,
-	Summary: "Adds a replica of a key in a linked region. The call succeeds once that region holds every version and all " +
-		"other replicas know of it, and can be repeated. A key can be in " + actions.Decimal(replica.MaxRegions) + " regions.",
+	Summary: "Adds a replica of a key in a linked region. The call succeeds once that region holds every version " +
+		"and all other replicas know of it, and can be repeated. A key can be in " +
+		actions.Decimal(replica.MaxRegions) + " regions.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
 		regionParam,
 		{
 			Name: "KeepAliasConflicts", Type: actions.TypeBoolean, Default: "false",
-			Note: "add the replica even if an alias of the key names another key in that region; that alias stays as it is",
+			Note: "add the replica even if an alias of the key names another key in that region; " +
+				"that alias stays as it is",
 		},
 		actions.DryRunParam,
 	},
@@ -65,12 +67,16 @@ var replicateKeyAction = actions.Action{
 	},
 	ResponseFields: []actions.ResponseField{
 		keyIDField,
-		{Path: "KeyState", Type: "string", Note: "of the replica, which starts Disabled if the key is, or has a key policy"},
+		{
+			Path: "KeyState", Type: "string",
+			Note: "of the replica, which starts Disabled if the key is, or has a key policy",
+		},
 		{Path: "Versions", Type: "integer", Note: "the number of versions that the replica holds"},
 		{Path: "AliasConflicts.AliasName[]", Type: "string"},
 	},
 	Errors: slices.Concat(changeErrors, actions.DryRunErrors, []string{
-		protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport, protocol.CodeRejectedReplicationPending,
+		protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport,
+		protocol.CodeRejectedReplicationPending,
 	}),
 	Handle: handleReplicateKey,
 }
@@ -98,13 +104,14 @@ func handleReplicateKey(ctx context.Context, c *actions.Call) error {
 var removeKeyReplicaAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRemoveKeyReplica,
-	Summary: "Removes a region from a key, and abandons a pending version. That region keeps its copy, but gets no new " +
-		"versions. The call succeeds once all other replicas know, and can be repeated.",
-	Params: []actions.ParamSpec{actions.AnyKeyParam, regionParam},
+	DryRun:  true,
+	Summary: "Removes a region from a key, and abandons a pending version. That region keeps its copy, but gets no " +
+		"new versions. The call succeeds once all other replicas know, and can be repeated.",
+	Params: []actions.ParamSpec{actions.AnyKeyParam, regionParam, actions.DryRunParam},
 	ResponseFields: []actions.ResponseField{
 		keyIDField, {Path: "Told", Type: "boolean", Note: "the removed region has received the news"},
 	},
-	Errors: slices.Concat(changeErrors, []string{protocol.CodeRejectedReplicationPending}),
+	Errors: slices.Concat(changeErrors, actions.DryRunErrors, []string{protocol.CodeRejectedReplicationPending}),
 	Handle: handleRemoveKeyReplica,
 }
 
@@ -113,7 +120,17 @@ func handleRemoveKeyReplica(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	told, err := c.Config().Replicas.Remove(ctx, id, c.Param("Region"), c.Proposer(actions.WriteSubject{Key: id}))
+	region := c.Param("Region")
+	propose := c.Proposer(actions.WriteSubject{Key: id})
+	if c.IsDryRun() { // Remove makes its checks, and stops at the command
+		propose = func(context.Context, *storepb.Command) (*storepb.Result, error) {
+			if region == c.Config().RegionID {
+				return nil, &replicate.RejectedError{Text: replicate.Explain(storepb.Refusal_IS_PRIMARY, region, "")}
+			}
+			return nil, actions.ErrDryRun()
+		}
+	}
+	told, err := c.Config().Replicas.Remove(ctx, id, region, propose)
 	if err := finish(c, id, err); err != nil {
 		return err
 	}
@@ -125,8 +142,9 @@ var updatePrimaryRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionUpdatePrimaryRegion,
 	DryRun:  true,
-	Summary: "Sets the region that a key follows in this region. Naming this region promotes it, which needs a response " +
-		"without a later change from every region of the key that is not lost. Call it in the other regions first.",
+	Summary: "Sets the region that a key follows in this region. Naming this region promotes it, which needs a " +
+		"response without a later change from every region of the key that is not lost. Call it in the other regions " +
+		"first.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
 		regionParam,
@@ -150,7 +168,9 @@ func handleUpdatePrimaryRegion(ctx context.Context, c *actions.Call) error {
 	primary := c.Param("Region")
 	lost := strings.FieldsFunc(c.Param("Lost"), func(r rune) bool { return r == ',' })
 	propose := c.Proposer(actions.WriteSubject{Key: id, Errors: actions.ResultErrors{
-		storepb.Code_KEY_STATE: &replicate.RejectedError{Text: "the key is being deleted in this region alone: cancel that first"},
+		storepb.Code_KEY_STATE: &replicate.RejectedError{
+			Text: "the key is being deleted in this region alone: cancel that first",
+		},
 	}})
 	switch {
 	case primary == c.Config().RegionID:

@@ -29,8 +29,9 @@ func comparisonFields(prefix string) []actions.ResponseField {
 		{Path: other + "PrimaryRegion", Type: "string", Note: "the region that it follows"},
 		{Path: other + "Versions", Type: "integer"},
 		{Path: other + "Problem", Type: "string", Note: "empty, unreachable, refused, other_primary, lacks_key, " +
-			"lacks_version, extra_version or alias_conflict"},
+			"lacks_version, extra_version, alias_conflict, unusable or local_fault"},
 		{Path: other + "Reason", Type: "string", Note: "describes the problem"},
+		{Path: other + "AliasConflicts.AliasName[]", Type: "string", Note: "the aliases that name other keys there"},
 	})
 }
 
@@ -47,13 +48,15 @@ func writeComparison(c *actions.Call, k replicate.Comparison) {
 		c.Response.Number("Versions", int64(o.Report.GetVersions()))
 		c.Response.Text("Problem", string(problem))
 		c.Response.Text("Reason", reason)
+		c.WriteStrings("AliasConflicts", "AliasName", o.Report.GetAliasConflicts())
 	})
 }
 
 var describeKeyReplicasAction = actions.Action{
-	Version:        protocol.MeridianVersion,
-	Name:           protocol.ActionDescribeKeyReplicas,
-	Summary:        "Asks the other regions of a key for its condition there. It waits for them for up to five seconds.",
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeKeyReplicas,
+	Summary: "Asks the other regions of a key for its condition there. It waits for them for up to five " +
+		"seconds.",
 	Params:         []actions.ParamSpec{actions.AnyKeyParam},
 	ResponseFields: comparisonFields(""),
 	Errors:         actions.AliasOrKeyErrors,
@@ -84,11 +87,14 @@ var listReplicatedKeysAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionListReplicatedKeys,
 	Summary: "Lists the keys that have ever been replicated, " + actions.Decimal(replicate.MaxKeysPerRequest) +
-		" at a time, in the order of their last change. A key that changes during the listing appears again. Keys that " +
-		"the caller may not describe are left out.",
+		" at a time, in the order of their last change. A key that changes during the listing appears again. " +
+		"Keys that the caller may not describe are left out.",
 	Params: []actions.ParamSpec{
 		{Name: "Marker", Max: 64, Note: "from the previous response"},
-		{Name: "Live", Type: actions.TypeBoolean, Default: "false", Note: "ask the other regions too, to fill in Replicas"},
+		{
+			Name: "Live", Type: actions.TypeBoolean, Default: "false",
+			Note: "ask the other regions too, to fill in Replicas",
+		},
 	},
 	ResponseFields: append(comparisonFields("Keys.Key[]."),
 		actions.ResponseField{Path: "Marker", Type: "string", Note: "empty after the last page"}),

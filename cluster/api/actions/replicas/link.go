@@ -3,8 +3,6 @@ package replicas
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -20,8 +18,8 @@ var linkRegionAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionLinkRegion,
 	Summary: "Links this region with a trusted one, so that they can replicate keys to each other, and pins that " +
-		"region's transport key. Call it in one region, then in the other with the Invitation from the first response. " +
-		"Each linking makes a new secret.",
+		"region's transport key. Call it in one region, then in the other with the Invitation from the first " +
+		"response. Each linking makes a new secret.",
 	Params: []actions.ParamSpec{
 		regionParam,
 		{
@@ -35,7 +33,9 @@ var linkRegionAction = actions.Action{
 	ResponseFields: []actions.ResponseField{
 		{Path: "Invitation", Type: "base64", Note: "the secret, encrypted to PublicKey; empty if the request had one"},
 	},
-	Errors: []string{protocol.CodeInvalidParameter, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation},
+	Errors: []string{
+		protocol.CodeInvalidParameter, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation,
+	},
 	Handle: handleLinkRegion,
 }
 
@@ -81,26 +81,9 @@ func handleSyncKeys(ctx context.Context, c *actions.Call) error {
 	propose := c.Proposer(actions.WriteSubject{})
 	reply, err := c.Config().Replicas.Receive(ctx, from, c.Identity.Secret, c.Body,
 		func(ctx context.Context, command *storepb.Command) (*storepb.Result, error) {
-			recordSync(c, command.GetSyncReplicas())
-			return propose(ctx, command)
+			return proposeAndRecord(ctx, c, command, propose)
 		})
 	c.Response.Base64("Response", reply.Response)
 	c.Response.Base64("Mac", reply.MAC)
 	return err
-}
-
-// recordSync adds the keys and the received versions of a command to the audit record, with their last orders.
-func recordSync(c *actions.Call, sync *storepb.SyncReplicas) {
-	c.Record.AddParam(actions.ParamFrom, sync.From)
-	for _, v := range sync.Versions {
-		c.Record.AddKeyVersion(crypto.KeyID(v.KeyId), crypto.VersionID(v.VersionId))
-	}
-	var orders []string
-	for _, share := range sync.Keys {
-		c.Record.AddKeyBytes(share.KeyId)
-		if order := share.Order; order != nil {
-			orders = append(orders, fmt.Sprintf("%s:%s:%d", crypto.KeyID(share.KeyId), order.Kind, order.Revision))
-		}
-	}
-	c.Record.AddParam("Orders", strings.Join(orders, ","))
 }

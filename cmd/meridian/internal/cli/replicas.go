@@ -28,12 +28,22 @@ type ReplicatedKey struct {
 	KeyId, KeyState string
 	Versions        int
 	MultiRegion     *MultiRegion // nil if the key has never been replicated
-	Replicas        struct {
-		Replica []struct {
-			RegionId, KeyState, PrimaryRegion, Problem, Reason string
-			Versions                                           int
-		}
-	}
+	Replicas        struct{ Replica []Replica }
+}
+
+// Replica is the condition of a key in another region.
+type Replica struct {
+	RegionId, KeyState, PrimaryRegion, Reason string
+	Problem                                   protocol.ReplicaProblem
+	Versions                                  int
+	AliasConflicts                            struct{ AliasName []string }
+}
+
+// DescribeReplicas makes the session's region ask the other regions of a key for its condition there.
+func (s *Session) DescribeReplicas(ctx context.Context, ref string) (ReplicatedKey, ResponseInfo, error) {
+	var k ReplicatedKey
+	resp, err := s.CallMeridian(ctx, protocol.ActionDescribeKeyReplicas, map[string]string{"KeyId": ref}, &k)
+	return k, NewResponseInfo(resp), err
 }
 
 // ReplicatedKeys lists the keys of the session's region that have ever been replicated. If live is set, the region also
@@ -70,7 +80,7 @@ func (s *Session) ReplicatedKeys(ctx context.Context, live bool) ([]ReplicatedKe
 type KeyRegions struct {
 	Primary        string   `json:"primary_region"` // empty after that region has been restored
 	Regions        []string `json:"regions"`
-	LastOrder      string   `json:"last_order,omitempty"` // the last change with --everywhere: enable, disable or delete
+	LastOrder      string   `json:"last_order,omitempty"` // with --everywhere: enable, disable or delete
 	PendingVersion string   `json:"pending_version,omitempty"`
 }
 
@@ -104,15 +114,16 @@ func (r *KeyRegions) String() string {
 // copy that a removed region keeps.
 func (k Key) IsShared() bool { return k.MultiRegion.Has(k.Region) && len(k.MultiRegion.Regions) > 1 }
 
-// CheckPrimary returns an error unless the region that described the key is its primary region. That includes a key that
-// has never been replicated. operation names the thing that needs the primary region.
+// CheckPrimary returns an error unless the region that described the key is its primary region. That includes a key
+// that has never been replicated. operation names the thing that needs the primary region.
 func (k Key) CheckPrimary(operation string) error {
 	switch r := k.MultiRegion; {
 	case r == nil || r.Primary == k.Region:
 		return nil
 	case r.Primary == "":
 		return fmt.Errorf("%s needs the primary region of key %s, which has had none since %s was restored: run "+
-			"meridian key promote %s in the region that should be primary", operation, k.ID, k.Region, k.ID)
+			"meridian key promote %s in the region that should be primary or, if another region has been promoted, "+
+			"meridian key replica add %[4]s --to %[3]s --take-over there", operation, k.ID, k.Region, k.ID)
 	default:
 		return fmt.Errorf("%s needs the primary region of key %s: pass --region %s or, if that region is lost, first "+
 			"run meridian key promote %s --lost %s", operation, k.ID, r.Primary, k.ID, r.Primary)
@@ -128,7 +139,7 @@ func (k Key) regionFields() []string {
 	var primary, removed, order, pending string
 	switch {
 	case r.Primary == "":
-		primary = "none since this region was restored; see meridian key promote"
+		primary = "none since this region was restored; see meridian key replica list"
 	case !r.Has(r.Primary):
 		primary = r.Primary
 	}

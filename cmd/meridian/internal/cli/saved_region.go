@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/textfile"
@@ -21,7 +22,7 @@ func savedRegionPath(home, other string) string {
 }
 
 // SaveTrustedRegion stores the descriptor of a region that home trusts on this host, without any access key. The
-// original is in home's replicated state, which --failover cannot read during an outage.
+// original is in home's replicated state, which commands cannot read during an outage.
 func SaveTrustedRegion(home string, d RegionDescriptor) error {
 	d.AccessKey = AccessKey{}
 	text, err := json.Marshal(d)
@@ -45,7 +46,8 @@ func ForgetTrustedRegion(home, other string) error {
 	return os.Remove(path)
 }
 
-// readSavedRegion reads the descriptor that SaveTrustedRegion stored. The error matches fs.ErrNotExist if there is none.
+// readSavedRegion reads the descriptor that SaveTrustedRegion stored. The error matches fs.ErrNotExist if there is
+// none.
 func readSavedRegion(home, other string) (RegionDescriptor, error) {
 	var d RegionDescriptor
 	path := savedRegionPath(home, other)
@@ -57,4 +59,24 @@ func readSavedRegion(home, other string) (RegionDescriptor, error) {
 		return d, fmt.Errorf("%s: %s; run meridian region trust to rewrite the file", path, jsonProblem(err))
 	}
 	return d, nil
+}
+
+// savedTrust returns the saved descriptors of regions that home trusts, for use while home is down. It returns outage,
+// the error from home, if an id names home itself or a region that this host has not saved.
+func savedTrust(home string, ids []string, outage error) (*Trust, error) {
+	trust := &Trust{ResponseInfo: ResponseInfo{Region: home}}
+	for _, id := range ids {
+		if id == home || !crypto.ValidRegion(id) {
+			return nil, outage
+		}
+		d, err := readSavedRegion(home, id)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, outage
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w; %v", outage, err)
+		}
+		trust.Trusted = append(trust.Trusted, d)
+	}
+	return trust, nil
 }

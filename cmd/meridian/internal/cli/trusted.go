@@ -74,7 +74,8 @@ const TrustCommand = "ssh HOST meridian region describe --with-access-key | meri
 
 // resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home
 // itself, or that of a region that home trusts. If home is this host's node and another region has no access key file,
-// home signs as root unless the flags named its key.
+// home signs as root unless the flags named its key. While this host's region is down, the descriptors that
+// `meridian region trust` saved on this host are used.
 func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
 	// The environment holds only one access key. If another region has no access key file, the environment's key must
 	// be meant for that region, so use the host's own key for the home region.
@@ -89,6 +90,9 @@ func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Rea
 	}
 	defer s.Client.Close()
 	trust, err := s.Trust(ctx)
+	if clierr.ExitCode(err) == clierr.ExitUnavailable && home.IsHostNode() {
+		trust, err = savedTrust(home.Known.ID, ids, err)
+	}
 	if err != nil {
 		return nil, clierr.Wrap(err, "listing trusted regions: ")
 	}

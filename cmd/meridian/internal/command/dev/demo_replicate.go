@@ -10,8 +10,8 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// loseRegion replicates a key, kills every node of its primary region, and decrypts in the second region a data key that
-// is older than the replica.
+// loseRegion replicates a key, kills every node of its primary region, and decrypts in the second region a data key
+// that is older than the replica.
 func (d *demo) loseRegion(ctx context.Context, first, second *devregion.Region) error {
 	const alias = "alias/orders"
 	if err := d.createKey(ctx, first, alias); err != nil {
@@ -54,7 +54,8 @@ func (d *demo) replicate(ctx context.Context, from, to *devregion.Region, alias 
 	}
 	defer c.Close()
 	stepStart := time.Now()
-	resp, err := c.CallMeridian(ctx, protocol.ActionReplicateKey, map[string]string{"KeyId": alias, "Region": to.ID}, nil)
+	params := map[string]string{"KeyId": alias, "Region": to.ID}
+	resp, err := c.CallMeridian(ctx, protocol.ActionReplicateKey, params, nil)
 	if err != nil {
 		return fmt.Errorf("replicating %s to %s: %w", alias, to.ID, err)
 	}

@@ -3,6 +3,7 @@ package key
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -78,15 +79,42 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome st
 		if err != nil {
 			return err
 		}
+		k, err := describeIfVisible(ctx, s, id)
+		if err != nil {
+			return err
+		}
+		isPrimary := k.IsShared() && k.MultiRegion.Primary == k.Region
+		if !isPrimary {
+			warnRegional(s, k, "Only the primary region's aliases are replicated")
+		}
 		if dryRun && !s.Explain {
 			return dryRunSetAlias(ctx, s, subcommand, name, id)
 		}
 		params := map[string]string{"AliasName": name, "KeyId": id}
 		result := changeResult{Done: outcome, Alias: name, Key: id}
-		return applyChange(ctx, s, action, params, result, fmt.Sprintf("%s points to key %s", name, id))
+		err = applyChange(ctx, s, action, params, result, fmt.Sprintf("%s points to key %s", name, id))
+		if err == nil && isPrimary {
+			warnAliasConflicts(ctx, s, k.ID, name)
+		}
+		return err
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
+}
+
+// warnAliasConflicts names the regions of a key in which an alias that was just set keeps naming another key.
+func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
+	k, _, err := s.DescribeReplicas(ctx, id)
+	if err != nil {
+		s.WarnAlways("could not check %s in the key's other regions: %v", alias, err)
+		return
+	}
+	for _, r := range k.Replicas.Replica {
+		if slices.Contains(r.AliasConflicts.AliasName, alias) {
+			s.WarnAlways("In %s, %s names another key, so this command does not affect that region. To change that: "+
+				"meridian alias delete %[2]s --region %[1]s", r.RegionId, alias)
+		}
+	}
 }
 
 // dryRunSetAlias prints the effect that `alias create` or `alias retarget` would have. It fails if the key is pending

@@ -19,6 +19,8 @@ import (
 // maxPolicyBytes is the API's limit on the length of a key policy (see SetKeyPolicy in the API reference).
 const maxPolicyBytes = 32768
 
+const policyIsRegional = "Key policies are regional"
+
 // policyView is the result of `meridian key policy get`.
 type policyView struct {
 	KeyID  string `json:"key_id"`
@@ -132,6 +134,9 @@ func putKeyPolicy(
 			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
+		warnRegional(s, k, policyIsRegional)
+	} else if err := warnIfReplicated(ctx, s, ref, policyIsRegional); err != nil {
+		return err
 	}
 	if err := lint.Check(ctx, s, cli.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
 		return err

@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -27,13 +30,23 @@ type promotedKey struct {
 	Key      string             `json:"key_id"`
 	Regions  []cli.RegionResult `json:"regions"`            // whether each other region follows the new primary region
 	Removed  []string           `json:"removed,omitempty"`  // the regions that the key no longer lists
-	Detached bool               `json:"detached,omitempty"` // this region had been removed, and its copy is now a key of its own
+	Detached bool               `json:"detached,omitempty"` // a removed region's copy is now a key of its own
 }
 
 type promoteFlags struct {
 	lost        []string
 	all, dryRun bool
+
+	// isStalled is set once a key has not reached a region in time. The remaining keys then do not wait.
+	isStalled atomic.Bool
 }
+
+const (
+	// deliveryTimeout is how long a promotion waits for a key's versions to reach its other regions. It exceeds the
+	// leader's longest delay between two attempts.
+	deliveryTimeout      = 35 * time.Second
+	deliveryPollInterval = 100 * time.Millisecond
+)
 
 func newKeyPromoteCommand(v *cli.APICommand) *cobra.Command {
 	var f promoteFlags
@@ -42,7 +55,8 @@ func newKeyPromoteCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Make this region the primary region of a replicated key",
 		Long: `Makes the region that the command calls (--region) the key's primary region, and
 tells the key's other regions, the old primary region first. That needs an access
-key for each of them. The command can be repeated.
+key for each of them. A region is done once it holds every version of the key.
+The command can be repeated.
 
 Encrypting and decrypting never need a promotion. Rotating, --everywhere, and
 adding or removing replicas do, once the primary region is gone.
@@ -61,7 +75,8 @@ removed from the key. If one returns, add it again with
 		return f.run(ctx, s, others, args)
 	})
 	c.Flags().BoolVar(&f.all, "all", false, "promote every key that this region shares with another")
-	c.Flags().StringSliceVar(&f.lost, "lost", nil, "remove this `REGION` from the key without asking it; may be repeated")
+	c.Flags().StringSliceVar(&f.lost, "lost", nil,
+		"remove this `REGION` from the key without asking it; may be repeated")
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("lost", v.Complete(otherRegions)) // fails only for an unknown flag
 	return c
@@ -119,7 +134,8 @@ func (f *promoteFlags) promote(
 	for _, region := range followers {
 		err := others.follow(ctx, region, k, f.dryRun)
 		if err != nil && region == k.MultiRegion.Primary {
-			return nil, clierr.Wrap(err, "the key was not promoted, because its primary region %s was not told: ", region)
+			return nil, clierr.Wrap(err, "the key was not promoted, because its primary region %s was not told: ",
+				region)
 		}
 		result.Regions = append(result.Regions, followResult(region, err))
 	}
@@ -127,8 +143,60 @@ func (f *promoteFlags) promote(
 		if err := f.promoteHere(ctx, s, k, false); err != nil {
 			return nil, clierr.Wrap(err, "the promotion is not finished (run the same command again): ")
 		}
+		if err := f.awaitVersions(ctx, s, result); err != nil {
+			return nil, clierr.Wrap(err, "the key is promoted, but its other regions could not be checked: ")
+		}
 	}
 	return result, cli.CheckAllDone(result.Regions, "the key cannot rotate until you repeat the command successfully")
+}
+
+// awaitVersions waits until the regions that follow the new primary region hold all its versions. It corrects the
+// result of each region that does not.
+func (f *promoteFlags) awaitVersions(ctx context.Context, s *cli.Session, result *promotedKey) error {
+	following := map[string]*cli.RegionResult{}
+	for i, r := range result.Regions {
+		if r.Result == protocol.OrderDone {
+			following[r.Region] = &result.Regions[i]
+		}
+	}
+	deadline := time.Now().Add(deliveryTimeout)
+	for len(following) > 0 {
+		k, _, err := s.DescribeReplicas(ctx, result.Key)
+		if err != nil {
+			return err
+		}
+		isWaiting := false
+		for _, r := range k.Replicas.Replica {
+			if region := following[r.RegionId]; region != nil {
+				region.Result = deliveryResult(r.Problem)
+				region.Reason = r.Reason
+				isWaiting = isWaiting || region.Result == protocol.OrderUnknown
+			}
+		}
+		if !isWaiting {
+			return nil
+		}
+		if f.isStalled.Load() || time.Now().After(deadline) {
+			f.isStalled.Store(true)
+			return nil
+		}
+		if err := wait.Sleep(ctx, deliveryPollInterval, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deliveryResult returns the result of a promotion in a region that has this problem afterwards.
+func deliveryResult(problem protocol.ReplicaProblem) protocol.OrderResult {
+	switch problem {
+	case protocol.ReplicaLacksKey, protocol.ReplicaLacksVersion,
+		protocol.ReplicaUnreachable, protocol.ReplicaLocalFault:
+		return protocol.OrderUnknown
+	case protocol.ReplicaRefused, protocol.ReplicaOtherPrimary:
+		return protocol.OrderRefused
+	}
+	return protocol.OrderDone
 }
 
 // promoteHere calls UpdatePrimaryRegion in the region that described the key.
@@ -187,7 +255,8 @@ func (view promotedKeys) write(w io.Writer, quiet bool) {
 	}
 	slices.Sort(removed)
 	for _, region := range slices.Compact(removed) {
-		fmt.Fprintf(w, "! %s still holds the current versions. If it may be in the wrong hands, rotate these keys.\n", region)
+		fmt.Fprintf(w, "! %s still holds the current versions. If it may be in the wrong hands, rotate these keys.\n",
+			region)
 		fmt.Fprintf(w, "  to add it again: meridian key replica add --all --to %s --take-over --region %s\n",
 			region, view.Primary)
 	}
@@ -203,7 +272,8 @@ func (k *promotedKey) write(w io.Writer, primary string, dryRun bool) {
 		return dryRun && r.Result == protocol.OrderDone
 	}))
 	if k.Detached {
-		fmt.Fprintf(w, "! %s had been removed from the key, so its copy %s independent of the other regions\n", primary, is)
+		fmt.Fprintf(w, "! %s had been removed from the key, so its copy %s independent of the other regions\n",
+			primary, is)
 	}
 	for _, region := range k.Removed {
 		fmt.Fprintf(w, "  %s %s removed\n", region, is)

@@ -33,6 +33,9 @@ protection is turned off with --off. A protected key can still be disabled, and
 		if err != nil {
 			return err
 		}
+		if err := warnIfReplicated(ctx, s, id, "Deletion protection is regional"); err != nil {
+			return err
+		}
 		outcome := "protected"
 		if off {
 			outcome = "no longer protected"

@@ -44,7 +44,7 @@ type replicaList struct {
 type replicaRow struct {
 	Key      string `json:"key_id"`
 	Region   string `json:"region"`
-	Role     string `json:"role"`            // primary, replica or removed, according to the region that was asked
+	Role     string `json:"role"`            // primary, replica, removed, or unknown after a restore
 	State    string `json:"state,omitempty"` // empty if the region lacks the key or did not respond
 	Versions int    `json:"versions"`
 	Problem  string `json:"problem,omitempty"` // such as unreachable or lacks_version; see DescribeKeyReplicas
@@ -81,7 +81,9 @@ is wrong. Without KEY, it lists all keys that have ever been replicated.`,
 }
 
 // compareReplicas asks all regions about the key in args or, if there is none, about every replicated key.
-func compareReplicas(ctx context.Context, s *cli.Session, args []string) ([]cli.ReplicatedKey, cli.ResponseInfo, error) {
+func compareReplicas(
+	ctx context.Context, s *cli.Session, args []string,
+) ([]cli.ReplicatedKey, cli.ResponseInfo, error) {
 	if len(args) == 0 {
 		return s.ReplicatedKeys(ctx, true)
 	}
@@ -89,27 +91,54 @@ func compareReplicas(ctx context.Context, s *cli.Session, args []string) ([]cli.
 	if err != nil {
 		return nil, cli.ResponseInfo{}, err
 	}
-	var k cli.ReplicatedKey
-	resp, err := s.CallMeridian(ctx, protocol.ActionDescribeKeyReplicas, map[string]string{"KeyId": ref}, &k)
-	return []cli.ReplicatedKey{k}, cli.NewResponseInfo(resp), err
+	k, info, err := s.DescribeReplicas(ctx, ref)
+	return []cli.ReplicatedKey{k}, info, err
 }
 
 // replicaRows returns a row for each region of a key, starting with the region here, which has described it.
 func replicaRows(k cli.ReplicatedKey, here string) []replicaRow {
-	role := func(region string) string {
-		switch {
-		case k.MultiRegion == nil || k.MultiRegion.PrimaryRegion == region:
-			return "primary"
-		case k.MultiRegion.Has(region):
-			return "replica"
-		}
-		return "removed"
+	own := replicaRow{Key: k.KeyId, Region: here, Role: replicaRole(k, here), State: k.KeyState, Versions: k.Versions}
+	if isUnusableAlone(k) {
+		own.Problem = string(protocol.ReplicaUnusable)
+		own.Reason = protocol.ExplainRegionalState(k.KeyId, here, k.KeyState)
 	}
-	rows := []replicaRow{{Key: k.KeyId, Region: here, Role: role(here), State: k.KeyState, Versions: k.Versions}}
+	rows := []replicaRow{own}
 	for _, r := range k.Replicas.Replica {
-		rows = append(rows, replicaRow{k.KeyId, r.RegionId, role(r.RegionId), r.KeyState, r.Versions, r.Problem, r.Reason})
+		role := replicaRole(k, r.RegionId)
+		rows = append(rows, replicaRow{k.KeyId, r.RegionId, role, r.KeyState, r.Versions, string(r.Problem), r.Reason})
 	}
 	return rows
+}
+
+// isUnusableAlone reports whether the copy in the region that described a key is pending deletion or lacks its imported
+// material, while another region still uses the key.
+func isUnusableAlone(k cli.ReplicatedKey) bool {
+	isUnusable := k.KeyState == "PendingDeletion" || k.KeyState == "PendingImport"
+	isInUse := func(r cli.Replica) bool { return r.KeyState == "Enabled" || r.KeyState == "Disabled" }
+	return isUnusable && slices.ContainsFunc(k.Replicas.Replica, isInUse) && k.MultiRegion.Order != "delete"
+}
+
+// replicaRole returns the role of a region according to the region that described the key. If that region has been
+// restored and knows no primary region, the other regions' own claims count.
+func replicaRole(k cli.ReplicatedKey, region string) string {
+	if k.MultiRegion == nil {
+		return "primary"
+	}
+	primary := k.MultiRegion.PrimaryRegion
+	for _, r := range k.Replicas.Replica {
+		if primary == "" && r.PrimaryRegion == r.RegionId {
+			primary = r.RegionId
+		}
+	}
+	switch {
+	case region == primary:
+		return "primary"
+	case !k.MultiRegion.Has(region):
+		return "removed"
+	case k.MultiRegion.PrimaryRegion == "":
+		return "unknown"
+	}
+	return "replica"
 }
 
 func (r replicaRow) cells() []string {
@@ -145,8 +174,8 @@ func checkRegionIsKnown(ctx context.Context, s *cli.Session, region string) erro
 		return nil
 	case err == nil && !slices.Contains(known, region):
 		return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
-			"%q is neither a region of the key nor a trusted region. To list a key's regions: meridian key replica list",
-			region))
+			"%q is neither a region of the key nor a trusted region. To list a key's regions: "+
+				"meridian key replica list", region))
 	}
 	return err
 }

@@ -109,7 +109,7 @@ func (f *replicaAddFlags) add(
 		if err != nil {
 			return nil, err
 		}
-		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it refuses a dry run
+		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it rejects a dry run
 			return result, nil
 		}
 	}
@@ -194,11 +194,13 @@ func (r *addedReplica) write(w io.Writer, region string) {
 	enable := fmt.Sprintf("meridian key enable %s --here --region %s", r.Key, region)
 	switch {
 	case r.State == "PendingDeletion":
-		fmt.Fprintf(w, "! The replica does not decrypt. To cancel its deletion: meridian key undelete %s --here --region %s\n",
+		fmt.Fprintf(w, "! The replica does not decrypt. To cancel its deletion: "+
+			"meridian key undelete %s --here --region %s\n",
 			r.Key, region)
 	case r.State != "Disabled":
 	case isBlockedByOrder(r.before.MultiRegion):
-		fmt.Fprintln(w, "! The key is disabled everywhere. To enable it:", liftOrderCommand(r.Key, r.before.MultiRegion))
+		fmt.Fprintln(w, "! The key is disabled everywhere. To enable it:",
+			liftOrderCommand(r.Key, r.before.MultiRegion))
 	case r.before.State == "Disabled", r.before.MultiRegion.Has(region), r.TakenOver:
 		fmt.Fprintln(w, "! The replica is disabled. To enable it:", enable)
 	default:

@@ -135,8 +135,8 @@ func (r *regionSessions) close() {
 	}
 }
 
-// follow makes a key in another region follow the region that described it. A region that lacks the key needs no change,
-// because it accepts the key from any linked region.
+// follow makes a key in another region follow the region that described it. A region that lacks the key needs no
+// change, because it accepts the key from any linked region.
 func (r *regionSessions) follow(ctx context.Context, region string, k cli.Key, dryRun bool) error {
 	s, err := r.get(ctx, region)
 	if err != nil {

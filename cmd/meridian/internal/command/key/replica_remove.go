@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -57,15 +58,14 @@ func removeReplica(ctx context.Context, s *cli.Session, key, region string, dryR
 	if err != nil {
 		return err
 	}
-	result := removedReplica{Key: k.ID, Removed: region, DryRun: dryRun, ResponseInfo: k.ResponseInfo}
-	if !dryRun || s.Explain {
-		var body struct{ Told bool }
-		params := map[string]string{"KeyId": k.ID, "Region": region}
-		resp, err := s.CallMeridian(ctx, protocol.ActionRemoveKeyReplica, params, &body)
-		if err != nil || s.Explain {
-			return err
-		}
-		result.Told = body.Told
+	var body struct{ Told bool }
+	params := map[string]string{"KeyId": k.ID, "Region": region, "DryRun": strconv.FormatBool(dryRun)}
+	resp, err := s.CallMeridian(ctx, protocol.ActionRemoveKeyReplica, params, &body)
+	if err := cli.IgnorePassedDryRun(err); err != nil || s.Explain {
+		return err
+	}
+	result := removedReplica{Key: k.ID, Removed: region, Told: body.Told, DryRun: dryRun, ResponseInfo: k.ResponseInfo}
+	if !dryRun {
 		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
 	return s.Value(result, func(w io.Writer) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -17,7 +16,7 @@ import (
 const scopeHelp = `A key with replicas needs --everywhere or --here. --everywhere works in the key's
 primary region, and prints a result for each region: done, refused, or unknown if
 the region did not respond within five seconds. That region gets the change when
-it returns. The exit code is 1 after a refusal, and 5 if a result is unknown.`
+it returns. The exit code is 1 if a region refused, and 5 if a result is unknown.`
 
 // scopeFlags say whether a change of a key's state applies to all its regions or only to this one.
 type scopeFlags struct{ everywhere, here bool }
@@ -113,10 +112,35 @@ func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation 
 
 // warnMaterialIsRegional warns that a change of a replicated key's imported material does not reach its other regions.
 func warnMaterialIsRegional(s *cli.Session, k cli.Key) {
+	warnRegional(s, k, "Imported material and its expiry are regional")
+}
+
+// warnRegional warns that a command does not reach the other regions of a replicated key, for the given reason.
+func warnRegional(s *cli.Session, k cli.Key, reason string) {
 	if k.IsShared() {
-		s.WarnAlways("Imported material and its expiry are regional: this command affects only %s. "+
-			"Repeat it in the key's other regions (%s).", k.Region, k.MultiRegion)
+		s.WarnAlways("%s: this command affects only %s. Repeat it in the key's other regions (%s).",
+			reason, k.Region, k.MultiRegion)
 	}
+}
+
+// warnIfReplicated is like warnRegional for a key that has not been described yet.
+func warnIfReplicated(ctx context.Context, s *cli.Session, id, reason string) error {
+	k, err := describeIfVisible(ctx, s, id)
+	warnRegional(s, k, reason)
+	return err
+}
+
+// describeIfVisible describes a key for the sake of a warning. It returns only the id under --explain-api, and if the
+// key is missing or the caller may not describe it: the change itself needs no such permission.
+func describeIfVisible(ctx context.Context, s *cli.Session, id string) (cli.Key, error) {
+	if s.Explain {
+		return cli.Key{ID: id}, nil
+	}
+	k, err := s.Describe(ctx, id)
+	if cli.IsPermissionDenied(err) || isKeyNotFound(err) {
+		return cli.Key{ID: id}, nil
+	}
+	return k, err
 }
 
 // dryRun checks that the state of a key allows a change, and prints what would be done.
@@ -177,18 +201,5 @@ func (f scopeFlags) apply(
 	if err != nil {
 		return err
 	}
-	if action == protocol.ActionEnableKey || action == protocol.ActionCancelKeyDeletion {
-		warnStillDisabled(s, result)
-	}
 	return incomplete
-}
-
-// warnStillDisabled names the regions whose own disable outlasts an order to enable.
-func warnStillDisabled(s *cli.Session, result changeResult) {
-	for _, r := range result.Regions {
-		if r.Result == protocol.OrderDone && r.State == "Disabled" {
-			s.WarnAlways("the key was also disabled in %s alone. To enable it there: meridian key enable %s --here "+
-				"--region %s", r.Region, result.Key, r.Region)
-		}
-	}
 }

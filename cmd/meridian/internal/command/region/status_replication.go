@@ -23,15 +23,16 @@ type replicationStatus struct {
 // replicaProblem counts the keys that have one kind of problem in one other region.
 type replicaProblem struct {
 	Region string `json:"region"`
-	// Kind is unreachable, refused, other_primary, lacks_key, lacks_version, extra_version or alias_conflict.
+	// Kind is unreachable, refused, other_primary, lacks_key, lacks_version, extra_version, alias_conflict, unusable or
+	// local_fault.
 	Kind       string  `json:"kind"`
 	Keys       int     `json:"keys"`
 	Key        string  `json:"key_id"`      // one of those keys
 	AgeSeconds float64 `json:"age_seconds"` // how long the current leader has known the problem
 }
 
-// replicationGracePeriod is how long a problem must last before it degrades the region. It covers a rotation, an election
-// in the other region, and the leader's longest delay between two attempts.
+// replicationGracePeriod is how long a problem must last before it degrades the region. It covers a rotation, an
+// election in the other region, and the leader's longest delay between two attempts.
 const replicationGracePeriod = time.Minute
 
 // replicaAdvice says what to do about the kinds of problems whose own text does not.
@@ -42,10 +43,11 @@ var replicaAdvice = map[protocol.ReplicaProblem]string{
 	protocol.ReplicaLacksVersion: resendAdvice,
 }
 
-const resendAdvice = "If this persists, run meridian status in the key's primary region, which must send the key material"
+const resendAdvice = "If this persists, run meridian status in the key's primary region, " +
+	"which must send the key material"
 
-// addReplicationStatus sets r.Replication if any member reports on multi-region keys, and reports the leader's findings.
-// leader may be nil. r.State must already be set.
+// addReplicationStatus sets r.Replication if any member reports on multi-region keys, and reports the leader's
+// findings. leader may be nil. r.State must already be set.
 func (r *regionStatus) addReplicationStatus(members []*member, leader *member) {
 	source := leader
 	if source == nil {
@@ -69,7 +71,8 @@ func (r *regionStatus) addReplicationStatus(members []*member, leader *member) {
 	var lasting, warnings []string
 	for _, p := range report.Problems {
 		r.Replication.Problems = append(r.Replication.Problems, replicaProblem{
-			Region: p.Region, Kind: string(p.Kind), Keys: p.Keys, Key: p.Key, AgeSeconds: p.Age.Round(time.Second).Seconds(),
+			Region: p.Region, Kind: string(p.Kind), Keys: p.Keys, Key: p.Key,
+			AgeSeconds: p.Age.Round(time.Second).Seconds(),
 		})
 		// An operator may have chosen to keep an alias conflict.
 		if p.Age >= replicationGracePeriod && p.Kind != protocol.ReplicaAliasConflict {

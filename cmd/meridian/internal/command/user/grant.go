@@ -20,7 +20,7 @@ type actionGroup struct {
 	name string
 	help string // shown in --help if the name does not explain itself
 
-	// The permissions for each kind of key, separated by spaces and without the prefix "kms:". An empty list means
+	// The permissions for each kind of key, separated by spaces; see permissionName. An empty list means
 	// that the group does not apply to that kind.
 	symmetric, asymmetric string
 }
@@ -92,11 +92,19 @@ type permissionTraits struct {
 	hasContext     bool // an action that needs it takes an encryption context
 }
 
-// lookupPermission returns the traits of the permission "kms:"+name, and whether any action needs that permission.
+// permissionName returns the full name of a permission. A name without a prefix gets "kms:".
+func permissionName(name string) string {
+	if strings.Contains(name, ":") {
+		return name
+	}
+	return "kms:" + name
+}
+
+// lookupPermission returns the traits of a permission, and whether any action needs that permission.
 func lookupPermission(name string) (traits permissionTraits, known bool) {
 	for _, a := range protocol.Actions() {
 		for _, p := range a.Permissions {
-			if p.Action == "kms:"+name {
+			if p.Action == permissionName(name) {
 				known = true
 				traits.onKey = traits.onKey || p.Resource == protocol.ResourceKey
 				traits.onAlias = traits.onAlias || p.Resource == protocol.ResourceAlias
@@ -113,9 +121,10 @@ func parseAllowValue(text string) (actionGroup, error) {
 	if i := slices.Index(actionGroupNames(), text); i >= 0 {
 		return actionGroups[i], nil
 	}
-	name, prefixed := strings.CutPrefix(text, "kms:")
-	switch traits, known := lookupPermission(name); {
-	case !prefixed || !known:
+	traits, known := lookupPermission(text)
+	isGrantable := strings.HasPrefix(text, "kms:") || strings.HasPrefix(text, "meridian:") && traits.onKey
+	switch {
+	case !known || !isGrantable:
 		return actionGroup{}, clierr.UsageError(
 			"--allow %q: expected %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),
 		)
@@ -126,7 +135,7 @@ func parseAllowValue(text string) (actionGroup, error) {
 			text,
 		)
 	}
-	return actionGroup{name: text, symmetric: name, asymmetric: name}, nil
+	return actionGroup{name: text, symmetric: text, asymmetric: text}, nil
 }
 
 // buildDocument validates the flags, looks up the keys, and returns the policy document that grants what the flags ask
@@ -255,14 +264,13 @@ func (group actionGroup) actionsFor(k cli.Key) []string {
 	return nil
 }
 
-// add adds a permission, given without the prefix "kms:", and a resource to the statement. It keeps both lists sorted
-// and free of duplicates.
+// add adds a permission and a resource to the statement. It keeps both lists sorted and free of duplicates.
 func (s *allowStatement) add(action, resource string) {
 	with := func(list []string, item string) []string {
 		return slices.Compact(slices.Sorted(slices.Values(append(list, item))))
 	}
 	s.Effect = "Allow"
-	s.Action = with(s.Action, "kms:"+action)
+	s.Action = with(s.Action, permissionName(action))
 	s.Resource = with(s.Resource, resource)
 }
 

@@ -1,0 +1,53 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// unreadableRegion fails every read.
+type unreadableRegion struct{ Region }
+
+func (unreadableRegion) Read(context.Context, func(*store.View) error) error {
+	return errors.New("no leader")
+}
+
+func TestLocalFaultIsNotBlamedOnThePeer(t *testing.T) {
+	s := New(Config{RegionID: "a", Region: unreadableRegion{}})
+	k := &snapshot{Key: new(store.Key), share: &storepb.KeyShare{KeyId: make([]byte, 16)}}
+	o := s.ask(t.Context(), []string{"b"}, k, modeCompare)[0]
+	if kind, text := o.Problem(); kind != protocol.ReplicaLocalFault || !strings.Contains(text, "a fault in a") {
+		t.Errorf("got the problem %s, %q; want a fault in a", kind, text)
+	}
+}
+
+func TestRestoredRegionIsToldHowToRejoin(t *testing.T) {
+	for name, c := range map[string]struct {
+		follows   string // the primary region according to the restored region a
+		isRemoved bool
+		kind      protocol.ReplicaProblem
+		text      string
+	}{
+		"a former primary region":  {"", false, protocol.ReplicaOtherPrimary, "has not followed it"},
+		"a removed primary region": {"", true, protocol.ReplicaOtherPrimary, "has removed a"},
+		"a removed replica":        {"b", true, protocol.ReplicaRefused, "has removed a"},
+	} {
+		replication := &storepb.Replication{PrimaryRegion: c.follows, Regions: []string{"a", "b"}}
+		o := Outcome{
+			Region: "b",
+			Report: &storepb.KeyReport{State: storepb.KeyState_ENABLED, PrimaryRegion: "b", SenderRemoved: c.isRemoved},
+			key:    &snapshot{Key: &store.Key{Replication: replication}, share: new(storepb.KeyShare)},
+			self:   "a",
+		}
+		kind, text := o.Problem()
+		if kind != c.kind || !strings.Contains(text, c.text) || !strings.HasSuffix(text, "--to a --take-over --region b") {
+			t.Errorf("%s: got %s, %q; want %s, %q and the command that adds a", name, kind, text, c.kind, c.text)
+		}
+	}
+}
