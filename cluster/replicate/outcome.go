@@ -58,8 +58,8 @@ type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
 
-// Problem returns what is wrong with the key in that region, as a kind and as one line that says what to do. Both are
-// empty if nothing is.
+// Problem returns the key's problem in that region, as a kind and as one line with advice. Both are empty if the key
+// has no problem there.
 func (o *Outcome) Problem() (protocol.ReplicaProblem, string) {
 	switch {
 	case isRejected(o.Err):
@@ -108,7 +108,7 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 	return "", ""
 }
 
-// copyProblem returns what is wrong with the copy in a region that agrees on the key's primary region.
+// copyProblem returns the problem of the copy in a region that agrees on the key's primary region.
 func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	r := o.Report
 	order := o.key.Replication.GetOrder()

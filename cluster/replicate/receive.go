@@ -40,7 +40,7 @@ func (s *Service) Receive(
 		reports, _, err = s.preview(ctx, c)
 	} else if c.Versions, err = s.rewrap(ctx, from, request); err == nil {
 		reports, err = s.apply(ctx, c, request.Confirm, propose)
-		if err == nil && request.Confirm && wasOvertaken(c, reports) {
+		if err == nil && request.Confirm && wasCompletedMeanwhile(c, reports) {
 			reports, err = s.apply(ctx, c, true, propose)
 		}
 	}
@@ -51,10 +51,10 @@ func (s *Service) Receive(
 	return Reply{response, responseMAC(secret, request.Challenge, response)}, err
 }
 
-// wasOvertaken reports whether another request has brought the last versions of a key after the command for c. The
-// report on that key would neither acknowledge the versions nor ask for any. This is common, because an operation and
-// the sender's leader deliver the same change.
-func wasOvertaken(c *storepb.SyncReplicas, reports []*storepb.KeyReport) bool {
+// wasCompletedMeanwhile reports whether another request has brought the last versions of a key after the command for c.
+// The report on that key would neither acknowledge the versions nor ask for any. This is common, because an operation
+// and the sender's leader deliver the same change.
+func wasCompletedMeanwhile(c *storepb.SyncReplicas, reports []*storepb.KeyReport) bool {
 	for i, r := range reports {
 		isAccepted := r.PrimaryRegion == c.From && r.Refusal == storepb.Refusal_NOT_REFUSED
 		if isAccepted && len(r.MissingVersions) == 0 && !r.Complete && !replica.IsQuery(c.Keys[i]) {
@@ -113,7 +113,7 @@ func (s *Service) apply(
 			return nil, err
 		}
 	}
-	// The reports must describe what is stored, and not what a further command would store.
+	// The reports must describe the stored state, and not the state after a further command.
 	again := proto.CloneOf(c)
 	again.Versions = nil
 	reports, _, err = s.preview(ctx, again)

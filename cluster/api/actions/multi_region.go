@@ -7,7 +7,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// MultiRegionFields documents what WriteMultiRegion writes. prefix is the path of the enclosing object.
+// MultiRegionFields documents the fields that WriteMultiRegion writes. prefix is the path of the enclosing object.
 func MultiRegionFields(prefix string) []ResponseField {
 	prefix += "MultiRegion."
 	return []ResponseField{

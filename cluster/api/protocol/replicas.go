@@ -2,7 +2,7 @@ package protocol
 
 import "fmt"
 
-// OrderResult says what became of a change with Scope=all in one region.
+// OrderResult is the result of a change with Scope=all in one region.
 type OrderResult string
 
 // The results of an order.
@@ -12,7 +12,7 @@ const (
 	OrderUnknown OrderResult = "unknown" // the region did not respond in time; the leader keeps sending the order
 )
 
-// ReplicaProblem is a way in which a region differs from what another region of the same key expects.
+// ReplicaProblem is a way in which a region differs from another region of the same key.
 type ReplicaProblem string
 
 // The problems of a replica.

@@ -14,10 +14,13 @@ var setJoinSecretAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionSetJoinSecret,
 	DryRun:  true,
-	Summary: "Sets the join secret with which hosts may join, replacing any earlier one. Such a host receives the root " +
-		"key and root's access key.",
+	Summary: "Sets the join secret with which hosts may join, replacing any earlier one. Such a host receives the " +
+		"root key and root's access key.",
 	Params: []actions.ParamSpec{
-		{Name: "Verifier", Required: true, Max: 64, Note: "64 hex digits that identify the secret without revealing it"},
+		{
+			Name: "Verifier", Required: true, Max: 64,
+			Note: "64 hex digits that identify the secret without revealing it",
+		},
 		actions.DryRunParam,
 	},
 	Errors: clusterErrors,

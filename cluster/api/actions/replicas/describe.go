@@ -16,7 +16,7 @@ import (
 	"meridian/store"
 )
 
-// comparisonFields documents what writeComparison writes.
+// comparisonFields documents the fields that writeComparison writes.
 func comparisonFields(prefix string) []actions.ResponseField {
 	other := prefix + "Replicas.Replica[]."
 	return slices.Concat([]actions.ResponseField{

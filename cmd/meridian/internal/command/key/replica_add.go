@@ -68,7 +68,7 @@ is. --take-over needs an access key for the other region.`,
 	fl.Var((*cli.OnceFlag)(&f.to), "to", "`REGION` that gets the replica")
 	fl.BoolVar(&f.all, "all", false, "add all replicated keys whose primary region this is")
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
-		"go on if an alias of the key names another key in that region, and leave that alias as it is")
+		"continue if an alias of the key names another key in that region, and leave that alias as it is")
 	fl.BoolVar(&f.takeOver, "take-over", false, "if that region already has the key, make its copy follow this region")
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("to", v.Complete(otherRegions)) // fails only for an unknown flag

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// healthTimeout is longer than the 3 seconds in which a node answers /readyz, so that its reason is not lost.
+	// healthTimeout is longer than the 3 seconds in which a node serves /readyz, so that its reason is not lost.
 	healthTimeout = 4 * time.Second
 	// maxHealthBytes limits how much of a response is read.
 	maxHealthBytes = 4 << 10

@@ -146,7 +146,8 @@ func (h *host) reportWhenReady(ctx context.Context, report reportFunc) error {
 	}
 	var errSecret, errCA error
 	t.Secret, errSecret = h.node.Access.Root.Secret.Read(os.LookupEnv)
-	t.CA, errCA = textfile.ReadFile(cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert), bounded.MaxConfigBytes)
+	caFile := cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert)
+	t.CA, errCA = textfile.ReadFile(caFile, bounded.MaxConfigBytes)
 	s, err := (&cli.Session{Printer: h.Printer}).WithTarget(t)
 	if err = cmp.Or(errSecret, errCA, err); err != nil {
 		return err

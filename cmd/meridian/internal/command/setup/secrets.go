@@ -35,7 +35,8 @@ func (h *host) isRootKeyInPlace(cfg *config.Config) bool {
 
 // isRootSecretInPlace is isRootKeyInPlace for the secret of root's access key.
 func (h *host) isRootSecretInPlace(cfg *config.Config) bool {
-	return h.rootSecret != "" || cfg.Access.Root.Secret != config.SecretRef("file://"+filepath.Join(h.dir, rootSecretFile))
+	defaultRef := config.SecretRef("file://" + filepath.Join(h.dir, rootSecretFile))
+	return h.rootSecret != "" || cfg.Access.Root.Secret != defaultRef
 }
 
 // checkFilesInPlace returns an error unless the server will accept the secrets that it is to use in place.
@@ -74,7 +75,8 @@ func (h *host) writeFiles(cfg *config.Config, all install.Files) error {
 	if h.isRootSecretInPlace(cfg) {
 		delete(all, filepath.Join(h.dir, rootSecretFile))
 	}
-	if path := filepath.Join(h.dir, previousSecretFile); cfg.Access.Root.Previous.Secret != config.SecretRef("file://"+path) {
+	path := filepath.Join(h.dir, previousSecretFile)
+	if cfg.Access.Root.Previous.Secret != config.SecretRef("file://"+path) {
 		delete(all, path)
 	}
 	return all.Write()
@@ -88,8 +90,8 @@ func (h *host) warnIfOtherRootSecret(cfg *config.Config, region join.Settings) {
 	secret, err := cfg.Access.Root.Secret.Read(os.LookupEnv)
 	defer secret.Wipe()
 	if err != nil || !bytes.Equal(secret, region.RootSecret) {
-		h.WarnAlways("the root secret in %s is not the region's: clients that have the region's are rejected by this node",
-			cfg.Access.Root.Secret)
+		h.WarnAlways("the root secret in %s is not the region's: "+
+			"clients that have the region's are rejected by this node", cfg.Access.Root.Secret)
 	}
 }
 
