@@ -62,7 +62,7 @@ func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 		return nil, err
 	}
 	if !replica.CanMoveAlias(a.findLiveKey(oldID).GetReplication(), a.findLiveKey(id).GetReplication(), a.regionID()) {
-		return nil, refuse(storepb.Refusal_FEWER_REGIONS)
+		return nil, rejectByRule(storepb.Rejection_FEWER_REGIONS)
 	}
 	if id != oldID {
 		alias := proto.CloneOf(old)

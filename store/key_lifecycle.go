@@ -136,7 +136,7 @@ func (a *applier) enableOrDisableKey(rawID []byte, to storepb.KeyState) (*storep
 			return rejectState(state)
 		}
 		if to == storepb.KeyState_ENABLED && replica.IsBlocked(k.Replication) {
-			return refuse(storepb.Refusal_ORDER_IN_FORCE)
+			return rejectByRule(storepb.Rejection_ORDER_IN_FORCE)
 		}
 		a.setState(k, to)
 		return nil
@@ -158,7 +158,7 @@ func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.
 			return reject(storepb.Code_DELETION_PROTECTION)
 		}
 		if a.isShared(k) && a.requirePrimary(k) == nil {
-			return refuse(storepb.Refusal_HAS_REPLICAS)
+			return rejectByRule(storepb.Rejection_HAS_REPLICAS)
 		}
 		a.setState(k, storepb.KeyState_PENDING_DELETION)
 		k.DeleteAtMs = a.timestamp + int64(c.Days)*24*time.Hour.Milliseconds()

@@ -131,7 +131,7 @@ func (a *applier) trustRegion(c *storepb.TrustRegion) (*storepb.Result, error) {
 	}
 	if old := a.findTrustedRegion(c.Region.Id); old.GetLink() != nil {
 		if !bytes.Equal(old.TransportKey, c.Region.TransportKey) {
-			return nil, refuse(storepb.Refusal_LINK_IN_USE)
+			return nil, rejectByRule(storepb.Rejection_LINK_IN_USE)
 		}
 		c.Region.Link = old.Link
 	}

@@ -232,7 +232,7 @@ func (v *View) PreviewSync(c *storepb.SyncReplicas, now time.Time) (reports []*s
 
 func reportOf(plan *replica.Plan, region, sender string, now time.Time) *storepb.KeyReport {
 	report := &storepb.KeyReport{
-		Refusal:         plan.Refusal,
+		Rejection:       plan.Rejection,
 		MissingVersions: plan.Missing,
 		ExtraVersions:   uint32(plan.Extra),
 		AliasConflicts:  plan.Conflicts,
@@ -270,10 +270,10 @@ func (a *applier) syncReplicas(c *storepb.SyncReplicas) (*storepb.Result, error)
 			a.applyPlan(c, s, local, &plan)
 		}
 		result.Synced = append(result.Synced, &storepb.SyncResult{
-			Refusal:  plan.Refusal,
-			Accepted: plan.Accepted,
-			Complete: plan.Accepted && len(plan.Missing) == 0,
-			Waiting:  plan.Waiting,
+			Rejection: plan.Rejection,
+			Accepted:  plan.Accepted,
+			Complete:  plan.Accepted && len(plan.Missing) == 0,
+			Waiting:   plan.Waiting,
 		})
 	}
 	return result, nil

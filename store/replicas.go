@@ -16,12 +16,12 @@ import (
 
 // This file has the commands with which a region manages its multi-region keys. Package replica has their rules.
 
-// refuse rejects a command for a reason that package replica gave. It returns nil for NOT_REFUSED.
-func refuse(refusal storepb.Refusal) error {
-	if refusal == storepb.Refusal_NOT_REFUSED {
+// rejectByRule rejects a command for a reason that package replica gave. It returns nil for NOT_REJECTED.
+func rejectByRule(rejection storepb.Rejection) error {
+	if rejection == storepb.Rejection_NOT_REJECTED {
 		return nil
 	}
-	return rejectedCommandError{&storepb.Result{Code: storepb.Code_REFUSED, Refusal: refusal}}
+	return rejectedCommandError{&storepb.Result{Code: storepb.Code_REJECTED, Rejection: rejection}}
 }
 
 // regionID returns the name of this region.
@@ -48,7 +48,7 @@ func (a *applier) requirePrimary(k *storepb.KeyRecord) error {
 	if k.Replication == nil {
 		return nil
 	}
-	return refuse(replica.CheckPrimary(k.Replication, a.regionID()))
+	return rejectByRule(replica.CheckPrimary(k.Replication, a.regionID()))
 }
 
 // findTrustedRegion returns the entry of a trusted region, or nil.
@@ -68,7 +68,7 @@ func FindTrustedRegion(regions []*storepb.TrustedRegion, id string) *storepb.Tru
 
 func (a *applier) requireLink(region string) error {
 	if a.findTrustedRegion(region).GetLink() == nil {
-		return refuse(storepb.Refusal_NOT_LINKED)
+		return rejectByRule(storepb.Rejection_NOT_LINKED)
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (a *applier) linkRegion(c *storepb.LinkRegion) (*storepb.Result, error) {
 	a.load(record.Region, record.Trust, trust)
 	region := FindTrustedRegion(trust.Regions, c.Id)
 	if region == nil {
-		return nil, refuse(storepb.Refusal_NOT_LINKED)
+		return nil, rejectByRule(storepb.Rejection_NOT_LINKED)
 	}
 	pin := sha256.Sum256(link.TransportKey)
 	region.TransportKey = pin[:]
@@ -100,13 +100,13 @@ func (a *applier) addReplica(c *storepb.AddReplica) (*storepb.Result, error) {
 		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
 			return rejectState(state)
 		}
-		return refuse(replica.Add(k, c.Region, a.replicaEnv()))
+		return rejectByRule(replica.Add(k, c.Region, a.replicaEnv()))
 	})
 }
 
 func (a *applier) removeReplica(c *storepb.RemoveReplica) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
-		return refuse(replica.Remove(k, c.Region, a.replicaEnv()))
+		return rejectByRule(replica.Remove(k, c.Region, a.replicaEnv()))
 	})
 }
 

@@ -288,13 +288,13 @@ func (p *peer) resend(t *testing.T, m peerMessage) string {
 }
 
 // rejectionIn returns the rejection in a response of SyncKeys about one key.
-func rejectionIn(t *testing.T, r reply) storepb.Refusal {
+func rejectionIn(t *testing.T, r reply) storepb.Rejection {
 	t.Helper()
 	response := new(storepb.SyncResponse)
 	if err := proto.Unmarshal(unb64(t, r.text("Response")), response); err != nil || len(response.Keys) != 1 {
 		t.Fatalf("response %v: %v", response, err)
 	}
-	return response.Keys[0].Refusal
+	return response.Keys[0].Rejection
 }
 
 // disabling returns a request that would disable a replica if its primary region sent it.
@@ -321,7 +321,7 @@ func TestOnlyThePrimaryRegionCanSyncAKey(t *testing.T) {
 		user.fails(t, forbidden, "SyncKeys", p)
 
 		forger := b.asLink(t, c)
-		if got := rejectionIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Refusal_OTHER_PRIMARY {
+		if got := rejectionIn(t, forger.ok(t, "SyncKeys", p)); got != storepb.Rejection_OTHER_PRIMARY {
 			t.Errorf("a replica's order is answered with %v", got)
 		}
 		forger.accessKey = protocol.LinkKeyPrefix + regionA

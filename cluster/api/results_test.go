@@ -38,7 +38,7 @@ func TestResultsOfCommands(t *testing.T) {
 			storepb.Code_LIMIT:               protocol.CodeRejectedLimitExceeded,
 			storepb.Code_NONCE_USED:          protocol.CodeSignatureNonceUsed,
 			storepb.Code_DELETION_PROTECTION: protocol.CodeRejectedDeletionProtection,
-			storepb.Code_REFUSED:             protocol.CodeRejectedReplication,
+			storepb.Code_REJECTED:            protocol.CodeRejectedReplication,
 			storepb.Code_REGION_MISSING:      protocol.CodeServiceUnavailableTemporary,
 		}
 		code, known := want[result.Code]

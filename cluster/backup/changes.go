@@ -76,7 +76,7 @@ func lacksPrimaryAfterRestore(k *store.Key, later store.KeyRevocation, region st
 	}
 	restored := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
 	replica.Orphan(restored, later.RegionIDs(), region)
-	return replica.CheckPrimary(restored.Replication, region) == storepb.Refusal_NO_PRIMARY
+	return replica.CheckPrimary(restored.Replication, region) == storepb.Rejection_NO_PRIMARY
 }
 
 // addAbsentKeys adds the keys that the state lacks and other regions hold. It must follow the last call of addKey.

@@ -66,7 +66,7 @@ var acknowledgeFromPreview = mutant.Edit{
 	Old:  "if err != nil || !changes && !(confirm && slices.ContainsFunc(reports, hasKey)) {",
 	New: `if err != nil || !changes {
 		for _, r := range slices.Clone(reports) {
-			r.Final = hasKey(r) && r.Refusal == 0
+			r.Final = hasKey(r) && r.Rejection == 0
 			r.Complete = r.Final && len(r.MissingVersions) == 0
 		}`,
 }

@@ -42,8 +42,9 @@ func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapsh
 	if err != nil {
 		return nil, err
 	}
-	if refusal := replica.CheckPrimary(k.Replication, s.cfg.RegionID); refusal != storepb.Refusal_NOT_REFUSED {
-		return nil, reject("%s", Explain(refusal, s.cfg.RegionID, k.Replication.PrimaryRegion))
+	rejection := replica.CheckPrimary(k.Replication, s.cfg.RegionID)
+	if rejection != storepb.Rejection_NOT_REJECTED {
+		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion))
 	}
 	return k, nil
 }
@@ -66,7 +67,8 @@ func (s *Service) Add(ctx context.Context, r AddRequest, propose ProposeFunc) (*
 		return report, err
 	}
 	body := &storepb.AddReplica{KeyId: r.Key[:], Region: r.Region}
-	if _, err := s.propose(ctx, propose, &storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: body}}); err != nil {
+	command := &storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: body}}
+	if _, err := s.propose(ctx, propose, command); err != nil {
 		return nil, err
 	}
 	k, err := s.snapshotOf(ctx, r.Key)
@@ -111,8 +113,9 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 		return nil, err
 	}
 	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
-	if refusal := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID}); refusal != storepb.Refusal_NOT_REFUSED {
-		return nil, reject("%s", Explain(refusal, s.cfg.RegionID, ""))
+	rejection := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID})
+	if rejection != storepb.Rejection_NOT_REJECTED {
+		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, ""))
 	}
 	k.share.Regions = added.Replication.Regions
 	k.share.Revision = max(k.share.Revision+1, s.cfg.Now().UnixMilli())
@@ -122,8 +125,8 @@ func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyRepor
 		return nil, reject("%s has the key, but does not follow %s: pass --take-over to change that", r.Region, s.cfg.RegionID)
 	case o.Err != nil:
 		return nil, reject("%s", text)
-	case o.Report.Refusal != storepb.Refusal_NOT_REFUSED:
-		return nil, reject("%s", Explain(o.Report.Refusal, r.Region, o.Report.PrimaryRegion))
+	case o.Report.Rejection != storepb.Rejection_NOT_REJECTED:
+		return nil, reject("%s", Explain(o.Report.Rejection, r.Region, o.Report.PrimaryRegion))
 	case len(o.Report.AliasConflicts) > 0 && !r.KeepConflicts:
 		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
 	}
@@ -162,7 +165,8 @@ func (s *Service) Remove(ctx context.Context, id crypto.KeyID, region string, pr
 		return false, err
 	}
 	body := &storepb.RemoveReplica{KeyId: id[:], Region: region}
-	if _, err := s.propose(ctx, propose, &storepb.Command{Body: &storepb.Command_RemoveReplica{RemoveReplica: body}}); err != nil {
+	command := &storepb.Command{Body: &storepb.Command_RemoveReplica{RemoveReplica: body}}
+	if _, err := s.propose(ctx, propose, command); err != nil {
 		return false, err
 	}
 	k, err := s.snapshotOf(ctx, id)
@@ -214,7 +218,7 @@ func (s *Service) Order(ctx context.Context, order *storepb.GiveOrder, propose P
 	var outcomes []Outcome
 	for _, peer := range peers {
 		k := &snapshot{Key: key, share: &storepb.KeyShare{Order: key.Replication.Order}}
-		outcomes = append(outcomes, Outcome{Region: peer, Err: err, key: k, self: s.cfg.RegionID})
+		outcomes = append(outcomes, Outcome{Region: peer, Err: asLocal(err), key: k, self: s.cfg.RegionID})
 	}
 	return key, outcomes, nil
 }
@@ -249,6 +253,8 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 	}
 	for _, o := range s.ask(ctx, peers, k.asQuery(), modeCompare) {
 		switch {
+		case errors.As(o.Err, new(localError)):
+			return o.Err
 		case o.Err != nil:
 			return reject("%s; if that region is lost for good, pass --lost %s", strings.TrimSuffix(o.reason(), "."), o.Region)
 		case o.Report.Revision > revision:
@@ -301,7 +307,7 @@ func (s *Service) FinishRotation(ctx context.Context, id crypto.KeyID, version c
 }
 
 // switchVersion proposes to put the pending version of k into use, which all regions have acknowledged. A switch that is
-// refused because the key has changed since is not an error.
+// rejected because the key has changed since is not an error.
 func (s *Service) switchVersion(ctx context.Context, k *snapshot, propose ProposeFunc) error {
 	body := &storepb.SwitchPrimary{KeyId: k.ID[:], VersionId: k.NextVersion[:], Revision: k.share.Revision}
 	_, err := propose(ctx, &storepb.Command{Body: &storepb.Command_SwitchPrimary{SwitchPrimary: body}})

@@ -26,8 +26,8 @@ func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState
 
 // wantsMaterial reports whether the region lacks versions that it may have and would store.
 func (o *Outcome) wantsMaterial() bool {
-	rejection := o.Report.GetRefusal()
-	wouldStore := rejection == storepb.Refusal_NOT_REFUSED || rejection == storepb.Refusal_ALIAS_LIMIT && o.hasKey()
+	rejection := o.Report.GetRejection()
+	wouldStore := rejection == storepb.Rejection_NOT_REJECTED || rejection == storepb.Rejection_ALIAS_LIMIT && o.hasKey()
 	isListed := slices.Contains(o.key.share.Regions, o.Region)
 	return o.Err == nil && wouldStore && isListed && len(o.Report.GetMissingVersions()) > 0
 }
@@ -49,7 +49,7 @@ func (o *Outcome) hasOrder() bool {
 
 // acknowledgesDeletion reports whether the region has the share's deletion order, or has already deleted the key.
 func (o *Outcome) acknowledgesDeletion() bool {
-	return o.hasOrder() || o.Report.GetRefusal() == storepb.Refusal_KEY_DELETED
+	return o.hasOrder() || o.Report.GetRejection() == storepb.Rejection_KEY_DELETED
 }
 
 // localError is a fault of this node, such as a failed read, that has stopped a delivery. It says nothing about the
@@ -57,6 +57,14 @@ func (o *Outcome) acknowledgesDeletion() bool {
 type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
+
+// asLocal marks an error as a fault of this node, unless it is a rejection.
+func asLocal(err error) error {
+	if isRejected(err) {
+		return err
+	}
+	return localError{err}
+}
 
 // Problem returns the key's problem in that region, as a kind and as one line with advice. Both are empty if the key
 // has no problem there.
@@ -97,9 +105,9 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 		return protocol.ReplicaOtherPrimary, fmt.Sprintf("%s is the key's primary region, but %s has not followed it "+
 			"since it was restored: run %s", o.Region, o.self, rejoin)
 	case primary == "":
-		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.self, "")
+		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.self, "")
 	case o.hasKey() && r.PrimaryRegion == "":
-		return protocol.ReplicaOtherPrimary, Explain(storepb.Refusal_NO_PRIMARY, o.Region, "")
+		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.Region, "")
 	case o.hasKey() && r.PrimaryRegion != primary:
 		return protocol.ReplicaOtherPrimary, fmt.Sprintf("the key's primary region is %s according to %s, but %s "+
 			"according to %s: run meridian key promote in the region that should be primary",
@@ -119,10 +127,10 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	hasSameOrder := r.GetOrderRevision() == order.GetRevision()
 	hasOwnState := !isDeleted && hasSameOrder && store.KeyState(r.GetState()) != o.key.State
 	switch {
-	case r.Refusal == storepb.Refusal_KEY_DELETED && isDeleted:
+	case r.Rejection == storepb.Rejection_KEY_DELETED && isDeleted:
 		return "", ""
-	case r.Refusal != storepb.Refusal_NOT_REFUSED:
-		return protocol.ReplicaRefused, Explain(r.Refusal, o.Region, r.PrimaryRegion)
+	case r.Rejection != storepb.Rejection_NOT_REJECTED:
+		return protocol.ReplicaRefused, Explain(r.Rejection, o.Region, r.PrimaryRegion)
 	case !o.hasKey():
 		return protocol.ReplicaLacksKey, o.Region + " lacks the key"
 	case len(r.MissingVersions) > 0:
@@ -160,7 +168,7 @@ func (o *Outcome) reason() string {
 func (o *Outcome) OrderResult() (protocol.OrderResult, string) {
 	isDeletion := o.key.share.Order.GetKind() == storepb.Order_DELETE
 	switch {
-	case isDeletion && o.Report.GetRefusal() == storepb.Refusal_KEY_DELETED:
+	case isDeletion && o.Report.GetRejection() == storepb.Rejection_KEY_DELETED:
 	case o.hasOrder() && isDeletion && o.Report.State != storepb.KeyState_PENDING_DELETION:
 		return protocol.OrderRefused, "the key is disabled in " + o.Region + ", but has deletion protection there"
 	case o.hasOrder():

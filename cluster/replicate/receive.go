@@ -56,7 +56,7 @@ func (s *Service) Receive(
 // and the sender's leader deliver the same change.
 func wasCompletedMeanwhile(c *storepb.SyncReplicas, reports []*storepb.KeyReport) bool {
 	for i, r := range reports {
-		isAccepted := r.PrimaryRegion == c.From && r.Refusal == storepb.Refusal_NOT_REFUSED
+		isAccepted := r.PrimaryRegion == c.From && r.Rejection == storepb.Rejection_NOT_REJECTED
 		if isAccepted && len(r.MissingVersions) == 0 && !r.Complete && !replica.IsQuery(c.Keys[i]) {
 			return true
 		}
@@ -119,7 +119,7 @@ func (s *Service) apply(
 	reports, _, err = s.preview(ctx, again)
 	for i, report := range reports {
 		result := stored.Synced[i]
-		report.Refusal = cmp.Or(result.Refusal, report.Refusal)
+		report.Rejection = cmp.Or(result.Rejection, report.Rejection)
 		report.Final = result.Accepted
 		report.Complete = result.Complete
 	}

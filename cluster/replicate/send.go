@@ -231,6 +231,7 @@ func (d *delivery) sendMaterial(ctx context.Context, lacking []*Outcome) error {
 	}
 	if err != nil || len(batch) == 0 {
 		if err != nil {
+			err = asLocal(err)
 			fail(lacking, err)
 		}
 		return err

@@ -74,45 +74,45 @@ func reject(format string, args ...any) error { return &RejectedError{fmt.Sprint
 
 func isRejected(err error) bool { return errors.As(err, new(*RejectedError)) }
 
-// Explain says why a region refuses something, and what to do. primary is the key's primary region according to that
+// Explain says why a region rejects something, and what to do. primary is the key's primary region according to that
 // region, if known.
-func Explain(refusal storepb.Refusal, region, primary string) string {
-	switch refusal {
-	case storepb.Refusal_OTHER_PRIMARY:
+func Explain(rejection storepb.Rejection, region, primary string) string {
+	switch rejection {
+	case storepb.Rejection_OTHER_PRIMARY:
 		return fmt.Sprintf("according to %s, the key's primary region is %s: make the change there, or run meridian key "+
 			"promote in the region that should be primary", region, cmp.Or(primary, "another one"))
-	case storepb.Refusal_NO_PRIMARY:
+	case storepb.Rejection_NO_PRIMARY:
 		return fmt.Sprintf("the key has had no primary region in %s since that region was restored: run meridian key "+
 			"promote in the region that should be primary", region)
-	case storepb.Refusal_NOT_LINKED:
+	case storepb.Rejection_NOT_LINKED:
 		return region + " is not linked with the other region: run meridian region trust --both --replicas"
-	case storepb.Refusal_TOO_MANY_REGIONS:
+	case storepb.Rejection_TOO_MANY_REGIONS:
 		return fmt.Sprintf("a key can be in at most %d regions: remove a replica first", replica.MaxRegions)
-	case storepb.Refusal_HAS_REPLICAS:
+	case storepb.Rejection_HAS_REPLICAS:
 		return "the key has replicas: delete it everywhere (Scope=all), or remove its replicas first"
-	case storepb.Refusal_ORDER_IN_FORCE:
+	case storepb.Rejection_ORDER_IN_FORCE:
 		return "the key was disabled or deleted everywhere: undo that in its primary region (Scope=all)"
-	case storepb.Refusal_FEWER_REGIONS:
+	case storepb.Rejection_FEWER_REGIONS:
 		return "the alias names a replicated key, and the new key is not in all of its regions: replicate the new key first"
-	case storepb.Refusal_LINK_IN_USE:
+	case storepb.Rejection_LINK_IN_USE:
 		return "the regions are linked under another transport key: pass --both --replicas to link them again"
-	case storepb.Refusal_KEY_DELETED:
+	case storepb.Rejection_KEY_DELETED:
 		return fmt.Sprintf("the key has been deleted in %s: undelete it there, or remove that replica", region)
-	case storepb.Refusal_REVISION_AHEAD:
+	case storepb.Rejection_REVISION_AHEAD:
 		return fmt.Sprintf("the key's last change is more than %v ahead of the clock of %s: correct the clocks",
 			replica.MaxRevisionLead, region)
-	case storepb.Refusal_OTHER_KEY:
+	case storepb.Rejection_OTHER_KEY:
 		return region + " has a different key with the same id"
-	case storepb.Refusal_KEY_LIMIT:
+	case storepb.Rejection_KEY_LIMIT:
 		return region + " has no room for the key: raise limits.keys there"
-	case storepb.Refusal_VERSION_LIMIT:
+	case storepb.Rejection_VERSION_LIMIT:
 		return region + " has no room for the key's versions: raise limits.key_versions there"
-	case storepb.Refusal_ALIAS_LIMIT:
+	case storepb.Rejection_ALIAS_LIMIT:
 		return region + " has no room for the key's aliases: raise limits.aliases there"
-	case storepb.Refusal_IS_PRIMARY:
+	case storepb.Rejection_IS_PRIMARY:
 		return region + " is the key's primary region: promote another region first"
 	}
-	return fmt.Sprintf("%s refuses for a reason that this build does not know (%d)", region, refusal)
+	return fmt.Sprintf("%s rejects the change for a reason that this build does not know (%d)", region, rejection)
 }
 
 // propose proposes a command, and turns a rejection into an error.
@@ -121,8 +121,8 @@ func (s *Service) propose(ctx context.Context, propose ProposeFunc, c *storepb.C
 	switch {
 	case err != nil:
 		return nil, err
-	case result.Code == storepb.Code_REFUSED:
-		return nil, reject("%s", Explain(result.Refusal, s.cfg.RegionID, ""))
+	case result.Code == storepb.Code_REJECTED:
+		return nil, reject("%s", Explain(result.Rejection, s.cfg.RegionID, ""))
 	case result.Code != storepb.Code_OK:
 		return nil, fmt.Errorf("replicate: a command was rejected: %s %s", result.Code, result.What)
 	}

@@ -39,14 +39,14 @@ func Others(r *storepb.Replication, region string) []string {
 }
 
 // CheckPrimary refuses a change of the shared properties outside the primary region.
-func CheckPrimary(r *storepb.Replication, region string) storepb.Refusal {
+func CheckPrimary(r *storepb.Replication, region string) storepb.Rejection {
 	switch {
 	case IsPrimary(r, region):
-		return storepb.Refusal_NOT_REFUSED
+		return storepb.Rejection_NOT_REJECTED
 	case r.PrimaryRegion == "":
-		return storepb.Refusal_NO_PRIMARY
+		return storepb.Rejection_NO_PRIMARY
 	}
-	return storepb.Refusal_OTHER_PRIMARY
+	return storepb.Rejection_OTHER_PRIMARY
 }
 
 // IsBlocked reports whether the last order forbids the use of the key.
@@ -125,9 +125,9 @@ func Revise(old, k *storepb.KeyRecord, env Env) {
 }
 
 // Add adds a region to a key in its primary region.
-func Add(k *storepb.KeyRecord, region string, env Env) storepb.Refusal {
-	if refusal := CheckPrimary(k.Replication, env.Region); refusal != storepb.Refusal_NOT_REFUSED {
-		return refusal
+func Add(k *storepb.KeyRecord, region string, env Env) storepb.Rejection {
+	if rejection := CheckPrimary(k.Replication, env.Region); rejection != storepb.Rejection_NOT_REJECTED {
+		return rejection
 	}
 	if k.Replication == nil {
 		k.Replication = &storepb.Replication{PrimaryRegion: env.Region, Regions: []string{env.Region}}
@@ -137,28 +137,28 @@ func Add(k *storepb.KeyRecord, region string, env Env) storepb.Refusal {
 	switch {
 	case listed:
 	case len(r.Regions) >= MaxRegions:
-		return storepb.Refusal_TOO_MANY_REGIONS
+		return storepb.Rejection_TOO_MANY_REGIONS
 	default:
 		r.Regions = slices.Insert(r.Regions, i, region)
 		r.DeletionDelivered = false
 	}
-	return storepb.Refusal_NOT_REFUSED
+	return storepb.Rejection_NOT_REJECTED
 }
 
 // Remove removes a region from a key in its primary region. It abandons the pending version, which that region may
 // already hold: the version stays, but never encrypts.
-func Remove(k *storepb.KeyRecord, region string, env Env) storepb.Refusal {
-	if refusal := CheckPrimary(k.Replication, env.Region); refusal != storepb.Refusal_NOT_REFUSED {
-		return refusal
+func Remove(k *storepb.KeyRecord, region string, env Env) storepb.Rejection {
+	if rejection := CheckPrimary(k.Replication, env.Region); rejection != storepb.Rejection_NOT_REJECTED {
+		return rejection
 	}
 	if region == env.Region {
-		return storepb.Refusal_IS_PRIMARY
+		return storepb.Rejection_IS_PRIMARY
 	}
 	if r := k.Replication; slices.Contains(r.GetRegions(), region) {
 		r.Regions = Others(r, region)
 		k.NextVersion = nil
 	}
-	return storepb.Refusal_NOT_REFUSED
+	return storepb.Rejection_NOT_REJECTED
 }
 
 // Follow makes this region accept the key's shared properties from another region. It also works on a key that has

@@ -50,12 +50,12 @@ type Message struct {
 
 // Plan is what a region must do about a share.
 type Plan struct {
-	// Refusal is set if the region does nothing, or, with Accepted, if a limit keeps it from doing everything.
-	Refusal  storepb.Refusal
-	Accepted bool                     // the region has the key afterwards, and follows the sender
-	Key      *storepb.KeyRecord       // the key's record afterwards; nil if there is none
-	Versions []*storepb.SharedVersion // to add
-	Aliases  []*storepb.SharedAlias   // to create or to move to the key
+	// Rejection is set if the region does nothing, or, with Accepted, if a limit keeps it from doing everything.
+	Rejection storepb.Rejection
+	Accepted  bool                     // the region has the key afterwards, and follows the sender
+	Key       *storepb.KeyRecord       // the key's record afterwards; nil if there is none
+	Versions  []*storepb.SharedVersion // to add
+	Aliases   []*storepb.SharedAlias   // to create or to move to the key
 
 	Missing   [][]byte // the share's versions that the region still lacks afterwards
 	Extra     int      // the number of the region's versions that the share lacks
@@ -73,9 +73,9 @@ func IsQuery(s *storepb.KeyShare) bool { return s.Revision == 0 }
 
 // Receive decides what a region does about a share, which must have passed [CheckShare]. It does not modify local.
 func Receive(local *Local, m Message, env Env) Plan {
-	p := Plan{Key: local.Key, Refusal: checkSender(local, m, env)}
+	p := Plan{Key: local.Key, Rejection: checkSender(local, m, env)}
 	switch {
-	case p.Refusal != storepb.Refusal_NOT_REFUSED, IsQuery(m.KeyShare):
+	case p.Rejection != storepb.Rejection_NOT_REJECTED, IsQuery(m.KeyShare):
 	case local.Key != nil:
 		p.update(local, m, env)
 	case slices.Contains(m.Regions, env.Region): // a removed region is not given the key
@@ -85,27 +85,27 @@ func Receive(local *Local, m Message, env Env) Plan {
 }
 
 // checkSender refuses a share unless the region lacks the key or follows the sender.
-func checkSender(local *Local, m Message, env Env) storepb.Refusal {
+func checkSender(local *Local, m Message, env Env) storepb.Rejection {
 	k := local.Key
 	switch {
 	case local.Deleted:
-		return storepb.Refusal_KEY_DELETED
+		return storepb.Rejection_KEY_DELETED
 	case IsQuery(m.KeyShare):
-		return storepb.Refusal_NOT_REFUSED
+		return storepb.Rejection_NOT_REJECTED
 	case m.Revision > env.Now+MaxRevisionLead.Milliseconds():
-		return storepb.Refusal_REVISION_AHEAD
+		return storepb.Rejection_REVISION_AHEAD
 	case k == nil:
-		return storepb.Refusal_NOT_REFUSED
+		return storepb.Rejection_NOT_REJECTED
 	case k.Replication == nil:
-		return storepb.Refusal_OTHER_PRIMARY
+		return storepb.Rejection_OTHER_PRIMARY
 	case k.Replication.PrimaryRegion != m.From:
 		return CheckPrimary(k.Replication, m.From)
 	case k.Spec != m.Spec || k.Origin != m.Origin:
-		return storepb.Refusal_OTHER_KEY
+		return storepb.Rejection_OTHER_KEY
 	case len(k.ImportVersion) > 0 && len(m.PrimaryVersion) > 0 && !bytes.Equal(k.ImportVersion, m.PrimaryVersion):
-		return storepb.Refusal_OTHER_KEY // a restore lost the first import, and one region has imported again
+		return storepb.Rejection_OTHER_KEY // a restore lost the first import, and one region has imported again
 	}
-	return storepb.Refusal_NOT_REFUSED
+	return storepb.Rejection_NOT_REJECTED
 }
 
 // create plans a new replica. That needs the initial properties, the primary version, and room for the whole key.
@@ -114,13 +114,13 @@ func (p *Plan) create(local *Local, m Message, env Env) {
 	newAliases := p.planAliases(local, m)
 	switch {
 	case local.Room.Keys < 1:
-		p.Refusal = storepb.Refusal_KEY_LIMIT
+		p.Rejection = storepb.Rejection_KEY_LIMIT
 	case local.Room.Versions < len(m.Versions):
-		p.Refusal = storepb.Refusal_VERSION_LIMIT
+		p.Rejection = storepb.Rejection_VERSION_LIMIT
 	case local.Room.Aliases < newAliases:
-		p.Refusal = storepb.Refusal_ALIAS_LIMIT
+		p.Rejection = storepb.Rejection_ALIAS_LIMIT
 	}
-	if p.Refusal != storepb.Refusal_NOT_REFUSED || m.Initial == nil || !containsID(m.Offered, m.PrimaryVersion) {
+	if p.Rejection != storepb.Rejection_NOT_REJECTED || m.Initial == nil || !containsID(m.Offered, m.PrimaryVersion) {
 		p.Versions = nil
 		p.Aliases = nil
 		p.Missing = versionIDs(m.Versions)
@@ -184,7 +184,7 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 		p.planVersions(local, m)
 	}
 	if len(p.Versions)+len(p.Missing) > local.Room.Versions {
-		p.Refusal = storepb.Refusal_VERSION_LIMIT
+		p.Rejection = storepb.Rejection_VERSION_LIMIT
 		p.Missing = append(p.Missing, versionIDs(p.Versions)...)
 		p.Versions = nil
 	}
@@ -199,7 +199,7 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	}
 	p.takeProperties(m)
 	if p.planAliases(local, m) > local.Room.Aliases {
-		p.Refusal = cmp.Or(p.Refusal, storepb.Refusal_ALIAS_LIMIT)
+		p.Rejection = cmp.Or(p.Rejection, storepb.Rejection_ALIAS_LIMIT)
 		p.Aliases = slices.DeleteFunc(p.Aliases, func(a *storepb.SharedAlias) bool { return local.Aliases[a.Name].KeyID == nil })
 	}
 	if !hasOwnMaterial {

@@ -53,7 +53,7 @@ const (
 	Code_MATERIAL_DIFFERS    Code = 22 // the material differs from the earlier import
 	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the timestamp
 	Code_OVERTAKEN           Code = 24 // conflict: a record changed after the command was built
-	Code_REFUSED             Code = 25 // a rule for multi-region keys forbids the command
+	Code_REJECTED            Code = 25 // a rule for multi-region keys forbids the command
 )
 
 // Enum value maps for Code.
@@ -83,7 +83,7 @@ var (
 		22: "MATERIAL_DIFFERS",
 		23: "IN_PAST",
 		24: "OVERTAKEN",
-		25: "REFUSED",
+		25: "REJECTED",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":    0,
@@ -110,7 +110,7 @@ var (
 		"MATERIAL_DIFFERS":    22,
 		"IN_PAST":             23,
 		"OVERTAKEN":           24,
-		"REFUSED":             25,
+		"REJECTED":            25,
 	}
 )
 
@@ -2790,7 +2790,7 @@ type Result struct {
 	ExpiresMs        int64                  `protobuf:"varint,12,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                      // CreateImportToken: when the token expires
 	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // ExpireKeyMaterial: the keys whose material was deleted
 	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // AddTransportKey: the new version
-	Refusal          Refusal                `protobuf:"varint,15,opt,name=refusal,proto3,enum=meridian.store.Refusal" json:"refusal,omitempty"`               // with REFUSED
+	Rejection        Rejection              `protobuf:"varint,15,opt,name=rejection,proto3,enum=meridian.store.Rejection" json:"rejection,omitempty"`         // with REJECTED
 	Synced           []*SyncResult          `protobuf:"bytes,16,rep,name=synced,proto3" json:"synced,omitempty"`                                              // SyncReplicas: one for each key
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2924,11 +2924,11 @@ func (x *Result) GetTransportVersion() uint32 {
 	return 0
 }
 
-func (x *Result) GetRefusal() Refusal {
+func (x *Result) GetRejection() Rejection {
 	if x != nil {
-		return x.Refusal
+		return x.Rejection
 	}
-	return Refusal_NOT_REFUSED
+	return Rejection_NOT_REJECTED
 }
 
 func (x *Result) GetSynced() []*SyncResult {
@@ -3845,7 +3845,7 @@ func (x *SyncReplicas) GetCreator() string {
 // SyncResult is the outcome of SyncReplicas for one key.
 type SyncResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Refusal       Refusal                `protobuf:"varint,1,opt,name=refusal,proto3,enum=meridian.store.Refusal" json:"refusal,omitempty"`
+	Rejection     Rejection              `protobuf:"varint,1,opt,name=rejection,proto3,enum=meridian.store.Rejection" json:"rejection,omitempty"`
 	Accepted      bool                   `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // the region has the key and follows the sender
 	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"` // the region has every version
 	Waiting       bool                   `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`   // a command with use_versions would put a version into use
@@ -3883,11 +3883,11 @@ func (*SyncResult) Descriptor() ([]byte, []int) {
 	return file_store_storepb_command_proto_rawDescGZIP(), []int{47}
 }
 
-func (x *SyncResult) GetRefusal() Refusal {
+func (x *SyncResult) GetRejection() Rejection {
 	if x != nil {
-		return x.Refusal
+		return x.Rejection
 	}
-	return Refusal_NOT_REFUSED
+	return Rejection_NOT_REJECTED
 }
 
 func (x *SyncResult) GetAccepted() bool {
@@ -4120,7 +4120,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x11RaiseFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\";\n" +
 	"\tSetRoster\x12.\n" +
-	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xba\x04\n" +
+	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xc0\x04\n" +
 	"\x06Result\x12(\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x14.meridian.store.CodeR\x04code\x12#\n" +
 	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12\x15\n" +
@@ -4139,8 +4139,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\f \x01(\x03R\texpiresMs\x12\x18\n" +
 	"\aexpired\x18\r \x03(\fR\aexpired\x12+\n" +
-	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\x121\n" +
-	"\arefusal\x18\x0f \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x122\n" +
+	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\x127\n" +
+	"\trejection\x18\x0f \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x122\n" +
 	"\x06synced\x18\x10 \x03(\v2\x1a.meridian.store.SyncResultR\x06synced\"Z\n" +
 	"\vTrustRegion\x125\n" +
 	"\x06region\x18\x01 \x01(\v2\x1d.meridian.store.TrustedRegionR\x06region\x12\x14\n" +
@@ -4203,13 +4203,13 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rversion_limit\x18\x06 \x01(\x04R\fversionLimit\x12\x1f\n" +
 	"\valias_limit\x18\a \x01(\x04R\n" +
 	"aliasLimit\x12\x18\n" +
-	"\acreator\x18\b \x01(\tR\acreator\"\x91\x01\n" +
+	"\acreator\x18\b \x01(\tR\acreator\"\x97\x01\n" +
 	"\n" +
-	"SyncResult\x121\n" +
-	"\arefusal\x18\x01 \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x12\x1a\n" +
+	"SyncResult\x127\n" +
+	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\bR\awaiting*\xbf\x03\n" +
+	"\awaiting\x18\x04 \x01(\bR\awaiting*\xc0\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -4237,8 +4237,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rTOKEN_EXPIRED\x10\x15\x12\x14\n" +
 	"\x10MATERIAL_DIFFERS\x10\x16\x12\v\n" +
 	"\aIN_PAST\x10\x17\x12\r\n" +
-	"\tOVERTAKEN\x10\x18\x12\v\n" +
-	"\aREFUSED\x10\x19\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\tOVERTAKEN\x10\x18\x12\f\n" +
+	"\bREJECTED\x10\x19\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_command_proto_rawDescOnce sync.Once
@@ -4310,7 +4310,7 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*Roster)(nil),                // 52: meridian.store.Roster
 	(*KeyRecord)(nil),             // 53: meridian.store.KeyRecord
 	(KeyState)(0),                 // 54: meridian.store.KeyState
-	(Refusal)(0),                  // 55: meridian.store.Refusal
+	(Rejection)(0),                // 55: meridian.store.Rejection
 	(*TrustedRegion)(nil),         // 56: meridian.store.TrustedRegion
 	(*User)(nil),                  // 57: meridian.store.User
 	(*NamedPolicy)(nil),           // 58: meridian.store.NamedPolicy
@@ -4374,7 +4374,7 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	0,  // 51: meridian.store.Result.code:type_name -> meridian.store.Code
 	53, // 52: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
 	54, // 53: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	55, // 54: meridian.store.Result.refusal:type_name -> meridian.store.Refusal
+	55, // 54: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
 	48, // 55: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
 	56, // 56: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
 	57, // 57: meridian.store.SetUser.user:type_name -> meridian.store.User
@@ -4383,7 +4383,7 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	60, // 60: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
 	61, // 61: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
 	62, // 62: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	55, // 63: meridian.store.SyncResult.refusal:type_name -> meridian.store.Refusal
+	55, // 63: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
 	64, // [64:64] is the sub-list for method output_type
 	64, // [64:64] is the sub-list for method input_type
 	64, // [64:64] is the sub-list for extension type_name

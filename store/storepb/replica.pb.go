@@ -23,32 +23,32 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Refusal says why a region did not do what a command or another region asked for.
-type Refusal int32
+// Rejection says why a region did not do what a command or another region asked for.
+type Rejection int32
 
 const (
-	Refusal_NOT_REFUSED      Refusal = 0
-	Refusal_OTHER_PRIMARY    Refusal = 1 // another region is the key's primary region
-	Refusal_NO_PRIMARY       Refusal = 2 // the key has had no primary region since a restore
-	Refusal_NOT_LINKED       Refusal = 3
-	Refusal_TOO_MANY_REGIONS Refusal = 4
-	Refusal_HAS_REPLICAS     Refusal = 5 // the key can be deleted only by an order
-	Refusal_ORDER_IN_FORCE   Refusal = 6 // an order keeps the key disabled
-	Refusal_FEWER_REGIONS    Refusal = 7 // the alias would move to a key that some region lacks
-	Refusal_LINK_IN_USE      Refusal = 8 // the trusted region's transport key would no longer be that of its link
-	Refusal_KEY_DELETED      Refusal = 9
-	Refusal_REVISION_AHEAD   Refusal = 10 // the revision is too far ahead of the region's time
-	Refusal_OTHER_KEY        Refusal = 11 // the region's key with this id has another spec or origin
-	Refusal_KEY_LIMIT        Refusal = 12
-	Refusal_VERSION_LIMIT    Refusal = 13
-	Refusal_ALIAS_LIMIT      Refusal = 14
-	Refusal_IS_PRIMARY       Refusal = 15 // the primary region cannot be removed
+	Rejection_NOT_REJECTED     Rejection = 0
+	Rejection_OTHER_PRIMARY    Rejection = 1 // another region is the key's primary region
+	Rejection_NO_PRIMARY       Rejection = 2 // the key has had no primary region since a restore
+	Rejection_NOT_LINKED       Rejection = 3
+	Rejection_TOO_MANY_REGIONS Rejection = 4
+	Rejection_HAS_REPLICAS     Rejection = 5 // the key can be deleted only by an order
+	Rejection_ORDER_IN_FORCE   Rejection = 6 // an order keeps the key disabled
+	Rejection_FEWER_REGIONS    Rejection = 7 // the alias would move to a key that some region lacks
+	Rejection_LINK_IN_USE      Rejection = 8 // the trusted region's transport key would no longer be that of its link
+	Rejection_KEY_DELETED      Rejection = 9
+	Rejection_REVISION_AHEAD   Rejection = 10 // the revision is too far ahead of the region's time
+	Rejection_OTHER_KEY        Rejection = 11 // the region's key with this id has another spec or origin
+	Rejection_KEY_LIMIT        Rejection = 12
+	Rejection_VERSION_LIMIT    Rejection = 13
+	Rejection_ALIAS_LIMIT      Rejection = 14
+	Rejection_IS_PRIMARY       Rejection = 15 // the primary region cannot be removed
 )
 
-// Enum value maps for Refusal.
+// Enum value maps for Rejection.
 var (
-	Refusal_name = map[int32]string{
-		0:  "NOT_REFUSED",
+	Rejection_name = map[int32]string{
+		0:  "NOT_REJECTED",
 		1:  "OTHER_PRIMARY",
 		2:  "NO_PRIMARY",
 		3:  "NOT_LINKED",
@@ -65,8 +65,8 @@ var (
 		14: "ALIAS_LIMIT",
 		15: "IS_PRIMARY",
 	}
-	Refusal_value = map[string]int32{
-		"NOT_REFUSED":      0,
+	Rejection_value = map[string]int32{
+		"NOT_REJECTED":     0,
 		"OTHER_PRIMARY":    1,
 		"NO_PRIMARY":       2,
 		"NOT_LINKED":       3,
@@ -85,30 +85,30 @@ var (
 	}
 )
 
-func (x Refusal) Enum() *Refusal {
-	p := new(Refusal)
+func (x Rejection) Enum() *Rejection {
+	p := new(Rejection)
 	*p = x
 	return p
 }
 
-func (x Refusal) String() string {
+func (x Rejection) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Refusal) Descriptor() protoreflect.EnumDescriptor {
+func (Rejection) Descriptor() protoreflect.EnumDescriptor {
 	return file_store_storepb_replica_proto_enumTypes[0].Descriptor()
 }
 
-func (Refusal) Type() protoreflect.EnumType {
+func (Rejection) Type() protoreflect.EnumType {
 	return &file_store_storepb_replica_proto_enumTypes[0]
 }
 
-func (x Refusal) Number() protoreflect.EnumNumber {
+func (x Rejection) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Refusal.Descriptor instead.
-func (Refusal) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use Rejection.Descriptor instead.
+func (Rejection) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_replica_proto_rawDescGZIP(), []int{0}
 }
 
@@ -720,7 +720,7 @@ func (x *SyncResponse) GetKeys() []*KeyReport {
 // KeyReport is the condition of a key in the region that has received a KeyShare.
 type KeyReport struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Refusal         Refusal                `protobuf:"varint,1,opt,name=refusal,proto3,enum=meridian.store.Refusal" json:"refusal,omitempty"`
+	Rejection       Rejection              `protobuf:"varint,1,opt,name=rejection,proto3,enum=meridian.store.Rejection" json:"rejection,omitempty"`
 	State           KeyState               `protobuf:"varint,2,opt,name=state,proto3,enum=meridian.store.KeyState" json:"state,omitempty"` // unset: the region lacks the key
 	PrimaryRegion   string                 `protobuf:"bytes,3,opt,name=primary_region,json=primaryRegion,proto3" json:"primary_region,omitempty"`
 	Revision        int64                  `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -766,11 +766,11 @@ func (*KeyReport) Descriptor() ([]byte, []int) {
 	return file_store_storepb_replica_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *KeyReport) GetRefusal() Refusal {
+func (x *KeyReport) GetRejection() Rejection {
 	if x != nil {
-		return x.Refusal
+		return x.Rejection
 	}
-	return Refusal_NOT_REFUSED
+	return Rejection_NOT_REJECTED
 }
 
 func (x *KeyReport) GetState() KeyState {
@@ -905,9 +905,9 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\fSyncMaterial\x12;\n" +
 	"\bversions\x18\x01 \x03(\v2\x1f.meridian.store.VersionMaterialR\bversions\"=\n" +
 	"\fSyncResponse\x12-\n" +
-	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\"\xc8\x03\n" +
-	"\tKeyReport\x121\n" +
-	"\arefusal\x18\x01 \x01(\x0e2\x17.meridian.store.RefusalR\arefusal\x12.\n" +
+	"\x04keys\x18\x01 \x03(\v2\x19.meridian.store.KeyReportR\x04keys\"\xce\x03\n" +
+	"\tKeyReport\x127\n" +
+	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12%\n" +
 	"\x0eprimary_region\x18\x03 \x01(\tR\rprimaryRegion\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x03R\brevision\x12%\n" +
@@ -919,9 +919,9 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\bcomplete\x18\n" +
 	" \x01(\bR\bcomplete\x12\x1a\n" +
 	"\bversions\x18\v \x01(\rR\bversions\x12%\n" +
-	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved*\xa4\x02\n" +
-	"\aRefusal\x12\x0f\n" +
-	"\vNOT_REFUSED\x10\x00\x12\x11\n" +
+	"\x0esender_removed\x18\f \x01(\bR\rsenderRemoved*\xa7\x02\n" +
+	"\tRejection\x12\x10\n" +
+	"\fNOT_REJECTED\x10\x00\x12\x11\n" +
 	"\rOTHER_PRIMARY\x10\x01\x12\x0e\n" +
 	"\n" +
 	"NO_PRIMARY\x10\x02\x12\x0e\n" +
@@ -957,7 +957,7 @@ func file_store_storepb_replica_proto_rawDescGZIP() []byte {
 var file_store_storepb_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_store_storepb_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_store_storepb_replica_proto_goTypes = []any{
-	(Refusal)(0),              // 0: meridian.store.Refusal
+	(Rejection)(0),            // 0: meridian.store.Rejection
 	(*KeyShare)(nil),          // 1: meridian.store.KeyShare
 	(*SharedVersion)(nil),     // 2: meridian.store.SharedVersion
 	(*SharedAlias)(nil),       // 3: meridian.store.SharedAlias
@@ -980,7 +980,7 @@ var file_store_storepb_replica_proto_depIdxs = []int32{
 	1,  // 5: meridian.store.SyncRequest.keys:type_name -> meridian.store.KeyShare
 	5,  // 6: meridian.store.SyncMaterial.versions:type_name -> meridian.store.VersionMaterial
 	9,  // 7: meridian.store.SyncResponse.keys:type_name -> meridian.store.KeyReport
-	0,  // 8: meridian.store.KeyReport.refusal:type_name -> meridian.store.Refusal
+	0,  // 8: meridian.store.KeyReport.rejection:type_name -> meridian.store.Rejection
 	12, // 9: meridian.store.KeyReport.state:type_name -> meridian.store.KeyState
 	10, // [10:10] is the sub-list for method output_type
 	10, // [10:10] is the sub-list for method input_type

@@ -133,8 +133,8 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject 
 	case storepb.Code_DELETION_PROTECTION:
 		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.Key)
 		return e.With(protocol.ErrorDetails{KeyID: subject.Key.String()})
-	case storepb.Code_REFUSED:
-		return &replicate.RejectedError{Text: replicate.Explain(result.Refusal, c.Config().RegionID, c.primaryRegionOf(ctx, subject.Key))}
+	case storepb.Code_REJECTED:
+		return &replicate.RejectedError{Text: replicate.Explain(result.Rejection, c.Config().RegionID, c.primaryRegionOf(ctx, subject.Key))}
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being initialized", time.Second)
 	}

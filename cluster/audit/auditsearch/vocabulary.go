@@ -59,7 +59,7 @@ func InternalActions() []string {
 // because filters ignore case and would take OutcomeRejected for it. OutcomeRejected matches that code too.
 func InternalOutcomes() []string {
 	codes := maps.Clone(storepb.Code_value)
-	delete(codes, storepb.Code_REFUSED.String())
+	delete(codes, storepb.Code_REJECTED.String())
 	return append(slices.Collect(maps.Keys(codes)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
 }
 

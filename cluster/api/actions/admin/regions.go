@@ -126,7 +126,7 @@ func dryRunTrustRegion(c *actions.Call, v *store.View, region *storepb.TrustedRe
 	}
 	old := store.FindTrustedRegion(trusted, region.Id)
 	if old.GetLink() != nil && !bytes.Equal(old.TransportKey, region.TransportKey) {
-		return &replicate.RejectedError{Text: replicate.Explain(storepb.Refusal_LINK_IN_USE, c.Config().RegionID, "")}
+		return &replicate.RejectedError{Text: replicate.Explain(storepb.Rejection_LINK_IN_USE, c.Config().RegionID, "")}
 	}
 	if len(trusted) >= maxTrustedRegions && old == nil {
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
