@@ -254,7 +254,7 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 	for _, o := range s.ask(ctx, peers, k.asQuery(), modeCompare) {
 		switch {
 		case errors.As(o.Err, new(localError)):
-			return o.Err
+			return reject("%s", o.reason())
 		case o.Err != nil:
 			return reject("%s; if that region is lost for good, pass --lost %s", strings.TrimSuffix(o.reason(), "."), o.Region)
 		case o.Report.Revision > revision:

@@ -94,6 +94,9 @@ func (e endpoint) Send(
 	})
 	select {
 	case r := <-responses:
+		if r.err != nil && !isRejected(r.err) {
+			return Reply{}, errors.New(r.err.Error()) // only the text of an error crosses a network
+		}
 		return r.reply, r.err
 	case <-time.After(attemptTimeout):
 		return Reply{}, errNoResponse

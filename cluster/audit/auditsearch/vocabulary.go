@@ -55,12 +55,9 @@ func InternalActions() []string {
 	return names
 }
 
-// InternalOutcomes returns the outcome names that are not error codes of the API. It omits the result code REFUSED,
-// because filters ignore case and would take OutcomeRejected for it. OutcomeRejected matches that code too.
+// InternalOutcomes returns the outcome names that are not error codes of the API.
 func InternalOutcomes() []string {
-	codes := maps.Clone(storepb.Code_value)
-	delete(codes, storepb.Code_REJECTED.String())
-	return append(slices.Collect(maps.Keys(codes)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
+	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
 }
 
 // EncodeField returns a string field as it appears in records, or "" if value is empty.
