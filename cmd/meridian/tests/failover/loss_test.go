@@ -138,7 +138,7 @@ func (p *pair) enableAfterRevocation(k *key) {
 	p.retry("enabling everywhere", func() error {
 		var response harness.OrderResponse
 		_, err := p.a.clients[0].Call(p.T.Context(), "EnableKey", params{"KeyId": k.id, "Scope": "all"}, &response)
-		if err == nil && response.Result(p.b.Region) != protocol.OrderDone {
+		if err == nil && response.Result(p.b.Region) != protocol.OrderRefused {
 			return fmt.Errorf("the results are %+v", response)
 		}
 		return err
