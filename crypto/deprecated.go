@@ -1,10 +1,6 @@
 package crypto
 
-import (
-	"encoding/binary"
-	"fmt"
-	"io/fs"
-)
+import "io/fs"
 
 // XAES is the first release's type for an XAES-256-GCM cipher.
 //
@@ -36,20 +32,6 @@ func (k *Keyring) Epoch() uint32 {
 		return 0
 	}
 	return k.entries[len(k.entries)-1].epoch
-}
-
-// WrappedEpoch returns the epoch of the KEK that wrapped a secret, or [ErrUnwrap] if wrapped is malformed. The epoch is
-// not authenticated until [Keyring.Unwrap] succeeds.
-//
-// Deprecated: Callers do not need the epoch, because [Keyring.Unwrap] selects the KEK.
-func WrappedEpoch(wrapped []byte) (uint32, error) {
-	if len(wrapped) < WrapOverhead {
-		return 0, fmt.Errorf("%w: truncated", ErrUnwrap)
-	}
-	if wrapped[0] != wrappedFormat {
-		return 0, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
-	}
-	return binary.BigEndian.Uint32(wrapped[1:]), nil
 }
 
 // PurposeAuthority is the former name of [PurposeCA].

@@ -1,6 +1,7 @@
 package crypto
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -32,11 +33,13 @@ const (
 )
 
 // An encoded keyring consists of the magic, u16(number of entries), and for each entry u32(epoch) and the 32-byte KEK.
-// Entries are in ascending epoch order, and the last is current.
+// Entries are in ascending epoch order, and the last is current. Format 2 has the region secret after its magic.
 const (
 	keyringMagic      = "meridian/keyring/1\n"
+	keyringMagic2     = "meridian/keyring/2\n"
 	keyringEntryBytes = 4 + KeyBytes
 	maxKeyringEntries = 1024
+	firstEpoch        = 1
 )
 
 // Keyring holds a region's key-encryption keys (KEKs), each identified by an epoch. The KEK with the highest epoch is
@@ -46,6 +49,7 @@ type Keyring struct {
 	mu      sync.RWMutex
 	arena   *Arena // nil once closed
 	entries []kek  // ascending by epoch, never empty while open
+	secret  Secret // the region secret, in the arena; nil in format 1
 }
 
 // A kek is one key-encryption key, as raw bytes and as a cipher.
@@ -60,15 +64,9 @@ func (k *Keyring) Format(f fmt.State, _ rune) { redact(f) }
 
 // GenerateKeyring returns a keyring with one random KEK, of epoch 1.
 func GenerateKeyring() (*Keyring, error) {
-	k, err := newKeyring(1)
-	if err != nil {
-		return nil, err
-	}
-	if err := k.addRandomKEK(1); err != nil {
-		k.Close()
-		return nil, err
-	}
-	return k, nil
+	first := randomKEK(firstEpoch)
+	defer first.raw.Wipe()
+	return buildKeyring(nil, first)
 }
 
 // Rotate returns a new keyring with the same KEKs plus a random KEK for the next epoch, which becomes current. It does
@@ -82,45 +80,90 @@ func (k *Keyring) Rotate() (*Keyring, error) {
 	if len(k.entries) == maxKeyringEntries {
 		return nil, fmt.Errorf("crypto: the keyring is full, %d epochs: retire old ones first", maxKeyringEntries)
 	}
-	next, err := newKeyring(len(k.entries) + 1)
+	next := randomKEK(k.currentKEK().epoch + 1)
+	defer next.raw.Wipe()
+	return buildKeyring(k.secret, append(slices.Clone(k.entries), next)...)
+}
+
+// Since returns a copy of the keyring without the KEKs before an epoch, but always with the current one. The caller
+// must close both keyrings.
+//
+// The copy has a region secret, from which [Keyring.Derive] and [Keyring.Fingerprint] compute the same values as the
+// first KEK does. The secret is the HKDF-Extract of that KEK, so it unwraps nothing.
+func (k *Keyring) Since(epoch uint32) (*Keyring, error) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	if k.arena == nil {
+		return nil, ErrKeyringClosed
+	}
+	secret, err := k.regionSecret()
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range k.entries {
-		if err := next.addKEK(e.epoch, e.raw); err != nil {
-			next.Close()
-			return nil, err
-		}
+	defer secret.Wipe()
+	epoch = min(epoch, k.currentKEK().epoch)
+	kept := slices.DeleteFunc(slices.Clone(k.entries), func(e kek) bool { return e.epoch < epoch })
+	return buildKeyring(secret, kept...)
+}
+
+// Including returns a copy of the keyring that also has those KEKs of an earlier keyring that precede its own. The
+// caller must close all three keyrings.
+func (k *Keyring) Including(earlier *Keyring) (*Keyring, error) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	earlier.mu.RLock()
+	defer earlier.mu.RUnlock()
+	if k.arena == nil || earlier.arena == nil {
+		return nil, ErrKeyringClosed
 	}
-	if err := next.addRandomKEK(k.entries[len(k.entries)-1].epoch + 1); err != nil {
-		next.Close()
-		return nil, err
+	older := slices.DeleteFunc(slices.Clone(earlier.entries), func(e kek) bool { return e.epoch >= k.entries[0].epoch })
+	return buildKeyring(k.secret, append(older, k.entries...)...)
+}
+
+// Epochs returns the epochs of the oldest and of the current KEK, or zeros if the keyring is closed.
+func (k *Keyring) Epochs() (oldest, current uint32) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	if k.arena == nil {
+		return 0, 0
 	}
-	return next, nil
+	return k.entries[0].epoch, k.currentKEK().epoch
+}
+
+// WrappedEpoch returns the epoch of the KEK that wrapped a secret, or [ErrUnwrap] if wrapped is malformed. The epoch is
+// not authenticated until [Keyring.Unwrap] succeeds.
+func WrappedEpoch(wrapped []byte) (uint32, error) {
+	if len(wrapped) < WrapOverhead {
+		return 0, fmt.Errorf("%w: truncated", ErrUnwrap)
+	}
+	if wrapped[0] != wrappedFormat {
+		return 0, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
+	}
+	return binary.BigEndian.Uint32(wrapped[1:]), nil
 }
 
 // ParseKeyring parses the output of [Keyring.Marshal]. It copies the keys, and the caller must wipe s.
 func ParseKeyring(s []byte) (*Keyring, error) {
-	if len(s) < len(keyringMagic)+2 || string(s[:len(keyringMagic)]) != keyringMagic {
+	var secret Secret
+	rest, ok := bytes.CutPrefix(s, []byte(keyringMagic))
+	if after, isFormat2 := bytes.CutPrefix(s, []byte(keyringMagic2)); isFormat2 && len(after) >= KeyBytes {
+		secret = after[:KeyBytes]
+		rest = after[KeyBytes:]
+		ok = true
+	}
+	if !ok || len(rest) < 2 {
 		return nil, ErrKeyring
 	}
-	rest := s[len(keyringMagic):]
 	n := int(binary.BigEndian.Uint16(rest))
 	rest = rest[2:]
 	if n < 1 || n > maxKeyringEntries || len(rest) != n*keyringEntryBytes {
 		return nil, fmt.Errorf("%w: its length does not match its number of epochs", ErrKeyring)
 	}
-	k, err := newKeyring(n)
-	if err != nil {
-		return nil, err
-	}
+	var entries []kek
 	for entry := range slices.Chunk(rest, keyringEntryBytes) {
-		if err := k.addKEK(binary.BigEndian.Uint32(entry), entry[4:]); err != nil {
-			k.Close()
-			return nil, err
-		}
+		entries = append(entries, kek{epoch: binary.BigEndian.Uint32(entry), raw: entry[4:]})
 	}
-	return k, nil
+	return buildKeyring(secret, entries...)
 }
 
 // Marshal returns the keyring in plaintext, to be wrapped by a root key. The caller must wipe the result. Marshal
@@ -132,8 +175,13 @@ func (k *Keyring) Marshal() Secret {
 		return nil
 	}
 	// Allocate the exact size, because growing the slice would leave copies of the keys in memory.
-	s := make(Secret, 0, len(keyringMagic)+2+len(k.entries)*keyringEntryBytes)
-	s = append(s, keyringMagic...)
+	s := make(Secret, 0, len(keyringMagic)+len(k.secret)+2+len(k.entries)*keyringEntryBytes)
+	if k.secret == nil {
+		s = append(s, keyringMagic...)
+	} else {
+		s = append(s, keyringMagic2...)
+		s = append(s, k.secret...)
+	}
 	s = binary.BigEndian.AppendUint16(s, uint16(len(k.entries)))
 	for _, e := range k.entries {
 		s = binary.BigEndian.AppendUint32(s, e.epoch)
@@ -149,7 +197,7 @@ func (k *Keyring) Wrap(b Binding, material []byte) ([]byte, error) {
 	if k.arena == nil {
 		return nil, ErrKeyringClosed
 	}
-	e := k.entries[len(k.entries)-1]
+	e := k.currentKEK()
 	out := make([]byte, 0, WrapOverhead+len(material))
 	out = append(out, wrappedFormat)
 	out = binary.BigEndian.AppendUint32(out, e.epoch)
@@ -168,13 +216,10 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 	if k.arena == nil {
 		return nil, ErrKeyringClosed
 	}
-	if len(wrapped) < WrapOverhead {
-		return nil, fmt.Errorf("%w: truncated", ErrUnwrap)
+	epoch, err := WrappedEpoch(wrapped)
+	if err != nil {
+		return nil, err
 	}
-	if wrapped[0] != wrappedFormat {
-		return nil, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
-	}
-	epoch := binary.BigEndian.Uint32(wrapped[1:])
 	e, found := k.findKEK(epoch)
 	if !found {
 		return nil, fmt.Errorf("%w: there is no KEK for epoch %d", ErrUnwrap, epoch)
@@ -188,6 +233,9 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 	}
 	return material, nil
 }
+
+// currentKEK returns the KEK that wraps new secrets. The caller must hold k.mu.
+func (k *Keyring) currentKEK() kek { return k.entries[len(k.entries)-1] }
 
 // findKEK returns the KEK of an epoch. The caller must hold k.mu.
 func (k *Keyring) findKEK(epoch uint32) (kek, bool) {
@@ -210,23 +258,34 @@ func (k *Keyring) Close() {
 	}
 	k.arena = nil
 	k.entries = nil
+	k.secret = nil
 }
 
-// newKeyring returns an empty keyring with space for the given number of KEKs.
-func newKeyring(entries int) (*Keyring, error) {
-	arena, err := NewArena(entries * KeyBytes)
+// buildKeyring returns a keyring with copies of the region secret, which may be nil, and of the raw KEKs.
+func buildKeyring(secret Secret, entries ...kek) (*Keyring, error) {
+	arena, err := NewArena(len(secret) + len(entries)*KeyBytes)
 	if err != nil {
 		return nil, err
 	}
-	return &Keyring{arena: arena}, nil
+	k := &Keyring{arena: arena}
+	if secret != nil {
+		k.secret, err = arena.Copy(secret)
+	}
+	for _, e := range entries {
+		err = cmp.Or(err, k.addKEK(e.epoch, e.raw))
+	}
+	if err != nil {
+		k.Close()
+		return nil, err
+	}
+	return k, nil
 }
 
-// addRandomKEK generates a KEK for an epoch and adds it to the keyring.
-func (k *Keyring) addRandomKEK(epoch uint32) error {
+// randomKEK generates the raw KEK for an epoch, which the caller must wipe.
+func randomKEK(epoch uint32) kek {
 	raw := make(Secret, KeyBytes)
-	defer raw.Wipe()
 	rand.Read(raw)
-	return k.addKEK(epoch, raw)
+	return kek{epoch: epoch, raw: raw}
 }
 
 // addKEK adds a copy of a KEK. Its epoch must be positive and higher than all existing epochs.
@@ -246,9 +305,20 @@ func (k *Keyring) addKEK(epoch uint32, raw []byte) error {
 	return nil
 }
 
-// Derive returns a 32-byte key for a purpose. The key stays the same as long as the keyring has its oldest KEK:
+// regionSecret returns a copy of the region secret, which the caller must wipe. The caller must hold k.mu.
+func (k *Keyring) regionSecret() (Secret, error) {
+	if k.secret != nil {
+		return bytes.Clone(k.secret), nil
+	}
+	return k.entries[0].extract()
+}
+
+// extract returns the HKDF-Extract of the KEK, which the caller must wipe.
+func (e kek) extract() (Secret, error) { return hkdf.Extract(sha256.New, e.raw, nil) }
+
+// Derive returns a 32-byte key for a purpose. The key is the same for all keyrings of a region:
 //
-//	HKDF-SHA-256(oldest KEK, no salt, "meridian/derived/1/" || purpose)
+//	HKDF-SHA-256(first KEK, no salt, "meridian/derived/1/" || purpose)
 //
 // The caller must wipe the result. Derive returns [ErrKeyringClosed] if the keyring is closed.
 func (k *Keyring) Derive(purpose Purpose) (Secret, error) {
@@ -257,9 +327,10 @@ func (k *Keyring) Derive(purpose Purpose) (Secret, error) {
 	if k.arena == nil {
 		return nil, ErrKeyringClosed
 	}
-	derived, err := hkdf.Key(sha256.New, k.entries[0].raw, nil, "meridian/derived/1/"+string(purpose), KeyBytes)
+	secret, err := k.regionSecret()
 	if err != nil {
 		return nil, fmt.Errorf("crypto: derive a key: %w", err)
 	}
-	return derived, nil
+	defer secret.Wipe()
+	return hkdf.Expand(sha256.New, secret, "meridian/derived/1/"+string(purpose), KeyBytes)
 }

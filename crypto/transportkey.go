@@ -56,6 +56,8 @@ const (
 	CarriesKeyMaterial TransferPurpose = 4
 	// CarriesLinkSecret marks a message with the secret of a new link.
 	CarriesLinkSecret TransferPurpose = 5
+	// CarriesRootKey marks a key holder's copy of a region's root key.
+	CarriesRootKey TransferPurpose = 6
 )
 
 // info returns the HPKE info parameter that binds a message to the transfer:

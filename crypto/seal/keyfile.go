@@ -28,8 +28,9 @@ import (
 //
 // The fingerprint distinguishes a wrong file from a corrupt one, and identifies the file that wrapped a keyring.
 const (
-	keyFileVersion  = "1"
-	maxKeyFileBytes = 4096
+	keyFileVersion   = "1"
+	maxKeyFileBytes  = 4096
+	fingerprintBytes = 16
 
 	keyFileComment = `# Root key of a Meridian region. Whoever reads this file together with the region's data can read every key of the
 # region; whoever loses it has lost them all. Keep it away from the data and its backups, and keep a copy offline.
@@ -76,7 +77,7 @@ func fingerprint(key []byte) string {
 	h := sha256.New()
 	h.Write([]byte("meridian/root-key/fingerprint/1"))
 	h.Write(key)
-	return hex.EncodeToString(h.Sum(nil)[:16])
+	return hex.EncodeToString(h.Sum(nil)[:fingerprintBytes])
 }
 
 // formatKeyFile returns the content of a root key file, which the caller must wipe.
@@ -142,6 +143,16 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 
 // readFile checks a root key file's type, permissions and owner, and returns the key in it.
 func readFile(path string) (crypto.Secret, error) {
+	f, err := openPrivate(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readKey(path, f)
+}
+
+// openPrivate opens a key file after checking its type, permissions and owner.
+func openPrivate(path string) (*os.File, error) {
 	// An os.Root follows symbolic links only while they stay inside the directory.
 	root, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
@@ -176,15 +187,16 @@ func readFile(path string) (crypto.Secret, error) {
 	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot be opened", Err: err}
 	}
-	defer f.Close()
-	info, err = f.Stat()
-	if err != nil {
-		return nil, &FileError{Path: path, Problem: "cannot read its metadata", Err: err}
+	if info, err = f.Stat(); err != nil {
+		err = &FileError{Path: path, Problem: "cannot read its metadata", Err: err}
+	} else {
+		err = checkFile(path, info)
 	}
-	if err := checkFile(path, info); err != nil {
+	if err != nil {
+		_ = f.Close() // it was only opened for reading
 		return nil, err
 	}
-	return readKey(path, f)
+	return f, nil
 }
 
 // readKey reads and parses the content of a root key file. path is used only in errors.
