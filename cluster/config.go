@@ -55,7 +55,14 @@ type Config struct {
 	RootKeys func() []byte
 	// Replication returns the node's report on multi-region keys, which Status shows. It may be nil, and must not block.
 	Replication func() *protocol.ReplicationStatus
-	// Seal holds the root key. If it is nil, the node replicates but stays sealed.
+	// NodeKey is the node's own key, which it creates once the keyring has key holders. Without it, the keyring cannot
+	// be rotated. The node does not close it.
+	NodeKey *seal.NodeKey
+	// RecoveryKey is only for Bootstrap, PlanRestore and OpenRecoverySource, which make it a holder of the keyring. A
+	// region that is bootstrapped with it needs NodeKey instead of Seal.
+	RecoveryKey seal.Provider
+	// Seal holds the root key, or a shared key. If neither it nor NodeKey opens the keyring, the node replicates but
+	// stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()
 	Metrics prometheus.Registerer // nil: metrics are not exported

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/datadir"
@@ -35,6 +37,8 @@ type fsm struct {
 	// invalidateKeys evicts the material of keys from the caches. Without arguments it evicts all keys, which is needed
 	// when the region is new or the state was replaced.
 	invalidateKeys func(keys ...crypto.KeyID)
+	// refreshKeyring opens the keyring of the state, which may have been replaced.
+	refreshKeyring func()
 	// onCommit is called with the last entry of a batch before the batch is applied. It must not block.
 	onCommit func(index, term uint64)
 	// onApplied is called when new views of the store show a higher index.
@@ -72,20 +76,57 @@ type applyResult struct {
 	term   uint64
 }
 
-// ApplyBatch applies committed entries in one transaction. Each response is an applyResult for a command, nil for a
-// configuration, or an error if storage failed.
+// ApplyBatch applies committed entries. Each response is an applyResult for a command, nil for a configuration, or an
+// error if storage failed.
+//
+// It uses one transaction, except that a SetKeyring command ends one. The node thus opens a new keyring before any
+// reader can see a secret that this keyring has wrapped.
 func (m *fsm) ApplyBatch(logs []*raft.Log) []any {
-	responses := make([]any, len(logs))
-	results, err := m.apply(logs)
-	for i := range responses {
-		switch {
-		case err != nil:
-			responses[i] = err
-		case results[i] != nil:
-			responses[i] = applyResult{results[i], logs[i].Term}
+	responses := make([]any, 0, len(logs))
+	for len(logs) > 0 {
+		size := len(logs)
+		if i := slices.IndexFunc(logs, setsKeyring); i >= 0 {
+			size = i + 1
 		}
+		results, err := m.apply(logs[:size])
+		for i, entry := range logs[:size] {
+			switch {
+			case err != nil:
+				responses = append(responses, err)
+			case results[i] != nil:
+				responses = append(responses, applyResult{results[i], entry.Term})
+			default:
+				responses = append(responses, nil)
+			}
+		}
+		logs = logs[size:]
 	}
 	return responses
+}
+
+var commandFields = new(storepb.Command).ProtoReflect().Descriptor().Fields()
+
+// hasBody reports whether a log entry is a command with one of the named bodies. It checks field numbers and does not
+// decode the command.
+func hasBody(entry *raft.Log, names ...protoreflect.Name) bool {
+	for rest := entry.Data; entry.Type == raft.LogCommand; {
+		number, _, size := protowire.ConsumeField(rest)
+		if size < 0 {
+			break
+		}
+		if field := commandFields.ByNumber(number); field != nil && slices.Contains(names, field.Name()) {
+			return true
+		}
+		rest = rest[size:]
+	}
+	return false
+}
+
+func setsKeyring(entry *raft.Log) bool { return hasBody(entry, "set_keyring") }
+
+// changesInventory reports whether an entry changes a backup.Inventory, apart from users and their policies.
+func changesInventory(entry *raft.Log) bool {
+	return hasBody(entry, "trust_region", "untrust_region", "link_region", "set_key_policy", "set_roster")
 }
 
 // apply writes a batch to the store, and then updates the key caches, the peer list, the applied index and the backup
@@ -120,6 +161,10 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	}
 	m.lastDelivered = last.Index
 	m.dropCiphers(results)
+	if setsKeyring(last) {
+		m.refreshKeyring()
+		m.backups.Scheduler.NotifyKeyringChanged()
+	}
 	index, _ := m.store.Applied()
 	if err := m.updateMembers(entries, !regionWasKnown); err != nil {
 		return nil, m.failStorage(err)
@@ -128,7 +173,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	first := logs[0].Index
 	// The list of destroyed keys in the backup directory must follow these changes.
 	listIsOutdated := slices.ContainsFunc(results, store.ChangesKeyRevocations) ||
-		slices.ContainsFunc(logs, nodebackup.ChangesInventory) ||
+		slices.ContainsFunc(logs, changesInventory) ||
 		m.store.AccessChangedSince(first) ||
 		m.members.Index() >= first
 	if listIsOutdated {
@@ -268,6 +313,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 			return m.failStorage(err)
 		}
 	}
+	m.refreshKeyring()
 	m.invalidateKeys()
 	if err := datadir.LoadMembers(m.members, m.store); err != nil {
 		return m.failStorage(err)

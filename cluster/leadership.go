@@ -126,6 +126,7 @@ func (l *leadership) openTerm(ctx context.Context, number uint64) error {
 	n.life.Go(func() { n.checkQuorum.Watch(t.ctx) })
 	n.life.Go(func() { l.runLeaderJobs(t) })
 	n.life.Go(l.newReconciler(t).Run)
+	n.life.Go(func() { n.custody.Lead(t.ctx) })
 	return nil
 }
 

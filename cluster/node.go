@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/custody"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
@@ -75,6 +76,7 @@ type Node struct {
 	// Services that run on top of those.
 	backups           *Backups
 	certificates      *certs.Rotator
+	custody           *custody.Custody
 	stateCheck        *statecheck.Checker
 	formation         *formation.Formation
 	joins             *membership.JoinServer

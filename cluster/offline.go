@@ -15,7 +15,8 @@ import (
 )
 
 // Bootstrap creates the CAs of a new region and prepares this host for the first node, whose certificates are issued
-// for nodeKey and apiKey. cfg.Seal must not be nil. Bootstrap fails if a node has ever started on the data directory.
+// for nodeKey and apiKey. cfg needs a Seal, or a RecoveryKey and a NodeKey. Bootstrap fails if a node has ever started
+// on the data directory.
 func Bootstrap(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
 	cfg.setDefaults()
 	return provision.Bootstrap(ctx, cfg.hostConfig(), nodeKey, apiKey, nil)

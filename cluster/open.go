@@ -42,11 +42,11 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
 	var err error
 	n.keys, err = keys.New(keys.Config{
-		Region:  cfg.Region,
-		Account: cfg.Account,
-		Seal:    cfg.Seal,
-		Logger:  cfg.Logger,
-		State:   func() *store.Store { return n.store },
+		Region:   cfg.Region,
+		Account:  cfg.Account,
+		HostKeys: cfg.hostKeys(),
+		Logger:   cfg.Logger,
+		State:    func() *store.Store { return n.store },
 	})
 	if err != nil {
 		return nil, err
@@ -59,6 +59,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.events.Recorder, _ = cfg.Recorder.(events.EventRecorder)
 	n.raft = raftnode.New(raftnode.Config{NodeID: cfg.NodeID, Hold: cfg.Timing.Hold, Life: &n.life, Logger: n.log})
 	n.backups = newBackups(n)
+	n.custody = newCustody(n)
 	n.limitedLog = logging.NewRateLimited(n.log, time.Now, func() bool {
 		return n.life.Stopping.Load() || n.life.Ctx.Err() != nil
 	})
@@ -79,6 +80,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.life.Go(func() { n.disk.Run(n.life.Ctx) })
 	n.metrics = newMetrics(n)
+	n.custody.RegisterMetrics(n.metrics.registry)
 	n.writer = newWriter(n)
 	if err := n.metrics.registry.Publish(n.cfg.Metrics); err != nil {
 		return err
@@ -124,6 +126,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.goOrFail(n.keys.Run)
 	n.goOrFail(n.gate.Load().Maintain)
+	n.life.Go(func() { n.custody.KeepNodeKey(n.life.Ctx) })
 	n.life.Go(n.formation.EnsureRegistered)
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)

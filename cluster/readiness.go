@@ -32,7 +32,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	return n.Read(ctx, func(v *store.View) error {
 		region, ok := v.Region()
 		if !ok {
-			return n.noRegionError()
+			return n.status.noRegionError()
 		}
 		if err := n.keys.Check(region); err != nil {
 			return err
@@ -135,8 +135,8 @@ func (r statusReporter) Collect(to chan<- prometheus.Metric) {
 }
 
 // noRegionError returns an error that explains why the region does not exist yet.
-func (n *Node) noRegionError() error {
-	if phase := n.life.Phase(); phase != "" {
+func (r statusReporter) noRegionError() error {
+	if phase := r.node.life.Phase(); phase != "" {
 		return errors.New("cluster: " + phase)
 	}
 	return errors.New("cluster: the region has not been created yet")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/custody"
 	"meridian/cluster/internal/nodebackup"
 )
 
@@ -34,7 +35,11 @@ func (b *Backups) run(m *Membership) func(context.Context) error {
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of Read, and ErrSealed.
 // Cancelling ctx does not end the stream, so the caller must close it.
 func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
-	return b.service.Open(ctx, mayBeStale)
+	stream, err := b.service.Open(ctx, mayBeStale)
+	if err != nil {
+		return nil, err
+	}
+	return stream, nil
 }
 
 // Membership returns the operations that inspect and change the region's members.
@@ -73,9 +78,15 @@ func (n *Node) FirstStart() bool { return !n.identity.StartedBefore }
 // Restored returns when the region was last restored or recovered, or the zero time if it never was.
 func (n *Node) Restored() time.Time { return n.members.RestoredAt() }
 
-// TryRootKey checks that the current root key, which may have been replaced, unwraps the region's keyring. A failure
-// does not affect a node that is already unsealed.
-func (n *Node) TryRootKey() error { return n.keys.TryRootKey(n.life.Ctx) }
+// Custody returns the operations that inspect and change the holders of the keyring, and rotate it.
+func (n *Node) Custody() *custody.Custody { return n.custody }
+
+// TryRootKey checks that the host's keys, which may have been replaced, open the region's keyring, and has the node
+// key's provider tested in the background. A failure does not affect a node that is already unsealed.
+func (n *Node) TryRootKey() error {
+	n.custody.Recheck()
+	return n.keys.TryRootKey(n.life.Ctx)
+}
 
 // LeaderTerm returns a context that is done when this node stops leading its current term, or nil if it does not lead.
 func (n *Node) LeaderTerm() context.Context {

@@ -42,6 +42,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		DataEpoch:    datadir.DataEpoch(n.members),
 		LogEnd:       n.status.logEnd(),
 		Backups:      n.backups.service.Scheduler.Status(),
+		Keyring:      n.custody.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()
 	if n.cfg.Replication != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/datadir"
@@ -18,6 +19,7 @@ import (
 	"meridian/cluster/internal/recovery"
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/internal/statecheck"
+	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -31,6 +33,7 @@ import (
 func (n *Node) wireParts() {
 	n.peers = peers.NewClients(n.cfg.NodeID, n.transport, n.Status)
 	n.queries = peerquery.New(peerquery.Config{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
+	n.queries.Handle(probeNodeKeyTopic, n.custody.ServeProbe)
 	n.clockGuard = clockguard.NewGuard(clockguard.GuardConfig{
 		NodeID:        n.cfg.NodeID,
 		Heartbeat:     n.cfg.Timing.Heartbeat,
@@ -122,6 +125,7 @@ func (n *Node) wireParts() {
 		Keys:         n.keys,
 		Certificates: n.certificates,
 		Levels:       n.levels,
+		Custody:      n.custody,
 		Logger:       n.log,
 	})
 	n.joins = membership.NewJoinServer(n.membership, n.cfg.Build, n.cfg.Settings)
@@ -139,7 +143,7 @@ func newCertRotator(n *Node) *certs.Rotator {
 	return certs.NewRotator(n.cfg.certConfig(), n.Material, certs.Env{
 		RetryInterval: n.cfg.Timing.LeaseRenewal,
 		CanCheck:      func() bool { return !n.Sealed() && n.leases.layer.Live() },
-		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership, n.cfg.Seal) },
+		BeforeCheck:   func() error { return membership.FinishBootstrap(n.membership) },
 		ReadDesired:   readDesired,
 		ReloadCA:      n.transport.ReloadCA,
 		OnAPIRenewed:  n.cfg.Certificates.Renewed,
@@ -160,7 +164,7 @@ func newBackups(n *Node) *Backups {
 		Disk:       n.cfg.Disk,
 		Settings:   n.cfg.Settings,
 		Now:        n.cfg.Now,
-		Material:   n.Material,
+		Keys:       n.keys,
 		Life:       &n.life,
 		Events:     n.events,
 		Logger:     n.log,
@@ -178,6 +182,30 @@ func newBackups(n *Node) *Backups {
 	})}
 }
 
+// probeNodeKeyTopic asks a member whether it can replace its node key.
+const probeNodeKeyTopic Topic = "probe-node-key"
+
+// newCustody creates the part that manages the keyring. It runs before the files are opened, because the metrics need
+// its status.
+func newCustody(n *Node) *custody.Custody {
+	return custody.New(custody.Config{
+		NodeID:       n.cfg.NodeID,
+		Keys:         n.keys,
+		Now:          n.cfg.Now,
+		Logger:       n.log,
+		State:        func() *store.Store { return n.store },
+		Read:         n.Read,
+		Propose:      n.Propose,
+		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.waitForIndex(ctx, index) },
+		RequireLevel: func(ctx context.Context, level uint32) error { return n.levels.Require(ctx, level) },
+		MemberIDs:    n.MemberIDs,
+		Statuses:     n.Members,
+		Probe: func(ctx context.Context, id string) ([]byte, error) {
+			return n.QueryPeer(ctx, id, probeNodeKeyTopic, nil)
+		},
+	})
+}
+
 // newFSM creates the state machine on top of the repaired state.
 func newFSM(n *Node) *fsm {
 	m := &fsm{
@@ -187,12 +215,14 @@ func newFSM(n *Node) *fsm {
 		lastDelivered:  n.data.SnapshotApplied(),
 		bindCluster:    n.identity.BindCluster,
 		invalidateKeys: n.keys.Invalidate,
+		refreshKeyring: func() { n.keys.Refresh(n.life.Ctx) },
 		onApplied:      func() { n.leases.onApplied() },
 		members:        n.members,
 		backups:        n.backups.service,
 		onMembershipChange: func() {
 			wait.Signal(n.membershipChanged)
 			n.certificates.Wake()
+			n.custody.MembersChanged()
 		},
 		onCommit: raftnode.NewAnnouncer(n.raft).Committed,
 		ctx:      n.life.Ctx,
@@ -201,6 +231,9 @@ func newFSM(n *Node) *fsm {
 	m.applied.Advance(n.data.Applied())
 	return m
 }
+
+// hostKeys returns the keys with which the node opens the keyring.
+func (c *Config) hostKeys() keys.HostKeys { return keys.HostKeys{NodeKey: c.NodeKey, Seal: c.Seal} }
 
 // dirConfig returns the settings that concern the data directory.
 func (c *Config) dirConfig() *datadir.Config {
@@ -212,7 +245,7 @@ func (c *Config) dirConfig() *datadir.Config {
 		FirstMembers: c.initialMembers(),
 		Disk:         c.Disk,
 		BackupDir:    c.Backups.To,
-		Seal:         c.Seal,
+		HostKeys:     c.hostKeys(),
 		Logger:       c.Logger,
 		Now:          c.Now,
 		BootTime:     c.BootTime,
@@ -242,7 +275,7 @@ func (c *Config) dialer() *peers.Dialer {
 
 // hostConfig returns the settings for preparing this host for a node's first start.
 func (c *Config) hostConfig() provision.Host {
-	return provision.Host{Config: *c.dirConfig(), Address: c.address(), Certs: c.certConfig()}
+	return provision.Host{Config: *c.dirConfig(), Address: c.address(), Certs: c.certConfig(), RecoveryKey: c.RecoveryKey}
 }
 
 // recoveryConfig returns the settings for a restore or a recovery.

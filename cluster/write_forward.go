@@ -195,6 +195,10 @@ func (w *writer) checkForwarded(c *storepb.Command) error {
 	switch c.Body.(type) {
 	case *storepb.Command_DestroyKeys, *storepb.Command_PurgeKeys, *storepb.Command_ExpireKeyMaterial:
 		return errors.New("only the leader may propose scheduled deletions and expiries, based on a quorum's clocks")
+	case *storepb.Command_RewrapSecrets:
+		return errors.New("only the leader may rewrap secrets")
+	case *storepb.Command_SetKeyring:
+		return w.checkForwardedKeyring(c.GetSetKeyring())
 	}
 	return nil
 }

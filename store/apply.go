@@ -124,11 +124,12 @@ type applier struct {
 	state  *storepb.StateRecord
 	hash   record.Digest
 
-	index     uint64 // log index of the current entry
-	timestamp int64  // timestamp of the current command in Unix ms; never lower than an earlier one
-	principal string // the caller that requested the current command
-	region    string // the region's name, once regionID has read it
-	hasRegion bool   // true once the region record is known to exist
+	index     uint64  // log index of the current entry
+	timestamp int64   // timestamp of the current command in Unix ms; never lower than an earlier one
+	principal string  // the caller that requested the current command
+	region    string  // the region's name, once regionID has read it
+	hasRegion bool    // true once the region record is known to exist
+	kekEpoch  *uint32 // the current KEK's epoch, once currentEpoch has read it
 
 	err error // the first storage error; see fail
 }
@@ -173,7 +174,7 @@ func (a *applier) applyEntry(e Entry) (*storepb.Result, error) {
 }
 
 // applyCommand applies a command idempotently: a command whose id has a stored result returns that result and has no
-// second effect. Rejections are stored too, except those for a malformed id or timestamp.
+// second effect. Rejections are stored too, except OLD_KEK and those for a malformed id or timestamp.
 //
 // The steps are, in order: advance the state's time, look up the command id, prune expired records, check for conflicts
 // and a replayed nonce, and execute the body. Pruning must follow the lookup. Otherwise a retry with a later timestamp
@@ -201,7 +202,9 @@ func (a *applier) applyCommand(c *storepb.Command) (*storepb.Result, error) {
 		return nil, err
 	}
 	r.CommandIndex = a.index
-	a.storeResult(id, hash, r)
+	if r.Code != storepb.Code_OLD_KEK { // the proposer rewraps the command's secrets, and tries again with the same id
+		a.storeResult(id, hash, r)
+	}
 	return r, nil
 }
 
@@ -211,6 +214,9 @@ func (a *applier) applyCommand(c *storepb.Command) (*storepb.Result, error) {
 func (a *applier) applyNewCommand(id [CommandIDBytes]byte, c *storepb.Command) (*storepb.Result, error) {
 	if a.hasConflict(c) {
 		return &storepb.Result{Code: storepb.Code_OVERTAKEN}, nil
+	}
+	if a.usesOldKEK(c) {
+		return &storepb.Result{Code: storepb.Code_OLD_KEK}, nil
 	}
 	if !a.useNonce(id, c.Nonce) {
 		return &storepb.Result{Code: storepb.Code_NONCE_USED}, nil
@@ -315,6 +321,10 @@ func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 		return a.confirmDeletion(b.ConfirmDeletion)
 	case *storepb.Command_SyncReplicas:
 		return a.syncReplicas(b.SyncReplicas)
+	case *storepb.Command_SetKeyring:
+		return a.setKeyring(b.SetKeyring)
+	case *storepb.Command_RewrapSecrets:
+		return a.rewrapSecrets(b.RewrapSecrets)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

@@ -27,6 +27,8 @@ func (a *applier) hasConflict(c *storepb.Command) bool {
 	case *storepb.Command_SetPrimaryRegion:
 		p := b.SetPrimaryRegion
 		return p.Region == a.regionID() && a.findKeyRecord(record.Keys, p.KeyId).GetReplication().GetRevision() != p.Revision
+	case *storepb.Command_SetKeyring:
+		return b.SetKeyring.GetKeyring().GetGeneration() != a.regionRecord().Keyring.GetGeneration()+1
 	case *storepb.Command_DeleteAlias:
 		return a.aliasTargetChanged(b.DeleteAlias.Name, c.Grounds)
 	case *storepb.Command_UpdateAlias:

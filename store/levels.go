@@ -26,7 +26,7 @@ import (
 //	   revocation, keyed join tokens
 //	6  users with access keys and policies; enforced key policies
 //	7  more conditions and system policies; the history of user imports; write rates; the join secret;
-//	   multi-region keys
+//	   multi-region keys; key holders and the rotation of the keyring
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -45,6 +45,8 @@ const (
 	JoinSecretLevel = 7
 	// ReplicaLevel is the first level with multi-region keys.
 	ReplicaLevel = 7
+	// KeyringLevel is the first level at which the keyring can have several holders and be rotated.
+	KeyringLevel = 7
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 7
 )
@@ -273,6 +275,24 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.VersionMaterial.version_id":                        7,
 	"meridian.store.VersionMaterial.material":                          7,
 	"meridian.store.VersionMaterial.fingerprint":                       7,
+
+	"meridian.store.Command.set_keyring":              7,
+	"meridian.store.Command.rewrap_secrets":           7,
+	"meridian.store.RegionRecord.keyring":             7,
+	"meridian.store.RegionRecord.backup_needed_index": 7,
+	"meridian.store.KeyringRecord.generation":         7,
+	"meridian.store.KeyringRecord.epoch":              7,
+	"meridian.store.KeyringRecord.ciphertext":         7,
+	"meridian.store.SetKeyring.keyring":               7,
+	"meridian.store.SetKeyring.copies":                7,
+	"meridian.store.SetKeyring.canary":                7,
+	"meridian.store.SetKeyring.needs_backup":          7,
+	"meridian.store.SetKeyring.change":                7,
+	"meridian.store.RewrapSecrets.secrets":            7,
+	"meridian.store.Rewrap.bucket":                    7,
+	"meridian.store.Rewrap.record_key":                7,
+	"meridian.store.Rewrap.old_hash":                  7,
+	"meridian.store.Rewrap.wrapped":                   7,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
@@ -312,8 +332,7 @@ func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Resu
 	if err := checkLevelSupported(c.Level); err != nil {
 		return nil, err
 	}
-	r := new(storepb.RegionRecord)
-	a.load(record.Region, record.RegionKey, r)
+	r := a.regionRecord()
 	if c.Level > r.FeatureLevel {
 		r.FeatureLevel = c.Level
 		a.caches.region.invalidate(struct{}{}, a.index)
@@ -323,8 +342,4 @@ func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Resu
 }
 
 // featureLevel returns the region's feature level as of the current entry, or 0 before the region exists.
-func (a *applier) featureLevel() uint32 {
-	r := new(storepb.RegionRecord)
-	a.load(record.Region, record.RegionKey, r)
-	return r.FeatureLevel
-}
+func (a *applier) featureLevel() uint32 { return a.regionRecord().FeatureLevel }

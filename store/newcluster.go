@@ -22,15 +22,16 @@ const RestoreDeletionDelay = 7 * 24 * time.Hour
 // cluster, which has the same keys but different nodes. It is deliberately not a command, because no node of the old
 // cluster may ever apply it.
 type NewClusterConfig struct {
-	DataEpoch     []byte           // the new cluster's data epoch
-	Index, Term   uint64           // the position at which the new log starts
-	At            time.Time        // the time of the restore
-	Configuration []byte           // the new Raft configuration
-	Roster        *storepb.Roster  // the new desired membership
-	Withdrawals   []KeyRevocation  // key revocations from a state that is newer than the copy
-	Cancelled     []crypto.KeyID   // keys whose deletion was canceled or undone in that newer state
-	Lockouts      []UserRevocation // user and access key revocations from that newer state
-	ResetTime     bool             // set the state's time to At, even if that moves it back
+	DataEpoch     []byte              // the new cluster's data epoch
+	Index, Term   uint64              // the position at which the new log starts
+	At            time.Time           // the time of the restore
+	Configuration []byte              // the new Raft configuration
+	Roster        *storepb.Roster     // the new desired membership
+	Withdrawals   []KeyRevocation     // key revocations from a state that is newer than the copy
+	Cancelled     []crypto.KeyID      // keys whose deletion was canceled or undone in that newer state
+	Lockouts      []UserRevocation    // user and access key revocations from that newer state
+	ResetTime     bool                // set the state's time to At, even if that moves it back
+	Keyring       *storepb.SetKeyring // the next generation of the keyring; nil to keep it
 }
 
 // ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
@@ -175,6 +176,11 @@ func (a *applier) resetCluster(c *NewClusterConfig) {
 	region.RestoredMs = c.At.UnixMilli()
 	region.FeatureLevel = max(region.FeatureLevel, MembershipLevel)
 	a.put(record.Region, record.RegionKey, region)
+	if c.Keyring != nil {
+		_, errLevel := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: KeyringLevel})
+		_, errKeyring := a.setKeyring(c.Keyring)
+		a.fail(cmp.Or(errLevel, errKeyring))
+	}
 	a.put(record.Region, record.Membership, c.Roster)
 	a.removeLinks()
 	for _, id := range a.recordKeysWithPrefix(record.Nodes, nil) {

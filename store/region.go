@@ -19,11 +19,14 @@ type Region struct {
 	DataEpoch    []byte // 16 random bytes; replaced by each ForceNewCluster
 	Region       string
 	Account      string
-	Keyrings     []WrappedKeyring // the same keyring, wrapped by each root key
+	Keyrings     []WrappedKeyring // format 1: the wrapped keyring; format 2: each key holder's copy of the root key
+	Keyring      EncryptedKeyring // only in format 2
 	Canary       []byte           // a known plaintext, wrapped by the KEK
 	FeatureLevel uint32
 	Created      time.Time
 	Restored     time.Time // time of the last ForceNewCluster; zero if there was none
+	// BackupNeededIndex is the log index of the last change of the keyring that earlier backups do not suit.
+	BackupNeededIndex uint64
 }
 
 // Identity returns the cluster id followed by the data epoch. All nodes of a region have the same identity, and a
@@ -104,20 +107,19 @@ func (a *applier) requireRegion() error {
 }
 
 func decodeRegion(r *storepb.RegionRecord) *Region {
-	region := &Region{
-		ClusterID:    r.ClusterId,
-		DataEpoch:    r.DataEpoch,
-		Region:       r.Region,
-		Account:      r.Account,
-		Canary:       r.Canary,
-		FeatureLevel: r.FeatureLevel,
-		Created:      timeFromMs(r.CreatedMs),
-		Restored:     timeFromMs(r.RestoredMs),
+	return &Region{
+		ClusterID:         r.ClusterId,
+		DataEpoch:         r.DataEpoch,
+		Region:            r.Region,
+		Account:           r.Account,
+		Keyrings:          decodeCopies(r.Keyrings),
+		Keyring:           decodeKeyring(r.Keyring),
+		Canary:            r.Canary,
+		FeatureLevel:      r.FeatureLevel,
+		Created:           timeFromMs(r.CreatedMs),
+		Restored:          timeFromMs(r.RestoredMs),
+		BackupNeededIndex: r.BackupNeededIndex,
 	}
-	for _, k := range r.Keyrings {
-		region.Keyrings = append(region.Keyrings, WrappedKeyring{k.Provider, k.KeyId, k.Ciphertext})
-	}
-	return region
 }
 
 // trustRegion adds a trusted region, or replaces the entry with the same id. It rejects the command if more than

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -95,6 +96,10 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
 	body := c.ProtoReflect().WhichOneof(auditsearch.CommandBody).Message()
 	record := &PendingRecord{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
+	if keyring := c.GetSetKeyring(); keyring != nil {
+		record.AddParam("Generation", strconv.FormatUint(keyring.Keyring.GetGeneration(), 10))
+		record.AddParam("Change", keyring.Change)
+	}
 	start := time.Now()
 	if err := r.BeginCommand(record, c); err != nil {
 		return nil, err

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
-	"strings"
 
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
@@ -31,9 +29,9 @@ type Checked struct {
 	Users, AccessKeys uint64
 
 	ring           keys.Ring
-	close          func()
-	sum            []byte   // SHA-256 of the whole file, for Load
-	unwrapFailures []string // descriptions of the secrets that did not unwrap
+	keyring        *keys.Keyring // set by Check
+	sum            []byte        // SHA-256 of the whole file, for Load
+	unwrapFailures []string      // descriptions of the secrets that did not unwrap
 }
 
 // Check reads and decodes every record of a backup, tries to unwrap every secret in it, and authenticates the trailer.
@@ -44,7 +42,7 @@ func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Revoc
 	if err != nil {
 		return nil, err
 	}
-	ring, err := r.openKeyring(ctx, root)
+	ring, err := r.OpenKeyring(ctx, root)
 	if err != nil {
 		return nil, err
 	}
@@ -53,15 +51,15 @@ func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Revoc
 		ring.Close()
 		return nil, err
 	}
-	c.close = ring.Close
+	c.keyring = ring
 	return c, nil
 }
 
 // Close wipes the keyring.
-func (c *Checked) Close() { c.close() }
+func (c *Checked) Close() { c.keyring.Close() }
 
-// Ring returns the region's keyring, which is valid until Close.
-func (c *Checked) Ring() keys.Ring { return c.ring }
+// OpenedKeyring returns the region's keyring, which is valid until Close.
+func (c *Checked) OpenedKeyring() *keys.Keyring { return c.keyring }
 
 // check is like Check for a keyring that is already open. The result must not be closed.
 func (r *Reader) check(ring keys.Ring, lists *RevocationFile) (c *Checked, err error) {
@@ -91,55 +89,33 @@ func (c *Checked) checkRecord(r store.Record) error {
 	switch d := decoded.(type) {
 	case *store.Key:
 		c.Changes.addKey(d, c.Region, &c.Sequel)
-	case *store.Version:
-		err = c.checkSecret(crypto.MaterialBinding(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
-	case *storepb.TransportKeysRecord:
-		for _, k := range d.Keys {
-			err = errors.Join(err, c.checkSecret(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
-		}
-	case *storepb.TrustRecord:
-		for _, peer := range d.Regions {
-			if link := peer.Link; link != nil {
-				err = errors.Join(err, c.checkSecret(keys.LinkBinding(c.Region, peer.Id, link), link.Wrapped))
-			}
-		}
 	case *storepb.User:
 		c.Users++
 		c.AccessKeys += uint64(len(d.AccessKeys))
 		c.Changes.addUser(d, &c.Sequel)
-		for _, k := range d.AccessKeys {
-			err = errors.Join(err, c.checkSecret(crypto.AccessKeyBinding(c.Region, d.Id, k.Id), k.Wrapped))
-		}
 	case *storepb.Roster:
 		c.Roster = d
-		for _, a := range []*storepb.Authority{d.Nodes, d.Api} {
-			if a != nil {
-				err = errors.Join(err, c.checkSecret(keys.CABinding(c.Region, a.Chain), a.Wrapped))
-			}
-		}
+	}
+	secrets, err := r.Secrets(c.Region)
+	if err != nil {
+		return errForged
+	}
+	for _, s := range secrets {
+		err = errors.Join(err, c.checkSecret(s))
 	}
 	return err
 }
 
 // checkSecret unwraps a secret and wipes it. A secret that does not unwrap is noted for UnwrapError, and does not fail
 // the check.
-func (c *Checked) checkSecret(b crypto.Binding, wrapped []byte) error {
-	secret, err := c.ring.Unwrap(b, wrapped)
+func (c *Checked) checkSecret(s store.WrappedSecret) error {
+	secret, err := c.ring.Unwrap(s.Binding, *s.Wrapped)
 	secret.Wipe()
-	switch {
-	case !errors.Is(err, crypto.ErrUnwrap):
-		return err
-	case b.Purpose == crypto.PurposeMaterial:
-		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("version %s of key %s", b.VersionID, b.KeyID))
-	case b.Purpose == crypto.PurposeAccessKey:
-		c.unwrapFailures = append(c.unwrapFailures, "access key "+path.Base(b.Name))
-	case b.Purpose == crypto.PurposeLink:
-		peer, _, _ := strings.Cut(b.Name, "/")
-		c.unwrapFailures = append(c.unwrapFailures, "the secret of the link with "+peer)
-	default:
-		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("%s key %s", b.Purpose, b.Name))
+	if errors.Is(err, crypto.ErrUnwrap) {
+		c.unwrapFailures = append(c.unwrapFailures, s.String())
+		return nil
 	}
-	return nil
+	return err
 }
 
 // UnwrapError returns an [InvalidFileError] if any secret in the backup did not unwrap, and nil otherwise. Such a

@@ -54,15 +54,14 @@ func newRegion(t testing.TB) *region {
 	r, dir := &region{TB: t, now: time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)}, t.TempDir()
 	r.ok(seal.GenerateFile(filepath.Join(dir, "root.key")))
 	r.root, r.state = must(seal.OpenFile(filepath.Join(dir, "root.key"))), must(store.Open(store.Config{Path: filepath.Join(dir, "state.db")}))
-	keeper, cluster := must(keys.New(keys.Config{Region: "r1", Seal: r.root})), random(16)
-	defer keeper.Close()
-	w, canary, err := keeper.Generate(t.Context(), cluster)
+	cluster := random(16)
+	w, canary, err := keys.Generate(t.Context(), r.root, "r1", cluster)
 	r.ok(err)
 	r.apply(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
 		ClusterId: cluster, DataEpoch: random(16), Region: "r1", Account: "1", Canary: canary, FeatureLevel: 1,
 		Keyrings: []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
 	}}})
-	r.ring = must(r.manifest().openKeyring(t.Context(), r.root))
+	r.ring = must(r.manifest().OpenKeyring(t.Context(), r.root)).Keyring
 	t.Cleanup(func() { r.ring.Close(); r.ok(r.state.Close()) })
 	return r
 }

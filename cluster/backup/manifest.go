@@ -69,6 +69,7 @@ type Manifest struct {
 	Aliases      uint64          `json:"aliases"`
 
 	Keyrings []store.WrappedKeyring `json:"keyrings"`
+	Keyring  store.EncryptedKeyring `json:"keyring,omitzero"`
 	Canary   []byte                 `json:"canary"`
 	Settings []byte                 `json:"settings"` // join.Settings without the root key, wrapped by the keyring
 }
@@ -79,7 +80,8 @@ func ManifestOf(v *store.View, now time.Time) *Manifest {
 	t := v.Totals()
 	return &Manifest{
 		Origin: OriginOf(v, now), Account: r.Account, FeatureLevel: r.FeatureLevel,
-		Keys: t.Keys, Versions: t.Versions, Aliases: t.Aliases, Keyrings: r.Keyrings, Canary: r.Canary,
+		Keys: t.Keys, Versions: t.Versions, Aliases: t.Aliases,
+		Keyrings: r.Keyrings, Keyring: r.Keyring, Canary: r.Canary,
 	}
 }
 
@@ -117,14 +119,15 @@ func (m *Manifest) RootKeys() string {
 	return strings.Join(ids, " or ")
 }
 
-// openKeyring unwraps the backup's keyring with the root key. The caller must close it.
-func (m *Manifest) openKeyring(ctx context.Context, root seal.Provider) (*crypto.Keyring, error) {
-	cluster, err := hex.DecodeString(m.ClusterID)
-	if err != nil {
-		return nil, errForged
-	}
-	region := store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Canary: m.Canary}
-	ring, _, err := keys.UnwrapKeyring(ctx, root, region)
+// KeyringRegion returns those parts of the backup's region that are needed to open its keyring.
+func (m *Manifest) KeyringRegion() store.Region {
+	cluster, _ := hex.DecodeString(m.ClusterID) // with a malformed id, the keyring does not open
+	return store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Keyring: m.Keyring, Canary: m.Canary}
+}
+
+// OpenKeyring opens the backup's keyring with its root key, or with any of its holders. The caller must close it.
+func (m *Manifest) OpenKeyring(ctx context.Context, root seal.Provider) (*keys.Keyring, error) {
+	ring, err := keys.Open(ctx, m.KeyringRegion(), root)
 	switch {
 	case errors.Is(err, seal.ErrOtherKey):
 		return nil, InvalidFileError(fmt.Sprintf(

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -27,7 +26,7 @@ func (r *region) link(wrappedFor string) {
 		r.apply(&storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: trust}})
 	}
 	link := &storepb.Link{TransportKey: make([]byte, crypto.TransportPublicBytes)}
-	link.Wrapped = must(r.ring.Wrap(keys.LinkBinding("r1", wrappedFor, link), random(32)))
+	link.Wrapped = must(r.ring.Wrap(store.LinkBinding("r1", wrappedFor, link), random(32)))
 	r.apply(&storepb.Command{Body: &storepb.Command_LinkRegion{LinkRegion: &storepb.LinkRegion{Id: "r2", Link: link}}})
 }
 

@@ -31,15 +31,16 @@ const (
 type RevocationList struct {
 	Origin
 	Members     []protocol.Peer       `json:"members"`
-	Users       []store.UserStatus    `json:"users,omitzero"`     // in the header, where older builds ignore it
-	Inventory   Inventory             `json:"inventory,omitzero"` // likewise
-	Writer      string                `json:"writer,omitempty"`   // a random id of the process that wrote it
-	Withdrawals []store.KeyRevocation `json:"-"`                  // the keys, one line each
+	Users       []store.UserStatus    `json:"users,omitzero"`        // in the header, where older builds ignore it
+	Inventory   Inventory             `json:"inventory,omitzero"`    // likewise
+	KeyHolders  []protocol.KeyHolder  `json:"key_holders,omitempty"` // current and former; likewise
+	Writer      string                `json:"writer,omitempty"`      // a random id of the process that wrote it
+	Withdrawals []store.KeyRevocation `json:"-"`                     // the keys, one line each
 
 	text, fingerprint []byte // set by encodeAndSign or parseList
 }
 
-// NewRevocationList returns the list for a view. The caller sets Members and Writer.
+// NewRevocationList returns the list for a view. The caller sets Members, KeyHolders and Writer.
 func NewRevocationList(v *store.View, now time.Time) (*RevocationList, error) {
 	all, err := v.KeyRevocations()
 	users, errUsers := v.UserStatuses()

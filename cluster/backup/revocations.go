@@ -21,6 +21,8 @@ type Revocations struct {
 	Known    time.Time       // time of the last list of the state's own data epoch
 	Restored time.Time       // when a later data epoch began, if any did
 	Members  []protocol.Peer // the members named by any of the lists
+	// KeyHolders are the current and former holders of the keyring, from the newest list that names any.
+	KeyHolders []protocol.KeyHolder
 
 	keys             map[crypto.KeyID]store.KeyRevocation
 	listCount        int
@@ -75,6 +77,9 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		s.Known = l.Time
 	} else {
 		s.Restored = l.Began
+	}
+	if len(l.KeyHolders) > 0 {
+		s.KeyHolders = l.KeyHolders
 	}
 	s.inventory = l.Inventory
 	if l.Users != nil {

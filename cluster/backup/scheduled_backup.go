@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
@@ -27,10 +28,18 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	if err != nil {
 		return err
 	}
-	if err := s.writeBackup(ctx, p); err != nil {
+	if err := p.checkSpace(); err != nil {
 		return err
 	}
-	c, err := s.verifyBackup(ctx, p)
+	stream, err := s.cfg.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	if _, err := io.Copy(io.MultiWriter(p, progressWriter{s}), stream); err != nil {
+		return err
+	}
+	c, err := s.verifyBackup(ctx, p, stream.Keyring)
 	if err != nil {
 		return WithFileName("the backup", err)
 	}
@@ -50,29 +59,15 @@ func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region 
 	return cmp.Or(dir.prune(c.Origin, schedule), WithFileName(info.File, c.UnwrapError()))
 }
 
-// writeBackup checks for free space, opens a backup stream and copies it to p, reporting the progress to the scheduler.
-func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
-	if err := p.checkSpace(); err != nil {
-		return err
-	}
-	stream, err := s.cfg.Open(ctx)
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
-	_, err = io.Copy(io.MultiWriter(p, progressWriter{s}), stream)
-	return err
-}
-
 // verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.
 // The result must not be closed.
-func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile) (*Checked, error) {
+func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile, ring keys.Ring) (*Checked, error) {
 	throttled := wait.Throttle(ctx, progressWriter{s}, ThrottleBytes, func() bool { return false })
 	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), throttled))
 	if err != nil {
 		return nil, err
 	}
-	return r.check(s.cfg.Ring, nil)
+	return r.check(ring, nil)
 }
 
 // ThrottleBytes is the number of backup bytes that a node processes between pauses. It takes about a millisecond of CPU

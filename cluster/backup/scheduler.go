@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"sync"
@@ -35,7 +34,7 @@ type Config struct {
 	Logger       *slog.Logger
 	Now          func() time.Time
 	CheckSpace   func(dir string) error // returns an error if dir has too little free space
-	Reconfigured func() uint64          // returns the index of the last membership change
+	Reconfigured func() uint64          // returns the index of the last change of the members or key holders
 
 	State func() *store.Store
 	// StartIndex returns the last log index at the node's start. alone reports whether, ever since, the node has been
@@ -51,7 +50,7 @@ type Config struct {
 	// not serving.
 	Origin func(context.Context) (Origin, error)
 	List   func(context.Context) (*RevocationList, error)
-	Open   func(context.Context) (io.ReadCloser, error)
+	Open   func(context.Context) (*Stream, error)
 	// PeerStatuses returns the backup status of the other members that are serving, by id.
 	PeerStatuses func(context.Context) map[string]protocol.BackupStatus
 }
@@ -113,6 +112,18 @@ func (s *Scheduler) currentSchedule() (schedule Schedule) {
 func (s *Scheduler) NotifyRevocation() {
 	s.recount.Store(true)
 	wait.Signal(s.listChanged)
+}
+
+// NotifyKeyringChanged tells the scheduler that a backup may be due early, and that the list may have changed. It does
+// not block.
+func (s *Scheduler) NotifyKeyringChanged() {
+	s.withLock(func() {
+		if s.errBackup == nil {
+			s.status.Tried = time.Time{}
+		}
+	})
+	wait.Signal(s.rescheduled)
+	s.NotifyRevocation()
 }
 
 // Status returns this node's backup status, including the current error, if any.

@@ -252,3 +252,16 @@ func (r *Reader) tooNewError() error {
 		"has feature level %d, but this build supports only up to %d: use build %s, which created it, or a newer build",
 		r.FeatureLevel, store.FeatureLevel, r.Build))
 }
+
+// Stream is a backup that a node is writing, with the keyring of the backup's own state. That keyring verifies the
+// backup even if the region's keyring has been rotated meanwhile.
+type Stream struct {
+	io.ReadCloser
+	Keyring *keys.Keyring
+}
+
+// Close ends the stream and wipes the keyring.
+func (s *Stream) Close() error {
+	defer s.Keyring.Close()
+	return s.ReadCloser.Close()
+}

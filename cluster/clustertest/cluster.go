@@ -202,8 +202,9 @@ func (r *Cluster) Config(i int) cluster.Config {
 			// An election may outlive leases this short on a busy machine: reads then wait.
 			LeaseWait: 4 * time.Second,
 		},
-		Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
-		Exit: func(reason error) { m.exit(reason) },
+		NodeKey: seal.NewNodeKey(r.NodeKeyFile(i), nil),
+		Disk:    cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		Exit:    func(reason error) { m.exit(reason) },
 	}
 	if r.sim != nil {
 		c.BootTime = r.sim.bootTime
@@ -346,6 +347,12 @@ func (r *Cluster) Wipe(i int) {
 // Dir returns the data directory of a node.
 func (r *Cluster) Dir(i int) string { return r.nodes[i].dir }
 
+// RootKeyFile returns the path of the region's root key.
+func (r *Cluster) RootKeyFile() string { return r.rootKey }
+
+// NodeKeyFile returns the path of a node's own key, which exists once the keyring has holders.
+func (r *Cluster) NodeKeyFile(i int) string { return filepath.Join(r.root, r.voters[i].ID+".node-key") }
+
 // Len returns the number of nodes.
 func (r *Cluster) Len() int { return len(r.nodes) }
 
@@ -480,6 +487,7 @@ func (r *Cluster) NonMemberConfig(id string) cluster.Config {
 	v := settings.Voter{ID: id, Address: r.addresses(1)[0]}
 	c := r.Config(0)
 	c.NodeID = id
+	c.NodeKey = seal.NewNodeKey(filepath.Join(r.root, id+".node-key"), nil)
 	c.DataDir = filepath.Join(r.root, id)
 	c.Transport = r.issueCertificate(v)
 	link := newLink(r.sim)

@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/joinsecret"
 	"meridian/cluster/roster"
+	"meridian/crypto/seal"
 )
 
 // ResponseTimeout bounds the time that a member takes to respond.
@@ -19,6 +20,8 @@ type Request struct {
 	APIKey  []byte    `json:"api_key"`  // public key (PKIX) for an API certificate; empty if it has one
 	Hosts   []string  `json:"hosts"`    // the names and addresses for the API certificate
 	RootKey string    `json:"root_key"` // id of the host's root key; empty if it needs the key
+	// NodeKey is a new key of the host. A region that sends no shared key makes it a holder of the keyring instead.
+	NodeKey *seal.Holder `json:"node_key,omitempty"`
 
 	// Proof shows that the host has the join secret. It takes the place of a token's secret.
 	Proof []byte `json:"proof,omitempty"`
@@ -38,6 +41,8 @@ type Response struct {
 	Settings Settings        `json:"settings,omitzero"`
 	Forming  bool            `json:"forming,omitempty"`  // the node must not serve before the region has been formed
 	Replaces string          `json:"replaces,omitempty"` // the member that is removed in favor of the new node
+	// NodeKeyAdded is true if the host must install the key of Request.NodeKey as its node key, and gets no root key.
+	NodeKeyAdded bool `json:"node_key_added,omitempty"`
 
 	Proof  []byte      `json:"proof,omitempty"`  // shows that the receiver of a valid Request.Proof has the secret too
 	Status *PeerStatus `json:"status,omitempty"` // the response to a query

@@ -88,7 +88,7 @@ func (c *cipherCache) invalidate(index uint64, ids ...crypto.KeyID) {
 
 // cipher returns the cipher for a version of a symmetric key that was read from v.
 func (c *cipherCache) cipher(
-	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+	ring unwrapper, v *store.View, id crypto.KeyID, version crypto.VersionID,
 ) (crypto.Cipher, error) {
 	cached, err := c.get(ring, v, id, version)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *cipherCache) cipher(
 
 // privateKey returns the private key for a version of an asymmetric key that was read from v.
 func (c *cipherCache) privateKey(
-	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+	ring unwrapper, v *store.View, id crypto.KeyID, version crypto.VersionID,
 ) (*crypto.PrivateKey, error) {
 	cached, err := c.get(ring, v, id, version)
 	if err != nil {
@@ -119,7 +119,7 @@ func (c *cipherCache) privateKey(
 // get returns a key version from the cache. On a miss it reads the version from v, unwraps it, and caches it unless v
 // is older than the last invalidation.
 func (c *cipherCache) get(
-	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+	ring unwrapper, v *store.View, id crypto.KeyID, version crypto.VersionID,
 ) (*cachedVersion, error) {
 	if k, ok := c.cache.GetIfPresent(id); ok {
 		if cached := k.find(version); cached != nil {
@@ -142,7 +142,7 @@ func (c *cipherCache) get(
 }
 
 // unwrapVersion unwraps a version's key material and builds its cipher or private key.
-func (c *cipherCache) unwrapVersion(ring *crypto.Keyring, record *store.Version) (*cachedVersion, error) {
+func (c *cipherCache) unwrapVersion(ring unwrapper, record *store.Version) (*cachedVersion, error) {
 	switch err := record.Algorithm.Available(); {
 	case errors.Is(err, crypto.ErrAlgorithm):
 		return nil, fmt.Errorf("%w: key %s, version %s: %v", errAlgorithm, record.KeyID, record.ID, record.Algorithm)
@@ -150,7 +150,7 @@ func (c *cipherCache) unwrapVersion(ring *crypto.Keyring, record *store.Version)
 		return nil, fmt.Errorf("cluster: key %s, version %s: %w", record.KeyID, record.ID, err)
 	}
 	material, err := ring.Unwrap(crypto.MaterialBinding(c.region, record.KeyID, record.ID, record.Algorithm), record.Wrapped)
-	if errors.Is(err, crypto.ErrKeyringClosed) {
+	if errors.Is(err, crypto.ErrKeyringClosed) || errors.Is(err, ErrSealed) {
 		return nil, ErrSealed
 	}
 	cached := &cachedVersion{id: record.ID}

@@ -18,7 +18,7 @@ func canaryBinding(region string, clusterID []byte) crypto.Binding {
 }
 
 // checkCanary returns an error unless ring unwraps the region's canary to the expected plaintext.
-func checkCanary(ring *crypto.Keyring, region store.Region) error {
+func checkCanary(ring unwrapper, region store.Region) error {
 	text, err := ring.Unwrap(canaryBinding(region.Region, region.ClusterID), region.Canary)
 	if err != nil {
 		return fmt.Errorf("the region's canary: %w", err)

@@ -11,22 +11,19 @@ import (
 
 // Generate creates the keyring of a new region. It returns the keyring wrapped under the root key, and the canary
 // wrapped under the keyring. It first proves that the root key can unwrap the keyring again.
-func (u *Unsealer) Generate(
-	ctx context.Context, clusterID []byte,
+func Generate(
+	ctx context.Context, root seal.Provider, region string, clusterID []byte,
 ) (wrapped seal.Wrapped, wrappedCanary []byte, err error) {
-	if u.cfg.Seal == nil {
-		return wrapped, nil, fmt.Errorf("%w: creating the region requires a root key", ErrSealed)
-	}
 	ring, err := crypto.GenerateKeyring()
 	if err != nil {
 		return wrapped, nil, err
 	}
 	defer ring.Close()
-	wrapped, err = wrapKeyring(ctx, u.cfg.Seal, ring, seal.KeyringAAD(u.cfg.Region, clusterID))
+	wrapped, err = wrapKeyring(ctx, root, ring, seal.KeyringAAD(region, clusterID))
 	if err != nil {
 		return wrapped, nil, err
 	}
-	wrappedCanary, err = ring.Wrap(canaryBinding(u.cfg.Region, clusterID), []byte(canary))
+	wrappedCanary, err = ring.Wrap(canaryBinding(region, clusterID), []byte(canary))
 	return wrapped, wrappedCanary, err
 }
 

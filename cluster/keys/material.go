@@ -31,20 +31,18 @@ func (m *Material) Has(key crypto.KeyID) bool {
 // Cipher returns the cipher for a version of the symmetric key k, which must have been read from v. Its errors include
 // ErrSealed, store.ErrVersionNotFound and crypto.ErrNotApproved.
 func (m *Material) Cipher(v *store.View, k *store.Key, version crypto.VersionID) (crypto.Cipher, error) {
-	ring, err := m.keyring()
-	if err != nil {
-		return nil, err
+	if m.Sealed() {
+		return nil, ErrSealed
 	}
-	return m.ciphers.cipher(ring, v, k.ID, version)
+	return m.ciphers.cipher(m, v, k.ID, version)
 }
 
 // PrivateKey is like Cipher for an asymmetric key.
 func (m *Material) PrivateKey(v *store.View, k *store.Key, version crypto.VersionID) (*crypto.PrivateKey, error) {
-	ring, err := m.keyring()
-	if err != nil {
-		return nil, err
+	if m.Sealed() {
+		return nil, ErrSealed
 	}
-	return m.ciphers.privateKey(ring, v, k.ID, version)
+	return m.ciphers.privateKey(m, v, k.ID, version)
 }
 
 // Wrap encrypts key material under the region's current KEK, bound to b.
@@ -81,23 +79,15 @@ func (m *Material) Derive(purpose crypto.Purpose) (crypto.Secret, error) {
 	return withRing(m, func(ring *crypto.Keyring) (crypto.Secret, error) { return ring.Derive(purpose) })
 }
 
-// withRing calls use with the keyring. It returns ErrSealed if there is none, or if it is closed concurrently.
+// withRing calls use with the keyring, and again with the next one if it is replaced meanwhile. It returns ErrSealed if
+// there is none.
 func withRing[T any](m *Material, use func(*crypto.Keyring) (T, error)) (result T, err error) {
-	ring, err := m.keyring()
-	if err != nil {
-		return result, err
+	var closed *crypto.Keyring
+	for ring := m.ring.Load(); ring != nil && ring != closed; ring = m.ring.Load() {
+		if result, err = use(ring); !errors.Is(err, crypto.ErrKeyringClosed) {
+			return result, err
+		}
+		closed = ring
 	}
-	result, err = use(ring)
-	if errors.Is(err, crypto.ErrKeyringClosed) {
-		err = ErrSealed
-	}
-	return result, err
-}
-
-// keyring returns the unwrapped keyring, or ErrSealed.
-func (m *Material) keyring() (*crypto.Keyring, error) {
-	if ring := m.ring.Load(); ring != nil {
-		return ring, nil
-	}
-	return nil, ErrSealed
+	return result, ErrSealed
 }

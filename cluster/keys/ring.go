@@ -1,10 +1,8 @@
 package keys
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-
 	"meridian/crypto"
+	"meridian/store"
 )
 
 // Ring is a region's keyring: either a running node's Material, or a crypto.Keyring that a CLI command has unwrapped.
@@ -15,8 +13,16 @@ type Ring interface {
 	SameMaterial(b crypto.Binding, fingerprint, material []byte) (bool, error)
 }
 
-// CABinding returns the binding under which the private key of the CA with this certificate chain is wrapped.
-func CABinding(region string, chain []byte) crypto.Binding {
-	sum := sha256.Sum256(chain)
-	return crypto.Binding{Region: region, Purpose: crypto.PurposeCA, Name: hex.EncodeToString(sum[:])}
+type unwrapper interface {
+	Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error)
+}
+
+// Rewrap returns a wrapped secret under the ring's current KEK, or crypto.ErrUnwrap.
+func Rewrap(ring Ring, s store.WrappedSecret) ([]byte, error) {
+	plaintext, err := ring.Unwrap(s.Binding, *s.Wrapped)
+	if err != nil {
+		return nil, err
+	}
+	defer plaintext.Wipe()
+	return ring.Wrap(s.Binding, plaintext)
 }

@@ -3,7 +3,6 @@ package keys
 import (
 	"errors"
 	"fmt"
-	"strconv"
 
 	"meridian/crypto"
 	"meridian/store"
@@ -17,7 +16,7 @@ func (m *Material) TransportKey(v *store.View, version uint32) (*crypto.Transpor
 	if err != nil {
 		return nil, err
 	}
-	material, err := m.Unwrap(TransportBinding(m.region, record.Version), record.Wrapped)
+	material, err := m.Unwrap(store.TransportBinding(m.region, record.Version), record.Wrapped)
 	if errors.Is(err, ErrSealed) {
 		return nil, err
 	}
@@ -48,18 +47,9 @@ func (m *Material) NewTransportKey(expected uint32) (*storepb.AddTransportKey, e
 		return nil, err
 	}
 	defer material.Wipe()
-	wrapped, err := m.Wrap(TransportBinding(m.region, expected+1), material)
+	wrapped, err := m.Wrap(store.TransportBinding(m.region, expected+1), material)
 	if err != nil {
 		return nil, err
 	}
 	return &storepb.AddTransportKey{Expected: expected, Public: k.Public().Bytes(), Wrapped: wrapped}, nil
-}
-
-// TransportBinding returns the binding under which a transport key's private key is wrapped.
-func TransportBinding(region string, version uint32) crypto.Binding {
-	return crypto.Binding{
-		Region:  region,
-		Purpose: crypto.PurposeTransport,
-		Name:    strconv.FormatUint(uint64(version), 10),
-	}
 }

@@ -1,18 +1,18 @@
 package keys
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"meridian/cluster/wait"
 	"meridian/crypto"
-	"meridian/crypto/seal"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // ErrForeign means that the stored state belongs to a different region or account than the configured one.
@@ -21,13 +21,16 @@ var ErrForeign = errors.New("cluster: the data directory belongs to another node
 // Config configures an Unsealer.
 type Config struct {
 	Region, Account string
-	Seal            seal.Provider // holds the root key; if nil, the node stays sealed
+	HostKeys        // without any, the node stays sealed
 	Logger          *slog.Logger
 	State           func() *store.Store // returns nil until the store is open
 }
 
-// Unsealer unwraps the region's keyring with the root key as soon as the region exists, and again whenever the keyring
-// is replaced. It retries while the root key's provider is down. Meanwhile the node replicates but rejects
+// retiredKEKGrace is how long a node keeps a retired KEK in memory, for the calls that began before its retirement.
+const retiredKEKGrace = time.Minute
+
+// Unsealer opens the region's keyring with the host's keys as soon as the region exists, and again whenever the keyring
+// is replaced. It retries while a key or its provider is unavailable. Meanwhile the node replicates but rejects
 // cryptographic operations.
 type Unsealer struct {
 	Material
@@ -36,6 +39,11 @@ type Unsealer struct {
 	regionChanged chan struct{}          // signaled when the region may have appeared or changed
 	retryNow      chan struct{}          // signaled when the root key may have become available
 	unsealed      chan struct{}
+
+	mu      sync.Mutex
+	current *Keyring      // nil while the node is sealed
+	newest  uint64        // the highest generation that the node has tried to open
+	changed chan struct{} // closed when current changes
 }
 
 // New returns a sealed Unsealer.
@@ -50,18 +58,50 @@ func New(cfg Config) (*Unsealer, error) {
 		regionChanged: make(chan struct{}, 1),
 		retryNow:      make(chan struct{}, 1),
 		unsealed:      make(chan struct{}, 1),
+		changed:       make(chan struct{}),
 	}, nil
 }
 
 // Close empties the cache and wipes the keyring.
 func (u *Unsealer) Close() {
 	u.ciphers.close()
-	if ring := u.ring.Swap(nil); ring != nil {
-		ring.Close()
-	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.replace(nil, nil)
 }
 
-// Unsealed returns a channel that is signaled each time a keyring has been unwrapped.
+// Host returns the keys with which the node opens the keyring.
+func (u *Unsealer) Host() HostKeys { return u.cfg.HostKeys }
+
+// Changed returns a channel that is closed when the node next opens a keyring or becomes sealed.
+func (u *Unsealer) Changed() <-chan struct{} {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.changed
+}
+
+// Keyring returns a copy of the keyring in use, which the caller must close, or ErrSealed.
+func (u *Unsealer) Keyring() (*Keyring, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.current == nil {
+		return nil, ErrSealed
+	}
+	return u.current.Clone()
+}
+
+// Content returns the generation and the content of the keyring in use, which must not be modified. The content is nil
+// while the node is sealed.
+func (u *Unsealer) Content() (generation uint64, content *storepb.KeyringContent) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.current == nil {
+		return 0, nil
+	}
+	return u.current.Generation, u.current.Content
+}
+
+// Unsealed returns a channel that is signaled each time the node has ceased to be sealed.
 func (u *Unsealer) Unsealed() <-chan struct{} { return u.unsealed }
 
 // CheckRegion signals Run to reread the region's record, which may have been created or changed. It does not block.
@@ -77,34 +117,31 @@ func (u *Unsealer) Invalidate(ids ...crypto.KeyID) {
 	}
 }
 
+// Refresh opens the keyring that the state has now, without waiting for any provider. The FSM calls it whenever the
+// keyring may have been replaced, before it applies anything that the new keyring has wrapped. If that fails, the node
+// is sealed, and Run takes over.
+func (u *Unsealer) Refresh(ctx context.Context) {
+	if err := u.follow(ctx, u.cfg.OpenLoaded); err != nil {
+		wait.Signal(u.retryNow)
+	}
+	u.CheckRegion()
+}
+
 // Run unseals the node after each CheckRegion that finds a new keyring, and retries with backoff. It returns nil when
 // ctx is cancelled, or ErrForeign.
 func (u *Unsealer) Run(ctx context.Context) error {
 	retry := wait.Backoff{Min: 500 * time.Millisecond, Max: 30 * time.Second}
-	var unsealedFrom []byte // the ciphertext of the keyring in use
 	for {
 		select {
 		case <-u.regionChanged:
+		case <-time.After(retiredKEKGrace):
+			u.dropRetiredKEKs()
 		case <-ctx.Done():
 			return nil
 		}
-		for {
-			region, ok, err := u.cfg.State().Region()
-			if err != nil {
-				u.cfg.Logger.Error("failed to read the region's keyring", "error", err)
-				if !retry.Wait(ctx) {
-					return nil
-				}
-				continue
-			}
-			upToDate := ok && !u.Sealed() && len(region.Keyrings) > 0 &&
-				bytes.Equal(unsealedFrom, region.Keyrings[0].Ciphertext)
-			if !ok || upToDate {
-				break
-			}
-			if err = u.unseal(ctx, region); err == nil {
-				unsealedFrom = region.Keyrings[0].Ciphertext
-				retry.Reset()
+		for retry.Reset(); ; {
+			err := u.follow(ctx, u.cfg.Open)
+			if err == nil {
 				break
 			}
 			if errors.Is(err, ErrForeign) {
@@ -120,6 +157,100 @@ func (u *Unsealer) Run(ctx context.Context) error {
 	}
 }
 
+type openFunc func(context.Context, store.Region) (*Keyring, error)
+
+// follow puts the keyring of the state into use, unless it is in use. If the keyring does not open, it seals the node.
+func (u *Unsealer) follow(ctx context.Context, open openFunc) error {
+	region, ok, err := u.cfg.State().Region()
+	if err != nil || !ok {
+		return err
+	}
+	generation := region.Keyring.Generation
+	if current, content := u.Content(); content != nil && current >= generation {
+		return nil
+	}
+	k, err := u.open(ctx, region, open)
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if generation < u.newest || u.current != nil && u.current.Generation == generation { // another call was faster
+		if err == nil {
+			k.Close()
+		}
+		return nil
+	}
+	u.newest = generation
+	if err == nil {
+		err = u.install(k)
+	}
+	if err != nil && u.current != nil {
+		u.replace(nil, nil)
+		u.ciphers.invalidate(u.ciphers.invalidatedAt.Load())
+	}
+	return err
+}
+
+func (u *Unsealer) open(ctx context.Context, region store.Region, open openFunc) (*Keyring, error) {
+	if region.Region != u.cfg.Region || region.Account != u.cfg.Account {
+		return nil, fmt.Errorf("%w: the region is %q of account %q, but the configuration says %q and %q",
+			ErrForeign, region.Region, region.Account, u.cfg.Region, u.cfg.Account)
+	}
+	return open(ctx, region)
+}
+
+// install puts a keyring into use, together with the KEKs that it has just retired. The caller must hold u.mu.
+func (u *Unsealer) install(k *Keyring) error {
+	ring, err := k.Since(0)
+	if earlier := u.ring.Load(); err == nil && earlier != nil {
+		defer ring.Close()
+		ring, err = ring.Including(earlier)
+	}
+	if err != nil {
+		k.Close()
+		return err
+	}
+	wasSealed := u.current == nil
+	u.replace(k, ring)
+	if wasSealed {
+		u.sealedReason.Store(nil)
+		wait.Signal(u.unsealed)
+		u.cfg.Logger.Info("unsealed", "provider", k.OpenedBy.Provider, "root_key", k.OpenedBy.KeyID)
+	}
+	return nil
+}
+
+// replace sets the current keyring and the KEKs in use, and closes the previous ones. The caller must hold u.mu.
+func (u *Unsealer) replace(k *Keyring, ring *crypto.Keyring) {
+	if old := u.ring.Swap(ring); old != nil {
+		old.Close()
+	}
+	if u.current != nil {
+		u.current.Close()
+	}
+	u.current = k
+	close(u.changed)
+	u.changed = make(chan struct{})
+}
+
+// dropRetiredKEKs wipes the KEKs that are still in use although the keyring no longer has them.
+func (u *Unsealer) dropRetiredKEKs() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.current == nil {
+		return
+	}
+	oldest, _ := u.current.Epochs()
+	if inUse, _ := u.ring.Load().Epochs(); inUse == oldest {
+		return
+	}
+	ring, err := u.current.Since(0)
+	if err != nil {
+		u.cfg.Logger.Warn("failed to wipe the retired KEKs", "error", err)
+		return
+	}
+	u.ring.Swap(ring).Close()
+}
+
 // SealedReason returns why the last attempt to unseal failed, or "" if there was none or it succeeded.
 func (u *Unsealer) SealedReason() string {
 	if text := u.sealedReason.Load(); text != nil {
@@ -130,8 +261,11 @@ func (u *Unsealer) SealedReason() string {
 
 // Check returns nil if the node is unsealed and its keyring is the given region's.
 func (u *Unsealer) Check(region store.Region) error {
-	if ring := u.ring.Load(); ring != nil {
-		return checkCanary(ring, region)
+	if generation, content := u.Content(); content != nil {
+		if generation != region.Keyring.Generation { // the node is about to open it, or has opened a later one
+			return nil
+		}
+		return checkCanary(&u.Material, region)
 	}
 	if reason := u.SealedReason(); reason != "" {
 		return fmt.Errorf("%w: %s", ErrSealed, reason)
@@ -139,7 +273,7 @@ func (u *Unsealer) Check(region store.Region) error {
 	return ErrSealed
 }
 
-// TryRootKey tests whether the root key, which may have been replaced, unwraps the region's keyring. On success it
+// TryRootKey tests whether the host's keys, which may have been replaced, open the region's keyring. On success it
 // makes a sealed node retry immediately. A failure does not seal a node that is unsealed. If the region does not exist
 // yet, TryRootKey tests nothing and returns nil.
 func (u *Unsealer) TryRootKey(ctx context.Context) error {
@@ -147,80 +281,11 @@ func (u *Unsealer) TryRootKey(ctx context.Context) error {
 	if err != nil || !ok {
 		return err
 	}
-	ring, _, err := u.unwrap(ctx, region)
+	k, err := u.open(ctx, region, u.cfg.Open)
 	if err != nil {
 		return err
 	}
-	ring.Close()
+	k.Close()
 	wait.Signal(u.retryNow)
 	return nil
-}
-
-// unseal unwraps the region's keyring, puts it in place of the current one, and empties the cache.
-func (u *Unsealer) unseal(ctx context.Context, region store.Region) error {
-	ring, w, err := u.unwrap(ctx, region)
-	if err != nil {
-		return err
-	}
-	u.sealedReason.Store(nil)
-	if old := u.ring.Swap(ring); old != nil {
-		old.Close()
-	}
-	index, _ := u.cfg.State().Applied()
-	u.ciphers.invalidate(index)
-	wait.Signal(u.unsealed)
-	u.cfg.Logger.Info("unsealed", "provider", w.Provider, "root_key", w.KeyID)
-	return nil
-}
-
-// unwrap checks that region is the configured one, and unwraps its keyring with the configured root key.
-func (u *Unsealer) unwrap(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
-	if region.Region != u.cfg.Region || region.Account != u.cfg.Account {
-		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: the region is %q of account %q, but the configuration says %q and %q",
-			ErrForeign, region.Region, region.Account, u.cfg.Region, u.cfg.Account)
-	}
-	if u.cfg.Seal == nil {
-		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: no root key is configured", ErrSealed)
-	}
-	return UnwrapKeyring(ctx, u.cfg.Seal, region)
-}
-
-// UnwrapKeyring tries root on each wrapped copy of a region's keyring. It returns the keyring, which the caller must
-// close, and the copy that it came from. If all fail, the error wraps ErrSealed.
-func UnwrapKeyring(
-	ctx context.Context, root seal.Provider, region store.Region,
-) (*crypto.Keyring, store.WrappedKeyring, error) {
-	var errs []error
-	for _, w := range region.Keyrings {
-		ring, err := unwrapAndVerify(ctx, root, region, w)
-		if err == nil {
-			return ring, w, nil
-		}
-		errs = append(errs, err)
-	}
-	return nil, store.WrappedKeyring{}, errors.Join(append(errs, ErrSealed)...)
-}
-
-// unwrapAndVerify unwraps one copy of the keyring and checks it against the region's canary.
-func unwrapAndVerify(
-	ctx context.Context, root seal.Provider, region store.Region, w store.WrappedKeyring,
-) (*crypto.Keyring, error) {
-	if w.Provider != root.Name() {
-		return nil, fmt.Errorf("the keyring is wrapped by %q, but the configuration says %q", w.Provider, root.Name())
-	}
-	plain, err := root.Unwrap(ctx, seal.Wrapped{Provider: w.Provider, KeyID: w.KeyID, Ciphertext: w.Ciphertext},
-		seal.KeyringAAD(region.Region, region.ClusterID))
-	if err != nil {
-		return nil, err
-	}
-	ring, err := crypto.ParseKeyring(plain)
-	plain.Wipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := checkCanary(ring, region); err != nil {
-		ring.Close()
-		return nil, err
-	}
-	return ring, nil
 }

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 
-	"meridian/cluster/keys"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -43,7 +42,7 @@ func (s *Service) Link(ctx context.Context, r LinkRequest, propose ProposeFunc) 
 		return nil, reject("the invitation is malformed")
 	}
 	link := &storepb.Link{TransportKey: r.TransportKey.Bytes(), TransportVersion: r.TransportVersion}
-	link.Wrapped, err = s.cfg.Region.Wrap(keys.LinkBinding(s.cfg.RegionID, r.Peer, link), secret)
+	link.Wrapped, err = s.cfg.Region.Wrap(store.LinkBinding(s.cfg.RegionID, r.Peer, link), secret)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +97,7 @@ func (s *Service) Secret(ctx context.Context, peer string) (crypto.Secret, *stor
 	if trusted.GetLink() == nil {
 		return nil, nil, reject("%s is not linked with %s: %s", s.cfg.RegionID, peer, advice)
 	}
-	secret, err := s.cfg.Region.Unwrap(keys.LinkBinding(s.cfg.RegionID, peer, trusted.Link), trusted.Link.Wrapped)
+	secret, err := s.cfg.Region.Unwrap(store.LinkBinding(s.cfg.RegionID, peer, trusted.Link), trusted.Link.Wrapped)
 	if errors.Is(err, crypto.ErrUnwrap) {
 		return nil, nil, reject("the link of %s with %s has been altered and does not open: %s",
 			s.cfg.RegionID, peer, advice)

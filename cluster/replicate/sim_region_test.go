@@ -98,7 +98,7 @@ func (r *region) initialize() {
 		Canary:       []byte("canary"),
 		FeatureLevel: store.FeatureLevel,
 	})
-	wrapped := must(r.Wrap(keys.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
+	wrapped := must(r.Wrap(store.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
 	r.mustApply(&storepb.AddTransportKey{Public: r.transportKey.Public().Bytes(), Wrapped: wrapped})
 }
 

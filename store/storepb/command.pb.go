@@ -54,6 +54,7 @@ const (
 	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the timestamp
 	Code_OVERTAKEN           Code = 24 // conflict: a record changed after the command was built
 	Code_REJECTED            Code = 25 // a rule for multi-region keys forbids the command
+	Code_OLD_KEK             Code = 26 // the command has a new secret that is not wrapped by the current KEK
 )
 
 // Enum value maps for Code.
@@ -84,6 +85,7 @@ var (
 		23: "IN_PAST",
 		24: "OVERTAKEN",
 		25: "REJECTED",
+		26: "OLD_KEK",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":    0,
@@ -111,6 +113,7 @@ var (
 		"IN_PAST":             23,
 		"OVERTAKEN":           24,
 		"REJECTED":            25,
+		"OLD_KEK":             26,
 	}
 )
 
@@ -193,6 +196,8 @@ type Command struct {
 	//	*Command_GiveOrder
 	//	*Command_ConfirmDeletion
 	//	*Command_SyncReplicas
+	//	*Command_SetKeyring
+	//	*Command_RewrapSecrets
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -655,6 +660,24 @@ func (x *Command) GetSyncReplicas() *SyncReplicas {
 	return nil
 }
 
+func (x *Command) GetSetKeyring() *SetKeyring {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetKeyring); ok {
+			return x.SetKeyring
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRewrapSecrets() *RewrapSecrets {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RewrapSecrets); ok {
+			return x.RewrapSecrets
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -827,6 +850,14 @@ type Command_SyncReplicas struct {
 	SyncReplicas *SyncReplicas `protobuf:"bytes,59,opt,name=sync_replicas,json=syncReplicas,proto3,oneof"`
 }
 
+type Command_SetKeyring struct {
+	SetKeyring *SetKeyring `protobuf:"bytes,60,opt,name=set_keyring,json=setKeyring,proto3,oneof"`
+}
+
+type Command_RewrapSecrets struct {
+	RewrapSecrets *RewrapSecrets `protobuf:"bytes,61,opt,name=rewrap_secrets,json=rewrapSecrets,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -910,6 +941,10 @@ func (*Command_GiveOrder) isCommand_Body() {}
 func (*Command_ConfirmDeletion) isCommand_Body() {}
 
 func (*Command_SyncReplicas) isCommand_Body() {}
+
+func (*Command_SetKeyring) isCommand_Body() {}
+
+func (*Command_RewrapSecrets) isCommand_Body() {}
 
 // Origin identifies the source of a command.
 type Origin struct {
@@ -3911,11 +3946,202 @@ func (x *SyncResult) GetWaiting() bool {
 	return false
 }
 
+// SetKeyring replaces the keyring with its next generation. The result is OVERTAKEN if another change came first.
+type SetKeyring struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keyring       *KeyringRecord         `protobuf:"bytes,1,opt,name=keyring,proto3" json:"keyring,omitempty"`
+	Copies        []*WrappedKeyring      `protobuf:"bytes,2,rep,name=copies,proto3" json:"copies,omitempty"` // each key holder's copy of the root key
+	Canary        []byte                 `protobuf:"bytes,3,opt,name=canary,proto3" json:"canary,omitempty"`
+	NeedsBackup   bool                   `protobuf:"varint,4,opt,name=needs_backup,json=needsBackup,proto3" json:"needs_backup,omitempty"` // the existing backups do not suit the new keyring
+	Change        string                 `protobuf:"bytes,5,opt,name=change,proto3" json:"change,omitempty"`                               // describes the change for the audit log
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetKeyring) Reset() {
+	*x = SetKeyring{}
+	mi := &file_store_storepb_command_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetKeyring) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetKeyring) ProtoMessage() {}
+
+func (x *SetKeyring) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetKeyring.ProtoReflect.Descriptor instead.
+func (*SetKeyring) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *SetKeyring) GetKeyring() *KeyringRecord {
+	if x != nil {
+		return x.Keyring
+	}
+	return nil
+}
+
+func (x *SetKeyring) GetCopies() []*WrappedKeyring {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+func (x *SetKeyring) GetCanary() []byte {
+	if x != nil {
+		return x.Canary
+	}
+	return nil
+}
+
+func (x *SetKeyring) GetNeedsBackup() bool {
+	if x != nil {
+		return x.NeedsBackup
+	}
+	return false
+}
+
+func (x *SetKeyring) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
+}
+
+// RewrapSecrets replaces wrapped secrets with the same secrets under the current KEK. It skips those that have changed
+// or are gone, and changes no revision.
+type RewrapSecrets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secrets       []*Rewrap              `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewrapSecrets) Reset() {
+	*x = RewrapSecrets{}
+	mi := &file_store_storepb_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewrapSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewrapSecrets) ProtoMessage() {}
+
+func (x *RewrapSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewrapSecrets.ProtoReflect.Descriptor instead.
+func (*RewrapSecrets) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RewrapSecrets) GetSecrets() []*Rewrap {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+type Rewrap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint32                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	RecordKey     []byte                 `protobuf:"bytes,2,opt,name=record_key,json=recordKey,proto3" json:"record_key,omitempty"`
+	OldHash       []byte                 `protobuf:"bytes,3,opt,name=old_hash,json=oldHash,proto3" json:"old_hash,omitempty"` // SHA-256 of the wrapped secret that is replaced
+	Wrapped       []byte                 `protobuf:"bytes,4,opt,name=wrapped,proto3" json:"wrapped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rewrap) Reset() {
+	*x = Rewrap{}
+	mi := &file_store_storepb_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rewrap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rewrap) ProtoMessage() {}
+
+func (x *Rewrap) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rewrap.ProtoReflect.Descriptor instead.
+func (*Rewrap) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Rewrap) GetBucket() uint32 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *Rewrap) GetRecordKey() []byte {
+	if x != nil {
+		return x.RecordKey
+	}
+	return nil
+}
+
+func (x *Rewrap) GetOldHash() []byte {
+	if x != nil {
+		return x.OldHash
+	}
+	return nil
+}
+
+func (x *Rewrap) GetWrapped() []byte {
+	if x != nil {
+		return x.Wrapped
+	}
+	return nil
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xb7\x19\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\x1a\x1bstore/storepb/replica.proto\"\xbe\x1a\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -3975,7 +4201,10 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"give_order\x189 \x01(\v2\x19.meridian.store.GiveOrderH\x00R\tgiveOrder\x12L\n" +
 	"\x10confirm_deletion\x18: \x01(\v2\x1f.meridian.store.ConfirmDeletionH\x00R\x0fconfirmDeletion\x12C\n" +
-	"\rsync_replicas\x18; \x01(\v2\x1c.meridian.store.SyncReplicasH\x00R\fsyncReplicasB\x06\n" +
+	"\rsync_replicas\x18; \x01(\v2\x1c.meridian.store.SyncReplicasH\x00R\fsyncReplicas\x12=\n" +
+	"\vset_keyring\x18< \x01(\v2\x1a.meridian.store.SetKeyringH\x00R\n" +
+	"setKeyring\x12F\n" +
+	"\x0erewrap_secrets\x18= \x01(\v2\x1d.meridian.store.RewrapSecretsH\x00R\rrewrapSecretsB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -4209,7 +4438,22 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\trejection\x18\x01 \x01(\x0e2\x19.meridian.store.RejectionR\trejection\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\bR\awaiting*\xc0\x03\n" +
+	"\awaiting\x18\x04 \x01(\bR\awaiting\"\xd0\x01\n" +
+	"\n" +
+	"SetKeyring\x127\n" +
+	"\akeyring\x18\x01 \x01(\v2\x1d.meridian.store.KeyringRecordR\akeyring\x126\n" +
+	"\x06copies\x18\x02 \x03(\v2\x1e.meridian.store.WrappedKeyringR\x06copies\x12\x16\n" +
+	"\x06canary\x18\x03 \x01(\fR\x06canary\x12!\n" +
+	"\fneeds_backup\x18\x04 \x01(\bR\vneedsBackup\x12\x16\n" +
+	"\x06change\x18\x05 \x01(\tR\x06change\"A\n" +
+	"\rRewrapSecrets\x120\n" +
+	"\asecrets\x18\x01 \x03(\v2\x16.meridian.store.RewrapR\asecrets\"t\n" +
+	"\x06Rewrap\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\rR\x06bucket\x12\x1d\n" +
+	"\n" +
+	"record_key\x18\x02 \x01(\fR\trecordKey\x12\x19\n" +
+	"\bold_hash\x18\x03 \x01(\fR\aoldHash\x12\x18\n" +
+	"\awrapped\x18\x04 \x01(\fR\awrapped*\xcd\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -4238,7 +4482,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x10MATERIAL_DIFFERS\x10\x16\x12\v\n" +
 	"\aIN_PAST\x10\x17\x12\r\n" +
 	"\tOVERTAKEN\x10\x18\x12\f\n" +
-	"\bREJECTED\x10\x19\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\bREJECTED\x10\x19\x12\v\n" +
+	"\aOLD_KEK\x10\x1a\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_command_proto_rawDescOnce sync.Once
@@ -4253,7 +4498,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -4304,20 +4549,24 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*ConfirmDeletion)(nil),       // 46: meridian.store.ConfirmDeletion
 	(*SyncReplicas)(nil),          // 47: meridian.store.SyncReplicas
 	(*SyncResult)(nil),            // 48: meridian.store.SyncResult
-	(*WrappedKeyring)(nil),        // 49: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 50: meridian.store.Tag
-	(*Principals)(nil),            // 51: meridian.store.Principals
-	(*Roster)(nil),                // 52: meridian.store.Roster
-	(*KeyRecord)(nil),             // 53: meridian.store.KeyRecord
-	(KeyState)(0),                 // 54: meridian.store.KeyState
-	(Rejection)(0),                // 55: meridian.store.Rejection
-	(*TrustedRegion)(nil),         // 56: meridian.store.TrustedRegion
-	(*User)(nil),                  // 57: meridian.store.User
-	(*NamedPolicy)(nil),           // 58: meridian.store.NamedPolicy
-	(*Link)(nil),                  // 59: meridian.store.Link
-	(Order_Kind)(0),               // 60: meridian.store.Order.Kind
-	(*KeyShare)(nil),              // 61: meridian.store.KeyShare
-	(*VersionMaterial)(nil),       // 62: meridian.store.VersionMaterial
+	(*SetKeyring)(nil),            // 49: meridian.store.SetKeyring
+	(*RewrapSecrets)(nil),         // 50: meridian.store.RewrapSecrets
+	(*Rewrap)(nil),                // 51: meridian.store.Rewrap
+	(*WrappedKeyring)(nil),        // 52: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 53: meridian.store.Tag
+	(*Principals)(nil),            // 54: meridian.store.Principals
+	(*Roster)(nil),                // 55: meridian.store.Roster
+	(*KeyRecord)(nil),             // 56: meridian.store.KeyRecord
+	(KeyState)(0),                 // 57: meridian.store.KeyState
+	(Rejection)(0),                // 58: meridian.store.Rejection
+	(*TrustedRegion)(nil),         // 59: meridian.store.TrustedRegion
+	(*User)(nil),                  // 60: meridian.store.User
+	(*NamedPolicy)(nil),           // 61: meridian.store.NamedPolicy
+	(*Link)(nil),                  // 62: meridian.store.Link
+	(Order_Kind)(0),               // 63: meridian.store.Order.Kind
+	(*KeyShare)(nil),              // 64: meridian.store.KeyShare
+	(*VersionMaterial)(nil),       // 65: meridian.store.VersionMaterial
+	(*KeyringRecord)(nil),         // 66: meridian.store.KeyringRecord
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -4365,30 +4614,35 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	45, // 42: meridian.store.Command.give_order:type_name -> meridian.store.GiveOrder
 	46, // 43: meridian.store.Command.confirm_deletion:type_name -> meridian.store.ConfirmDeletion
 	47, // 44: meridian.store.Command.sync_replicas:type_name -> meridian.store.SyncReplicas
-	49, // 45: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	50, // 46: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	51, // 47: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
-	51, // 48: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
-	50, // 49: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	52, // 50: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 51: meridian.store.Result.code:type_name -> meridian.store.Code
-	53, // 52: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	54, // 53: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	55, // 54: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
-	48, // 55: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
-	56, // 56: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	57, // 57: meridian.store.SetUser.user:type_name -> meridian.store.User
-	58, // 58: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
-	59, // 59: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
-	60, // 60: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
-	61, // 61: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
-	62, // 62: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
-	55, // 63: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	49, // 45: meridian.store.Command.set_keyring:type_name -> meridian.store.SetKeyring
+	50, // 46: meridian.store.Command.rewrap_secrets:type_name -> meridian.store.RewrapSecrets
+	52, // 47: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	53, // 48: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	54, // 49: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	54, // 50: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	53, // 51: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	55, // 52: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 53: meridian.store.Result.code:type_name -> meridian.store.Code
+	56, // 54: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	57, // 55: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	58, // 56: meridian.store.Result.rejection:type_name -> meridian.store.Rejection
+	48, // 57: meridian.store.Result.synced:type_name -> meridian.store.SyncResult
+	59, // 58: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	60, // 59: meridian.store.SetUser.user:type_name -> meridian.store.User
+	61, // 60: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	62, // 61: meridian.store.LinkRegion.link:type_name -> meridian.store.Link
+	63, // 62: meridian.store.GiveOrder.kind:type_name -> meridian.store.Order.Kind
+	64, // 63: meridian.store.SyncReplicas.keys:type_name -> meridian.store.KeyShare
+	65, // 64: meridian.store.SyncReplicas.versions:type_name -> meridian.store.VersionMaterial
+	58, // 65: meridian.store.SyncResult.rejection:type_name -> meridian.store.Rejection
+	66, // 66: meridian.store.SetKeyring.keyring:type_name -> meridian.store.KeyringRecord
+	52, // 67: meridian.store.SetKeyring.copies:type_name -> meridian.store.WrappedKeyring
+	51, // 68: meridian.store.RewrapSecrets.secrets:type_name -> meridian.store.Rewrap
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -4441,6 +4695,8 @@ func file_store_storepb_command_proto_init() {
 		(*Command_GiveOrder)(nil),
 		(*Command_ConfirmDeletion)(nil),
 		(*Command_SyncReplicas)(nil),
+		(*Command_SetKeyring)(nil),
+		(*Command_RewrapSecrets)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4448,7 +4704,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   48,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -187,7 +187,7 @@ func (x Seat_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Seat_Role.Descriptor instead.
 func (Seat_Role) EnumDescriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17, 0}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18, 0}
 }
 
 // KeyRecord holds a key's metadata. Its versions, tags and policy are separate records.
@@ -1144,18 +1144,21 @@ func (x *WrappedKeyring) GetCiphertext() []byte {
 }
 
 type RegionRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     []byte                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	DataEpoch     []byte                 `protobuf:"bytes,2,opt,name=data_epoch,json=dataEpoch,proto3" json:"data_epoch,omitempty"`
-	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"`
-	Account       string                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
-	Keyrings      []*WrappedKeyring      `protobuf:"bytes,5,rep,name=keyrings,proto3" json:"keyrings,omitempty"`
-	Canary        []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`
-	FeatureLevel  uint32                 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	RestoredMs    int64                  `protobuf:"varint,9,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"` // when the data epoch began; 0: the region was never restored
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId    []byte                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	DataEpoch    []byte                 `protobuf:"bytes,2,opt,name=data_epoch,json=dataEpoch,proto3" json:"data_epoch,omitempty"`
+	Region       string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"`
+	Account      string                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
+	Keyrings     []*WrappedKeyring      `protobuf:"bytes,5,rep,name=keyrings,proto3" json:"keyrings,omitempty"`
+	Canary       []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`
+	FeatureLevel uint32                 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	CreatedMs    int64                  `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	RestoredMs   int64                  `protobuf:"varint,9,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"` // when the data epoch began; 0: the region was never restored
+	// If it is set, the keyring has format 2, and keyrings holds each key holder's copy of the root key.
+	Keyring           *KeyringRecord `protobuf:"bytes,10,opt,name=keyring,proto3" json:"keyring,omitempty"`
+	BackupNeededIndex uint64         `protobuf:"varint,11,opt,name=backup_needed_index,json=backupNeededIndex,proto3" json:"backup_needed_index,omitempty"` // log index of the last change of the keyring that calls for a new backup
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RegionRecord) Reset() {
@@ -1251,6 +1254,81 @@ func (x *RegionRecord) GetRestoredMs() int64 {
 	return 0
 }
 
+func (x *RegionRecord) GetKeyring() *KeyringRecord {
+	if x != nil {
+		return x.Keyring
+	}
+	return nil
+}
+
+func (x *RegionRecord) GetBackupNeededIndex() uint64 {
+	if x != nil {
+		return x.BackupNeededIndex
+	}
+	return 0
+}
+
+// KeyringRecord is a KeyringContent, encrypted with a root key that is new in each generation.
+type KeyringRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // starts at 1
+	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`           // of the current KEK
+	Ciphertext    []byte                 `protobuf:"bytes,3,opt,name=ciphertext,proto3" json:"ciphertext,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyringRecord) Reset() {
+	*x = KeyringRecord{}
+	mi := &file_store_storepb_record_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyringRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyringRecord) ProtoMessage() {}
+
+func (x *KeyringRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyringRecord.ProtoReflect.Descriptor instead.
+func (*KeyringRecord) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *KeyringRecord) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *KeyringRecord) GetEpoch() uint32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *KeyringRecord) GetCiphertext() []byte {
+	if x != nil {
+		return x.Ciphertext
+	}
+	return nil
+}
+
 // TransportKeysRecord holds the key pairs that receive data keys from other regions, oldest first.
 type TransportKeysRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1261,7 +1339,7 @@ type TransportKeysRecord struct {
 
 func (x *TransportKeysRecord) Reset() {
 	*x = TransportKeysRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1351,7 @@ func (x *TransportKeysRecord) String() string {
 func (*TransportKeysRecord) ProtoMessage() {}
 
 func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1364,7 @@ func (x *TransportKeysRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeysRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeysRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TransportKeysRecord) GetKeys() []*TransportKeyRecord {
@@ -1308,7 +1386,7 @@ type TransportKeyRecord struct {
 
 func (x *TransportKeyRecord) Reset() {
 	*x = TransportKeyRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1398,7 @@ func (x *TransportKeyRecord) String() string {
 func (*TransportKeyRecord) ProtoMessage() {}
 
 func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1411,7 @@ func (x *TransportKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransportKeyRecord.ProtoReflect.Descriptor instead.
 func (*TransportKeyRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TransportKeyRecord) GetVersion() uint32 {
@@ -1374,7 +1452,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1464,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1477,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeRecord) GetIncarnation() []byte {
@@ -1435,7 +1513,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1525,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1538,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Roster) GetRevision() uint64 {
@@ -1530,7 +1608,7 @@ type Seat struct {
 
 func (x *Seat) Reset() {
 	*x = Seat{}
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1620,7 @@ func (x *Seat) String() string {
 func (*Seat) ProtoMessage() {}
 
 func (x *Seat) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1633,7 @@ func (x *Seat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seat.ProtoReflect.Descriptor instead.
 func (*Seat) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Seat) GetId() string {
@@ -1620,7 +1698,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1710,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[18]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1723,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -1686,7 +1764,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1776,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[19]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1789,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TokenUse) GetKey() []byte {
@@ -1742,7 +1820,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1832,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[20]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1845,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Authority) GetChain() []byte {
@@ -1816,7 +1894,7 @@ type NonceRecord struct {
 
 func (x *NonceRecord) Reset() {
 	*x = NonceRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +1906,7 @@ func (x *NonceRecord) String() string {
 func (*NonceRecord) ProtoMessage() {}
 
 func (x *NonceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[21]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +1919,7 @@ func (x *NonceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NonceRecord.ProtoReflect.Descriptor instead.
 func (*NonceRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NonceRecord) GetCommandId() []byte {
@@ -1871,7 +1949,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +1961,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[22]
+	mi := &file_store_storepb_record_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +1974,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResultRecord) GetResult() []byte {
@@ -1950,7 +2028,7 @@ type StateRecord struct {
 
 func (x *StateRecord) Reset() {
 	*x = StateRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2040,7 @@ func (x *StateRecord) String() string {
 func (*StateRecord) ProtoMessage() {}
 
 func (x *StateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[23]
+	mi := &file_store_storepb_record_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2053,7 @@ func (x *StateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRecord.ProtoReflect.Descriptor instead.
 func (*StateRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StateRecord) GetFormat() uint32 {
@@ -2087,7 +2165,7 @@ type ConfigurationRecord struct {
 
 func (x *ConfigurationRecord) Reset() {
 	*x = ConfigurationRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2177,7 @@ func (x *ConfigurationRecord) String() string {
 func (*ConfigurationRecord) ProtoMessage() {}
 
 func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[24]
+	mi := &file_store_storepb_record_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2190,7 @@ func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRecord.ProtoReflect.Descriptor instead.
 func (*ConfigurationRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ConfigurationRecord) GetIndex() uint64 {
@@ -2145,7 +2223,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2235,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[25]
+	mi := &file_store_storepb_record_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2248,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotTrailer) GetAppliedIndex() uint64 {
@@ -2232,7 +2310,7 @@ type TrustRecord struct {
 
 func (x *TrustRecord) Reset() {
 	*x = TrustRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2322,7 @@ func (x *TrustRecord) String() string {
 func (*TrustRecord) ProtoMessage() {}
 
 func (x *TrustRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2335,7 @@ func (x *TrustRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRecord.ProtoReflect.Descriptor instead.
 func (*TrustRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TrustRecord) GetRegions() []*TrustedRegion {
@@ -2281,7 +2359,7 @@ type TrustedRegion struct {
 
 func (x *TrustedRegion) Reset() {
 	*x = TrustedRegion{}
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2371,7 @@ func (x *TrustedRegion) String() string {
 func (*TrustedRegion) ProtoMessage() {}
 
 func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2384,7 @@ func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedRegion.ProtoReflect.Descriptor instead.
 func (*TrustedRegion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TrustedRegion) GetId() string {
@@ -2356,7 +2434,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2446,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2459,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Link) GetTransportKey() []byte {
@@ -2435,7 +2513,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2525,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2538,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *User) GetId() string {
@@ -2594,7 +2672,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2684,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2697,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Transfer) GetRegion() string {
@@ -2647,7 +2725,7 @@ type DeletedUser struct {
 
 func (x *DeletedUser) Reset() {
 	*x = DeletedUser{}
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2737,7 @@ func (x *DeletedUser) String() string {
 func (*DeletedUser) ProtoMessage() {}
 
 func (x *DeletedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2750,7 @@ func (x *DeletedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
 func (*DeletedUser) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeletedUser) GetTransfers() []*Transfer {
@@ -2699,7 +2777,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2789,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2802,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AccessKey) GetId() string {
@@ -2800,7 +2878,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2890,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2903,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -2848,7 +2926,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2938,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[34]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2951,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Attachment) GetName() string {
@@ -2917,7 +2995,7 @@ type Rates struct {
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3007,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[35]
+	mi := &file_store_storepb_record_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3020,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -2992,7 +3070,7 @@ type NamedPolicy struct {
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3082,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[36]
+	mi := &file_store_storepb_record_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3095,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{36}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -3095,7 +3173,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3185,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[37]
+	mi := &file_store_storepb_record_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3198,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{37}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -3161,7 +3239,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3251,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[38]
+	mi := &file_store_storepb_record_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3264,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{38}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -3206,7 +3284,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3296,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[39]
+	mi := &file_store_storepb_record_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3309,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{39}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Principal) GetName() string {
@@ -3349,7 +3427,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06key_id\x18\x02 \x01(\tR\x05keyId\x12\x1e\n" +
 	"\n" +
 	"ciphertext\x18\x03 \x01(\fR\n" +
-	"ciphertext\"\xb7\x02\n" +
+	"ciphertext\"\xa0\x03\n" +
 	"\fRegionRecord\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12\x1d\n" +
@@ -3363,7 +3441,18 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\b \x01(\x03R\tcreatedMs\x12\x1f\n" +
 	"\vrestored_ms\x18\t \x01(\x03R\n" +
-	"restoredMs\"M\n" +
+	"restoredMs\x127\n" +
+	"\akeyring\x18\n" +
+	" \x01(\v2\x1d.meridian.store.KeyringRecordR\akeyring\x12.\n" +
+	"\x13backup_needed_index\x18\v \x01(\x04R\x11backupNeededIndex\"e\n" +
+	"\rKeyringRecord\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x1e\n" +
+	"\n" +
+	"ciphertext\x18\x03 \x01(\fR\n" +
+	"ciphertext\"M\n" +
 	"\x13TransportKeysRecord\x126\n" +
 	"\x04keys\x18\x01 \x03(\v2\".meridian.store.TransportKeyRecordR\x04keys\"\x7f\n" +
 	"\x12TransportKeyRecord\x12\x18\n" +
@@ -3574,7 +3663,7 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(Order_Kind)(0),             // 1: meridian.store.Order.Kind
@@ -3592,33 +3681,34 @@ var file_store_storepb_record_proto_goTypes = []any{
 	(*ImportTokenRecord)(nil),   // 13: meridian.store.ImportTokenRecord
 	(*WrappedKeyring)(nil),      // 14: meridian.store.WrappedKeyring
 	(*RegionRecord)(nil),        // 15: meridian.store.RegionRecord
-	(*TransportKeysRecord)(nil), // 16: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 17: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 18: meridian.store.NodeRecord
-	(*Roster)(nil),              // 19: meridian.store.Roster
-	(*Seat)(nil),                // 20: meridian.store.Seat
-	(*JoinToken)(nil),           // 21: meridian.store.JoinToken
-	(*TokenUse)(nil),            // 22: meridian.store.TokenUse
-	(*Authority)(nil),           // 23: meridian.store.Authority
-	(*NonceRecord)(nil),         // 24: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 25: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 26: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 27: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 28: meridian.store.SnapshotTrailer
-	(*TrustRecord)(nil),         // 29: meridian.store.TrustRecord
-	(*TrustedRegion)(nil),       // 30: meridian.store.TrustedRegion
-	(*Link)(nil),                // 31: meridian.store.Link
-	(*User)(nil),                // 32: meridian.store.User
-	(*Transfer)(nil),            // 33: meridian.store.Transfer
-	(*DeletedUser)(nil),         // 34: meridian.store.DeletedUser
-	(*AccessKey)(nil),           // 35: meridian.store.AccessKey
-	(*AccessKeyOwner)(nil),      // 36: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 37: meridian.store.Attachment
-	(*Rates)(nil),               // 38: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 39: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 40: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 41: meridian.store.Principals
-	(*Principal)(nil),           // 42: meridian.store.Principal
+	(*KeyringRecord)(nil),       // 16: meridian.store.KeyringRecord
+	(*TransportKeysRecord)(nil), // 17: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 18: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 19: meridian.store.NodeRecord
+	(*Roster)(nil),              // 20: meridian.store.Roster
+	(*Seat)(nil),                // 21: meridian.store.Seat
+	(*JoinToken)(nil),           // 22: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 23: meridian.store.TokenUse
+	(*Authority)(nil),           // 24: meridian.store.Authority
+	(*NonceRecord)(nil),         // 25: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 26: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 27: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 28: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 29: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 30: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 31: meridian.store.TrustedRegion
+	(*Link)(nil),                // 32: meridian.store.Link
+	(*User)(nil),                // 33: meridian.store.User
+	(*Transfer)(nil),            // 34: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 35: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 36: meridian.store.AccessKey
+	(*AccessKeyOwner)(nil),      // 37: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 38: meridian.store.Attachment
+	(*Rates)(nil),               // 39: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 40: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 41: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 42: meridian.store.Principals
+	(*Principal)(nil),           // 43: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
@@ -3626,30 +3716,31 @@ var file_store_storepb_record_proto_depIdxs = []int32{
 	5,  // 2: meridian.store.Replication.order:type_name -> meridian.store.Order
 	0,  // 3: meridian.store.Replication.state_before_order:type_name -> meridian.store.KeyState
 	1,  // 4: meridian.store.Order.kind:type_name -> meridian.store.Order.Kind
-	41, // 5: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	42, // 5: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
 	14, // 6: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	17, // 7: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	20, // 8: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	21, // 9: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	23, // 10: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	23, // 11: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	2,  // 12: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	22, // 13: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	30, // 14: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	31, // 15: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
-	35, // 16: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	37, // 17: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	38, // 18: meridian.store.User.rates:type_name -> meridian.store.Rates
-	33, // 19: meridian.store.User.transfers:type_name -> meridian.store.Transfer
-	37, // 20: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	33, // 21: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
-	40, // 22: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	42, // 23: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	16, // 7: meridian.store.RegionRecord.keyring:type_name -> meridian.store.KeyringRecord
+	18, // 8: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	21, // 9: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	22, // 10: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	24, // 11: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	24, // 12: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	2,  // 13: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	23, // 14: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	31, // 15: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	32, // 16: meridian.store.TrustedRegion.link:type_name -> meridian.store.Link
+	36, // 17: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	38, // 18: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	39, // 19: meridian.store.User.rates:type_name -> meridian.store.Rates
+	34, // 20: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	38, // 21: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	34, // 22: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	41, // 23: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	43, // 24: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -3663,7 +3754,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

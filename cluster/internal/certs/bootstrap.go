@@ -5,12 +5,16 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
+	"meridian/crypto/seal"
 	"meridian/store/storepb"
 )
 
 // BootstrapCAs are the CAs of a new region. Until the region has a keyring, they are stored in raft.db, wrapped by the
-// root key.
-type BootstrapCAs struct{ Nodes, API KeyPair }
+// root key, or by the node key if the region has a recovery key.
+type BootstrapCAs struct {
+	Nodes, API KeyPair
+	Recovery   *seal.Holder `json:",omitempty"`
+}
 
 // KeyPair is a CA's certificate chain with its private key in plaintext.
 type KeyPair struct{ Chain, Key []byte }

@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
 	"meridian/cluster/roster"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -59,7 +60,7 @@ func (c CAs) Wrap(a *authority.CA) (*storepb.Authority, error) {
 	}
 	defer clear(key)
 	record := &storepb.Authority{Chain: a.Chain(), Bridge: a.Bridge(), SinceMs: c.cfg.Now().UnixMilli()}
-	record.Wrapped, err = c.ring.Wrap(keys.CABinding(c.cfg.Region, record.Chain), key)
+	record.Wrapped, err = c.ring.Wrap(store.CABinding(c.cfg.Region, record.Chain), key)
 	return record, err
 }
 
@@ -67,7 +68,7 @@ func (c CAs) Wrap(a *authority.CA) (*storepb.Authority, error) {
 // it. Nodes trust the CA's own certificate and not its root, because a company may have other CAs under the same root.
 func (c CAs) Unwrap(r *storepb.Roster, use authority.Use) (a *authority.CA, trusted []byte, err error) {
 	record := caRecord(r, use)
-	key, err := c.ring.Unwrap(keys.CABinding(c.cfg.Region, record.Chain), record.Wrapped)
+	key, err := c.ring.Unwrap(store.CABinding(c.cfg.Region, record.Chain), record.Wrapped)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -28,7 +28,6 @@ import (
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/settings"
-	"meridian/crypto/seal"
 	"meridian/store"
 )
 
@@ -54,11 +53,11 @@ type Config struct {
 	DataDir      string
 	FirstMembers []protocol.Peer // the voters that form a new region; empty for any other node
 	Disk         disk.Limits
-	BackupDir    string        // holds the list of destroyed keys; may be empty
-	Seal         seal.Provider // holds the root key; may be nil
-	Logger       *slog.Logger
-	Now          func() time.Time
-	BootTime     func() time.Duration
+	BackupDir    string // holds the list of destroyed keys; may be empty
+	keys.HostKeys
+	Logger   *slog.Logger
+	Now      func() time.Time
+	BootTime func() time.Duration
 }
 
 // Env holds the parts of a starting node that a Dir uses.

@@ -50,10 +50,10 @@ func (d *Dir) CheckRollback(ctx context.Context, logEnd uint64) error {
 }
 
 // IsBehindList reports whether the list of destroyed keys is newer than a state whose log ends at logEnd. It returns
-// false without a BackupDir or a Seal. It also does if the list cannot be read in time, because that must not keep a
+// false without a BackupDir or a key. It also does if the list cannot be read in time, because that must not keep a
 // region from serving.
 func (c *Config) IsBehindList(ctx context.Context, state *store.Store, logEnd uint64) bool {
-	if c.BackupDir == "" || c.Seal == nil {
+	if c.BackupDir == "" || c.HostKeys == (keys.HostKeys{}) {
 		return false
 	}
 	ahead, err := c.compareWithList(ctx, state, logEnd)
@@ -88,7 +88,7 @@ func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd
 	if err != nil {
 		return false, err
 	}
-	ring, _, err := keys.UnwrapKeyring(ctx, c.Seal, region)
+	ring, err := c.HostKeys.Open(ctx, region)
 	if err != nil {
 		return false, err
 	}

@@ -71,7 +71,7 @@ func AllowedWhenLow(c *storepb.Command) bool {
 		return b.SetDeletionProtection.GetEnabled()
 	case *storepb.Command_GiveOrder:
 		return b.GiveOrder.GetKind() != storepb.Order_ENABLE || b.GiveOrder.GetCancelDeletion()
-	case *storepb.Command_RemoveReplica:
+	case *storepb.Command_RemoveReplica, *storepb.Command_SetKeyring:
 		return true
 	case *storepb.Command_SyncReplicas: // it may carry an order
 		return len(b.SyncReplicas.GetVersions()) == 0

@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"time"
 
+	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/nodeerr"
+	"meridian/cluster/keys"
 	"meridian/cluster/wait"
+	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -45,7 +48,15 @@ func (f *Formation) createRegion(ctx context.Context) error {
 	epoch := make([]byte, 16)
 	rand.Read(clusterID)
 	rand.Read(epoch)
-	wrapped, canary, err := f.cfg.Keys.Generate(ctx, clusterID)
+	var bootstrap seal.Wrapped // the key that has wrapped the region's first CAs also wraps its keyring
+	if err := f.cfg.Identity.Stable.Load(datadir.KeyBootstrapCAs, &bootstrap); err != nil {
+		return err
+	}
+	root, err := f.cfg.Keys.Host().Provider(ctx, bootstrap.KeyID)
+	if err != nil {
+		return err
+	}
+	wrapped, canary, err := keys.Generate(ctx, root, f.cfg.Region, clusterID)
 	if err != nil {
 		return err
 	}

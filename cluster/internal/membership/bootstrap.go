@@ -16,11 +16,15 @@ import (
 // FinishBootstrap raises the feature level of a new region, and moves its CAs and its join.Founding from the first node's
 // data directory into the replicated state. That node is the only member until then. On any other node, and once it has succeeded, it
 // does nothing.
-func FinishBootstrap(m *Membership, root seal.Provider) error {
+func FinishBootstrap(m *Membership) error {
 	id := m.cfg.Identity
 	ctx := m.cfg.Life.Ctx
 	var wrapped *seal.Wrapped
 	if err := id.Stable.Load(datadir.KeyBootstrapCAs, &wrapped); err != nil || wrapped == nil {
+		return err
+	}
+	root, err := m.cfg.Keys.Host().Provider(ctx, wrapped.KeyID)
+	if err != nil {
 		return err
 	}
 	plain, err := root.Unwrap(ctx, *wrapped, certs.BootstrapAAD(m.cfg.Region))
@@ -40,8 +44,16 @@ func FinishBootstrap(m *Membership, root seal.Provider) error {
 	if len(founding.Peers) > 0 {
 		level = store.JoinSecretLevel
 	}
+	if f.Recovery != nil {
+		level = store.KeyringLevel
+	}
 	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(level)}); err != nil {
 		return err
+	}
+	if f.Recovery != nil {
+		if err := m.cfg.Custody.Found(ctx, *f.Recovery); err != nil {
+			return err
+		}
 	}
 	if err := m.edit(ctx, false, func(s *View) error { return m.initMembership(s, &f, founding) }); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
@@ -24,6 +25,7 @@ import (
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
+	"meridian/crypto/seal"
 	"meridian/store"
 )
 
@@ -48,7 +50,8 @@ type joinRequest struct {
 	certificates []*x509.Certificate
 	skew         time.Duration // how far the host's clock is ahead of this node's
 	// verifier identifies the join secret that the host has proved. It is nil for a host with a token.
-	verifier joinsecret.Verifier
+	verifier      joinsecret.Verifier
+	getsSharedKey bool // the host is sent this node's shared key
 }
 
 // key returns the fingerprint of the host's public key.
@@ -107,7 +110,7 @@ func (j *JoinServer) respond(ctx context.Context, a *joinRequest) (*join.Respons
 	response, err := j.admit(ctx, a)
 	if err == nil {
 		j.cfg.Logger.Info(
-			"a node is joining", "member", response.Node, "address", a.Address, "root_key_sent", a.RootKey == "",
+			"a node is joining", "member", response.Node, "address", a.Address, "root_key_sent", a.getsSharedKey,
 		)
 		return response, nil
 	}
@@ -219,6 +222,10 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 		}
 		return err
 	})
+	if err == nil && a.RootKey == "" && !a.getsSharedKey {
+		response.NodeKeyAdded = true
+		err = j.cfg.Custody.AddNodeKey(ctx, response.Node, *a.NodeKey)
+	}
 	for err == nil && !j.cfg.Members.Has(response.Node) {
 		if wait.Sleep(ctx, j.cfg.LeaseMargin, nil) != nil {
 			err = errors.New("no leader added the node in time")
@@ -257,8 +264,7 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 		!slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
 		return roster.Reject("--root-key is not the root key of %s: copy root.key from a member", j.cfg.Region)
 	}
-	// A host without a root key receives this node's key file, which must therefore still hold the right key.
-	if err := j.cfg.Keys.TryRootKey(ctx); err != nil && a.RootKey == "" {
+	if err := j.chooseKey(ctx, a, region); err != nil {
 		return err
 	}
 	if err := j.cfg.Transport.VerifyJoinerAddress(ctx, a.Address, a.key()); err != nil {
@@ -272,6 +278,31 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 	return nil
 }
 
+// chooseKey decides how the host will open the keyring: with the shared key that it has, with this node's shared key,
+// or with its own node key.
+func (j *JoinServer) chooseKey(ctx context.Context, a *joinRequest, region store.Region) error {
+	if region.Keyring.Generation == 0 {
+		if a.RootKey != "" {
+			return nil
+		}
+		a.getsSharedKey = true
+		return j.cfg.Keys.TryRootKey(ctx) // the file that the host receives must still hold the right key
+	}
+	own, _ := seal.HolderOf(j.cfg.Keys.Host().Seal) // without a readable key, the host's node key is used
+	kind, err := j.cfg.Custody.KindOf(cmp.Or(a.RootKey, own.KeyID))
+	switch {
+	case err != nil:
+		return err
+	case kind == protocol.HolderShared:
+		a.getsSharedKey = a.RootKey == ""
+	case a.RootKey != "":
+		return roster.Reject("--root-key is a %s key, which must not be installed on this host: join without it", kind)
+	case a.NodeKey == nil || a.NodeKey.Check() != nil:
+		return roster.Reject("%s has no shared key, and the host has sent no valid node key", j.cfg.Region)
+	}
+	return nil
+}
+
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.
 func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Response, error) {
 	response := &join.Response{Node: id, Forming: s.Forming(), Replaces: s.EnsureSpec(id).Replaces}
@@ -279,7 +310,7 @@ func (j *JoinServer) buildResponse(s *View, a *joinRequest, id string) (*join.Re
 	response.Nodes, errNode = j.nodeCertificate(s, a, id)
 	response.API, errAPI = j.apiCertificate(s, a, id)
 	if j.settings != nil {
-		response.Settings, errSettings = j.settings(a.RootKey == "")
+		response.Settings, errSettings = j.settings(a.getsSharedKey)
 	}
 	return response, cmp.Or(errNode, errAPI, errSettings)
 }

@@ -19,6 +19,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
+	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/clusterpb"
@@ -75,6 +76,7 @@ type Config struct {
 	Keys         *keys.Unsealer
 	Certificates *certs.Rotator
 	Levels       *featurelevel.Checker
+	Custody      *custody.Custody
 	Logger       *slog.Logger
 }
 

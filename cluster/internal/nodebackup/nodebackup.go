@@ -11,17 +11,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/reflect/protoreflect"
-
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/custody"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/lifecycle"
@@ -32,7 +28,6 @@ import (
 	"meridian/cluster/members"
 	"meridian/cluster/wait"
 	"meridian/store"
-	"meridian/store/storepb"
 )
 
 // Service makes the backups of a node, on request and on a schedule.
@@ -54,7 +49,7 @@ type Config struct {
 	Disk     disk.Limits
 	Settings func(withRootKey bool) (join.Settings, error) // the shared settings of the region; may be nil
 	Now      func() time.Time
-	Material *keys.Material
+	Keys     *keys.Unsealer
 	Life     *lifecycle.State
 	Events   events.Log
 	Logger   *slog.Logger
@@ -81,7 +76,7 @@ func New(cfg Config) *Service {
 	b := &Service{cfg: cfg, streams: make(map[*io.PipeWriter]bool)}
 	b.Scheduler = backup.NewScheduler(backup.Config{
 		Node:         cfg.NodeID,
-		Ring:         cfg.Material,
+		Ring:         cfg.Keys,
 		Logger:       cfg.Logger,
 		Now:          cfg.Now,
 		CheckSpace:   b.checkFreeSpace,
@@ -92,8 +87,8 @@ func New(cfg Config) *Service {
 		StartIndex:   b.startIndex,
 		CatchUp:      b.catchUpIndex,
 		RolledBack:   b.handleRollback,
-		Reconfigured: func() uint64 { return cfg.Members().Index() },
-		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
+		Reconfigured: b.lastReconfiguration,
+		Open:         func(ctx context.Context) (*backup.Stream, error) { return b.Open(ctx, false) },
 	})
 	b.Scheduler.SetSchedule(cfg.Schedule)
 	return b
@@ -102,27 +97,54 @@ func New(cfg Config) *Service {
 // Open streams a backup that contains every write that any node had shown or acknowledged before the call. Without a
 // leader it fails, unless mayBeStale allows a backup of the local state. It returns the errors of a read, and
 // ErrSealed. Cancelling ctx does not end the stream, so the caller must close it.
-func (b *Service) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, error) {
+func (b *Service) Open(ctx context.Context, mayBeStale bool) (*backup.Stream, error) {
 	now, err := b.catchUp(ctx)
 	stale := mayBeStale && errors.Is(err, nodeerr.ErrUnavailable)
 	if err != nil && !stale {
 		return nil, err
 	}
 	r, w := io.Pipe()
-	v, release, err := b.openView(w)
+	v, ring, release, err := b.openViewAndKeyring(ctx, w)
 	if err != nil {
 		return nil, err
 	}
-	m, err := b.manifest(v, now, stale)
+	m, err := b.manifest(v, ring, now, stale)
 	stream := func() {
 		defer release()
-		b.write(w, m, v)
+		b.write(w, m, v, ring)
 	}
 	if err == nil && b.cfg.Life.Go(stream) {
-		return r, nil
+		return &backup.Stream{ReadCloser: r, Keyring: ring}, nil
 	}
 	release()
+	ring.Close()
 	return nil, cmp.Or(err, nodeerr.ErrStopped)
+}
+
+// openViewAndKeyring is openView, and also returns a copy of that view's keyring, which the caller must close.
+func (b *Service) openViewAndKeyring(
+	ctx context.Context, w *io.PipeWriter,
+) (v *store.View, ring *keys.Keyring, release func(), err error) {
+	for {
+		changed := b.cfg.Keys.Changed()
+		if ring, err = b.cfg.Keys.Keyring(); err != nil {
+			return nil, nil, nil, err
+		}
+		if v, release, err = b.openView(w); err != nil {
+			ring.Close()
+			return nil, nil, nil, err
+		}
+		if region, _ := v.Region(); region.Keyring.Generation == ring.Generation {
+			return v, ring, release, nil
+		}
+		release()
+		ring.Close()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, nil, nil, ctx.Err()
+		}
+	}
 }
 
 // catchUp performs a linearizable read, and returns a time up to which the local state then has every write. It gives
@@ -180,7 +202,7 @@ func (b *Service) Suspend() (resume func()) {
 }
 
 // manifest describes the backup of a view, including the region's settings without the root key.
-func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.Manifest, err error) {
+func (b *Service) manifest(v *store.View, ring keys.Ring, now time.Time, stale bool) (m *backup.Manifest, err error) {
 	m = backup.ManifestOf(v, now)
 	m.Node = b.cfg.NodeID
 	m.Build = b.cfg.Build
@@ -192,12 +214,12 @@ func (b *Service) manifest(v *store.View, now time.Time, stale bool) (m *backup.
 	if b.cfg.Settings != nil {
 		settings, err = b.cfg.Settings(false)
 	}
-	return m, cmp.Or(err, m.SetSettings(b.cfg.Material, settings))
+	return m, cmp.Or(err, m.SetSettings(ring, settings))
 }
 
 // write streams a backup to w, throttled while the node serves requests, and closes w with the result.
-func (b *Service) write(w *io.PipeWriter, m *backup.Manifest, v *store.View) {
-	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.ThrottleBytes, b.cfg.Life.IsIdle), m, v, b.cfg.Material)
+func (b *Service) write(w *io.PipeWriter, m *backup.Manifest, v *store.View, ring keys.Ring) {
+	err := backup.Write(wait.Throttle(b.cfg.Life.Ctx, w, backup.ThrottleBytes, b.cfg.Life.IsIdle), m, v, ring)
 	w.CloseWithError(b.failIfCorrupt(err))
 }
 
@@ -211,7 +233,7 @@ func (b *Service) failIfCorrupt(err error) error {
 
 // origin identifies the current state of the region, read under a lease. It fails on a sealed node.
 func (b *Service) origin(ctx context.Context) (o backup.Origin, err error) {
-	if b.cfg.Material.Sealed() {
+	if b.cfg.Keys.Sealed() {
 		return o, keys.ErrSealed
 	}
 	err = b.cfg.Read(ctx, func(v *store.View) error {
@@ -231,6 +253,12 @@ func (b *Service) listRevocations(ctx context.Context) (*backup.RevocationList, 
 	return store.FromView(b.cfg.Store(), func(v *store.View) (*backup.RevocationList, error) {
 		l, err := backup.NewRevocationList(v, fresh.Time)
 		l.Members = b.cfg.Members().All()
+		// A list that named a removed holder as current would let a restore bring it back.
+		generation, content := b.cfg.Keys.Content()
+		if region, _ := v.Region(); content == nil || generation < region.Keyring.Generation {
+			return nil, keys.ErrSealed
+		}
+		l.KeyHolders = custody.DescribeHolders(content)
 		return l, b.failIfCorrupt(err)
 	})
 }
@@ -265,27 +293,10 @@ func (b *Service) checkFreeSpace(dir string) error {
 	return err
 }
 
-// inventoryCommands are the commands that change a backup.Inventory, besides those for users and their policies.
-var inventoryCommands = []protoreflect.Name{
-	"trust_region", "untrust_region", "link_region", "set_key_policy", "set_roster",
-}
-
-var commandFields = new(storepb.Command).ProtoReflect().Descriptor().Fields()
-
-// ChangesInventory reports whether a log entry is one of inventoryCommands. It checks field numbers and does not decode
-// the command.
-func ChangesInventory(entry *raft.Log) bool {
-	for rest := entry.Data; entry.Type == raft.LogCommand; {
-		number, _, size := protowire.ConsumeField(rest)
-		if size < 0 {
-			break
-		}
-		if field := commandFields.ByNumber(number); field != nil && slices.Contains(inventoryCommands, field.Name()) {
-			return true
-		}
-		rest = rest[size:]
-	}
-	return false
+// lastReconfiguration returns the index of the last change of the members or key holders, which a backup should follow.
+func (b *Service) lastReconfiguration() uint64 {
+	region, _, _ := b.cfg.Store().Region() // if the state is unreadable, the backup fails anyway
+	return max(b.cfg.Members().Index(), region.BackupNeededIndex)
 }
 
 // startIndex returns the last index of the log at start. alone reports that this node has been the only member since

@@ -24,6 +24,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/crypto/seal"
 	"meridian/store/durable"
 	"meridian/store/storepb"
 )
@@ -31,15 +32,26 @@ import (
 // Host holds the settings of the node that is to run on this host.
 type Host struct {
 	datadir.Config
-	Address string // the address at which other nodes will dial this one
-	Certs   *certs.Config
+	Address     string // the address at which other nodes will dial this one
+	Certs       *certs.Config
+	RecoveryKey seal.Provider // becomes a holder of the keyring; may be nil
 }
 
 // Bootstrap creates the CAs of a new region and prepares its first node, whose certificates are issued for nodeKey and
-// apiKey. cfg.Seal must not be nil. founding is nil for a region that serves at once and has no first key. Bootstrap
+// apiKey. cfg needs a Seal, or a RecoveryKey and a NodeKey.
+// founding is nil for a region that serves at once and has no first key. Bootstrap
 // fails if a node has ever started on the data directory.
 func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, founding *join.Founding) error {
 	var cas certs.BootstrapCAs
+	root := cfg.Seal
+	if cfg.RecoveryKey != nil {
+		recovery, err := seal.HolderOf(cfg.RecoveryKey)
+		if err := cmp.Or(err, ensureNodeKey(ctx, &cfg)); err != nil {
+			return err
+		}
+		root = cfg.NodeKey
+		cas.Recovery = &recovery
+	}
 	node, api := cfg.Certs.Renewers()
 	nodeCert, errNode := cas.Nodes.Generate(cfg.Certs, node, nodeKey)
 	apiCert, errAPI := cas.API.Generate(cfg.Certs, api, apiKey)
@@ -49,7 +61,7 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, 
 	if err := cmp.Or(errNode, errAPI, errPlain, errChain); err != nil {
 		return err
 	}
-	wrapped, err := cfg.Seal.Wrap(ctx, plain, certs.BootstrapAAD(cfg.Region))
+	wrapped, err := root.Wrap(ctx, plain, certs.BootstrapAAD(cfg.Region))
 	if err != nil {
 		return err
 	}
@@ -62,6 +74,25 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, 
 			memberStore.ApplyDesiredMembership(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{spec}}),
 		)
 	})
+}
+
+// ensureNodeKey loads the first node's key, and generates it unless an earlier attempt has.
+func ensureNodeKey(ctx context.Context, cfg *Host) error {
+	if cfg.NodeKey == nil {
+		return errors.New("a region with a recovery key needs a node key")
+	}
+	if err := cfg.NodeKey.Load(ctx); err != nil {
+		return err
+	}
+	if current, _ := cfg.NodeKey.Loaded(); current.ID != "" {
+		return nil
+	}
+	key, err := seal.GenerateKey()
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	return cfg.NodeKey.Install(ctx, key)
 }
 
 // Join prepares a node that a member has admitted with the given response. It fails if a node has ever started on the

@@ -26,11 +26,13 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
+	"meridian/cluster/custody"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/events"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/provision"
 	"meridian/cluster/internal/snapshot"
+	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/cluster/settings"
@@ -69,7 +71,10 @@ type Report struct {
 	Trust []backup.Item `json:"trust,omitempty"`
 	// Unlinked lists the regions that must be linked again before keys replicate to or from them.
 	Unlinked []string `json:"unlinked,omitempty"`
-	Warnings []string `json:"warnings,omitempty"`
+	// KeyHolders lists the shared and recovery keys that open the keyring from now on. It is empty if the region keeps
+	// its single root key.
+	KeyHolders []protocol.KeyHolder `json:"key_holders,omitempty"`
+	Warnings   []string             `json:"warnings,omitempty"`
 }
 
 // reportFile holds the report until a command has shown it to the operator.
@@ -100,6 +105,7 @@ type newRegion struct {
 	Report
 	desired     *roster.Region     // the membership of the new region
 	revocations backup.Revocations // those that happened after the source data
+	keyring     *custody.Reset     // nil if the keyring stays as it is
 
 	action                string // the action of the audit record
 	resetTime, rolledBack bool
@@ -144,20 +150,47 @@ func (s *newRegion) recordDifferences(inventory backup.Inventory) {
 	s.Unlinked = s.revocations.LinkedRegions(inventory)
 }
 
+// planKeyring decides which key holders the new region keeps. k is the keyring of the source data, and must stay open
+// until the region is built. recordSource must have been called.
+func (s *newRegion) planKeyring(k *keys.Keyring, region store.Region) (err error) {
+	reset := &custody.Reset{
+		Keyring:     k,
+		Region:      region,
+		NodeID:      s.cfg.NodeID,
+		Host:        s.cfg.HostKeys,
+		Listed:      s.revocations.KeyHolders,
+		RecoveryKey: s.cfg.RecoveryKey,
+	}
+	if !reset.IsNeeded() {
+		return nil
+	}
+	s.keyring = reset
+	s.KeyHolders, err = reset.Holders(s.cfg.Now())
+	return err
+}
+
 // events returns the audit events of the restore or recovery.
 func (s *newRegion) events() (all []events.Event) {
 	if s.rolledBack {
 		params := map[string]string{"NodeId": s.cfg.NodeID}
 		all = append(all, events.Event{Action: protocol.EventRollback, Params: params})
 	}
-	return append(all, events.Event{Action: s.action, Params: map[string]string{
+	params := map[string]string{
 		"At":          s.At.Format(time.RFC3339),
 		"Index":       strconv.FormatUint(s.Index, 10),
 		"Complete":    s.Complete.UTC().Format(time.RFC3339),
 		"ListUsed":    strconv.FormatBool(s.revocations.Index > 0),
 		"TimeReset":   strconv.FormatBool(s.resetTime),
 		"FormerNodes": strings.Join(s.Former, ","),
-	}})
+	}
+	var holders []string
+	for _, h := range s.KeyHolders {
+		holders = append(holders, h.Name+":"+h.KeyID)
+	}
+	if len(holders) > 0 {
+		params["KeyHolders"] = strings.Join(holders, ",")
+	}
+	return append(all, events.Event{Action: s.action, Params: params})
 }
 
 // makeSoleMember edits r so that this node is its only member, and lists the others in the report.
@@ -184,12 +217,14 @@ func (s *newRegion) build(ctx context.Context, dir string, fill func(*store.Stor
 		return err
 	}
 	defer func() { err = cmp.Or(err, state.Close()) }()
-	for _, step := range []func(*store.Store) error{
-		fill, s.startEpoch, func(*store.Store) error { return s.createLog(ctx, dir, state) },
-	} {
-		if err := step(state); err != nil {
-			return err
-		}
+	if err := fill(state); err != nil {
+		return err
+	}
+	if err := s.startEpoch(ctx, state); err != nil {
+		return err
+	}
+	if err := s.createLog(ctx, dir, state); err != nil {
+		return err
 	}
 	return cmp.Or(
 		writeJSON(filepath.Join(dir, reportFile), s.Report),
@@ -214,7 +249,7 @@ func (s *newRegion) setTime() {
 
 // startEpoch turns the loaded state into that of the new region: it gets a new data epoch, this node as its only voter,
 // and the revocations that were made after the loaded state was saved.
-func (s *newRegion) startEpoch(state *store.Store) error {
+func (s *newRegion) startEpoch(ctx context.Context, state *store.Store) (err error) {
 	s.setTime()
 	_, term := state.Applied()
 	epoch := make([]byte, 16)
@@ -223,9 +258,17 @@ func (s *newRegion) startEpoch(state *store.Store) error {
 	alone := raft.Configuration{
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}},
 	}
+	index := max(s.Index, s.revocations.Index) + indexGap
+	var keyring *storepb.SetKeyring
+	if s.keyring != nil {
+		if keyring, err = s.keyring.Command(ctx, index, s.At); err != nil {
+			return err
+		}
+	}
 	return state.ForceNewCluster(&store.NewClusterConfig{
 		DataEpoch:     epoch,
-		Index:         max(s.Index, s.revocations.Index) + indexGap,
+		Index:         index,
+		Keyring:       keyring,
 		Term:          term + 1,
 		At:            s.At,
 		Configuration: raft.EncodeConfiguration(alone),

@@ -55,11 +55,15 @@ func PlanRestore(
 	if err := cmp.Or(ctx.Err(), checkClock(cfg.Now(), b.Time)); err != nil {
 		return nil, err
 	}
-	return planRestore(&cfg, b, formerMembership(b.Roster, former), nodeKey, apiKey)
+	r, err := planRestore(&cfg, b, formerMembership(b.Roster, former), nodeKey, apiKey)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.planKeyring(b.OpenedKeyring(), b.KeyringRegion())
 }
 
 // PlanDrill is PlanRestore for a trial. The node knows none of the region's members and has no certificate that they
-// would accept.
+// would accept. The keyring stays as it is.
 func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restore, error) {
 	return planRestore(&cfg, b, formerMembership(new(storepb.Roster), nil), nodeKey, nil)
 }
@@ -127,7 +131,7 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 func (r *Restore) certify(
 	record **storepb.Authority, renewer *authority.Renewer, key crypto.PublicKey,
 ) (issued join.Issued, fresh bool, err error) {
-	cas := certs.NewCAs(r.cfg.Certs, r.backup.Ring())
+	cas := certs.NewCAs(r.cfg.Certs, r.backup.OpenedKeyring())
 	fresh = *record == nil
 	if !fresh {
 		// planRestore has already warned of such an error

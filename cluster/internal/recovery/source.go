@@ -33,6 +33,7 @@ type Source struct {
 	withoutLog  bool
 	resetTime   bool
 	rolledBack  bool
+	keyring     *keys.Keyring // nil unless Recover has needed it
 }
 
 // OpenSource locks and opens the data directory of a stopped node. It first installs any staged files. With withoutLog
@@ -149,6 +150,9 @@ func (s *Source) eachEntry(from uint64, f func(entry *raft.Log, errRead error) e
 
 // Close releases the data directory, so that a node can start on it.
 func (s *Source) Close() error {
+	if s.keyring != nil {
+		s.keyring.Close()
+	}
 	if s.log == nil {
 		return s.lock.Close()
 	}
@@ -182,8 +186,8 @@ func (s *Source) ResetTime() { s.resetTime = true }
 
 // Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. It first
 // waits for two lease periods. The staged files take effect when they are installed, explicitly or by the node's start.
-// lost names the nodes that are permanently lost. lists holds the lists of destroyed keys; it may be nil, and otherwise
-// Config.Seal must be set.
+// lost names the nodes that are permanently lost. lists holds the lists of destroyed keys; it may be nil. With lists, or in a region
+// with key holders, the host's keys must open the keyring.
 func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.RevocationFile) error {
 	// Wait until all leases have expired. A leader may have counted this node towards its quorum until the node
 	// stopped, and may have granted leases for one more lease period.

@@ -43,11 +43,30 @@ func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, 
 	if err := s.checkState(v); err != nil {
 		return err
 	}
-	later, err := s.laterRevocations(ctx, v, lists)
+	region, _ := v.Region()
+	if lists == nil && region.Keyring.Generation == 0 && s.cfg.RecoveryKey == nil { // the keyring is not needed
+		return s.fillReport(v, next, backup.Revocations{})
+	}
+	if s.keyring, err = s.openKeyring(ctx, region); err != nil {
+		return err
+	}
+	later, err := s.laterRevocations(v, lists)
 	if err != nil {
 		return err
 	}
-	return s.fillReport(v, next, later)
+	if err := s.fillReport(v, next, later); err != nil {
+		return err
+	}
+	return next.planKeyring(s.keyring, region)
+}
+
+// openKeyring opens the keyring with the host's keys, or else with the recovery key, if one was given.
+func (s *Source) openKeyring(ctx context.Context, region store.Region) (*keys.Keyring, error) {
+	k, err := s.cfg.HostKeys.Open(ctx, region)
+	if err != nil && s.cfg.RecoveryKey != nil {
+		return keys.Open(ctx, region, s.cfg.RecoveryKey)
+	}
+	return k, err
 }
 
 // copyState copies the state record by record, so that corruption of bbolt's own metadata does not matter.
@@ -142,22 +161,13 @@ func (s *Source) checkState(v *store.View) error {
 }
 
 // laterRevocations returns the revocations that other nodes listed after this node's state.
-func (s *Source) laterRevocations(ctx context.Context, v *store.View, lists *backup.RevocationFile) (backup.Revocations, error) {
-	if lists == nil {
-		return backup.Revocations{}, nil
-	}
-	region, _ := v.Region()
-	ring, _, err := keys.UnwrapKeyring(ctx, s.cfg.Seal, region)
-	if err != nil {
-		return backup.Revocations{}, err
-	}
-	defer ring.Close()
+func (s *Source) laterRevocations(v *store.View, lists *backup.RevocationFile) (backup.Revocations, error) {
 	state := backup.OriginOf(v, v.LastTimestamp())
 	// Writes to the rolled-back copy may have raised its index above that of the list, so the index is ignored.
 	if datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker) {
 		state.Index = 0
 	}
-	return lists.RevocationsSince(state, ring)
+	return lists.RevocationsSince(state, s.keyring)
 }
 
 // fillReport fills in the report and the desired membership of next from the rebuilt state.

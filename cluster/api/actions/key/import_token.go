@@ -30,13 +30,9 @@ func importTokenHash(token []byte) (hash [16]byte) {
 	return [16]byte(sum[:])
 }
 
-// importBinding returns the binding under which a token's private key is wrapped. It includes the scheme, so that the
-// private key cannot be used with another one.
+// importBinding returns the binding under which a token's private key is wrapped.
 func importBinding(c *actions.Call, id crypto.KeyID, hash [16]byte, scheme crypto.EncryptionScheme) crypto.Binding {
-	return crypto.Binding{
-		Region: c.Config().RegionID, KeyID: id, VersionID: crypto.VersionID(hash), Algorithm: crypto.AlgorithmRSA2048,
-		Purpose: crypto.PurposeImport, Name: string(scheme),
-	}
+	return store.ImportTokenBinding(c.Config().RegionID, id, hash, string(scheme))
 }
 
 var getParametersForImportAction = actions.Action{

@@ -41,7 +41,7 @@ func lapse(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	defer v.Close()
 	m, out := backup.ManifestOf(v, time.Now()), new(bytes.Buffer)
-	ts.Check(m.SetSettings(b.Ring(), b.Settings))
-	ts.Check(backup.Write(out, m, v, b.Ring()))
+	ts.Check(m.SetSettings(b.OpenedKeyring(), b.Settings))
+	ts.Check(backup.Write(out, m, v, b.OpenedKeyring()))
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), out.Bytes(), 0o600))
 }

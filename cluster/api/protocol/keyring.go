@@ -1,0 +1,104 @@
+package protocol
+
+import "time"
+
+// HolderKind says where a key that opens the keyring is kept.
+type HolderKind string
+
+// The kinds of key holders.
+const (
+	HolderNode     HolderKind = "node"     // one node's own key
+	HolderShared   HolderKind = "shared"   // a key that lies on the hosts, and is sent to joining hosts
+	HolderRecovery HolderKind = "recovery" // a key that is kept offline
+)
+
+// KeyHolder describes a key that opens the keyring, or once did.
+type KeyHolder struct {
+	Name  string     `json:"name"` // for a node key, "node/" followed by the node's id
+	Kind  HolderKind `json:"kind"`
+	KeyID string     `json:"key_id"`
+	// The holder cannot open material that was destroyed up to this time and log index. Both are zero if it opens all
+	// that the region has ever had.
+	ErasedUntil      time.Time `json:"erased_until,omitzero"`
+	ErasedUntilIndex uint64    `json:"erased_until_index,omitempty"`
+	Added            time.Time `json:"added,omitzero"`
+	Proved           time.Time `json:"proved,omitzero"`  // when an operator last showed the key
+	Removed          time.Time `json:"removed,omitzero"` // set for a former holder
+}
+
+// RotationStep is the step that a rotation of the keyring has reached.
+type RotationStep string
+
+// The steps of a rotation. A new KEK is added after the first, and the old KEKs are retired after the second.
+const (
+	StepReplaceNodeKeys      RotationStep = "replace_node_keys"
+	StepRewrap               RotationStep = "rewrap"
+	StepReplaceNodeKeysAgain RotationStep = "replace_node_keys_again"
+)
+
+// Keyring describes a region's keyring, without any secret.
+type Keyring struct {
+	Generation    uint64           `json:"generation"` // 0 until the first holder is added or the first rotation starts
+	OldestKEK     uint32           `json:"oldest_kek"` // epoch
+	CurrentKEK    uint32           `json:"current_kek"`
+	Holders       []KeyHolder      `json:"holders"`
+	FormerHolders []KeyHolder      `json:"former_holders,omitempty"`
+	Rotation      *KeyringRotation `json:"rotation,omitempty"` // nil unless one is running
+	Rotated       time.Time        `json:"rotated,omitzero"`   // when the last rotation ended
+	// BackupsScheduled is true if a responding node makes scheduled backups. BackupPending is true if, in addition,
+	// none of them is as new as the last rotation or change of a shared or recovery key.
+	BackupsScheduled bool            `json:"backups_scheduled"`
+	BackupPending    bool            `json:"backup_pending"`
+	Nodes            []NodeKeyReport `json:"nodes"`
+}
+
+// KeyringRotation is the progress of a rotation.
+type KeyringRotation struct {
+	Step       RotationStep `json:"step"`
+	Started    time.Time    `json:"started"`
+	WaitingFor []string     `json:"waiting_for,omitempty"` // the nodes that have yet to replace their keys
+	RewrapProgress
+}
+
+// RewrapProgress is what only the leader knows about a rotation.
+type RewrapProgress struct {
+	Done    uint64   `json:"done,omitempty"`          // the number of secrets that have been visited
+	Total   uint64   `json:"total,omitempty"`         // an estimate
+	Damaged uint64   `json:"damaged,omitempty"`       // the secrets that do not unwrap, and hold up the rotation
+	Names   []string `json:"damaged_names,omitempty"` // the first few of them
+	Error   string   `json:"error,omitempty"`         // why the leader's last attempt failed
+}
+
+// NodeKeyReport is a member's view of the keyring.
+type NodeKeyReport struct {
+	NodeID    string         `json:"node_id"`
+	Responded bool           `json:"responded"`
+	SealError string         `json:"seal_error,omitempty"`
+	Status    *KeyringStatus `json:"status,omitempty"` // nil unless the node is unsealed
+}
+
+// KeyringStatus is the part of a node's status that concerns the keyring.
+type KeyringStatus struct {
+	Generation   uint64 `json:"generation"`
+	Provider     string `json:"provider,omitempty"`    // how the node protects its key: file, transit or command
+	NodeKeyID    string `json:"node_key_id,omitempty"` // the key that the node has loaded
+	NodeKeyError string `json:"node_key_error,omitempty"`
+	// PathHolder is the holder whose key lies at seal.path, which may be a former one. It is nil if there is no such
+	// file, or the keyring does not know its key.
+	PathHolder *KeyHolder `json:"path_holder,omitempty"`
+	// SharedKey is true if the keyring has a shared key, with which any host opens all backups.
+	SharedKey      bool             `json:"shared_key"`
+	RecoveryProved time.Time        `json:"recovery_proved,omitzero"` // the latest Proved of the recovery keys
+	Rotation       *KeyringRotation `json:"rotation,omitempty"`       // with RewrapProgress only on the leader
+}
+
+// Erasure says who can still open the material of a key that was destroyed.
+type Erasure struct {
+	Destroyed time.Time `json:"destroyed"`
+	// Holders and FormerHolders can open the material in old logs, snapshots, free pages and backups.
+	Holders       []KeyHolder `json:"holders"`
+	FormerHolders []KeyHolder `json:"former_holders"`
+	// NeedsRotation is true if the keyring still has a KEK that may have wrapped the material. A key that is added now
+	// would open it too.
+	NeedsRotation bool `json:"needs_rotation"`
+}

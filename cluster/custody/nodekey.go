@@ -1,0 +1,188 @@
+package custody
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
+	"meridian/crypto/seal"
+	"meridian/store/storepb"
+)
+
+// VerifyInterval is the time between two tests of a node key's file and provider.
+const VerifyInterval = 24 * time.Hour
+
+// hostStatus is what the node has found out about the keys on its host.
+type hostStatus struct {
+	nodeKeyError string
+	pathKeyID    string // of the key at seal.path; empty if there is none
+}
+
+// nodeKeyError is a failure of the node key's file or provider, as opposed to one of the region.
+type nodeKeyError struct{ error }
+
+// Recheck makes the node test its key files and its provider now. It does not block.
+func (c *Custody) Recheck() { wait.Signal(c.recheck) }
+
+// KeepNodeKey sees to it that the keyring lists a node key that this node can load, until ctx is done. It replaces the
+// key when a rotation asks for that, when its file has become unusable, and when seal.type has changed.
+func (c *Custody) KeepNodeKey(ctx context.Context) {
+	const minRetry, maxRetry = 100 * time.Millisecond, 30 * time.Second
+	keeper := &nodeKeyKeeper{Custody: c, key: c.cfg.Keys.Host().NodeKey, verifyDue: true}
+	daily := time.NewTicker(VerifyInterval)
+	defer daily.Stop()
+	for delay := minRetry; ; {
+		changed := c.cfg.Keys.Changed()
+		var retry <-chan time.Time
+		if keeper.runOnce(ctx) {
+			delay = minRetry
+		} else {
+			retry = time.After(wait.Jitter(delay))
+			delay = min(2*delay, maxRetry)
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-daily.C:
+			keeper.verifyDue = true
+		case <-c.recheck:
+			keeper.verifyDue = true
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// nodeKeyKeeper holds the state of KeepNodeKey.
+type nodeKeyKeeper struct {
+	*Custody
+	key       *seal.NodeKey // nil if the node has none
+	verifyDue bool
+}
+
+// runOnce brings the node key up to date, publishes the result, and reports whether nothing is left to do.
+func (k *nodeKeyKeeper) runOnce(ctx context.Context) bool {
+	if generation, _ := k.cfg.Keys.Content(); generation == 0 { // the node is sealed, or needs no node key
+		return true
+	}
+	status := *k.host.Load()
+	onPath, _ := seal.HolderOf(k.cfg.Keys.Host().Seal) // most hosts have no such key
+	status.pathKeyID = onPath.KeyID
+	var err error
+	if k.key != nil {
+		err = k.reconcile(ctx)
+	}
+	switch {
+	case ctx.Err() != nil:
+	case err == nil:
+		status.nodeKeyError = ""
+	case errors.As(err, new(nodeKeyError)) || errors.As(err, new(*RejectedError)):
+		if status.nodeKeyError != oneLine(err) {
+			k.cfg.Logger.Error("the node key cannot be read or replaced", "event", "node_key_failed", "error", err)
+		}
+		status.nodeKeyError = oneLine(err)
+	default: // the node reports elsewhere that it cannot read or write
+		k.cfg.Logger.Debug("the node key is not up to date yet", "error", err)
+	}
+	k.host.Store(&status)
+	return err == nil
+}
+
+func (k *nodeKeyKeeper) reconcile(ctx context.Context) error {
+	d, err := k.read(ctx)
+	if err != nil {
+		return err
+	}
+	d.Close()
+	if !slices.Contains(d.members, k.cfg.NodeID) {
+		return nil
+	}
+	listed := d.nodeKey(k.cfg.NodeID)
+	errUnusable := k.adopt(ctx, listed)
+	current, _ := k.key.Loaded()
+	if errUnusable == nil && !listed.Stale && current.Protection == k.key.Name() {
+		return nil
+	}
+	if _, pending := k.key.Loaded(); listed != nil && pending.ID == listed.KeyId { // it could not be committed
+		return nodeKeyError{errUnusable}
+	}
+	next, err := k.key.Prepare(ctx)
+	if err != nil {
+		return nodeKeyError{err}
+	}
+	if errUnusable != nil && listed != nil {
+		k.cfg.Logger.Warn("replacing the node key, because it is unusable", "event", "node_key_lost", "error", errUnusable)
+	}
+	// The change of the keyring wakes KeepNodeKey, which then adopts the key.
+	return k.edit(ctx, false, func(d *draft) error { return d.setNodeKey(k.cfg.NodeID, next, current.ID) })
+}
+
+// adopt makes the key that the keyring lists the node's current key. It returns an error if the node could not load
+// that key at its next start.
+func (k *nodeKeyKeeper) adopt(ctx context.Context, listed *storepb.KeyHolder) error {
+	if listed == nil {
+		return errors.New("the keyring has no key for this node")
+	}
+	var errLoad error
+	current, pending := k.key.Loaded()
+	if current.ID != listed.KeyId && pending.ID != listed.KeyId {
+		errLoad = k.key.Load(ctx)
+		current, pending = k.key.Loaded()
+	}
+	switch listed.KeyId {
+	case pending.ID:
+		// This node has applied the command that lists the key, so it never needs the old key again.
+		if err := k.key.Commit(); err != nil {
+			return err
+		}
+	case current.ID:
+		if k.verifyDue {
+			if err := k.key.Verify(ctx); err != nil {
+				return err
+			}
+		}
+	default:
+		return errors.Join(errLoad, fmt.Errorf("%s does not have the key %s", k.key, listed.KeyId))
+	}
+	k.verifyDue = false
+	return nil
+}
+
+// Status returns this node's view of the keyring, or nil if the node is sealed. It does not block.
+func (c *Custody) Status() *protocol.KeyringStatus {
+	generation, content := c.cfg.Keys.Content()
+	if content == nil {
+		return nil
+	}
+	host := c.host.Load()
+	s := &protocol.KeyringStatus{
+		Generation:   generation,
+		NodeKeyError: host.nodeKeyError,
+		SharedKey:    generation == 0,
+		Rotation:     describeRotation(content, c.cfg.MemberIDs()),
+	}
+	if key := c.cfg.Keys.Host().NodeKey; key != nil {
+		current, _ := key.Loaded()
+		s.Provider = cmp.Or(current.Protection, key.Name())
+		s.NodeKeyID = current.ID
+	}
+	for _, h := range DescribeHolders(content) {
+		isCurrent := h.Removed.IsZero()
+		s.SharedKey = s.SharedKey || isCurrent && h.Kind == protocol.HolderShared
+		if isCurrent && h.Kind == protocol.HolderRecovery && h.Proved.After(s.RecoveryProved) {
+			s.RecoveryProved = h.Proved
+		}
+		if h.KeyID != "" && h.KeyID == host.pathKeyID {
+			s.PathHolder = &h
+		}
+	}
+	if progress := c.progress.Load(); progress != nil && s.Rotation != nil {
+		s.Rotation.RewrapProgress = *progress
+	}
+	return s
+}

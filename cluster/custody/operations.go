@@ -1,0 +1,237 @@
+package custody
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+var operatorKinds = map[protocol.HolderKind]storepb.KeyHolder_Kind{
+	protocol.HolderShared:   storepb.KeyHolder_SHARED,
+	protocol.HolderRecovery: storepb.KeyHolder_RECOVERY,
+}
+
+// editAsOperator is edit for the operations that can give a region its first keyring of format 2.
+func (c *Custody) editAsOperator(ctx context.Context, dryRun bool, change func(*draft) error) error {
+	if err := c.cfg.RequireLevel(ctx, store.KeyringLevel); err != nil {
+		return err
+	}
+	return c.edit(ctx, dryRun, func(d *draft) error {
+		if err := d.adoptRootKey(c.cfg.Keys.Host().Seal); err != nil {
+			return err
+		}
+		return change(d)
+	})
+}
+
+// Add adds the shared or recovery key of a request from NewAddRequest. If the region has that holder already, Add only
+// records that the key was shown.
+func (c *Custody) Add(ctx context.Context, r Request, dryRun bool) error {
+	return c.editAsOperator(ctx, dryRun, func(d *draft) error {
+		a, err := openRequest[addition](d, purposeAdd, r)
+		if err == nil {
+			err = d.addOperatorKey(a)
+		}
+		if err == nil && d.Generation == 0 { // from now on, the members need node keys
+			err = c.probeMembers(ctx, d.members)
+		}
+		return err
+	})
+}
+
+func (d *draft) addOperatorKey(a addition) error {
+	kind, known := operatorKinds[a.Kind]
+	if err := CheckName(a.Name); err != nil {
+		return err
+	}
+	switch old := findByName(d.Content.Holders, a.Name); {
+	case !known:
+		return reject("a holder that is added must be a shared key or a recovery key")
+	case old != nil && old.KeyId != a.Holder.KeyID:
+		return reject("the holder %s has another key: choose another name, and remove %[1]s afterwards", a.Name)
+	case old != nil && old.Kind != kind:
+		return reject("the holder %s is a %s key, and its kind cannot change", a.Name, holderKinds[old.Kind])
+	case old != nil:
+		d.markProved(old)
+		return nil
+	case len(d.operatorKeys()) >= MaxOperatorKeys:
+		return reject("the region has the maximum of %d shared and recovery keys: remove one first", MaxOperatorKeys)
+	}
+	_, err := d.add(a.Name, kind, a.Holder)
+	return err
+}
+
+func (d *draft) markProved(h *storepb.KeyHolder) {
+	h.ProvedMs = d.now.UnixMilli()
+	d.note("prove holder %s (%s)", h.Name, h.KeyId)
+}
+
+// Remove removes the shared or recovery key that a request from NewRemoveRequest names, adds a KEK and starts a
+// rotation. It is idempotent.
+func (c *Custody) Remove(ctx context.Context, r Request, dryRun bool) error {
+	return c.editAsOperator(ctx, dryRun, func(d *draft) error {
+		request, err := openRequest[removal](d, purposeRemove, r)
+		if err != nil || findByKey(d.Content.FormerHolders, request.KeyID) != nil {
+			return err
+		}
+		statuses, err := c.cfg.Statuses(ctx)
+		if err != nil {
+			return err
+		}
+		h := findByKey(d.Content.Holders, request.KeyID)
+		kept := findByKey(d.Content.Holders, r.KeyID)
+		if err := d.checkRemovable(h, kept, statuses); err != nil {
+			return err
+		}
+		d.markProved(kept)
+		d.remove(h)
+		return d.shutOutFormerHolders()
+	})
+}
+
+// checkRemovable rejects a removal after which a node could not start, or the backups might not open.
+func (d *draft) checkRemovable(h, kept *storepb.KeyHolder, statuses []protocol.MemberStatus) error {
+	switch _, backupPending := d.backupState(statuses); {
+	case h == nil:
+		return reject("the keyring has no such holder: see meridian seal status")
+	case isNodeKey(h):
+		return reject("%s is a node key: meridian seal rotate replaces it, and meridian cluster remove removes it", h.Name)
+	case kept == h || isNodeKey(kept):
+		return reject("--keep must be another shared or recovery key than %s: add one with meridian seal add", h.Name)
+	case backupPending:
+		return reject("no scheduled backup has been made since the last change of the keyring, so %s may open none: "+
+			"wait for the backup, and see meridian status if it does not come", kept.Name)
+	}
+	dependent := slices.DeleteFunc(slices.Clone(d.members), func(id string) bool {
+		return !d.mayDependOn(h, id, statusOf(statuses, id))
+	})
+	if len(dependent) > 0 {
+		return reject("%s may be the only working key of %s: wait until meridian seal status shows a node key without "+
+			"an error for each member", h.Name, strings.Join(dependent, ", "))
+	}
+	return nil
+}
+
+// mayDependOn reports whether a member might be sealed without a holder. status is nil if the member has not responded.
+func (d *draft) mayDependOn(h *storepb.KeyHolder, id string, status *protocol.NodeStatus) bool {
+	own := d.nodeKey(id)
+	isShared := h.Kind == storepb.KeyHolder_SHARED
+	if status == nil || status.Keyring == nil {
+		return isShared && own == nil
+	}
+	k := status.Keyring
+	isOnHost := k.PathHolder != nil && k.PathHolder.KeyID == h.KeyId
+	return (isShared || isOnHost) && (own == nil || own.KeyId != k.NodeKeyID || k.NodeKeyError != "")
+}
+
+// Rotate starts a rotation, unless one is running. It first checks that every member can write a node key. With
+// giveUpDamaged, the rotation retires the old KEKs although some secrets do not unwrap.
+func (c *Custody) Rotate(ctx context.Context, giveUpDamaged, dryRun bool) (started bool, err error) {
+	err = c.editAsOperator(ctx, dryRun, func(d *draft) error {
+		started = d.Content.Rotation == nil
+		if started {
+			if err := c.probeMembers(ctx, d.members); err != nil {
+				return err
+			}
+			d.startRotation()
+		}
+		if giveUpDamaged && !d.Content.Rotation.GiveUpDamaged {
+			d.Content.Rotation.GiveUpDamaged = true
+			d.note("give up damaged secrets")
+		}
+		return nil
+	})
+	return started, err
+}
+
+// probeTimeout limits the probe of a member, which calls its provider twice.
+const probeTimeout = 2*seal.ProtectorTimeout + 2*time.Second
+
+// probeMembers rejects an operation unless every member is able to follow it.
+func (c *Custody) probeMembers(ctx context.Context, members []string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	problems := make([]string, len(members))
+	var wg sync.WaitGroup
+	for i, id := range members {
+		wg.Go(func() {
+			if problem, err := c.cfg.Probe(ctx, id); err != nil {
+				problems[i] = id + " does not respond: start it, or remove it from the region"
+			} else if len(problem) > 0 {
+				problems[i] = fmt.Sprintf("%s cannot replace its node key: %s", id, problem)
+			}
+		})
+	}
+	wg.Wait()
+	problems = slices.DeleteFunc(problems, func(p string) bool { return p == "" })
+	if len(problems) > 0 {
+		return reject("%s", strings.Join(problems, "; "))
+	}
+	return nil
+}
+
+// ServeProbe tests whether this node could open the next keyring and write a node key. It returns the reason why not,
+// or nothing.
+func (c *Custody) ServeProbe(ctx context.Context, _ []byte) ([]byte, error) {
+	nodeKey := c.cfg.Keys.Host().NodeKey
+	if nodeKey == nil {
+		return []byte("it has no seal.node_key"), nil
+	}
+	err := c.cfg.Keys.TryRootKey(ctx)
+	if err == nil {
+		err = nodeKey.Probe(ctx)
+	}
+	if err != nil {
+		return []byte(oneLine(err)), nil
+	}
+	return nil, nil
+}
+
+func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+
+// Found gives a new region its first holders: this node's key, which has wrapped the keyring so far, and a recovery
+// key. It does nothing if the keyring has holders.
+func (c *Custody) Found(ctx context.Context, recovery seal.Holder) error {
+	own, err := c.cfg.Keys.Host().NodeKey.Holder()
+	if err != nil {
+		return err
+	}
+	return c.edit(ctx, false, func(d *draft) error {
+		if d.Generation > 0 {
+			return nil
+		}
+		if _, err := d.add(defaultRecoveryName, storepb.KeyHolder_RECOVERY, recovery); err != nil {
+			return err
+		}
+		return d.setNodeKey(c.cfg.NodeID, own, "")
+	})
+}
+
+const defaultRecoveryName = "recovery"
+
+// AddNodeKey makes a key the node key of a host that is joining, and that the desired membership already lists.
+func (c *Custody) AddNodeKey(ctx context.Context, id string, key seal.Holder) error {
+	return c.edit(ctx, false, func(d *draft) error { return d.setNodeKey(id, key, "") })
+}
+
+// KindOf returns the kind of the current holder with a key id, or "" if there is none. In a keyring of format 1, every
+// key counts as shared.
+func (c *Custody) KindOf(keyID string) (protocol.HolderKind, error) {
+	switch generation, content := c.cfg.Keys.Content(); {
+	case content == nil:
+		return "", keys.ErrSealed
+	case generation == 0:
+		return protocol.HolderShared, nil
+	default:
+		return holderKinds[findByKey(content.Holders, keyID).GetKind()], nil
+	}
+}
