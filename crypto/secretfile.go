@@ -2,6 +2,8 @@ package crypto
 
 import (
 	"io/fs"
+	"os"
+	"path/filepath"
 
 	"meridian/crypto/internal/filegroup"
 )
@@ -15,4 +17,11 @@ import (
 //     The fsGroup of a pod does this to the files of a volume. This case applies only on Linux.
 func IsPrivateFile(info fs.FileInfo) bool {
 	return info.Mode().Perm()&0o077 == 0 || filegroup.IsTrusted(info)
+}
+
+// IsSystemdCredential reports whether a file is one of the credentials that systemd passes to this service. systemd
+// grants the service's user access with an ACL, which shows as mode 0440.
+func IsSystemdCredential(path string, info fs.FileInfo) bool {
+	dir := os.Getenv("CREDENTIALS_DIRECTORY")
+	return dir != "" && filepath.Dir(path) == filepath.Clean(dir) && info.Mode().Perm()&^0o440 == 0
 }

@@ -223,7 +223,7 @@ func checkFile(path string, info fs.FileInfo) error {
 	if !info.Mode().IsRegular() {
 		return &FileError{Path: path, Problem: "not a regular file"}
 	}
-	if !crypto.IsPrivateFile(info) {
+	if !crypto.IsPrivateFile(info) && !crypto.IsSystemdCredential(path, info) {
 		return &FileError{
 			Path:    path,
 			Problem: fmt.Sprintf("accessible to users other than its owner (mode %04o)", info.Mode().Perm()),

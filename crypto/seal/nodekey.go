@@ -213,6 +213,27 @@ func (n *NodeKey) Probe(ctx context.Context) error {
 	return n.probe(ctx)
 }
 
+// CheckProtector checks that the protector decrypts a key that it has encrypted. It writes no file.
+func (n *NodeKey) CheckProtector(ctx context.Context) error {
+	if n.protector == nil {
+		return nil
+	}
+	key, err := GenerateKey()
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	text, err := n.encode(ctx, key)
+	if err == nil {
+		text, err = n.decode(ctx, text)
+	}
+	text.Wipe()
+	if err != nil {
+		return fmt.Errorf("test key: %w", err)
+	}
+	return nil
+}
+
 func (n *NodeKey) probe(ctx context.Context) error {
 	path := n.path + ".probe"
 	k, err := n.generate(ctx, path)

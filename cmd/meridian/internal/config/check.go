@@ -42,7 +42,8 @@ func (l *Loaded) check(file string, unparsed map[string]bool) Problems {
 	c.checkBootstrap()
 	c.checkDial()
 	c.checkClusterPeers()
-	c.checkAccessAndSeal()
+	c.checkAccess()
+	c.checkSeal()
 	c.checkLimits()
 	c.checkPeers()
 	c.checkBackups()
@@ -197,7 +198,7 @@ func (c *checker) checkDial() {
 	}
 }
 
-func (c *checker) checkAccessAndSeal() {
+func (c *checker) checkAccess() {
 	a := &c.l.Config.Access.Root
 	if c.require("access.root.id", a.ID, "the root user's access key id") && !protocol.ValidAccessKeyID(a.ID) {
 		c.fail("access.root.id", "is not a valid access key id: use 1 to 128 letters, digits, dots, hyphens or underscores")
@@ -217,17 +218,6 @@ func (c *checker) checkAccessAndSeal() {
 	}
 	if _, known := protocol.ParseSignature(cmp.Or(a.Previous.MinSignature, "v1")); !known {
 		c.fail("access.root.previous.min_signature", "is %q; must be v1 or v3", a.Previous.MinSignature)
-	}
-	s := &c.l.Config.Seal
-	if s.Type != SealFile {
-		c.fail("seal.type", "is %q; must be file", s.Type)
-	}
-	if !c.require("seal.path", s.Path, "the root key file; generate one with: meridian seal keygen PATH") {
-		return
-	}
-	data := c.l.Config.Node.Data
-	if data != "" && (isWithin(data, s.Path) || isWithin(followLinks(data), followLinks(s.Path))) {
-		c.fail("seal.path", "is inside node.data: any copy of the data would include the root key")
 	}
 }
 

@@ -173,10 +173,29 @@ type PreviousKey struct {
 	MinSignature string    `key:"min_signature" help:"v1 or v3; defaults to access.root.min_signature"`
 }
 
-// Seal configures where the root key is kept. The root key wraps the region's keyring.
+// Seal configures the keys with which the node opens the region's keyring.
 type Seal struct {
-	Type string `key:"type" help:"where the root key is kept; only file is supported (meridian seal keygen)"`
-	Path string `key:"path" kind:"path" help:"the root key file; must have mode 0600 and be outside node.data"`
+	Type    string  `key:"type" help:"the provider that protects the node key on disk: file (only its permissions), transit (Vault or OpenBao) or command"`
+	Path    string  `key:"path" kind:"path" help:"the root key file, or another shared key; must have mode 0600 and be outside node.data. The file may be absent once the node has a node key"`
+	NodeKey string  `key:"node_key" kind:"path" help:"the node's own key file, which it writes itself; must be persistent and outside node.data. Defaults to NODE-seal.key beside this file or, if that directory is read-only, beside node.data"`
+	Transit Transit `key:"transit"`
+	Command Command `key:"command"`
+}
+
+// Transit configures the provider that uses the transit secrets engine of Vault or OpenBao.
+type Transit struct {
+	Address   string `key:"address" help:"URL of the server, such as https://vault.internal:8200"`
+	Mount     string `key:"mount" help:"path of the transit secrets engine"`
+	Key       string `key:"key" help:"name of the transit key"`
+	Namespace string `key:"namespace" help:"namespace of the secrets engine; empty for none"`
+	TokenFile string `key:"token_file" kind:"path" help:"file with the token, read on every use; must have mode 0600. Defaults to transit.token beside this file"`
+	CAFile    string `key:"ca_file" kind:"path" help:"PEM certificate of the server's CA; defaults to the CAs that the host trusts"`
+}
+
+// Command configures the provider that runs two programs.
+type Command struct {
+	Encrypt []string `key:"encrypt" help:"program and arguments, as a list, that encrypt 32 bytes from standard input to standard output"`
+	Decrypt []string `key:"decrypt" help:"program and arguments, as a list, that reverse seal.command.encrypt"`
 }
 
 // Limits bounds the resources that callers can consume.
@@ -322,7 +341,7 @@ func Defaults() Config {
 			Ops:     OpsListener{Address: "127.0.0.1:9412"},
 		},
 		Access: Access{Root: RootKey{MinSignature: "v1"}},
-		Seal:   Seal{Type: SealFile},
+		Seal:   Seal{Type: SealFile, Transit: Transit{Mount: "transit"}},
 		Limits: Limits{
 			Keys:                  protocol.DefaultMaxKeys,
 			Aliases:               protocol.DefaultMaxAliases,
@@ -356,6 +375,3 @@ func Defaults() Config {
 		Log:      Log{Level: "info", Format: "json"},
 	}
 }
-
-// SealFile is the seal type whose root key is a file.
-const SealFile = "file"

@@ -84,6 +84,7 @@ func Load(o Options) (*Loaded, error) {
 	if err := l.checkCopy(o.File); err != nil {
 		return nil, err
 	}
+	l.setSealDefaults(o.File != "" || o.Dir != "")
 	return l, nil
 }
 

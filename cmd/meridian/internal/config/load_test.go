@@ -62,6 +62,7 @@ func TestLoadGood(t *testing.T) {
 	want.Cluster.Dial = map[string]string{"hz-2": "127.0.0.1:7411"}
 	want.Access.Root = RootKey{ID: "LTAIroot", Secret: SecretRef("file://" + filepath.Join(dir, "root.secret")), MinSignature: "v1"}
 	want.Seal.Path = filepath.Join(dir, "root.key")
+	want.Seal.NodeKey = filepath.Join(dir, want.Node.ID+"-seal.key")
 	want.Limits.Keys, want.Limits.Plaintext = 500, 6144
 	want.Peers = []Peer{{Region: "cn-shanghai-self"}}
 	want.Log.Level = "warn"
@@ -195,7 +196,7 @@ meridian.yaml:21: cluster.dial names "hz/9", which is not a valid node id`},
 		{name: "root key inside the data", old: "path: root.key", new: "path: data/root.key",
 			want: `meridian.yaml:14: seal.path is inside node.data: any copy of the data would include the root key`},
 		{name: "unknown seal", old: "seal:   { path: root.key }", new: "seal: { type: hope, path: root.key }",
-			want: `meridian.yaml:14: seal.type is "hope"; must be file`},
+			want: `meridian.yaml:14: seal.type is "hope"; must be file, transit or command`},
 		{name: "peer is this region", old: "region: cn-shanghai-self", new: "region: cn-hangzhou-self",
 			want: `meridian.yaml:16: peers [0].region is this region itself`},
 		{name: "transport key", old: "region: cn-shanghai-self", new: "region: cn-shanghai-self, transport_key: sha256:ab12",

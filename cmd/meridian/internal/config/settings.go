@@ -36,6 +36,9 @@ func (c *Config) SharedSettings() ([]string, error) {
 	if c.Audit != Defaults().Audit { // older builds reject these settings, so omit them unless needed
 		paths = append(paths, "audit.trail", "audit.sync", "audit.keep")
 	}
+	if c.Seal.Type != SealFile {
+		paths = append(paths, sharedSealSettings...)
+	}
 	return c.Settings(paths...)
 }
 

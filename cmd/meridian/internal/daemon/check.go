@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -17,12 +18,11 @@ import (
 	"meridian/cluster/authority"
 	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/crypto/seal"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
 
-// CheckFiles checks the certificates, secrets, root key and data directory that the configuration names, without
+// CheckFiles checks the certificates, secrets, keys, provider and data directory that the configuration names, without
 // changing them. It returns all mistakes together as config.Problems.
 func CheckFiles(l *config.Loaded) error {
 	problems := certificateProblems(l)
@@ -34,11 +34,8 @@ func CheckFiles(l *config.Loaded) error {
 		_, err := cfg.Cluster.JoinSecret.ReadJoinSecret()
 		report("cluster.join_secret", err)
 	}
-	provider, err := seal.OpenFile(cfg.Seal.Path)
-	if err == nil {
-		err = provider.Close()
-	}
-	report("seal.path", err)
+	report("seal.path", checkRootKey(&cfg.Seal))
+	report("seal.node_key", checkNodeKey(context.Background(), &cfg.Seal))
 	report("node.data", checkDataDir(cfg.Node.Data))
 	if len(cfg.Bootstrap.Voters) == 0 {
 		report("bootstrap.voters", cluster.RequireLog(cfg.Node.Data))

@@ -26,9 +26,9 @@ func (s *server) reload() {
 			"event", "cluster_certificate_reload_failed", "error", err.Error())
 	}
 	if err := s.node.TryRootKey(); err != nil {
-		s.log.Error("The root key file cannot unseal this region: a sealed node stays sealed, and an unsealed node "+
-			"would be sealed after a restart.",
-			"event", "root_key_wrong", "path", s.cfg.Seal.Path, "error", joinLines(err))
+		s.log.Error("Neither the root key file nor the node key can unseal this region: a sealed node stays sealed, "+
+			"and an unsealed node would be sealed after a restart.",
+			"event", "root_key_wrong", "path", s.cfg.Seal.Path, "node_key", s.cfg.Seal.NodeKey, "error", joinLines(err))
 	}
 	l, err := s.loadConfig()
 	if err != nil {

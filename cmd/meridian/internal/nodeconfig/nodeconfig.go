@@ -12,7 +12,7 @@ import (
 )
 
 // From returns the part of a cluster.Config that follows from the settings: identity, addresses, certificate
-// files, timings and limits. The caller adds the seal, the logger and the callbacks.
+// files, the node key, timings and limits. The caller adds the seal, the logger and the callbacks.
 func From(c *config.Config) cluster.Config {
 	m := cluster.Config{
 		NodeID:   c.Node.ID,
@@ -21,6 +21,7 @@ func From(c *config.Config) cluster.Config {
 		Endpoint: c.AdvertisedEndpoint(),
 		DataDir:  c.Node.Data,
 		Voters:   c.Voters(),
+		NodeKey:  c.Seal.NewNodeKey(),
 	}
 	if len(c.Cluster.Peers) > 0 {
 		m.Peers = c.ClusterPeers()

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -69,13 +70,19 @@ func (h *host) overrides() ([]string, error) {
 // buildConfig returns the configuration of a new node. In rising order of precedence it combines the standard file
 // names, regionSettings, the host-specific settings of the old node, the listen addresses and --set.
 func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, error) {
+	ownProvider := h.setsProvider()
 	var hostSettings []string
 	if h.node != nil {
-		var err error
-		hostSettings, err = h.node.Settings(
+		paths := []string{
 			"listen.api.address", "listen.api.advertise", "listen.http",
 			"listen.cluster.address", "listen.cluster.advertise", "listen.ops",
-			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log")
+			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log",
+		}
+		if !ownProvider {
+			paths = append(paths, "seal.type", "seal.transit", "seal.command")
+		}
+		var err error
+		hostSettings, err = h.node.Settings(paths...)
 		if err != nil {
 			return nil, err
 		}
@@ -87,8 +94,15 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, er
 		"listen.cluster.tls.cert=" + id + "-node.crt", "listen.cluster.tls.key=" + id + "-node.key",
 		"listen.cluster.tls.ca=nodes.crt",
 	}
+	regionSettings = config.Inherited(regionSettings, ownProvider)
 	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings())
 	return h.loadConfig(config.Options{Dir: h.dir, Base: base})
+}
+
+// setsProvider reports whether --set or the environment of start chooses the provider of the node key.
+func (h *host) setsProvider() bool {
+	isType := func(setting string) bool { return strings.HasPrefix(setting, "seal.type=") }
+	return slices.ContainsFunc(h.set, isType) || h.runtime != nil && os.Getenv(config.EnvPrefix+"SEAL__TYPE") != ""
 }
 
 // reservedSettings are the settings that --set must not change, each with advice on what to do instead.
@@ -96,7 +110,7 @@ var reservedSettings = []struct{ prefix, advice string }{
 	{"node.id", "use --name instead"},
 	{"region.", "only init and start set this, with --region and --account"},
 	{"bootstrap.", "this setting is only for regions that are set up manually"},
-	{"seal.", "use --root-key instead"},
+	{"seal.path", "use --root-key instead"},
 	{"access.root.secret", "use --root-secret instead"},
 	{"listen.api.tls.", "use --api-cert with join or restore, or change it in the configuration afterwards"},
 	{"listen.cluster.tls.", "use --node-cert with join instead"},

@@ -1,0 +1,89 @@
+package seal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"time"
+
+	"meridian/crypto"
+)
+
+// Command is a Protector that runs two programs, which read standard input and write standard output. Each list has the
+// program and then its arguments; no shell is involved.
+//
+// A program runs in the root directory, and inherits only PATH and HOME. It thus sees none of the server's secrets, and
+// behaves the same whichever process starts it.
+type Command struct {
+	Encrypt, Decrypt []string
+}
+
+// pipeGrace is how long the children of a program that has exited may keep its output open.
+const pipeGrace = time.Second
+
+// Name implements [Protector].
+func (Command) Name() string { return "command" }
+
+// Protect implements [Protector].
+func (c Command) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
+	return runFilter(ctx, c.Encrypt, key)
+}
+
+// Unprotect implements [Protector].
+func (c Command) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
+	return runFilter(ctx, c.Decrypt, protected)
+}
+
+// runFilter runs a program on input and returns its output. Errors omit the arguments, which may include a PIN.
+func runFilter(ctx context.Context, argv []string, input []byte) ([]byte, error) {
+	if len(argv) == 0 {
+		return nil, errors.New("no program is configured")
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	stdout := &boundedOutput{data: make([]byte, 0, MaxProtectedBytes), onOverflow: stop}
+	stderr := &boundedOutput{data: make([]byte, 0, MaxProtectedBytes), onOverflow: func() {}}
+	defer clear(stdout.data[:MaxProtectedBytes])
+	defer clear(stderr.data[:MaxProtectedBytes])
+
+	cmd := exec.CommandContext(running, argv[0], argv[1:]...)
+	cmd.Dir = "/"
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
+	cmd.WaitDelay = pipeGrace
+	err := runInProcessGroup(cmd)
+	switch {
+	case stdout.overflowed:
+		err = fmt.Errorf("its output is longer than %d bytes", MaxProtectedBytes)
+	case err == nil:
+		return bytes.Clone(stdout.data), nil
+	case ctx.Err() != nil:
+		err = interrupted(ctx)
+	case errors.Is(err, exec.ErrWaitDelay):
+		err = errors.New("it left a process behind that kept its output open")
+	}
+	return nil, fmt.Errorf("%s: %w%s", argv[0], err, diagnostic(stderr.data))
+}
+
+// boundedOutput collects output up to the capacity of data, and discards the rest. It never reallocates, which would
+// leave copies of a key in memory.
+type boundedOutput struct {
+	data       []byte
+	overflowed bool
+	onOverflow func()
+}
+
+func (b *boundedOutput) Write(p []byte) (int, error) {
+	room := cap(b.data) - len(b.data)
+	b.data = append(b.data, p[:min(room, len(p))]...)
+	if len(p) > room {
+		b.overflowed = true
+		b.onOverflow()
+	}
+	return len(p), nil
+}
