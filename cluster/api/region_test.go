@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
+	"meridian/cluster/custody"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -120,7 +121,9 @@ func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 
 // Membership and Backups are only needed by tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
-func (r *testRegion) Backups() *cluster.Backups       { return nil }
+
+func (r *testRegion) Custody() *custody.Custody { return nil }
+func (r *testRegion) Backups() *cluster.Backups { return nil }
 
 func (r *testRegion) Levels(context.Context) (cluster.Levels, error) { return r.levels, r.levelsErr }
 

@@ -16,6 +16,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/protocol"
+	"meridian/cluster/custody"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -109,7 +110,9 @@ func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) 
 	return nil, cluster.ErrUnavailable
 }
 func (noRegion) Membership() *cluster.Membership { return nil }
-func (noRegion) Backups() *cluster.Backups       { return nil }
+
+func (noRegion) Custody() *custody.Custody { return nil }
+func (noRegion) Backups() *cluster.Backups { return nil }
 func (noRegion) Levels(context.Context) (cluster.Levels, error) {
 	return cluster.Levels{}, cluster.ErrUnavailable
 }

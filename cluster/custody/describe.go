@@ -71,6 +71,7 @@ func describeRotation(content *storepb.KeyringContent, members []string) *protoc
 		return nil
 	}
 	described := &protocol.KeyringRotation{Step: rotationSteps[rotation.Step], Started: timeOf(rotation.StartedMs)}
+	described.GiveUpDamaged = rotation.GiveUpDamaged
 	if rotation.Step != storepb.KeyringRotation_REWRAP {
 		described.WaitingFor = withoutNewKey(content, members)
 	}
@@ -124,6 +125,9 @@ func (c *Custody) Describe(ctx context.Context) (*protocol.Keyring, error) {
 		report := protocol.NodeKeyReport{NodeID: id}
 		if s := statusOf(statuses, id); s != nil {
 			report = protocol.NodeKeyReport{NodeID: id, Responded: true, SealError: s.SealError, Status: s.Keyring}
+			if s.Backups.Error != "" {
+				k.BackupError = id + ": " + s.Backups.Error
+			}
 			if s.Leading != nil && k.Rotation != nil {
 				k.Rotation.RewrapProgress = leaderProgress(s)
 			}

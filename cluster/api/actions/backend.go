@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
+	"meridian/cluster/custody"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -42,6 +43,8 @@ type Backend interface {
 	Levels(ctx context.Context) (cluster.Levels, error)
 	// Membership gives access to the region's list of nodes.
 	Membership() *cluster.Membership
+	// Custody gives access to the holders of the region's keyring, and to its rotation.
+	Custody() *custody.Custody
 	// These methods query all nodes for their node-local data on a topic, and register this node's handler for a topic.
 	QueryPeers(ctx context.Context, topic cluster.Topic, question []byte) []cluster.PeerResponse
 	HandlePeerQuery(cluster.Topic, cluster.PeerQueryHandler)

@@ -32,7 +32,7 @@ var (
 		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
 		UpdatePolicyDescription UpdateUser`)
 	auditActions   = quotedActions("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
-	clusterActions = quotedActions("meridian:", `DescribeCluster SaveBackup`)
+	clusterActions = quotedActions("meridian:", `DescribeCluster DescribeKeyring SaveBackup`)
 )
 
 // SystemPolicies are the built-in policies, sorted by name. They must not be modified.

@@ -249,6 +249,13 @@ var meridianActions = []Action{
 		Name: ActionImportAuthority, Kind: KindWrite,
 		Permissions: []Permission{{"meridian:ImportAuthority", ResourceRegion}},
 	},
+	{Name: ActionDescribeKeyring, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeKeyring", ResourceAll}}},
+	{Name: ActionRotateKeyring, Kind: KindWrite, Permissions: []Permission{{"meridian:RotateKeyring", ResourceRegion}}},
+	{Name: ActionAddKeyHolder, Kind: KindWrite, Permissions: []Permission{{"meridian:AddKeyHolder", ResourceRegion}}},
+	{
+		Name: ActionRemoveKeyHolder, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:RemoveKeyHolder", ResourceRegion}},
+	},
 	{
 		Name: ActionListDeletedKeys, Kind: KindRead,
 		Permissions: []Permission{{"meridian:ListDeletedKeys", ResourceRegion}},

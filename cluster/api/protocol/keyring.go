@@ -49,6 +49,7 @@ type Keyring struct {
 	// none of them is as new as the last rotation or change of a shared or recovery key.
 	BackupsScheduled bool            `json:"backups_scheduled"`
 	BackupPending    bool            `json:"backup_pending"`
+	BackupError      string          `json:"backup_error,omitempty"` // why a node's last scheduled backup failed
 	Nodes            []NodeKeyReport `json:"nodes"`
 }
 
@@ -57,6 +58,8 @@ type KeyringRotation struct {
 	Step       RotationStep `json:"step"`
 	Started    time.Time    `json:"started"`
 	WaitingFor []string     `json:"waiting_for,omitempty"` // the nodes that have yet to replace their keys
+	// GiveUpDamaged is true if the rotation goes on although some secrets do not unwrap.
+	GiveUpDamaged bool `json:"give_up_damaged,omitempty"`
 	RewrapProgress
 }
 
@@ -90,6 +93,26 @@ type KeyringStatus struct {
 	SharedKey      bool             `json:"shared_key"`
 	RecoveryProved time.Time        `json:"recovery_proved,omitzero"` // the latest Proved of the recovery keys
 	Rotation       *KeyringRotation `json:"rotation,omitempty"`       // with RewrapProgress only on the leader
+}
+
+// KeyStage says how far the deletion of a key has come.
+type KeyStage string
+
+// The stages of a key.
+const (
+	KeyExists          KeyStage = "exists"
+	KeyPendingDeletion KeyStage = "pending_deletion"
+	KeyDeleted         KeyStage = "deleted" // it can still be undeleted
+	KeyDestroyed       KeyStage = "destroyed"
+	KeyUnknown         KeyStage = "unknown" // the region has no record of it
+)
+
+// KeyFate says what has become of a key.
+type KeyFate struct {
+	KeyID   string    `json:"key_id"`
+	Stage   KeyStage  `json:"stage"`
+	Until   time.Time `json:"until,omitzero"`    // when KeyPendingDeletion or KeyDeleted ends
+	Erasure *Erasure  `json:"erasure,omitempty"` // set for KeyDestroyed
 }
 
 // Erasure says who can still open the material of a key that was destroyed.

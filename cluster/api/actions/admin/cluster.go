@@ -109,38 +109,45 @@ func writeCertificates(c *actions.Call, id string, node, api time.Time, problem 
 	c.Response.Text("CertificateError", problem)
 }
 
-// membershipHandler builds the handler of an action that changes the membership. The change may take any number of
-// commands, so a separate command uses up the request's nonce first. Otherwise a request that is replayed to another
-// node could obtain a join token. A dry run skips that command but still calls do, which must then change nothing.
+// membershipHandler builds the handler of an action that changes the membership.
 func membershipHandler(
 	do func(context.Context, *actions.Call, *cluster.Membership) error,
 ) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
-		var err error
-		if !c.IsDryRun() {
-			command := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
-			_, err = c.Propose(ctx, command, actions.WriteSubject{})
-		}
-		if err == nil {
-			err = do(ctx, c, c.Config().Backend.Membership())
-		}
-		c.Index = max(c.Index, c.Config().Backend.Applied())
+		err := runOperation(ctx, c, func() error { return do(ctx, c, c.Config().Backend.Membership()) })
 		rejection, rejected := errors.AsType[*roster.RejectedError](err)
 		switch {
 		case rejected && rejection.Unknown:
-			return withRejectionMessage(wire.NewError(protocol.CodeForbiddenResourceNotFound), rejection)
+			return errRejected(protocol.CodeForbiddenResourceNotFound, rejection.Text)
 		case rejected:
-			return withRejectionMessage(wire.NewError(protocol.CodeUnsupportedOperation), rejection)
-		case err == nil && c.IsDryRun():
-			return actions.ErrDryRun()
+			return errRejected(protocol.CodeUnsupportedOperation, rejection.Text)
 		}
 		return err
 	}
 }
 
-// withRejectionMessage sets the message of e to the reason why a membership change was rejected.
-func withRejectionMessage(e *wire.Error, rejection *roster.RejectedError) *wire.Error {
-	e.Message = "Rejected: " + rejection.Text + "."
+// runOperation runs a change that may take any number of commands. A separate command uses up the request's nonce
+// first. Otherwise a request that is replayed to another node could, for example, obtain a join token. A dry run skips
+// that command but still calls do, which must then change nothing.
+func runOperation(ctx context.Context, c *actions.Call, do func() error) (err error) {
+	if !c.IsDryRun() {
+		command := &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}
+		_, err = c.Propose(ctx, command, actions.WriteSubject{})
+	}
+	if err == nil {
+		err = do()
+	}
+	c.Index = max(c.Index, c.Config().Backend.Applied())
+	if err == nil && c.IsDryRun() {
+		return actions.ErrDryRun()
+	}
+	return err
+}
+
+// errRejected returns an error whose message is the reason why an operation was rejected.
+func errRejected(code, reason string) *wire.Error {
+	e := wire.NewError(code)
+	e.Message = "Rejected: " + reason + "."
 	return e
 }
 

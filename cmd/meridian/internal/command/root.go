@@ -1,5 +1,5 @@
 // Package command assembles the command tree of the meridian binary from its subpackages, and implements the small
-// commands version, seal, completion and man. The subpackages hold flags, prompts and output; logic that another front
+// commands version, completion and man. The subpackages hold flags, prompts and output; logic that another front
 // end would need belongs in a library package.
 package command
 
@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/command/bench"
 	"meridian/cmd/meridian/internal/command/dev"
 	"meridian/cmd/meridian/internal/command/key"
+	"meridian/cmd/meridian/internal/command/keyring"
 	"meridian/cmd/meridian/internal/command/migrate"
 	"meridian/cmd/meridian/internal/command/region"
 	"meridian/cmd/meridian/internal/command/server"
@@ -86,7 +87,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		setup.NewJoinCommand(server.Run),
 		server.NewCommand(),
 		server.NewConfigCommand(),
-		newSealCommand(),
+		keyring.NewCommand(),
 	)
 	addGroup(root, "Operate a region",
 		region.NewStatusCommand(),

@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/command/backup"
 	"meridian/cmd/meridian/internal/command/bench"
 	"meridian/cmd/meridian/internal/command/key"
+	"meridian/cmd/meridian/internal/command/keyring"
 	"meridian/cmd/meridian/internal/command/migrate"
 	"meridian/cmd/meridian/internal/command/region"
 	"meridian/cmd/meridian/internal/command/setup"
@@ -37,7 +38,7 @@ func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
 	for _, part := range []map[string]any{
 		key.Results(), region.Results(), migrate.Results(), bench.Results(),
-		setup.Results(), backup.Results(), user.Results(), audit.Results(),
+		setup.Results(), backup.Results(), user.Results(), audit.Results(), keyring.Results(),
 	} {
 		maps.Copy(all, part)
 	}

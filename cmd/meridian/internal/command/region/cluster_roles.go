@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -122,13 +121,7 @@ func prepareRemoval(
 	if err != nil {
 		return nil, err
 	}
-	endpoints := slices.Clone(s.Target.Endpoints)
-	for _, m := range members.Nodes {
-		if m.ID != id && strings.HasPrefix(m.Endpoint, "https:") {
-			endpoints = append(endpoints, m.Endpoint)
-		}
-	}
-	return s.WithEndpoints(endpoints...)
+	return s.WithMemberEndpoints(members, id)
 }
 
 // awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter. A

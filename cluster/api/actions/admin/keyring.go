@@ -1,0 +1,188 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/custody"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+var describeKeyringAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeKeyring,
+	Summary: "Returns the keys that open the region's keyring, the progress of a rotation, and each node's report. " +
+		"With KeyId, also returns who can still open that key if it has been destroyed.",
+	Params: []actions.ParamSpec{
+		{Name: actions.ParamKeyID, Max: actions.KeyIDChars, Note: "a key id; needs kms:DescribeKey on that key"},
+	},
+	ResponseFields: []actions.ResponseField{
+		{Path: "Keyring", Type: "string", Note: "JSON: the field `keyring` of `meridian seal status --output json`"},
+		{Path: "Key", Type: "string", Note: "JSON: the field `key` of that output; empty without KeyId"},
+	},
+	Handle: handleDescribeKeyring,
+}
+
+func handleDescribeKeyring(ctx context.Context, c *actions.Call) error {
+	fate, err := readKeyFate(ctx, c)
+	if err != nil {
+		return err
+	}
+	keyring, err := c.Config().Backend.Custody().Describe(ctx)
+	if err != nil {
+		return err
+	}
+	if err := writeJSON(c, "Keyring", keyring); err != nil {
+		return err
+	}
+	if fate == nil {
+		c.Response.Text("Key", "")
+		return nil
+	}
+	return writeJSON(c, "Key", fate)
+}
+
+func writeJSON(c *actions.Call, field string, value any) error {
+	text, err := json.Marshal(value)
+	c.Response.Text(field, string(text))
+	return err
+}
+
+// readKeyFate returns what has become of the key in the parameter KeyId, or nil if the request names none.
+func readKeyFate(ctx context.Context, c *actions.Call) (*protocol.KeyFate, error) {
+	if c.Param(actions.ParamKeyID) == "" {
+		return nil, c.Read(ctx, func(*store.View) error { return nil }) // checks the permission on a current view
+	}
+	id, ok := crypto.ParseKeyID(c.Param(actions.ParamKeyID))
+	if !ok {
+		return nil, wire.Invalid(actions.ParamKeyID, "it must be a key id")
+	}
+	c.Record.AddKey(id)
+	var fate *protocol.KeyFate
+	err := c.Read(ctx, func(v *store.View) (err error) {
+		if err := c.AuthorizeKey(v, "kms:DescribeKey", id, ""); err != nil {
+			return err
+		}
+		fate, err = findUndestroyed(v, id)
+		return err
+	})
+	if err != nil || fate.Stage != protocol.KeyUnknown {
+		return fate, err
+	}
+	fate.Erasure, err = c.Config().Backend.Custody().Erasure(ctx, id)
+	if fate.Erasure != nil {
+		fate.Stage = protocol.KeyDestroyed
+	}
+	return fate, err
+}
+
+// findUndestroyed returns the stage of a key that the state still has. Any other key is reported as unknown.
+func findUndestroyed(v *store.View, id crypto.KeyID) (*protocol.KeyFate, error) {
+	fate := &protocol.KeyFate{KeyID: id.String(), Stage: protocol.KeyUnknown}
+	key, err := v.Key(id)
+	switch {
+	case err == nil && key.State == store.PendingDeletion:
+		fate.Stage = protocol.KeyPendingDeletion
+		fate.Until = key.DeleteAt
+		return fate, nil
+	case err == nil:
+		fate.Stage = protocol.KeyExists
+		return fate, nil
+	case !errors.Is(err, store.ErrKeyNotFound):
+		return nil, err
+	}
+	deleted, err := v.DeletedKeys(id, 1)
+	if len(deleted) == 1 && deleted[0].ID == id {
+		fate.Stage = protocol.KeyDeleted
+		fate.Until = deleted[0].DeleteAt
+	}
+	return fate, err
+}
+
+// changeKeyring runs an operation on the keyring for a call, and translates a rejection.
+func changeKeyring(ctx context.Context, c *actions.Call, do func(*custody.Custody) error) error {
+	err := runOperation(ctx, c, func() error { return do(c.Config().Backend.Custody()) })
+	if rejection, ok := errors.AsType[*custody.RejectedError](err); ok {
+		return errRejected(protocol.CodeUnsupportedOperation, rejection.Text)
+	}
+	return err
+}
+
+var rotateKeyringAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRotateKeyring,
+	DryRun:  true,
+	Summary: "Starts a rotation of the node keys and the key-encryption key, unless one is running. Every member " +
+		"must be able to replace its node key. DescribeKeyring shows the progress.",
+	Params: []actions.ParamSpec{
+		{
+			Name:    "GiveUpDamaged",
+			Type:    actions.TypeBoolean,
+			Default: "false",
+			Note:    "retire the old key-encryption keys even if some secrets do not unwrap",
+		},
+		actions.DryRunParam,
+	},
+	ResponseFields: []actions.ResponseField{{Path: "Started", Type: "boolean", Note: "false if a rotation was running"}},
+	Errors:         clusterErrors,
+	Handle:         handleRotateKeyring,
+}
+
+func handleRotateKeyring(ctx context.Context, c *actions.Call) error {
+	return changeKeyring(ctx, c, func(keyring *custody.Custody) error {
+		started, err := keyring.Rotate(ctx, actions.IsTrue(c.Param("GiveUpDamaged")), c.IsDryRun())
+		c.Response.Bool("Started", started)
+		return err
+	})
+}
+
+var holderRequestParams = []actions.ParamSpec{
+	{Name: actions.ParamKeyID, Required: true, Max: 64, Note: "the id of the holder's key that has encrypted Request"},
+	{
+		Name: "Request", Type: actions.TypeBase64, Required: true, Min: 1, Max: custody.MaxRequestBytes,
+		Note: "the change, as `meridian seal` encrypts it",
+	},
+	actions.DryRunParam,
+}
+
+var addKeyHolderAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionAddKeyHolder,
+	DryRun:  true,
+	Summary: "Adds a shared or recovery key that opens the keyring, on the authority of a current holder. If the " +
+		"region has that holder already, records that its key was proved.",
+	Params: holderRequestParams,
+	Errors: clusterErrors,
+	Handle: holderHandler((*custody.Custody).Add),
+}
+
+var removeKeyHolderAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionRemoveKeyHolder,
+	DryRun:  true,
+	Summary: "Removes a shared or recovery key, on the authority of another one that stays, and starts a rotation.",
+	Params:  holderRequestParams,
+	Errors:  clusterErrors,
+	Handle:  holderHandler((*custody.Custody).Remove),
+}
+
+// holderHandler builds the handler of an action that has holderRequestParams.
+func holderHandler(
+	apply func(keyring *custody.Custody, ctx context.Context, r custody.Request, dryRun bool) error,
+) func(context.Context, *actions.Call) error {
+	return func(ctx context.Context, c *actions.Call) error {
+		sealed, err := c.ReadBase64("Request")
+		if err != nil {
+			return err
+		}
+		request := custody.Request{KeyID: c.Param(actions.ParamKeyID), Sealed: sealed}
+		return changeKeyring(ctx, c, func(keyring *custody.Custody) error {
+			return apply(keyring, ctx, request, c.IsDryRun())
+		})
+	}
+}

@@ -1,0 +1,77 @@
+package keyring
+
+import (
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/crypto/seal"
+)
+
+// keygenView is the result of `meridian seal keygen`.
+type keygenView struct {
+	KeyID string `json:"key_id"`
+	File  string `json:"file,omitempty"`
+	Key   string `json:"key,omitempty"` // the content of a key file, if none was written
+}
+
+func newKeygenCommand() *cobra.Command {
+	var output cliout.PrinterFlags
+	c := &cobra.Command{
+		Use:   "keygen PATH",
+		Short: "Generate a root key or recovery key",
+		Long: `Generates a key and writes it to PATH, readable only by you. An existing file is
+never overwritten, because the keys that it protects would be lost. Pass - to
+print the key instead, for example to encrypt or split it.
+
+The key can be the root key of a new region, or be added to a region with
+"meridian seal add". Keep a copy in a safe place, separate from the backups.`,
+		Example: `  meridian seal keygen /etc/meridian/root.key
+  meridian seal keygen - | age -p > recovery.key.age`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := output.Check(c); err != nil {
+				return err
+			}
+			if args[0] == "-" {
+				return printNewKey(output.Printer(c))
+			}
+			return writeNewKey(output.Printer(c), args[0])
+		},
+	}
+	output.AddTo(c)
+	return c
+}
+
+func printNewKey(p *cliout.Printer) error {
+	key, err := seal.GenerateKey()
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	text, err := key.Text()
+	if err != nil {
+		return err
+	}
+	defer text.Wipe()
+	if p.IsHuman() {
+		_, err = p.Out.Write(text)
+		return err
+	}
+	return p.Value(keygenView{KeyID: key.ID(), Key: string(text)}, nil)
+}
+
+func writeNewKey(p *cliout.Printer, path string) error {
+	if err := seal.GenerateFile(path); err != nil {
+		return err
+	}
+	p.Warn("Wrote a new root key to %s. Keep a copy: without it the region's keys cannot be decrypted.", path)
+	if p.IsHuman() {
+		return nil
+	}
+	key, err := readKeyFile(path)
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	return p.Value(keygenView{KeyID: key.holder.KeyID, File: path}, nil)
+}

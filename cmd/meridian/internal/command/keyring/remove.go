@@ -1,0 +1,170 @@
+package keyring
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/custody"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// removeView is the result of `meridian seal remove`.
+type removeView struct {
+	Name   string `json:"name"`
+	KeyID  string `json:"key_id"`
+	Kept   string `json:"kept"` // the name of the holder of --keep
+	DryRun bool   `json:"dry_run,omitempty"`
+	rotationResult
+	cli.ResponseInfo
+}
+
+// removal is one run of `meridian seal remove`.
+type removal struct {
+	confirm  cli.ConfirmFlags
+	wait     waitFlags
+	keepFile string
+
+	kept *givenKey
+	view removeView
+}
+
+func newRemoveCommand() *cobra.Command {
+	var v cli.APICommand
+	var r removal
+	c := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a shared key or recovery key, and rotate the keyring",
+		Long: `Removes a holder, so that its key opens nothing that is written from now on. The
+key can never be added again. It still opens the backups that exist.
+
+--keep names the key of another shared or recovery holder, which stays. The
+command first waits for a scheduled backup of the current keyring, and checks
+that the kept key opens a whole backup. After the removal it waits for the
+rotation, like "meridian seal rotate".`,
+		Example: "  meridian seal remove root --keep recovery.key",
+		Args:    cobra.ExactArgs(1),
+		RunE:    v.Run(r.run),
+	}
+	v.AddTo(c)
+	c.Flags().StringVar(&r.keepFile, "keep", "", "`FILE` with the key of a holder that stays (- for stdin); required")
+	r.confirm.AddTo(c)
+	r.wait.addTo(c)
+	return c
+}
+
+func (r *removal) run(ctx context.Context, s *cli.Session, args []string) (err error) {
+	if r.keepFile == "" {
+		return clierr.UsageError("--keep FILE is required: it names another shared or recovery key, which stays. " +
+			"To add one: meridian seal keygen FILE, then meridian seal add NAME FILE")
+	}
+	if err := cmp.Or(r.wait.check(), r.confirm.Check(s)); err != nil {
+		return err
+	}
+	if s.Explain {
+		return explainRequest(ctx, s, protocol.ActionRemoveKeyHolder, r.confirm.DryRun)
+	}
+	r.kept, err = readKey(s, "--keep", r.keepFile)
+	if err != nil {
+		return err
+	}
+	defer r.kept.Close()
+	s, err = withAllEndpoints(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer s.Client.Close()
+	if err := r.remove(ctx, s, args[0]); err != nil {
+		return err
+	}
+	if r.view.DryRun {
+		return s.Value(r.view, func(w io.Writer) {
+			fmt.Fprintf(w, "%s opens a backup, and %s would be removed; nothing was changed\n", r.view.Kept, r.view.Name)
+		})
+	}
+	// The advice comes before the wait, which may be interrupted.
+	s.Warn("Delete the key %s from every host. Keep one copy offline until the last backup from before today has "+
+		"expired, because only the holders of its time open a backup. Then destroy that copy.", r.view.KeyID)
+	r.view.rotationResult, err = r.wait.awaitRotation(ctx, s)
+	if err != nil {
+		return clierr.Wrap(err, "%s is removed, but ", r.view.Name)
+	}
+	return s.Value(r.view, func(w io.Writer) {
+		fmt.Fprintf(w, "The holder %s (%s) is removed.\n", r.view.Name, r.view.KeyID)
+		r.view.rotationResult.write(w)
+	})
+}
+
+// remove checks, confirms and sends the removal. It changes nothing if the holder has been removed already.
+func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error {
+	report, err := s.DescribeKeyring(ctx, "")
+	if err != nil {
+		return err
+	}
+	holder, kept, err := r.findHolders(report, name)
+	if err != nil {
+		return err
+	}
+	r.view = removeView{Name: name, KeyID: holder.KeyID, Kept: kept.Name, DryRun: r.confirm.DryRun}
+	if holder.Removed.IsZero() {
+		err = r.confirm.Prompt(s, name, "remove it", func(w io.Writer) {
+			cliout.Fields(w, "region", report.Region, "remove", holderText(*holder), "keep", holderText(*kept))
+		})
+	} else {
+		s.Warn("%s was removed already, at %s.", name, cliout.FormatTime(holder.Removed))
+	}
+	if err != nil {
+		return err
+	}
+	request, err := custody.NewRemoveRequest(report.Region, holder.KeyID, r.kept.holder)
+	if err != nil {
+		return err
+	}
+	return withKeyring(ctx, s, func(*cli.KeyringReport) error { return r.send(ctx, s, request) })
+}
+
+// findHolders returns the holder to remove, which may be a former one, and the holder that is kept. The region checks
+// the same rules, but only after the confirmation and the wait for a backup.
+func (r *removal) findHolders(report *cli.KeyringReport, name string) (holder, kept *protocol.KeyHolder, err error) {
+	holder = cmp.Or(findByName(report.Keyring.Holders, name), findByName(report.Keyring.FormerHolders, name))
+	if holder == nil {
+		return nil, nil, clierr.Fail(clierr.ExitNotFound,
+			fmt.Errorf("%s has no holder %q: see meridian seal status", report.Region, name))
+	}
+	if holder.Kind == protocol.HolderNode {
+		return nil, nil, fmt.Errorf(
+			"%s is a node key: meridian seal rotate replaces it, and meridian cluster remove removes it", name)
+	}
+	const remedy = "pass another shared or recovery key, or first add one with meridian seal add"
+	kept, err = requireHolder(report, r.kept.source, r.kept.holder.KeyID)
+	switch {
+	case err != nil:
+		return nil, nil, fmt.Errorf("--keep: %w: %s", err, remedy)
+	case kept.KeyID == holder.KeyID:
+		return nil, nil, fmt.Errorf("--keep: %s is the key of %s itself: %s", r.kept.source, name, remedy)
+	case kept.Kind == protocol.HolderNode:
+		return nil, nil, fmt.Errorf("--keep: %s is a node key, which every rotation replaces: %s", r.kept.source, remedy)
+	}
+	return holder, kept, nil
+}
+
+// send makes sure that the kept key opens a backup, and then sends the request.
+func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Request) error {
+	_, err := r.wait.poll(ctx, s, backupProgress)
+	if err == nil {
+		err = checkBackup(ctx, s, r.kept)
+	}
+	if err != nil {
+		return clierr.Wrap(err, "nothing was changed: ")
+	}
+	s.Warn("The key of %s opens a whole backup.", r.view.Kept)
+	params := r.confirm.Params(requestParams(request))
+	r.view.ResponseInfo, err = change(ctx, s, protocol.ActionRemoveKeyHolder, params, r.view.DryRun, nil)
+	return err
+}

@@ -1,0 +1,77 @@
+package keyring
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// rotateView is the result of `meridian seal rotate`.
+type rotateView struct {
+	Started bool `json:"started"` // false if a rotation was running already, and in a dry run
+	DryRun  bool `json:"dry_run,omitempty"`
+	rotationResult
+	cli.ResponseInfo
+}
+
+func newRotateCommand() *cobra.Command {
+	var v cli.APICommand
+	var wait waitFlags
+	var giveUpDamaged, dryRun bool
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Replace the node keys and the key-encryption key",
+		Long: `Replaces every node key and the key-encryption key (KEK), rewraps all secrets, and
+retires the old KEKs. Calls are served throughout. Shared and recovery keys stay.
+
+The rotation runs in the background, and needs every member. The command waits
+until it has ended and a scheduled backup has followed. If the command is
+interrupted, the rotation goes on, and repeating the command waits for it again.
+
+The first rotation gives each node a key of its own. The region's root key
+becomes the shared holder "root".`,
+		Example: `  meridian seal rotate
+  meridian seal rotate --no-wait`,
+		Args: cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		if err := wait.check(); err != nil {
+			return err
+		}
+		s, err := withAllEndpoints(ctx, s)
+		if err != nil {
+			return err
+		}
+		defer s.Client.Close()
+		var body struct{ Started bool }
+		params := map[string]string{"GiveUpDamaged": strconv.FormatBool(giveUpDamaged)}
+		info, err := change(ctx, s, protocol.ActionRotateKeyring, params, dryRun, &body)
+		if err != nil {
+			return err
+		}
+		view := rotateView{Started: body.Started, DryRun: dryRun, ResponseInfo: info}
+		if dryRun {
+			return s.Value(view, func(w io.Writer) { fmt.Fprintln(w, "The keyring would be rotated; nothing was changed") })
+		}
+		if !view.Started {
+			s.Warn("A rotation is running already.")
+		}
+		view.rotationResult, err = wait.awaitRotation(ctx, s)
+		if err != nil {
+			return err
+		}
+		return s.Value(view, view.write)
+	})
+	v.AddTo(c)
+	wait.addTo(c)
+	c.Flags().BoolVar(&giveUpDamaged, "give-up-damaged", false,
+		"retire the old KEKs even if some secrets do not unwrap; those secrets stay unusable")
+	cli.AddDryRun(c, &dryRun)
+	return c
+}

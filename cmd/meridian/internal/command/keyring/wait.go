@@ -1,0 +1,175 @@
+package keyring
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/wait"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+)
+
+// The delay between two looks at the keyring grows from minPoll to maxPoll, because each look has an audit record.
+const (
+	minPoll = 50 * time.Millisecond
+	maxPoll = time.Second
+)
+
+// waitFlags holds the flags of the commands that wait for a rotation.
+type waitFlags struct {
+	noWait  bool
+	timeout time.Duration
+}
+
+func (f *waitFlags) addTo(c *cobra.Command) {
+	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return once the rotation has started")
+	c.Flags().DurationVar(&f.timeout, "wait-timeout", 10*time.Minute, "stop waiting after this `TIME` without progress")
+}
+
+func (f *waitFlags) check() error {
+	if f.timeout <= 0 {
+		return clierr.UsageError("--wait-timeout must be positive: to not wait for the rotation, pass --no-wait")
+	}
+	return nil
+}
+
+// progress is what a command is waiting for. The zero value means that the wait is over.
+type progress struct {
+	text        string
+	stage       string // differs after each advance, but not after a change of error messages
+	done, total uint64
+	err         error // ends the wait
+}
+
+// poll looks at the keyring until examine reports nothing to wait for, and returns that keyring. It retries while the
+// region is unavailable, and fails once nothing has advanced for the timeout.
+func (f *waitFlags) poll(
+	ctx context.Context, s *cli.Session, examine func(*protocol.Keyring) progress,
+) (*protocol.Keyring, error) {
+	display := newDisplay(s.Printer)
+	defer display.close()
+	stage := ""
+	advanced := time.Now()
+	for delay := minPoll; ; delay = min(delay*3/2, maxPoll) {
+		var p progress
+		report, err := s.DescribeKeyring(ctx, "")
+		switch {
+		case err == nil:
+			p = examine(&report.Keyring)
+		case clierr.ExitCode(err) == clierr.ExitUnavailable:
+			p = progress{text: "the region is unavailable: " + cmp.Or(apiMessage(err), "no node responds"), stage: stage}
+		default:
+			return nil, err
+		}
+		if p.err != nil {
+			return nil, p.err
+		}
+		if p.text == "" {
+			return &report.Keyring, nil
+		}
+		display.show(p)
+		if p.stage != stage {
+			stage = p.stage
+			advanced = time.Now()
+		}
+		if time.Since(advanced) >= f.timeout {
+			return nil, clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("no progress for %v (%s)", f.timeout, p.text))
+		}
+		if wait.Sleep(ctx, delay, nil) != nil {
+			return nil, clierr.Fail(clierr.ExitInterrupted, fmt.Errorf("interrupted (%s)", p.text))
+		}
+	}
+}
+
+// apiMessage returns the message of an error response, which has no request id, or "" for any other error.
+func apiMessage(err error) string {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok {
+		return cli.PlainMessage(apiErr)
+	}
+	return ""
+}
+
+// backupProgress waits for the scheduled backup that follows a change of the keyring.
+func backupProgress(k *protocol.Keyring) progress {
+	if !k.BackupPending {
+		return progress{}
+	}
+	p := progress{text: "waiting for a scheduled backup, because the existing ones have an older keyring", stage: "backup"}
+	if k.BackupError != "" {
+		p.text += "; the last attempt failed on " + k.BackupError
+	}
+	return p
+}
+
+// rotationProgress waits for the end of a rotation.
+func rotationProgress(k *protocol.Keyring) progress {
+	r := k.Rotation
+	if r == nil {
+		return progress{}
+	}
+	if r.Damaged > 0 && !r.GiveUpDamaged {
+		return progress{err: fmt.Errorf("%s. Those secrets are unusable already. Restore a backup in which they work, "+
+			"or give them up: meridian seal rotate --give-up-damaged", cli.RotationText(r))}
+	}
+	p := progress{text: cli.RotationText(r), stage: fmt.Sprint(k.Generation, r.Done), done: r.Done, total: r.Total}
+	for _, node := range k.Nodes {
+		if problem := nodeProblem(node); problem != "" && slices.Contains(r.WaitingFor, node.NodeID) {
+			p.text += "; " + node.NodeID + ": " + problem
+		}
+	}
+	return p
+}
+
+// rotationResult says how far a rotation had come when the command ended.
+type rotationResult struct {
+	Finished   bool   `json:"finished"`              // false with --no-wait
+	CurrentKEK uint32 `json:"current_kek,omitempty"` // the epoch, once the rotation has finished
+	BackedUp   bool   `json:"backed_up"`             // a scheduled backup has the rotated keyring
+}
+
+// awaitRotation waits for the end of the running rotation and for the backup after it, unless --no-wait was given.
+func (f *waitFlags) awaitRotation(ctx context.Context, s *cli.Session) (result rotationResult, err error) {
+	var k *protocol.Keyring
+	if f.noWait {
+		k, err = f.poll(ctx, s, func(*protocol.Keyring) progress { return progress{} })
+		if err != nil {
+			return result, clierr.Wrap(err, "the rotation has started, and its state is unknown: ")
+		}
+	} else {
+		if _, err = f.poll(ctx, s, rotationProgress); err != nil {
+			return result, clierr.Wrap(err,
+				"the rotation was not seen to end, and stays active (see meridian seal status): ")
+		}
+		k, err = f.poll(ctx, s, backupProgress)
+		if err != nil {
+			return result, clierr.Wrap(err, "no backup was seen to follow the rotation, which has ended "+
+				"(make one with meridian backup save FILE): ")
+		}
+		result = rotationResult{Finished: true, CurrentKEK: k.CurrentKEK, BackedUp: k.BackupsScheduled}
+	}
+	if !k.BackupsScheduled {
+		s.WarnAlways("no responding node makes scheduled backups (backups.to). Once the rotation has ended, make a " +
+			"backup of the new keyring: meridian backup save FILE")
+	}
+	return result, nil
+}
+
+func (r rotationResult) write(w io.Writer) {
+	switch {
+	case !r.Finished:
+		fmt.Fprintln(w, "The rotation runs in the background. To follow it: meridian seal status")
+	case r.BackedUp:
+		fmt.Fprintf(w, "The rotation has ended with KEK %d, and a scheduled backup has followed it.\n", r.CurrentKEK)
+	default:
+		fmt.Fprintf(w, "The rotation has ended with KEK %d.\n", r.CurrentKEK)
+	}
+}
