@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
+	"meridian/cluster/wait"
 	"meridian/crypto/seal"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -164,7 +165,7 @@ func (c *Custody) probeMembers(ctx context.Context, members []string) error {
 	var wg sync.WaitGroup
 	for i, id := range members {
 		wg.Go(func() {
-			if problem, err := c.cfg.Probe(ctx, id); err != nil {
+			if problem, err := c.probe(ctx, id); err != nil {
 				problems[i] = id + " does not respond: start it, or remove it from the region"
 			} else if len(problem) > 0 {
 				problems[i] = fmt.Sprintf("%s cannot replace its node key: %s", id, problem)
@@ -177,6 +178,18 @@ func (c *Custody) probeMembers(ctx context.Context, members []string) error {
 		return reject("%s", strings.Join(problems, "; "))
 	}
 	return nil
+}
+
+// probe calls ServeProbe on a member. It retries for a moment, because the connection to a node that has just restarted
+// may not be back yet.
+func (c *Custody) probe(ctx context.Context, id string) (problem []byte, err error) {
+	const attempts, pause = 8, 250 * time.Millisecond
+	for range attempts {
+		if problem, err = c.cfg.Probe(ctx, id); err == nil || wait.Sleep(ctx, pause, nil) != nil {
+			break
+		}
+	}
+	return problem, err
 }
 
 // ServeProbe tests whether this node could open the next keyring and write a node key. It returns the reason why not,

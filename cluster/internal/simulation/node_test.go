@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/clustertest"
 	"meridian/cluster/settings"
 	"meridian/cluster/transport"
+	"meridian/crypto/seal"
 )
 
 // node is a host with a data directory.
@@ -27,6 +28,7 @@ type node struct {
 	id, address, dir string
 	key              crypto.Signer         // set for a node created by init or join
 	configure        func(*cluster.Config) // before each start
+	protector        seal.Protector        // of the node key; may be nil
 	era              int                   // the number of earlier restores, after each of which terms restart
 	older            atomic.Bool           // its build lacks the admission handshake
 	*process                               // the most recent one
@@ -73,6 +75,7 @@ func (n *node) config() cluster.Config {
 	c := cluster.Config{
 		NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
 		Seal: r.seal, Logger: slog.New(logWatcher{r, n.address, n.era}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		NodeKey:  seal.NewNodeKey(n.nodeKeyFile(), n.protector),
 		BootTime: func() time.Duration { return time.Hour + time.Since(r.started) },
 	}
 	if n.key != nil {

@@ -1,0 +1,300 @@
+package simulation
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/custody"
+	"meridian/cluster/join"
+	"meridian/cluster/keys"
+	"meridian/cluster/roster"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func (r *region) checkClosed(file []byte, key seal.Provider, who string) {
+	r.Helper()
+	if _, err := r.open(file, key, nil); err == nil || !strings.Contains(err.Error(), "needs") {
+		r.Errorf("opening the backup with %s: %v, want it to need another key", who, err)
+	}
+}
+
+func TestRemovedNodeOpensNothingLater(t *testing.T) {
+	for _, how := range []string{"removed", "revoked"} {
+		t.Run(how, func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				n1, _, n3 := r.grownToThree()
+				recovery := r.replaceRootKey(n1)
+				stolen := r.copyOfNodeKey(n3)
+				before := r.mustOpen(r.backupFile(n1), stolen, nil)
+				r.forget(n3)
+				if how == "removed" {
+					r.assign(n1, n3, roster.Leaving)
+				} else {
+					r.must(n1.members().Revoke(r.Context(), n3.id, false, false))
+				}
+				r.await("a rotation", func() bool { return n1.step() != "" })
+				wrapped, err := n1.open.Load().Wrap(crypto.Binding{}, []byte("later"))
+				r.must(err)
+				if _, err := before.OpenedKeyring().Unwrap(crypto.Binding{}, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
+					r.Errorf("the KEKs of the removed node unwrap a later secret: %v", err)
+				}
+				r.awaitRotation(n1)
+				r.checkClosed(r.backupFile(n1), stolen, "the removed node's key")
+				r.mustOpen(r.backupFile(n1), recovery, nil)
+				r.checkNames("the holders", r.describe(n1).Holders, "node/n1", "node/n2", "recovery")
+			})
+		})
+	}
+}
+
+// joinWithNodeKey joins a host to a region that has no shared key.
+func (r *region) joinWithNodeKey(n *node, token join.Token) {
+	r.Helper()
+	key := r.newKey()
+	response, err := r.requestJoin(n, token, func(request *join.Request) { request.NodeKey = new(r.holderOf(key)) })
+	r.must(err)
+	if !response.NodeKeyAdded {
+		r.Fatal("the region has not added the node key")
+	}
+	c := n.config()
+	r.must(errors.Join(c.NodeKey.Install(r.Context(), key), c.NodeKey.Close(), cluster.PrepareJoin(c, response)))
+	r.setNodes(append(r.nodes, n))
+	r.start(n)
+	r.awaitService(n)
+}
+
+func TestJoinRacesARemoval(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		check := r.createKeys(n1, 1)
+		r.replaceRootKey(n1)
+		token := r.token(n2)
+		r.assign(n1, n3, roster.Leaving)
+		n4 := r.newHost("n4")
+		r.joinWithNodeKey(n4, token)
+		r.awaitRemoval(n3)
+		r.awaitRotation(n1)
+		check(n4)
+		r.checkNames("the holders", r.describe(n4).Holders, "node/n1", "node/n2", "node/n4", "recovery")
+	})
+}
+
+func TestRulesForHolders(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, n, away := r.leaderAndFollowers()
+		stranger := r.newKey()
+		r.enableHolders(leader)
+		r.checkRejected(r.tryAdd(n, "mine", stranger, stranger), "is not a holder")
+		forged := r.holderOf(stranger)
+		forged.KeyID = r.holderOf(r.seal).KeyID
+		request, err := custody.NewAddRequest(regionName, "mine", protocol.HolderRecovery, r.holderOf(stranger), forged)
+		r.must(err)
+		r.checkRejected(n.custody().Add(r.Context(), request, false), "was not made with the key")
+		r.checkRejected(r.tryRemove(n, r.seal, r.seal), "--keep must be another")
+		r.checkRejected(r.tryAdd(n, "node/n1", stranger, r.seal), "name must be")
+		if generation := r.describe(n).Generation; generation != 0 {
+			r.Fatalf("rejected requests have led to generation %d", generation)
+		}
+
+		recovery := r.addRecoveryKey(n, "recovery", r.seal)
+		r.kill(away) // before it has a node key
+		r.await("a node key", func() bool { return n.status().Keyring.NodeKeyID != "" })
+		r.checkRejected(r.tryRemove(n, r.seal, recovery), away.id)
+		r.checkRejected(r.tryRemove(n, recovery, r.copyOfNodeKey(n)), "--keep must be another")
+		r.checkRejected(r.tryRemove(n, r.copyOfNodeKey(n), recovery), "is a node key")
+		r.checkRejected(r.tryAdd(n, "recovery", stranger, r.seal), "has another key")
+		r.checkRejected(r.tryAdd(n, "again", recovery, r.seal), "already the holder")
+		r.must(r.tryAdd(n, "recovery", recovery, recovery))
+
+		r.must(r.tryRemove(n, recovery, r.seal))
+		r.must(r.tryRemove(n, recovery, r.seal))
+		r.checkRejected(r.tryAdd(n, "recovery", recovery, r.seal), "cannot return")
+		for i := 1; i < custody.MaxOperatorKeys; i++ {
+			r.addRecoveryKey(n, fmt.Sprint("key", i), r.seal)
+		}
+		r.checkRejected(r.tryAdd(n, "last", stranger, r.seal), "maximum")
+	})
+}
+
+// forgeKeyring returns the next generation as someone can write it who knows the holders' public keys.
+func (r *region) forgeKeyring(n *node) *storepb.SetKeyring {
+	r.Helper()
+	var region store.Region
+	r.view(n, func(v *store.View) { region, _ = v.Region() })
+	own := r.newKey()
+	wrapped, canary, err := keys.Generate(r.Context(), own, regionName, region.ClusterID)
+	r.must(err)
+	generation := region.Keyring.Generation
+	region.Keyring = store.EncryptedKeyring{}
+	region.Keyrings = []store.WrappedKeyring{store.WrappedKeyring(wrapped)}
+	region.Canary = canary
+	k, err := keys.Open(r.Context(), region, own)
+	r.must(err)
+	defer func() { k.Close() }()
+	k.Generation = generation
+	for range 3 { // beyond the region's epoch
+		r.must(k.AddKEK(nil))
+	}
+	victims := []seal.Provider{r.seal}
+	for _, member := range r.nodes {
+		victims = append(victims, r.copyOfNodeKey(member))
+	}
+	for _, victim := range victims {
+		h := r.holderOf(victim)
+		k.Content.Holders = append(k.Content.Holders,
+			&storepb.KeyHolder{KeyId: h.KeyID, PublicKey: h.PublicKey, AuthKey: r.holderOf(own).AuthKey})
+	}
+	forged, err := k.Next()
+	r.must(err)
+	return forged
+}
+
+func TestStolenCertificateCannotReplaceTheKeyring(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, _, third := r.leaderAndFollowers()
+		check := r.createKeys(leader, 1)
+		r.rotate(leader)
+		saved := r.backupFile(leader)
+		forged := r.forgeKeyring(leader)
+		setKeyring := func() *storepb.Command {
+			return &storepb.Command{Body: &storepb.Command_SetKeyring{SetKeyring: forged}}
+		}
+		thief := r.steal(third)
+		defer thief.Close()
+		rewrap := &storepb.Command{Body: &storepb.Command_RewrapSecrets{RewrapSecrets: new(storepb.RewrapSecrets)}}
+		if thief.forward(leader, setKeyring()) || thief.forward(leader, rewrap) {
+			r.Fatal("the leader has accepted a forged keyring or a rewrap from another node")
+		}
+		check(leader)
+
+		// A thief who acts as the leader gets the command into the log.
+		r.propose(leader, setKeyring())
+		for _, n := range r.nodes {
+			r.await(n.id+" is sealed", func() bool { return n.status().Sealed })
+			if _, err := n.open.Load().Wrap(crypto.Binding{}, nil); !errors.Is(err, keys.ErrSealed) {
+				r.Errorf("%s wraps with the thief's keyring: %v", n.id, err)
+			}
+		}
+		r.kill(r.nodes...)
+		restored, _ := r.restoreOn("n4", r.mustOpen(saved, r.seal, nil))
+		check(restored)
+	})
+}
+
+func TestRegionWithARecoveryKeyFromTheStart(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		r.kill(r.nodes...)
+		r.keys = nil
+		recovery := r.newKey()
+		first := r.newHost("m1")
+		first.configure = func(c *cluster.Config) { c.Seal = nil }
+		c := first.config()
+		c.Seal = nil
+		c.RecoveryKey = recovery
+		r.must(cluster.Bootstrap(r.Context(), c, first.key.Public(), first.key.Public()))
+		r.continueWith(first)
+		r.await("readiness", func() bool { return first.open.Load().Ready(r.Context()) == nil })
+		check := r.createKeys(first, 1)
+		second := r.newHost("m2")
+		r.joinWithNodeKey(second, r.token(first))
+		check(second)
+		r.checkNames("the holders", r.describe(second).Holders, "node/m1", "node/m2", "recovery")
+		r.mustOpen(r.backupFile(second), recovery, nil)
+	})
+}
+
+func TestRecoveryKeyIsReplacedWhileAMemberIsAway(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, _, n3 := r.grownToThree()
+		check := r.createKeys(n1, 1)
+		r.scheduleBackups(time.Hour, r.nodes...)
+		old := r.replaceRootKey(n1)
+		r.kill(n3)
+		current := r.addRecoveryKey(n1, "next", old)
+		r.checkRejected(r.tryRemove(n1, old, current), "no scheduled backup")
+		r.await("the removal", func() bool { return r.tryRemove(n1, old, current) == nil })
+		file := r.newestBackup(n1)
+		time.Sleep(time.Second) // for the list
+		r.kill(r.nodes...)
+
+		restored, report := r.restoreOn("n4", r.mustOpen(file, current, r.lists()))
+		r.checkNames("the holders in the report", report.KeyHolders, "next")
+		check(restored)
+		r.awaitRotation(restored)
+	})
+}
+
+func TestOldBackupIsRestoredAfterItsKeyWasRemoved(t *testing.T) {
+	for _, format := range []int{1, 2} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				n1 := r.nodes[0]
+				check := r.createKeys(n1, 1)
+				r.scheduleBackups(time.Hour, r.nodes...)
+				wantFormer := []string{"node/n1", "root"}
+				if format == 2 {
+					r.rotate(n1)
+					wantFormer = []string{"node/n1", "node/n1", "root"} // the key of the backup's time, and the last one
+				}
+				file := r.backupFile(n1)
+				recovery := r.replaceRootKey(n1)
+				time.Sleep(time.Second) // for the list
+				r.kill(n1)
+
+				old := r.mustOpen(file, r.seal, r.lists())
+				n2 := r.newHost("n2")
+				plan := func(key seal.Provider) (*cluster.Restore, error) {
+					c := n2.config()
+					c.RecoveryKey = key
+					return cluster.PlanRestore(r.Context(), c, old.Checked, n2.key.Public(), n2.key.Public())
+				}
+				for _, key := range []seal.Provider{nil, r.seal} {
+					if _, err := plan(key); err == nil {
+						r.Fatalf("a restore with the recovery key %v is allowed", key)
+					}
+				}
+				if _, err := os.Stat(n2.nodeKeyFile() + seal.PendingSuffix); err == nil {
+					r.Error("a plan has written a node key")
+				}
+				restore, err := plan(recovery)
+				r.must(err)
+				r.must(restore.Do(r.Context(), bytes.NewReader(file)))
+				r.checkNames("the holders in the report", r.continueWith(n2).KeyHolders, "recovery")
+				check(n2)
+				r.awaitRotation(n2)
+				r.mustOpen(r.backupFile(n2), recovery, nil)
+				r.checkClosed(r.backupFile(n2), r.seal, "the removed root key")
+				r.checkNames("the former holders", r.describe(n2).FormerHolders, wantFormer...)
+			})
+		})
+	}
+}
+
+func TestRecoverUsesTheSurvivorsKey(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		check := r.createKeys(n1, 1)
+		recovery := r.replaceRootKey(n1)
+		lost := r.copyOfNodeKey(n2)
+		own := r.copyOfNodeKey(n3)
+		r.kill(n1, n2)
+		r.recover(n3, n1, n2)
+		check(n3)
+		r.awaitRotation(n3)
+		file := r.backupFile(n3)
+		r.mustOpen(file, recovery, nil)
+		r.checkClosed(file, lost, "a lost node's key")
+		r.checkClosed(file, own, "the survivor's former key")
+		r.checkNames("the former holders", r.describe(n3).FormerHolders, "node/n1", "node/n2", "root")
+	})
+}

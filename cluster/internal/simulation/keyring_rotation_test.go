@@ -1,0 +1,286 @@
+package simulation
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/custody"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func TestRotationSurvivesACrashAtEachStep(t *testing.T) {
+	steps := []protocol.RotationStep{protocol.StepReplaceNodeKeys, protocol.StepRewrap, protocol.StepReplaceNodeKeysAgain}
+	for _, victim := range []string{"leader", "follower"} {
+		t.Run(victim, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				r.slowDownKeyring()
+				check := r.createKeys(r.nodes[0], 3*custody.RewrapBatch)
+				for _, step := range steps {
+					killed, other, third := r.leaderAndFollowers()
+					if victim == "follower" {
+						killed, third = third, killed
+					}
+					stop := r.load(other)
+					r.startRotation(third)
+					r.catch(string(step), func() bool { return killed.step() == step })
+					r.kill(killed)
+					time.Sleep(2 * time.Second)
+					if waiting := r.describe(other).Rotation; waiting == nil || !slices.Contains(waiting.WaitingFor, killed.id) {
+						r.Fatalf("at %s, the rotation does not wait for %s: %+v", step, killed.id, waiting)
+					}
+					r.start(killed)
+					r.awaitRotation(other)
+					stop()
+					check(killed)
+				}
+			})
+		})
+	}
+}
+
+func TestRotationKeepsDerivedKeysAndFingerprints(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0].open.Load()
+		binding := crypto.Binding{Region: regionName, Purpose: crypto.PurposeMaterial}
+		derive := func() []byte {
+			key, errKey := n.Derive(crypto.PurposeCheckpoint)
+			fingerprint, errFingerprint := n.Fingerprint(binding, []byte("material"))
+			r.must(errors.Join(errKey, errFingerprint))
+			return append(key, fingerprint...)
+		}
+		before := derive()
+		token := r.token(r.nodes[0])
+		r.rotate(r.nodes[0])
+		if !bytes.Equal(derive(), before) {
+			r.Error("a derived key or a fingerprint has changed")
+		}
+		time.Sleep(2 * time.Minute)            // after which the old KEK is no longer in memory
+		r.joinAndStart(r.newHost("n2"), token) // the token and the CAs still work
+	})
+}
+
+func TestWriteThatWasWrappedBeforeARotation(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, follower, _ := r.leaderAndFollowers()
+		slowWrite := func() (*storepb.Command, crypto.KeyID) {
+			id := crypto.NewKeyID()
+			version := crypto.NewVersionID()
+			binding := crypto.MaterialBinding(regionName, id, version, crypto.AlgorithmXAES256GCM)
+			wrapped, err := clustertest.NewVersion(follower.open.Load(), binding)
+			r.must(err)
+			body := &storepb.CreateKey{KeyId: id[:], VersionId: version[:], Algorithm: uint32(binding.Algorithm), Wrapped: wrapped}
+			return &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: body}}, id
+		}
+		slow, slowKey := slowWrite()
+		tooSlow, tooSlowKey := slowWrite()
+		r.rotate(leader)
+		r.must(clustertest.ResultError(follower.open.Load().Propose(r.Context(), slow)))
+
+		time.Sleep(2 * time.Minute)
+		_, err := material(r.Context(), leader.open.Load(), slowKey)
+		r.must(err)
+		_, err = follower.open.Load().Propose(r.Context(), tooSlow)
+		if !errors.Is(err, cluster.ErrUnavailable) || r.key(leader, tooSlowKey) != nil {
+			r.Errorf("a write under a KEK that is gone: %v, want a retryable error and no key", err)
+		}
+	})
+}
+
+func TestRotationDuringABackup(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		r.createKeys(n, 10)
+		r.rotate(n)
+		stream, err := n.backups().Open(r.Context(), false)
+		r.must(err)
+		defer stream.Close()
+		r.rotate(n)
+		time.Sleep(2 * time.Minute)
+		file, err := io.ReadAll(stream)
+		r.must(err)
+		r.mustOpen(file, r.seal, nil)
+	})
+}
+
+func TestNodeIsAwayForSeveralGenerations(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, away, _ := r.leaderAndFollowers()
+		r.rotate(leader)
+		old := r.replaceRootKey(leader)
+		r.kill(away)
+		_, err := leader.custody().Rotate(r.Context(), false, false)
+		r.checkRejected(err, away.id+" does not respond")
+		current := r.addRecoveryKey(leader, "next", old)
+		r.must(r.tryRemove(leader, old, current))
+		check := r.createKeys(leader, 2)
+		time.Sleep(5 * time.Second)
+		if rotation := r.describe(leader).Rotation; rotation == nil || !slices.Equal(rotation.WaitingFor, []string{away.id}) {
+			r.Fatalf("the rotation is %+v, want it to wait for %s", rotation, away.id)
+		}
+		r.start(away)
+		check(away)
+		r.awaitRotation(leader)
+	})
+}
+
+func TestNodeCrashesAfterProposingItsNewKey(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.slowDownKeyring()
+		leader, n, _ := r.leaderAndFollowers()
+		check := r.createKeys(leader, 1)
+		r.replaceRootKey(leader)
+		oldKey, err := os.ReadFile(n.nodeKeyFile())
+		r.must(err)
+		oldID := n.status().Keyring.NodeKeyID
+		r.startRotation(leader)
+		r.catch("a new node key", func() bool { return n.status().Keyring.NodeKeyID != oldID })
+		r.kill(n)
+		// These are the files of a node that was killed after its proposal, and before it deleted the old key.
+		r.must(os.Rename(n.nodeKeyFile(), n.nodeKeyFile()+seal.PendingSuffix))
+		r.must(os.WriteFile(n.nodeKeyFile(), oldKey, 0o600))
+		time.Sleep(time.Second)
+		r.start(n)
+		check(n)
+		r.awaitRotation(leader)
+		r.checkNames("the former holders", r.describe(leader).FormerHolders, "root")
+	})
+}
+
+func TestProviderFails(t *testing.T) {
+	for name, behavior := range map[string]int32{"cannot": hangs, "not the key": returnsGarbage} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				leader, n, _ := r.leaderAndFollowers()
+				provider := new(testProvider)
+				n.protector = provider
+				r.restart(n)
+				check := r.createKeys(leader, 1)
+				r.awaitService(n)
+				r.replaceRootKey(leader)
+				keyID := n.status().Keyring.NodeKeyID
+
+				provider.behavior.Store(behavior)
+				_, err := leader.custody().Rotate(r.Context(), false, false)
+				r.checkRejected(err, n.id+" cannot replace its node key")
+				r.must(n.open.Load().TryRootKey())
+				r.await("an error in the status", func() bool { return strings.Contains(n.status().Keyring.NodeKeyError, name) })
+				check(n)
+
+				r.restart(n)
+				r.await("a reason for being sealed", func() bool { return strings.Contains(n.status().SealError, name) })
+				provider.behavior.Store(works)
+				check(n)
+				r.await("a healthy node key", func() bool { return n.status().Keyring.NodeKeyError == "" })
+				if got := n.status().Keyring; got.NodeKeyID != keyID || got.Provider != "test" {
+					r.Errorf("the node's status is %+v, want the key %s that it had before", got, keyID)
+				}
+			})
+		})
+	}
+}
+
+func TestNodeWithoutItsKeyIsUnsealedByTheRecoveryKey(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		check := r.createKeys(n, 1)
+		recovery := r.replaceRootKey(n)
+		r.kill(n)
+		r.must(os.WriteFile(n.nodeKeyFile(), []byte("{damaged"), 0o600))
+		path := r.file("mounted.key")
+		n.configure = func(c *cluster.Config) { c.Seal = seal.Path(path) }
+		r.start(n)
+		r.await("a reason for being sealed", func() bool { return strings.Contains(n.status().SealError, "corrupt") })
+
+		text, err := recovery.Text()
+		r.must(errors.Join(err, os.WriteFile(path, text, 0o600), n.open.Load().TryRootKey()))
+		r.await("a new node key", func() bool { return n.serves() && n.status().Keyring.NodeKeyID != "" })
+		if h := n.status().Keyring.PathHolder; h == nil || h.Kind != protocol.HolderRecovery {
+			r.Errorf("the holder at seal.path is %+v, want the recovery key", h)
+		}
+		r.checkNames("the former holders", r.describe(n).FormerHolders, "node/n1", "root")
+		r.must(os.Remove(path))
+		r.restart(n)
+		check(n)
+	})
+}
+
+func TestDamagedSecretHoldsUpTheRotation(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		check := r.createKeys(n, 1)
+		id := crypto.NewKeyID()
+		version := crypto.NewVersionID()
+		wrapped, err := n.open.Load().Wrap(crypto.Binding{}, []byte("another binding"))
+		r.must(err)
+		body := &storepb.CreateKey{KeyId: id[:], VersionId: version[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: wrapped}
+		r.propose(n, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: body}})
+
+		r.startRotation(n)
+		time.Sleep(5 * time.Second)
+		k := r.describe(n)
+		if k.OldestKEK != 1 || k.Rotation.Damaged != 1 || !strings.Contains(k.Rotation.Names[0], id.String()) {
+			r.Fatalf("the keyring is %+v with the rotation %+v, want it to keep KEK 1 and name the key", k, k.Rotation)
+		}
+		_, err = n.custody().Rotate(r.Context(), true, false)
+		r.must(err)
+		r.awaitRotation(n)
+		r.rotate(n) // the secret was given up once and for all
+		check(n)
+	})
+}
+
+func TestErasure(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		recovery := r.replaceRootKey(n)
+		r.write(n)
+		r.write(n)
+		destroyed, undeleted := r.keys[len(r.keys)-2], r.keys[len(r.keys)-1]
+		r.keys = nil
+		erasure := func() *protocol.Erasure {
+			e, err := n.custody().Erasure(r.Context(), destroyed)
+			r.must(err)
+			return e
+		}
+		r.propose(n, deletion(destroyed, 7))
+		r.propose(n, deletion(undeleted, 10))
+		r.stopAllFor(7*day + time.Hour)
+		r.await("the deletion", func() bool { return r.deleted(n) == 1 })
+		if e := erasure(); e != nil {
+			r.Fatalf("a key that can be undeleted has the erasure %+v", e)
+		}
+		r.stopAllFor(store.UndeleteWindow + time.Hour)
+		r.await("the destruction", func() bool { return erasure() != nil && r.deleted(n) == 1 })
+		r.checkNames("before a rotation, the holders that open the key", erasure().Holders, "node/n1", "recovery")
+
+		r.rotate(n)
+		r.checkNames("after a rotation, the holders that open the key", erasure().Holders, "recovery")
+		r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: undeleted[:]}}})
+		r.restart(n)
+		r.awaitService(n)
+		_, err := material(r.Context(), n.open.Load(), undeleted)
+		r.must(err)
+
+		next := r.addRecoveryKey(n, "next", recovery)
+		r.must(r.tryRemove(n, recovery, next))
+		r.awaitRotation(n)
+		e := erasure()
+		r.checkNames("in the end, the holders that open the key", e.Holders)
+		r.checkNames("the former holders that open the key", e.FormerHolders, "recovery", "root")
+		if e.NeedsRotation {
+			r.Error("another rotation is asked for")
+		}
+	})
+}
