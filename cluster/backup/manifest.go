@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,6 +120,19 @@ func (m *Manifest) RootKeys() string {
 	return strings.Join(ids, " or ")
 }
 
+// HasHolder reports whether the key with the given id opens the backup.
+func (m *Manifest) HasHolder(keyID string) bool {
+	return slices.ContainsFunc(m.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == keyID })
+}
+
+// NeededKey describes the keys that open the backup, for an error message.
+func (m *Manifest) NeededKey() string {
+	if m.Keyring.Generation == 0 {
+		return "the root key that has the id " + m.RootKeys()
+	}
+	return "a recovery key, shared key or node key that the region had when the backup was made (id " + m.RootKeys() + ")"
+}
+
 // KeyringRegion returns those parts of the backup's region that are needed to open its keyring.
 func (m *Manifest) KeyringRegion() store.Region {
 	cluster, _ := hex.DecodeString(m.ClusterID) // with a malformed id, the keyring does not open
@@ -129,6 +143,9 @@ func (m *Manifest) KeyringRegion() store.Region {
 func (m *Manifest) OpenKeyring(ctx context.Context, root seal.Provider) (*keys.Keyring, error) {
 	ring, err := keys.Open(ctx, m.KeyringRegion(), root)
 	switch {
+	case errors.Is(err, seal.ErrOtherKey) && m.Keyring.Generation > 0:
+		return nil, InvalidFileError(fmt.Sprintf(
+			"belongs to region %s and needs %s; the given key is %v", m.Region, m.NeededKey(), root))
 	case errors.Is(err, seal.ErrOtherKey):
 		return nil, InvalidFileError(fmt.Sprintf(
 			"belongs to region %s and needs the root key with id %s; the given root key is %v",

@@ -173,6 +173,9 @@ func (c *Custody) Status() *protocol.KeyringStatus {
 	}
 	for _, h := range DescribeHolders(content) {
 		isCurrent := h.Removed.IsZero()
+		if isCurrent {
+			s.KeyIDs = append(s.KeyIDs, h.KeyID)
+		}
 		s.SharedKey = s.SharedKey || isCurrent && h.Kind == protocol.HolderShared
 		if isCurrent && h.Kind == protocol.HolderRecovery && h.Proved.After(s.RecoveryProved) {
 			s.RecoveryProved = h.Proved

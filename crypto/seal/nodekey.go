@@ -177,6 +177,9 @@ func (n *NodeKey) Prepare(ctx context.Context) (Holder, error) {
 		return Holder{}, err
 	}
 	n.set(&n.pending, k)
+	if err := giveToNodeUser(path); err != nil {
+		return Holder{}, fmt.Errorf("node key %s: %w", n.path, err)
+	}
 	return k.Holder()
 }
 
@@ -303,7 +306,7 @@ func (n *NodeKey) read(ctx context.Context, path string) (*loadedKey, error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("node key %s: %w", path, errNoFile)
 	}
-	f, err := openPrivate(path)
+	f, err := openNodeKey(path)
 	if err != nil {
 		return nil, err
 	}

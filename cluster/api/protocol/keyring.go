@@ -86,6 +86,8 @@ type KeyringStatus struct {
 	Provider     string `json:"provider,omitempty"`    // how the node protects its key: file, transit or command
 	NodeKeyID    string `json:"node_key_id,omitempty"` // the key that the node has loaded
 	NodeKeyError string `json:"node_key_error,omitempty"`
+	// KeyIDs are the ids of all keys that open this generation.
+	KeyIDs []string `json:"key_ids,omitempty"`
 	// PathHolder is the holder whose key lies at seal.path, which may be a former one. It is nil if there is no such
 	// file, or the keyring does not know its key.
 	PathHolder *KeyHolder `json:"path_holder,omitempty"`

@@ -57,6 +57,10 @@ func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, 
 	if err := s.fillReport(v, next, later); err != nil {
 		return err
 	}
+	if lists == nil {
+		next.Warnings = append(next.Warnings, "No list of destroyed keys was used, so a key holder that was removed "+
+			"after this node's last write is a holder again: check meridian seal status")
+	}
 	return next.planKeyring(s.keyring, region)
 }
 

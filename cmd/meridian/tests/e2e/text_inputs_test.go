@@ -23,6 +23,7 @@ var textInputs = map[string]string{
 	"server --config":          "config check --config <node/a.yaml>",
 	"--regions":                "key list --regions <regions.yaml>",
 	"--root-key":               "backup check one.backup --root-key <node/root.key>",
+	"--recovery-key":           restoreLine + "--recovery-key <node/root.key>",
 	"--destroyed":              "backup check one.backup --destroyed <backups/r1.destroyed>",
 	"--checkpoint":             "audit verify node/data/a/audit --checkpoint <checkpoint.txt>",
 	"policy put --in":          "policy put p --dry-run --in <policy.json>",

@@ -1,6 +1,7 @@
 package backupfile
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -8,37 +9,15 @@ import (
 	"os"
 
 	"meridian/cluster/backup"
-	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
-	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/crypto/seal"
-	"meridian/store/textfile"
 )
 
-// RootKey is a root key that was read from a file. The caller must close it.
-type RootKey struct {
-	seal.Provider
-	Text []byte // the contents of the file
-}
-
-// ReadRootKey reads the file that --root-key names.
-func ReadRootKey(path string) (k RootKey, err error) {
-	const maxKeyFileBytes = 64 << 10 // the path may name the backup by mistake
-	k.Text, err = textfile.ReadFile(path, maxKeyFileBytes)
-	if err == nil {
-		k.Provider, err = seal.OpenCopy(path, k.Text)
-	}
-	if err != nil {
-		return k, clierr.UsageError("--root-key: %w", err)
-	}
-	return k, nil
-}
-
-// Backup is an open backup file together with the root key that decrypts it.
+// Backup is an open backup file together with the key that decrypts it.
 type Backup struct {
 	Name    string
 	File    *os.File
 	RootKey RootKey
+	header  bytes.Buffer // the bytes that OpenBackup has read from File
 }
 
 // OpenFile opens a backup file, or stdin if path is "-". name is the file's name for messages.
@@ -54,40 +33,25 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 	return path, f, BackupError(path, err)
 }
 
-// OpenBackup opens a backup file and the root key in the file rootKey. If rootKey is empty, it uses the root key of
-// this host's node. The caller must close the result.
-func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error) {
+// OpenBackup opens a backup file and the key for it. The caller must close the result.
+func OpenBackup(ctx context.Context, path string, source KeySource) (b *Backup, err error) {
+	if path == "-" && source.Flag == "-" {
+		return nil, clierr.UsageError("the backup and --root-key cannot both come from stdin: name a file for one")
+	}
 	b = new(Backup)
 	b.Name, b.File, err = OpenFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if rootKey == "" {
-		rootKey, err = b.hostRootKeyPath(ctx)
-	}
-	if err == nil {
-		b.RootKey, err = ReadRootKey(rootKey)
+	if source.Flag == "" {
+		b.RootKey, err = b.findHostKey(ctx, source.Node)
+	} else {
+		b.RootKey, err = ReadKey("--root-key", source.Flag, source.Stdin)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.File.Close())
 	}
 	return b, nil
-}
-
-// hostRootKeyPath returns the path of the root key of this host's node, without checking that the key fits the backup.
-// If the host has no usable node configuration, it reads the backup's header to return an error that says which root
-// key is needed.
-func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
-	if cfg, _, err := cli.LoadHostConfig(); err == nil && cfg != nil {
-		return cfg.Seal.Path, nil
-	}
-	r, err := backup.NewReader(ctx, b.File)
-	if err != nil {
-		return "", BackupError(b.Name, err)
-	}
-	return "", clierr.UsageError(
-		"%s is a backup of region %s from %s; pass --root-key FILE with the root key that has the id %s",
-		b.Name, r.Region, cliout.FormatTime(r.Time), r.RootKeys())
 }
 
 // Close closes the file and the root key. It ignores errors, because nothing was written.
@@ -104,13 +68,14 @@ func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked
 		list, err = backup.ReadRevocationFile(destroyed)
 	}
 	if err == nil {
-		c, err = backup.Check(ctx, b.File, b.RootKey.Provider, list)
+		c, err = backup.Check(ctx, io.MultiReader(&b.header, b.File), b.RootKey.Provider, list)
 	}
 	return c, BackupError(b.Name, err)
 }
 
 // Rewind seeks to the start of the file. It fails if the backup comes from a pipe.
 func (b *Backup) Rewind() error {
+	b.header.Reset()
 	if _, err := b.File.Seek(0, io.SeekStart); err != nil {
 		return clierr.UsageError("%s cannot be read twice: save the backup to a file first", b.Name)
 	}

@@ -19,9 +19,9 @@ func NewCommand(restore *cobra.Command) *cobra.Command {
 		Use:   "backup",
 		Short: "Save, check and restore backups of a region",
 		Long: `A backup is a single file with all keys, aliases, users, CAs and root's access key.
-Its secrets can be decrypted only with the region's root key, which is not in the
-backup: store the root key separately. Names, descriptions, tags and policies are
-in plaintext.
+Its secrets can be decrypted only with the region's root key or another of its key
+holders, such as a recovery key. No such key is in the backup: store one separately.
+Names, descriptions, tags and policies are in plaintext.
 
 To have the nodes take backups on a schedule, set backups.to in their configuration.`,
 		Example: `  meridian backup save hz.backup
@@ -45,7 +45,7 @@ type backupView struct {
 	StaleSince time.Time       `json:"stale_since,omitzero"`
 	Node       string          `json:"node"`
 	Build      string          `json:"build"`
-	RootKey    string          `json:"root_key"` // the root key's ID
+	RootKey    string          `json:"root_key"` // the IDs of the keys that open the backup, joined with "or"
 	Members    []protocol.Peer `json:"members"`
 	Keys       uint64          `json:"keys"`
 	Versions   uint64          `json:"versions"`

@@ -31,7 +31,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 	)
 	output.AddTo(c)
 	c.Flags().StringVar(&rootKey, "root-key", "",
-		"`FILE` with the region's root key (default: the root key of this host's node)")
+		"`FILE` with a key that opens the backup, or - for stdin (default: the keys of this host's node)")
 	c.Flags().StringVar(&destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, as for a restore")
 	c.Args = cobra.ExactArgs(1)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -39,7 +39,8 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 			return err
 		}
 		o := &offlineBackup{Printer: output.Printer(c), start: time.Now()}
-		o.file, err = backupfile.OpenBackup(c.Context(), args[0], rootKey)
+		source := backupfile.KeySource{Flag: rootKey, Stdin: c.InOrStdin()}
+		o.file, err = backupfile.OpenBackup(c.Context(), args[0], source)
 		if err != nil {
 			return err
 		}
@@ -73,8 +74,12 @@ func newCheckCommand() *cobra.Command {
 		Short: "Verify that a backup is intact and that all its keys can be decrypted",
 		Long: `Reads every record and decrypts every key version and access key. The command
 needs no server and writes nothing. Pass - to read from stdin. The exit code is 6
-if the backup is corrupt, was modified, or needs a different root key.`,
-		Example: "  meridian backup check hz.backup --root-key root.key",
+if the backup is corrupt, was modified, or needs a different key.
+
+--root-key takes any key that opened the keyring when the backup was made: the
+root key, a recovery key, a shared key, or a node key with seal.type file.`,
+		Example: `  meridian backup check hz.backup --root-key root.key
+  age --decrypt recovery.key.age | meridian backup check hz.backup --root-key -`,
 	}, func(_ context.Context, o *offlineBackup) error {
 		view := o.view()
 		return o.Value(view, func(w io.Writer) {

@@ -95,6 +95,10 @@ func (h *host) commitConfig(l *nodeConfig) error {
 	if err := h.moveAuditLog(&l.Config); err != nil {
 		return err
 	}
+	if h.node != nil && h.node.Seal.HasNodeKey() && h.node.Seal.NodeKey != l.Config.Seal.NodeKey {
+		h.WarnAlways("%s is the key of the former node %s, and opens the data and backups of its time: delete it "+
+			"along with the old data", h.node.Seal.NodeKey, h.node.Node.ID)
+	}
 	h.node = &l.Config
 	h.configFile = cmp.Or(h.configFile, h.nodeConfigPath())
 	// Remove the temporary files of interrupted writes, which may hold copies of secrets.

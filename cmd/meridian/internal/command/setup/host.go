@@ -29,6 +29,7 @@ const defaultPort = 9410
 type host struct {
 	address, name, dir  string
 	rootKey, rootSecret string
+	recoveryKey         string
 	inPlace             bool // rootKey is used where it is
 	port                int
 	set                 []string
@@ -44,6 +45,8 @@ type host struct {
 	// runtime is set by a command whose node also gets the environment and further settings, none of which are stored.
 	runtime    *cli.ConfigFlags
 	oldDataDir string // where the old node's data was archived
+	// madeWithRecoveryKey is true if this command, or the run that it resumes, has created a region with recoveryKey.
+	madeWithRecoveryKey bool
 }
 
 func (h *host) addFlags(c *cobra.Command) {
@@ -71,7 +74,7 @@ func (h *host) addFlags(c *cobra.Command) {
 
 func (h *host) checkFlags(c *cobra.Command) error {
 	// An unset variable in a script must not lead to a new root key, or to a region of one.
-	for _, name := range []string{"root-key", "root-secret", "account", "peers", "join-secret"} {
+	for _, name := range []string{"root-key", "recovery-key", "root-secret", "account", "peers", "join-secret"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed && isEmptyList(f.Value.String()) {
 			return clierr.UsageError("--%s is empty: pass a value or omit the flag", name)
 		}
@@ -79,6 +82,8 @@ func (h *host) checkFlags(c *cobra.Command) error {
 	switch {
 	case c.Flags().Changed("in-place") && h.rootKey == "":
 		return clierr.UsageError("--in-place needs --root-key FILE")
+	case h.inPlace && h.rootKey == "-":
+		return clierr.UsageError("--root-key - cannot be used in place: name a file")
 	case h.address != "" && !config.ValidHost(h.address):
 		return clierr.UsageError("--address %q: expected only the name or IP address at which other hosts reach this "+
 			"one; set the port with --port", h.address)

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -72,9 +73,14 @@ first key (` + protocol.FirstAlias + `), and prints the command that joins two m
 Run again, the command starts the same node. While the region has one member, it
 also applies a corrected --address, --port or --set.
 
+With --recovery-key, the region has no root key. Each node gets a key of its own,
+which --set seal.type=... protects, and the key in FILE opens every backup. Move
+that file offline afterwards. An existing key in FILE is used as it is.
+
 ` + startHelp,
-		Example: "  meridian init --address 10.0.1.11 --region cn-hangzhou-self",
-		Args:    cli.NoArgs,
+		Example: `  meridian init --address 10.0.1.11 --region cn-hangzhou-self
+  meridian init --address 10.0.1.11 --recovery-key /root/recovery.key`,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if b.address == "" {
 				return clierr.UsageError(
@@ -85,6 +91,8 @@ also applies a corrected --address, --port or --set.
 	}
 	b.addFlags(c)
 	b.addRegionFlags(c)
+	c.Flags().StringVar(&b.recoveryKey, "recovery-key", "",
+		"write a recovery key to `FILE`, outside the node's directories, instead of putting a root key on every host")
 	return c
 }
 
@@ -92,7 +100,7 @@ also applies a corrected --address, --port or --set.
 func (b *bootstrapper) write(ctx context.Context) error {
 	sameFlags := b.isResuming("init", b.region, cmp.Or(b.account, defaultAccount))
 	if b.node != nil {
-		return b.repeat(ctx, sameFlags)
+		return b.repeat(sameFlags)
 	}
 	settings, err := b.regionSettings()
 	if err != nil {
@@ -100,7 +108,7 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	}
 	l, err := b.buildConfig(b.nodeName(), settings...)
 	if err == nil {
-		err = cmp.Or(cluster.CheckUnused(l.Config.Node.Data), b.checkStartable(&l.Config))
+		err = cmp.Or(cluster.CheckUnused(l.Config.Node.Data), b.checkNewRecoveryKey(&l.Config), b.checkStartable(&l.Config))
 	}
 	if err != nil {
 		return err
@@ -110,18 +118,26 @@ func (b *bootstrapper) write(ctx context.Context) error {
 		return err
 	}
 	defer release()
+	if err := b.checkProvider(ctx, &l.Config); err != nil {
+		return err
+	}
+	if b.recoveryKey != "" && !install.Exists(b.recoveryKey) {
+		if err := seal.GenerateFile(b.recoveryKey); err != nil {
+			return clierr.UsageError("--recovery-key: %w", err)
+		}
+	}
 	return b.bootstrap(ctx, l, cluster.Bootstrap)
 }
 
 // repeat checks that the host's node is the one that this command would have created. If the flags differ from those of
 // the earlier init, it applies them, provided that the node is the only member.
-func (b *bootstrapper) repeat(ctx context.Context, sameFlags bool) error {
+func (b *bootstrapper) repeat(sameFlags bool) error {
 	node := b.node
 	if !b.configStartsWith(configHeaderPrefix+"init") || !b.allowsRegion(node.Region) || b.nodeName() != node.Node.ID {
 		return fmt.Errorf("%s already contains node %s of region %s: start it with `%s`, or choose another directory "+
 			"with --dir to create a new region", b.dir, node.Node.ID, node.Region.ID, b.startCommand())
 	}
-	if err := cmp.Or(cluster.RequireLog(node.Node.Data), b.checkSameRootKey(ctx)); err != nil {
+	if err := cmp.Or(cluster.RequireLog(node.Node.Data), b.checkSameRootKey(), b.checkSameRecoveryKey()); err != nil {
 		return err
 	}
 	b.neverStarted = cluster.CheckUnused(node.Node.Data) == nil
@@ -167,27 +183,49 @@ func (h *host) bootstrap(ctx context.Context, l *nodeConfig, create bootstrapFun
 	if path := filepath.Join(h.dir, rootSecretFile); !install.Exists(path) {
 		all[path] = []byte(rand.Text() + rand.Text() + "\n")
 	}
-	var err error
-	if path := h.suppliedRootKey(cfg); path != "" {
-		all[cfg.Seal.Path], _, err = readRootKey(ctx, path)
-	} else if !install.Exists(cfg.Seal.Path) {
-		err = seal.GenerateFile(cfg.Seal.Path)
-	}
-	if err = cmp.Or(errNode, errAPI, err); err == nil {
-		err = h.writeFiles(cfg, all)
-	}
-	clusterConfig := nodeconfig.From(cfg)
-	if err == nil {
-		clusterConfig.Seal, err = seal.OpenFile(cfg.Seal.Path)
-	}
-	if err != nil {
+	if err := cmp.Or(errNode, errAPI); err != nil {
 		return err
 	}
-	defer clusterConfig.Seal.Close()
+	clusterConfig := nodeconfig.From(cfg)
+	defer clusterConfig.NodeKey.Close()
+	if h.recoveryKey == "" {
+		if err := h.useRootKey(cfg, &clusterConfig); err != nil {
+			return err
+		}
+		defer clusterConfig.Seal.Close()
+	} else {
+		if err := h.useRecoveryKey(&clusterConfig); err != nil {
+			return err
+		}
+		defer clusterConfig.RecoveryKey.Close()
+	}
+	if err := h.writeFiles(cfg, all); err != nil {
+		return err
+	}
 	if err := create(ctx, clusterConfig, node.Public(), api.Public()); err != nil {
 		return err
 	}
 	return h.commitConfig(l)
+}
+
+// useRootKey copies or generates the root key of a new region, and opens it as c.Seal, which the caller must close.
+func (h *host) useRootKey(cfg *config.Config, c *cluster.Config) (err error) {
+	if err := os.RemoveAll(h.stagingPath(recoveryIDFile)); err != nil { // from an attempt with other flags
+		return err
+	}
+	files := install.Files{}
+	if path := h.suppliedRootKey(cfg); path != "" {
+		files[cfg.Seal.Path], _, err = readRootKey(path)
+	} else if !install.Exists(cfg.Seal.Path) {
+		err = seal.GenerateFile(cfg.Seal.Path)
+	}
+	if err == nil {
+		err = h.writeFiles(cfg, files)
+	}
+	if err == nil {
+		c.Seal, err = seal.OpenFile(cfg.Seal.Path)
+	}
+	return err
 }
 
 // createFirstKey creates a key with the alias protocol.FirstAlias, unless that alias exists. An interruption between the two
@@ -245,7 +283,7 @@ func (b *bootstrapper) report(ctx context.Context, s *cli.Session) error {
 			return
 		}
 		view.write(w, b.dir)
-		view.writeRootKeyAdvice(w)
+		view.writeKeyAdvice(w)
 		switch {
 		case s == nil:
 			fmt.Fprintf(w, "\nStart the node with: %s\nTo let other hosts join: meridian cluster token --uses 2\nTo "+

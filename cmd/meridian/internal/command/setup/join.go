@@ -45,6 +45,9 @@ stdin. With --root-key, the root key is not sent over the network. --address
 defaults to this host's previous address, or to the local address from which it
 reaches the member.
 
+If the region has no shared key, no root key is sent: this host generates a node
+key, which --set seal.type=... protects, and the region makes it a key holder.
+
 A token gives its holder access to the region, and other users of this host can
 read command-line arguments. On a shared host, pass the token on stdin.
 
@@ -142,6 +145,7 @@ func (j *joiner) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer req.nodeKey.Close()
 	response, err := j.sendRequest(ctx, req, draft.Config.Listen.Cluster.Address)
 	if err != nil {
 		return err
@@ -176,6 +180,9 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 		values = append(values, "listen.api.tls.ca=")
 	}
 	l, err := j.buildConfig(response.Node, values...)
+	if err == nil && l.Config.Seal.Type != req.draft.Config.Seal.Type { // the host inherits the region's provider
+		err = j.checkProvider(ctx, &l.Config)
+	}
 	if err == nil {
 		err = j.retireOldNode(ctx)
 	}
@@ -189,10 +196,15 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	all[api.Key] = req.api.keyPEM
 	all[api.Cert] = req.api.chainPEM
 	all[api.CA] = req.apiCA
-	all[l.Config.Seal.Path] = append(req.rootKey, response.Settings.RootKey...) // only one of the two is set
+	all[l.Config.Seal.Path] = append(req.rootKey, response.Settings.RootKey...) // at most one of the two is set
 	j.warnIfOtherRootSecret(&l.Config, response.Settings)
 	if err := j.writeFiles(&l.Config, all); err != nil {
 		return err
+	}
+	if response.NodeKeyAdded {
+		if err := installNodeKey(ctx, &l.Config, req.nodeKey); err != nil {
+			return err
+		}
 	}
 	if err := cluster.PrepareJoin(nodeconfig.From(&l.Config), response); err != nil {
 		return err

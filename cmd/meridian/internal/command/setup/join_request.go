@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/crypto/seal"
 	"meridian/store"
 )
 
@@ -27,6 +28,7 @@ type joinRequest struct {
 	request        join.Request
 	node, api      keyPair
 	apiCA, rootKey []byte
+	nodeKey        *seal.Key   // becomes the node key if the region sends no root key
 	draft          *nodeConfig // the node's configuration without the region's settings
 }
 
@@ -39,17 +41,20 @@ func (req *joinRequest) isSetByEnvironment(setting string) bool {
 }
 
 // buildRequest prepares the join request for a node with the draft configuration l. It may create private keys in the
-// staging directory, which the caller must have locked.
+// staging directory, which the caller must have locked. The caller must close the request's nodeKey.
 func (j *joiner) buildRequest(ctx context.Context, l *nodeConfig) (*joinRequest, error) {
 	req := &joinRequest{draft: l}
 	draft := &l.Config
+	if err := j.checkProvider(ctx, draft); err != nil {
+		return nil, err
+	}
 	var errNode, errAPI, errCA, errRoot error
 	req.node, errNode = j.loadOrCreatePair("node", j.nodeCert.cert, j.nodeCert.key)
 	req.api, errAPI = j.loadOrCreatePair("api", j.api.cert, j.api.key)
 	req.apiCA, errCA = j.api.readCA()
 	r := &req.request
 	if path := j.suppliedRootKey(draft); path != "" {
-		req.rootKey, r.RootKey, errRoot = readRootKey(ctx, path)
+		req.rootKey, r.RootKey, errRoot = readRootKey(path)
 	}
 	if err := cmp.Or(errNode, errAPI, errCA, errRoot); err != nil {
 		return nil, err
@@ -64,7 +69,22 @@ func (j *joiner) buildRequest(ctx context.Context, l *nodeConfig) (*joinRequest,
 	if j.node != nil {
 		r.Former = j.node.Node.ID
 	}
-	return req, req.applyCertificates()
+	if err := req.applyCertificates(); err != nil {
+		return nil, err
+	}
+	return req, req.addNodeKey()
+}
+
+// addNodeKey generates the node key, and adds its holder to the request. The key is written only once the region has
+// accepted it. A join that resumes sends another, which takes its place.
+func (req *joinRequest) addNodeKey() (err error) {
+	req.nodeKey, err = seal.GenerateKey()
+	if err != nil {
+		return err
+	}
+	holder, err := req.nodeKey.Holder()
+	req.request.NodeKey = &holder
+	return err
 }
 
 // applyCertificates adapts the request to the certificates that the operator supplied. A supplied node certificate

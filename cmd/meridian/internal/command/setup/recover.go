@@ -15,13 +15,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/install"
-	"meridian/cmd/meridian/internal/nodeconfig"
 )
 
 // recoverer implements `meridian recover`: after a permanent loss of quorum, it turns this host's node into a region of
@@ -36,7 +35,10 @@ type recoverer struct {
 	confirm    cli.ConfirmFlags
 	in         io.Reader
 
-	preflight cluster.RecoveryPreflight // the members' log positions, as shown to the operator
+	preflight    cluster.RecoveryPreflight // the members' log positions, as shown to the operator
+	lists        *backup.RevocationFile    // the lists of destroyed keys; nil if none is used
+	cluster      cluster.Config            // with the keys that openKeys has read
+	errSharedKey error                     // why the key at seal.path cannot be read
 }
 
 // NewRecoverCommand returns the `meridian recover` command.
@@ -54,6 +56,10 @@ The command fails if the region can still elect a leader, or if another node has
 newer data. The other nodes are excluded afterwards, but a quorum of them would
 serve as a second region, so make sure that they are stopped. The old files remain
 in the data directory as ` + cluster.FormerPrefix + `TIME.
+
+In a region with key holders, the node's own key opens the keyring, and is replaced.
+The region keeps the shared and recovery keys that the list of destroyed keys still
+names. If that leaves none, or if the node's key is lost, pass --recovery-key.
 
 Under systemd, the command stops and starts the unit. Otherwise, stop the node
 first; it then runs in the foreground. If the command is interrupted, run it again
@@ -75,6 +81,7 @@ to resume.`,
 	f.StringSliceVar(&r.lost, "lost", nil, "comma-separated `NODES` that are permanently lost")
 	f.StringVar(&r.destroyed, "destroyed", "",
 		"`FILE` with the list of destroyed keys, or none (default: the list in backups.to)")
+	r.addRecoveryKeyFlag(c)
 	f.BoolVar(&r.withoutLog, "without-log", false, "use only the state file, if raft.db is corrupt or missing")
 	f.BoolVar(&r.resetTime, "reset-time", false,
 		"reset the region's time to this host's clock, after a clock jumped ahead")
@@ -95,7 +102,7 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 					"recover --config FILE. If no node survived, run: meridian backup restore")
 		}
 	}
-	if err := cmp.Or(err, r.output.Check(c)); err != nil {
+	if err := cmp.Or(err, r.output.Check(c), r.checkFlags(c)); err != nil {
 		return err
 	}
 	l, err := r.flags.Load()
@@ -125,6 +132,10 @@ func (r *recoverer) canStart() bool {
 func (r *recoverer) recover(ctx context.Context) error {
 	data := r.node.Node.Data
 	done, err := r.isResumingRecovery()
+	if err == nil && !done {
+		defer r.closeKeys()
+		err = r.openKeys()
+	}
 	if err == nil && !done && cluster.InUse(data) {
 		err = r.stopNode(ctx)
 	}
@@ -156,7 +167,8 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 	if err != nil || len(status.Members) == 0 || r.resetTime {
 		return errRunning
 	}
-	if err := r.checkPreflight(cluster.NewRecoveryPreflight(ctx, new(nodeconfig.From(r.node)), status.Members)); err != nil {
+	preflight := cluster.NewRecoveryPreflight(ctx, &r.cluster, status.Members)
+	if err := r.checkPreflight(ctx, preflight, status.Status.Keyring); err != nil {
 		return err
 	}
 	if !r.systemd {
@@ -171,13 +183,7 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 // rebuild opens the stopped node's data, calls checkAndConfirm, waits for all leases to expire and writes the files of
 // the recovered region, which recover then moves into place.
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	clusterConfig := nodeconfig.From(r.node)
-	rootKey, errKey := backupfile.ReadRootKey(r.node.Seal.Path) // needed only for the list of destroyed keys
-	clusterConfig.Seal = rootKey.Provider
-	if errKey == nil {
-		defer rootKey.Close()
-	}
-	source, err := cluster.OpenRecoverySource(clusterConfig, r.withoutLog)
+	source, err := cluster.OpenRecoverySource(r.cluster, r.withoutLog)
 	if err != nil {
 		return err
 	}
@@ -188,23 +194,19 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	if err := r.checkAndConfirm(ctx, source); err != nil {
 		return err
 	}
-	lists, err := r.readDestroyedLists()
-	if err == nil && lists != nil && errKey != nil {
-		err = fmt.Errorf(
-			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
-			r.node.Seal.Path)
-	}
-	if err == nil {
-		r.Hint("Waiting for all leases to expire, then copying the data.")
-		err = source.Recover(ctx, r.lost, lists)
-	}
-	if errors.As(err, new(backup.InvalidFileError)) {
-		err = fmt.Errorf("%w, or pass --destroyed none", err)
-	}
-	if err != nil {
-		return clierr.Wrap(err, "%s is unchanged and stopped: ", r.node.Node.ID)
+	r.Hint("Waiting for all leases to expire, then copying the data.")
+	if err := source.Recover(ctx, r.lost, r.lists); err != nil {
+		return clierr.Wrap(explainListError(err), "%s is unchanged and stopped: ", r.node.Node.ID)
 	}
 	return nil
+}
+
+// explainListError adds advice to the error for an invalid list of destroyed keys, and returns any other unchanged.
+func explainListError(err error) error {
+	if errors.As(err, new(backup.InvalidFileError)) {
+		return fmt.Errorf("%w, or pass --destroyed none", err)
+	}
+	return err
 }
 
 // checkAndConfirm runs the preflight check and asks for confirmation, unless stopNode has already done both.
@@ -214,7 +216,7 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Recover
 	}
 	preflight, err := source.Preflight(ctx)
 	if err == nil {
-		err = r.checkPreflight(preflight)
+		err = r.checkPreflight(ctx, preflight, nil)
 	}
 	if err != nil {
 		return err
@@ -224,8 +226,10 @@ func (r *recoverer) checkAndConfirm(ctx context.Context, source *cluster.Recover
 
 // checkPreflight stores preflight in r, prints the members' log positions and returns an error unless they allow a
 // recovery without the nodes in --lost. In a dry run, --lost defaults to the missing nodes, and a check that passes
-// prints the plan and returns errDryRun.
-func (r *recoverer) checkPreflight(preflight *cluster.RecoveryPreflight) error {
+// prints the plan and returns errDryRun. It also reads r.lists, and calls checkKeys with keyring.
+func (r *recoverer) checkPreflight(
+	ctx context.Context, preflight *cluster.RecoveryPreflight, keyring *protocol.KeyringStatus,
+) (err error) {
 	r.preflight = *preflight
 	if r.IsHuman() && !r.Quiet {
 		r.printPreflight(preflight)
@@ -233,7 +237,13 @@ func (r *recoverer) checkPreflight(preflight *cluster.RecoveryPreflight) error {
 	if r.confirm.DryRun && len(r.lost) == 0 {
 		r.lost = preflight.Missing()
 	}
-	if err := preflight.Allows(r.lost); err != nil || !r.confirm.DryRun {
+	if err := preflight.Allows(r.lost); err != nil {
+		return err
+	}
+	if r.lists, err = r.readDestroyedLists(); err != nil {
+		return explainListError(err)
+	}
+	if err := r.checkKeys(ctx, keyring); err != nil || !r.confirm.DryRun {
 		return err
 	}
 	return r.printDryRun(restoredNodeView{Holdings: r.preflight.Nodes})

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/roster"
 	"meridian/cmd/meridian/internal/cli"
@@ -51,6 +52,11 @@ disabled after the backup become usable again. Policies always revert to those i
 the backup. No key is destroyed in the first seven days after a restore. If a node
 still has its data, "meridian recover" loses fewer writes.
 
+--root-key takes any key that opens the backup, or - for stdin. It is stored on this
+host only if it is the root key or a shared key that stays. The region keeps the
+shared and recovery keys that the list of destroyed keys still names; if that
+leaves none, pass --recovery-key.
+
 ` + startHelp,
 		Example: "  meridian backup restore hz.backup --destroyed hz.destroyed --root-key root.key --address 10.0.2.11",
 		Args:    cobra.ExactArgs(1),
@@ -70,6 +76,9 @@ still has its data, "meridian recover" loses fewer writes.
 	cli.AddDryRun(c, &r.dryRun)
 	c.Flags().StringVar(&r.destroyed, "destroyed", "",
 		"`FILE` with the list of destroyed keys (REGION.destroyed in the directory of scheduled backups), or none")
+	c.Flags().Lookup("root-key").Usage = "`FILE` with a key that opens the backup, or - for stdin (default: the keys " +
+		"of this host's node)"
+	r.addRecoveryKeyFlag(c)
 	c.Flags().StringVar(&r.replace, "replace", "", "existing `NODE` on this host to replace; its data is moved aside")
 	return c
 }
@@ -85,10 +94,10 @@ func (r *restorer) write(ctx context.Context) error {
 	if err := r.checkExistingNode(); err != nil {
 		return err
 	}
-	if r.node != nil {
-		r.rootKey = cmp.Or(r.rootKey, r.node.Seal.Path)
+	if r.recoveryKey == "-" && (r.rootKey == "-" || r.path == "-") {
+		return clierr.UsageError("only one of the backup, --root-key and --recovery-key can come from stdin")
 	}
-	file, err := backupfile.OpenBackup(ctx, r.path, r.rootKey)
+	file, err := backupfile.OpenBackup(ctx, r.path, backupfile.KeySource{Flag: r.rootKey, Stdin: r.in, Node: r.node})
 	if err != nil {
 		return err
 	}
@@ -168,10 +177,18 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	if err != nil {
 		return err
 	}
-	all[l.Config.Seal.Path] = file.RootKey.Text
-	plan, err := r.plan(ctx, &l.Config, b, all)
+	clusterConfig := nodeconfig.From(&l.Config)
+	defer clusterConfig.NodeKey.Close()
+	clusterConfig.Seal = file.RootKey.Provider
+	if r.recoveryKey != "" {
+		if clusterConfig.RecoveryKey, err = r.readRecoveryKey(r.in); err != nil {
+			return err
+		}
+		defer clusterConfig.RecoveryKey.Close()
+	}
+	plan, err := r.plan(ctx, &l.Config, clusterConfig, b, all)
 	if err == nil {
-		err = r.checkStartable(&l.Config)
+		err = cmp.Or(r.addSharedKey(&l.Config, file.RootKey, plan.KeyHolders, all), r.checkStartable(&l.Config))
 	}
 	if err != nil {
 		return err
@@ -188,6 +205,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	defer release()
 	for _, step := range []func() error{
 		file.Rewind,
+		func() error { return r.checkProvider(ctx, &l.Config) },
 		func() error { return r.retireOldNode(ctx) },
 		func() error { return plan.Do(ctx, file.File) },
 		func() error { return r.writeFiles(&l.Config, all) },
@@ -198,6 +216,22 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 			return clierr.Wrap(backupfile.BackupError(file.Name, err),
 				"the region is not restored yet; fix this error and run the same command again to resume: ")
 		}
+	}
+	return nil
+}
+
+// addSharedKey adds the key that has opened the backup to the host's files, if the region keeps it as its root key or as
+// a shared key. holders are the keys that the region keeps; there are none in a region with a single root key.
+func (r *restorer) addSharedKey(
+	cfg *config.Config, key backupfile.RootKey, holders []protocol.KeyHolder, all install.Files,
+) error {
+	isShared := func(h protocol.KeyHolder) bool { return h.KeyID == key.ID && h.Kind == protocol.HolderShared }
+	switch {
+	case len(holders) == 0 || slices.ContainsFunc(holders, isShared):
+		all[cfg.Seal.Path] = key.Text
+	case r.inPlace:
+		return clierr.UsageError("--in-place: %s is not a shared key of the restored region, and must not stay on this "+
+			"host: omit the flag", r.rootKey)
 	}
 	return nil
 }
@@ -226,14 +260,14 @@ func (r *restorer) configure(b *backup.Checked, values []string) (*nodeConfig, e
 
 // plan adds the node's private keys to all, and returns the restore plan with the warnings for the operator.
 func (r *restorer) plan(
-	ctx context.Context, cfg *config.Config, b *backup.Checked, all install.Files,
+	ctx context.Context, cfg *config.Config, clusterConfig cluster.Config, b *backup.Checked, all install.Files,
 ) (*cluster.Restore, error) {
 	node, errNode := all.AddNewKey(cfg.Listen.Cluster.TLS.Key)
 	api, errAPI := r.apiKey(cfg.Listen.API.TLS, all)
 	if err := cmp.Or(errNode, errAPI); err != nil {
 		return nil, err
 	}
-	plan, err := cluster.PlanRestore(ctx, nodeconfig.From(cfg), b, node, api)
+	plan, err := cluster.PlanRestore(ctx, clusterConfig, b, node, api)
 	if err != nil {
 		return nil, err
 	}
@@ -248,6 +282,10 @@ func (r *restorer) plan(
 			"can pass to --destroyed: "+backup.Dir(cfg.Backups.To).ListPath(b.Region))
 	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
 		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup and was not used")
+	}
+	if r.destroyedListPath() == "" {
+		plan.Warnings = append(plan.Warnings, "Without a list of destroyed keys, a root key or other key holder that "+
+			"was removed after the backup opens the region again: remove it again (meridian seal status)")
 	}
 	return plan, nil
 }

@@ -95,6 +95,7 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w, "Trusted regions and CAs now in effect; if you untrusted or replaced any later, do so again",
 		trustLines(s))
 	printReplicationSteps(w, s)
+	printKeyHolders(w, s)
 	exception := ""
 	if len(s.Unlinked)+len(s.WithoutPrimary)+len(s.HeldElsewhere) > 0 {
 		exception = ", unless another region holds them"
@@ -112,6 +113,18 @@ func printRestoreSummary(w io.Writer, s *cluster.RecoveryReport) {
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "!", cliout.Printable(warning))
+	}
+}
+
+// printKeyHolders prints the keys that open the region from now on, unless it has a single root key.
+func printKeyHolders(w io.Writer, s *cluster.RecoveryReport) {
+	var lines []string
+	for _, h := range s.KeyHolders {
+		lines = append(lines, cliout.Printable(fmt.Sprintf("%s  %s key %s", h.Name, h.Kind, h.KeyID)))
+	}
+	printList(w, "Key holders that stay, besides the node's new key; make sure that you have one of them", lines)
+	if len(lines) > 0 {
+		fmt.Fprintln(w, "A rotation of the keyring runs once the node serves (meridian seal status).")
 	}
 }
 

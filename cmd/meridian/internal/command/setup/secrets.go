@@ -3,7 +3,8 @@ package setup
 import (
 	"bytes"
 	"cmp"
-	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,9 +40,19 @@ func (h *host) isRootSecretInPlace(cfg *config.Config) bool {
 	return h.rootSecret != "" || cfg.Access.Root.Secret != defaultRef
 }
 
+// hasDroppedRootKey reports whether cfg is that of the existing node, which has a node key, and the file at its
+// seal.path is gone. The node then starts with the command line and the configuration that it had before.
+func (h *host) hasDroppedRootKey(cfg *config.Config) bool {
+	if h.node == nil || h.node.Node.ID != cfg.Node.ID || h.rootKey != "" && h.node.Seal.Path != cfg.Seal.Path {
+		return false
+	}
+	_, err := os.Stat(cfg.Seal.Path)
+	return errors.Is(err, fs.ErrNotExist) && cfg.Seal.HasNodeKey()
+}
+
 // checkFilesInPlace returns an error unless the server will accept the secrets that it is to use in place.
 func (h *host) checkFilesInPlace(cfg *config.Config) error {
-	if h.isRootKeyInPlace(cfg) {
+	if h.isRootKeyInPlace(cfg) && !h.hasDroppedRootKey(cfg) {
 		if _, err := os.Stat(cfg.Seal.Path); err != nil {
 			return clierr.UsageError("--root-key: %w", config.HideSecretInPath(err))
 		}
@@ -134,12 +145,19 @@ func (h *host) warnAboutUnusedSecrets() {
 }
 
 // checkSameRootKey returns an error if --root-key is set to another key than the existing node's.
-func (h *host) checkSameRootKey(ctx context.Context) error {
+func (h *host) checkSameRootKey() error {
 	if h.rootKey == "" {
 		return nil
 	}
-	_, given, errGiven := readRootKey(ctx, h.rootKey)
-	_, current, errCurrent := readRootKey(ctx, h.node.Seal.Path)
+	_, given, errGiven := readRootKey(h.rootKey)
+	_, current, errCurrent := readRootKey(h.node.Seal.Path)
+	if errors.Is(errCurrent, fs.ErrNotExist) && h.node.Seal.HasNodeKey() {
+		if h.inPlace { // the flag only changes seal.path
+			return nil
+		}
+		h.WarnAlways("--root-key is ignored, because %s has its own key and no root key", h.node.Node.ID)
+		return nil
+	}
 	if err := cmp.Or(errGiven, errCurrent); err != nil || given == current {
 		return err
 	}
@@ -157,12 +175,11 @@ func (h *host) suppliedRootKey(cfg *config.Config) string {
 }
 
 // readRootKey returns the content of a root key file and the ID of the key in it.
-func readRootKey(ctx context.Context, path string) (text []byte, id string, err error) {
+func readRootKey(path string) (text []byte, id string, err error) {
 	k, err := backupfile.ReadRootKey(path)
 	if err != nil {
 		return nil, "", err
 	}
 	defer k.Close()
-	wrapped, err := k.Wrap(ctx, []byte("probe"), nil)
-	return k.Text, wrapped.KeyID, err
+	return k.Text, k.ID, nil
 }

@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/install"
 )
 
 // starter implements `meridian start`: it runs this host's node, after founding or joining a region if the host has no
@@ -55,7 +56,11 @@ the host that sorts first creates one, with the key ` + protocol.FirstAlias + `.
 serves once every peer has joined. Without --peers, the region has one node.
 
 The join secret gives what a join token gives: the root key and root's access key.
-Settings in the environment apply to this start only; --set is stored.`,
+Settings in the environment apply to this start only; --set is stored.
+
+With --recovery-key, a region that this host creates has no root key, and each node
+gets a key of its own. Generate FILE with "meridian seal keygen", keep it offline,
+and take it off the hosts once the region serves.`,
 		Example: `  meridian start --address localhost
   meridian start --address hz-1 --peers hz-1,hz-2,hz-3 --join-secret join.secret`,
 		Args: cli.NoArgs,
@@ -71,6 +76,8 @@ Settings in the environment apply to this start only; --set is stored.`,
 		"comma-separated `HOSTS` of the region, each as its --address; PORT is the cluster port, one above --port")
 	c.Flags().StringVar(&s.joinSecret, "join-secret", "",
 		"`FILE` with the secret that all hosts share (meridian cluster secret generate FILE)")
+	c.Flags().StringVar(&s.recoveryKey, "recovery-key", "",
+		"`FILE` with the recovery key for a new region, instead of a root key; read only when the region is created")
 	return c
 }
 
@@ -146,8 +153,9 @@ func (s *starter) prepare(ctx context.Context) error {
 		s.WarnAlways("this host's node is %s, and --name %s applies only to its replacement", id, s.name)
 	}
 	s.warnIfRootSecretChanges(&l.Config)
+	s.warnIfRecoveryKeyIsLeft()
 	if slices.Contains(changed, "seal.path") {
-		l, err = s.checkNewRootKey(ctx, l)
+		l, err = s.checkNewRootKey(l)
 		if err != nil {
 			return err
 		}
@@ -160,15 +168,27 @@ func (s *starter) prepare(ctx context.Context) error {
 }
 
 // checkNewRootKey compares --root-key with the root key that the node has used so far, and returns the configuration to
-// store now. If that key cannot be read, the result keeps its path, and l becomes s.pendingConfig.
-func (s *starter) checkNewRootKey(ctx context.Context, l *nodeConfig) (*nodeConfig, error) {
-	if _, _, err := readRootKey(ctx, s.node.Seal.Path); err == nil {
-		return l, s.checkSameRootKey(ctx)
+// store now. If that key cannot be read, or the node has its own, the result keeps the old path, and l becomes
+// s.pendingConfig.
+func (s *starter) checkNewRootKey(l *nodeConfig) (*nodeConfig, error) {
+	if s.node.Seal.HasNodeKey() {
+		s.WarnAlways("the region may have several keys, so --root-key is not compared with the previous one: check " +
+			"with meridian seal status that it is a key holder")
+	} else if _, _, err := readRootKey(s.node.Seal.Path); err == nil {
+		return l, s.checkSameRootKey()
 	}
 	s.pendingConfig = l
 	stored := *l.stored
 	stored.Config.Seal.Path = s.node.Seal.Path
 	return &nodeConfig{l.Loaded, &stored}, nil
+}
+
+// warnIfRecoveryKeyIsLeft warns if the file of --recovery-key is on a host that does not create the region.
+func (s *starter) warnIfRecoveryKeyIsLeft() {
+	if s.recoveryKey != "" && install.Exists(s.recoveryKey) {
+		s.WarnAlways("--recovery-key is ignored, because region %s already exists: keep %s offline, and take it off "+
+			"this host", s.node.Region.ID, s.recoveryKey)
+	}
 }
 
 // checkPeers returns an error if the peers or the join secret cannot work.
@@ -213,7 +233,7 @@ func (s *starter) createNode(ctx context.Context) error {
 	if cluster.CheckUnused(cfg.Node.Data) != nil {
 		return errors.New(s.describeOrphanedData(cfg.Node.Data))
 	}
-	if err := cmp.Or(checkPeers(cfg), s.checkStartable(cfg)); err != nil {
+	if err := cmp.Or(checkPeers(cfg), s.checkNewRecoveryKey(cfg), s.checkStartable(cfg)); err != nil {
 		return err
 	}
 	release, err := s.lockStaging()
@@ -225,6 +245,7 @@ func (s *starter) createNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer req.nodeKey.Close()
 	search, err := s.newSearch(cfg, req)
 	if err != nil {
 		return err
@@ -235,7 +256,11 @@ func (s *starter) createNode(ctx context.Context) error {
 	}
 	if response != nil {
 		s.replaces = response.Replaces
-		return s.installNode(ctx, req, response)
+		if err := s.installNode(ctx, req, response); err != nil {
+			return err
+		}
+		s.warnIfRecoveryKeyIsLeft()
+		return nil
 	}
 	s.founded = true
 	founding := join.Founding{Peers: search.Status.Peers}
@@ -381,7 +406,7 @@ func (s *starter) printResult() error {
 		}
 		view.write(w, s.dir)
 		if s.founded {
-			view.writeRootKeyAdvice(w)
+			view.writeKeyAdvice(w)
 		}
 	})
 }

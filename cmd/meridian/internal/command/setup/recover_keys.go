@@ -1,0 +1,98 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/backup"
+	"meridian/cluster/custody"
+	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/crypto/seal"
+)
+
+// openKeys sets r.cluster, with the survivor's node key, the key at seal.path if that is readable, and the key of
+// --recovery-key. The caller must call closeKeys, even after an error.
+func (r *recoverer) openKeys() (err error) {
+	r.cluster = nodeconfig.From(r.node)
+	shared, err := backupfile.ReadRootKey(r.node.Seal.Path)
+	r.cluster.Seal = shared.Provider
+	r.errSharedKey = err
+	if r.recoveryKey == "" {
+		return nil
+	}
+	r.cluster.RecoveryKey, err = r.readRecoveryKey(r.in)
+	return err
+}
+
+func (r *recoverer) closeKeys() {
+	for _, k := range []seal.Provider{r.cluster.NodeKey, r.cluster.Seal, r.cluster.RecoveryKey} {
+		if k != nil {
+			_ = k.Close() // it cannot fail
+		}
+	}
+}
+
+// checkKeys returns an error if the keys on this host would make the recovery fail. It reads no data, so it works while
+// the node runs. keyring is that node's report, or nil if the node is stopped or sealed; less is checked then. The
+// recovery itself repeats every check.
+func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStatus) error {
+	if !r.node.Seal.HasNodeKey() && r.cluster.RecoveryKey == nil && (keyring == nil || keyring.Generation == 0) {
+		return r.checkRootKey(keyring)
+	}
+	nodeKey := r.cluster.NodeKey
+	if err := nodeKey.Probe(ctx); err != nil {
+		return fmt.Errorf("a recovery needs a new node key: %w. Repair that, or change seal.type", err)
+	}
+	errLoad := nodeKey.Load(ctx)
+	current, pending := nodeKey.Loaded()
+	ids := []string{current.ID, pending.ID, keyID(r.cluster.Seal), keyID(r.cluster.RecoveryKey)}
+	opens := func(id string) bool {
+		return id != "" && (keyring == nil || keyring.Generation == 0 || slices.Contains(keyring.KeyIDs, id))
+	}
+	if !slices.ContainsFunc(ids, opens) {
+		cause := cmp.Or(errLoad, errors.New(nodeKey.Path()+" does not have the node's key"))
+		return fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery key or "+
+			"a shared key of the region", strings.ReplaceAll(cause.Error(), "\n", "; "))
+	}
+	return r.checkHolderStays(keyring)
+}
+
+// checkRootKey is checkKeys for a region with a single root key, which only the list of destroyed keys needs.
+func (r *recoverer) checkRootKey(keyring *protocol.KeyringStatus) error {
+	if r.lists != nil && r.errSharedKey != nil {
+		return fmt.Errorf(
+			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
+			r.node.Seal.Path)
+	}
+	return r.checkHolderStays(keyring)
+}
+
+// checkHolderStays returns custody.ErrNoHolder if the region has removed all shared and recovery keys that the running
+// node knows, and --recovery-key supplies no other.
+func (r *recoverer) checkHolderStays(keyring *protocol.KeyringStatus) error {
+	if keyring == nil || r.lists == nil || r.cluster.RecoveryKey != nil {
+		return nil
+	}
+	own := backup.Origin{DataEpoch: r.preflight.DataEpoch, Index: r.preflight.Own().Log.Index}
+	listed := r.lists.UnverifiedHoldersSince(own)
+	stays := func(h protocol.KeyHolder) bool {
+		isKnown := slices.Contains(keyring.KeyIDs, h.KeyID) || keyring.Generation == 0 && h.Name == custody.RootHolder
+		return isKnown && h.Kind != protocol.HolderNode && h.Removed.IsZero()
+	}
+	if len(listed) > 0 && !slices.ContainsFunc(listed, stays) {
+		return custody.ErrNoHolder
+	}
+	return nil
+}
+
+// keyID returns the id of a key that was read from a file, or "" for nil.
+func keyID(p seal.Provider) string {
+	holder, _ := seal.HolderOf(p) // fails only for nil
+	return holder.KeyID
+}
