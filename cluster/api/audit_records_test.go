@@ -35,7 +35,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 	h := newHarness(t, Limits{})
 	nobody, stranger := h.newUser(t), *h
 	stranger.secret = "anotherSecretThanTheRootHas00001"
-	needNodes := []string{"DescribeCluster", "SaveBackup"} // as do the changes of members; the fault suite looks for their lines
+	needNodes := []string{"DescribeCluster", "DescribeKeyring", "SaveBackup"} // as do the changes of members; the fault suite looks for their lines
 	for _, a := range allActions() {
 		t.Run(a.Name, func(t *testing.T) {
 			p := with(fixtureOf(t, h, &a), "Reason", "ticket 7")

@@ -187,7 +187,7 @@ func TestUsersOnThreeNodes(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		h, region, servers := realRegion(t, 3)
 		h.server = servers[0]
-		u := h.newUser(t, allow("meridian:DescribeCluster meridian:SaveBackup", "*"))
+		u := h.newUser(t, allow("meridian:DescribeCluster meridian:DescribeKeyring meridian:SaveBackup", "*"))
 		answers := func(code string, s *Server, action string) {
 			t.Helper()
 			if r := u.send(t, s, requestStyles[0], u.request(requestStyles[0], action, nil)); r.code != code {

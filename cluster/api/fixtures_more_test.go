@@ -124,6 +124,7 @@ var moreFixtures = map[string]fixture{
 	"DescribeFeatureLevel": emptyFixture,
 	"ListTrustedRegions":   emptyFixture,
 	"DescribeCluster":      emptyFixture,
+	"DescribeKeyring":      emptyFixture,
 	"SaveBackup":           func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
 }
 

@@ -203,7 +203,7 @@ func without(texts []string, text string) []string {
 }
 
 // needNodes are done in TestUsersOnThreeNodes.
-var needNodes = []string{"DescribeCluster", "SaveBackup"}
+var needNodes = []string{"DescribeCluster", "DescribeKeyring", "SaveBackup"}
 
 func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 	h := newHarness(t, Limits{})

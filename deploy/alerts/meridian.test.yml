@@ -186,6 +186,41 @@ tests:
               summary: "n1 and another node have different states at the same index"
               runbook_url: docs/runbooks/states-differ.md
 
+  # The provider of n1 fails for good, and that of n2 for three minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_keyring_node_key_failing{job="meridian-a", instance="n1"}', values: "0x4 1x20" }
+      - { series: 'meridian_keyring_node_key_failing{job="meridian-a", instance="n2"}', values: "0x7 1x2 0x14" }
+    alert_rule_test:
+      - { alertname: MeridianNodeKeyFailing, eval_time: 9m, exp_alerts: [] }
+      - alertname: MeridianNodeKeyFailing
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
+            exp_annotations:
+              summary: "n1 cannot read or replace its node key: it may stay sealed after a restart"
+              runbook_url: docs/runbooks/node-key-failing.md
+
+  # A rotation of the keyring runs from minute 1 to minute 70, while n2 is sealed. Another region does not rotate.
+  - interval: 1m
+    input_series:
+      - series: 'meridian_keyring_rotation_started_timestamp_seconds{job="meridian-a", instance="n1"}'
+        values: "0 60x69 0x10"
+      - series: 'meridian_keyring_rotation_started_timestamp_seconds{job="meridian-a", instance="n2"}'
+        values: "0x80"
+      - series: 'meridian_keyring_rotation_started_timestamp_seconds{job="meridian-b", instance="n1"}'
+        values: "0x80"
+    alert_rule_test:
+      - { alertname: MeridianKeyringRotationSlow, eval_time: 60m, exp_alerts: [] }
+      - alertname: MeridianKeyringRotationSlow
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "The rotation of the keyring of meridian-a has been running for more than an hour"
+              runbook_url: docs/runbooks/keyring-rotation-slow.md
+      - { alertname: MeridianKeyringRotationSlow, eval_time: 72m, exp_alerts: [] }
+
   # A region at its key version limit, and a version that had to be replaced.
   - interval: 1m
     input_series:

@@ -20,7 +20,7 @@ var auditedParamNames = []string{
 	ParamUserName, "NewUserName", ParamAccessKeyID, ParamStatus, ParamPolicyName, "VersionId",
 	"NodeId", "Role", "Region", ParamFrom, ParamTo, "Fingerprint", ParamApply, ParamWithAccessKeys,
 	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec",
-	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost",
+	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged",
 }
 
 // auditedParamsOf returns the audited parameters of an action. Crypto actions other than batches have none, which keeps

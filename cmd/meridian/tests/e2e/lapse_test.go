@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,8 @@ import (
 	"meridian/store"
 )
 
-// lapse BACKUP ROOT-KEY FILE has the key whose id is in a file deleted in a backup, which takes a region seven days. It sets $KEY.
+// lapse BACKUP ROOT-KEY FILE [destroyed] has the key whose id is in a file deleted or destroyed in a backup, which takes
+// a region a week or more. It sets $KEY.
 func lapse(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, file := context.Background(), ts.ReadFile(args[0])
 	id, ok := crypto.ParseKeyID(strings.TrimSpace(ts.ReadFile(args[2])))
@@ -30,12 +32,16 @@ func lapse(ts *testscript.TestScript, _ bool, args []string) {
 	b, err := backup.Check(ctx, strings.NewReader(file), root, nil)
 	ts.Check(err)
 	defer b.Close()
-	state, err := store.Open(store.Config{Path: ts.MkAbs("lapse.db")})
+	state, err := store.Open(store.Config{Path: ts.MkAbs("lapse-" + id.String() + ".db")})
 	ts.Check(err)
 	defer state.Close()
 	ts.Check(b.Load(ctx, strings.NewReader(file), state))
+	revocation := store.KeyRevocation{Key: id, State: store.Deleted.String()}
+	if slices.Contains(args[3:], "destroyed") {
+		revocation.State = store.Destroyed
+	}
 	ts.Check(state.ForceNewCluster(&store.NewClusterConfig{
-		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.KeyRevocation{{Key: id, State: store.Deleted.String()}},
+		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.KeyRevocation{revocation},
 	}))
 	v, err := state.View()
 	ts.Check(err)

@@ -29,6 +29,9 @@ retype the node id to confirm.
 All join tokens and the join secret become invalid. The revoked host knows that
 secret: replace it on every host before you run "meridian cluster secret set".
 
+If the node has a node key, the command waits until the keyring has dropped it,
+which starts a rotation of the keyring.
+
 The revoked node exits. To add its host again with a new key and a new id, run
 "meridian join TOKEN --rejoin" there.`,
 		Example: "  meridian cluster revoke hz-3",
@@ -46,10 +49,14 @@ The revoked node exits. To add its host again with a new key and a new id, run
 			defer s.Client.Close()
 		}
 		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
+		if err == nil {
+			view.Keyring, err = awaitKeyRemoval(ctx, s, view.ID)
+		}
 		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
 			fmt.Fprintf(w, "%s is revoked. To add its host again, run there: meridian join TOKEN --rejoin\n", view.ID)
 			fmt.Fprintln(w, "If the region had a join secret, that host knows it: replace the secret on every host "+
 				"before you run meridian cluster secret set")
+			view.Keyring.write(w, view.ID)
 		})
 	})
 	cli.AddDryRun(c, &flags.DryRun)

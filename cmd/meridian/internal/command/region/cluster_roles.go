@@ -23,9 +23,10 @@ const roleChangeTimeout = time.Minute
 
 // roleView is the result of the commands that change a node's role.
 type roleView struct {
-	ID     string `json:"id"`
-	Role   string `json:"role"` // leader, voter, non-voter, removed
-	DryRun bool   `json:"dry_run,omitempty"`
+	ID      string      `json:"id"`
+	Role    string      `json:"role"` // leader, voter, non-voter, removed
+	DryRun  bool        `json:"dry_run,omitempty"`
+	Keyring *keyRemoval `json:"keyring,omitempty"` // after a removal; nil if unknown
 	cli.ResponseInfo
 }
 
@@ -57,7 +58,10 @@ quorum. If the node is the leader, it transfers leadership first. The node exits
 and cannot be started again, and its id is never reused. In a terminal, you must
 retype the node id to confirm.
 
-The data and the root key remain on the host. Wipe the host, or add it again with
+If the node has a node key, the command waits until the keyring has dropped it,
+which starts a rotation of the keyring.
+
+The data and any shared key remain on the host. Wipe the host, or add it again with
 "meridian join TOKEN --rejoin".`,
 	})
 }
@@ -83,8 +87,12 @@ func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) 
 		if err == nil {
 			members, err = awaitRole(ctx, s, view.ID, role)
 		}
+		if err == nil && role == "removed" {
+			view.Keyring, err = awaitKeyRemoval(ctx, s, view.ID)
+		}
 		return printOutcome(s, err, view, view.ID+" would be "+roleText, func(w io.Writer) {
 			fmt.Fprintf(w, "%s is %s; %s\n", view.ID, roleText, quorumSummary(members))
+			view.Keyring.write(w, view.ID)
 		})
 	})
 	cli.AddDryRun(c, &flags.DryRun)

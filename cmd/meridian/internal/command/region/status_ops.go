@@ -195,6 +195,7 @@ func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
 	view.addBackupStatus(members, time.Now())
 	view.addConflicts(members)
 	view.addReplicationStatus(members, summary.leader)
+	view.addKeyringStatus(members, summary.leader, time.Now())
 	for _, s := range nonMembers {
 		view.Problems = append(view.Problems, fmt.Sprintf(
 			"--ops: %s of region %s is not a member of region %s: query nodes of one region at a time",

@@ -50,6 +50,7 @@ type regionStatus struct {
 	Problems []string          `json:"problems"` // each with advice; the worst first
 
 	Replication *replicationStatus `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
+	Keyring     *keyringStatus     `json:"keyring,omitempty"`     // nil if unknown
 
 	hasLeader bool // a quorum follows a leader
 	electing  bool // there is no such leader, but an election may produce one soon
@@ -218,6 +219,9 @@ func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
 		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.summary()))
+	}
+	if r.Keyring != nil {
+		fmt.Fprintf(w, "keyring  %s\n", r.Keyring.summary())
 	}
 	if r.Replication != nil {
 		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.summary()))

@@ -1,0 +1,100 @@
+package region
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// keyringStatus describes who opens a region's keyring.
+type keyringStatus struct {
+	SharedKey      bool                      `json:"shared_key"`               // a key on the hosts opens all backups
+	RecoveryProved time.Time                 `json:"recovery_proved,omitzero"` // zero without a recovery key
+	Rotation       *protocol.KeyringRotation `json:"rotation,omitempty"`
+}
+
+// rotationPatience is how long a rotation may have run before a wait for a responding node is reported as a problem.
+const rotationPatience = time.Minute
+
+// addKeyringStatus sets r.Keyring from the newest keyring that a member has opened, and reports problems with keys and
+// with a rotation. They do not change the region's state, because callers are not affected. leader may be nil.
+func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now time.Time) {
+	var newest *protocol.KeyringStatus
+	var failing []string // the members that cannot replace their node keys
+	for _, m := range members {
+		if m.Status == nil || m.Status.Keyring == nil {
+			failing = append(failing, m.ID)
+			continue
+		}
+		k := m.Status.Keyring
+		if newest == nil || k.Generation > newest.Generation || k.Generation == newest.Generation && m == leader {
+			newest = k
+		}
+		if k.NodeKeyError != "" {
+			failing = append(failing, m.ID)
+		}
+		r.Problems = append(r.Problems, hostKeyProblems(m.ID, k)...)
+	}
+	if newest == nil {
+		return
+	}
+	r.Keyring = &keyringStatus{SharedKey: newest.SharedKey, RecoveryProved: newest.RecoveryProved}
+	if newest.Rotation == nil {
+		return
+	}
+	rotation := *newest.Rotation
+	// In the last step, the leader also needs a report from each member whose key has been replaced.
+	if rotation.Step == protocol.StepReplaceNodeKeysAgain && len(rotation.WaitingFor) == 0 {
+		rotation.WaitingFor = failing
+	}
+	r.Keyring.Rotation = &rotation
+	isBlocking := func(id string) bool {
+		return slices.Contains(failing, id) || now.Sub(rotation.Started) > rotationPatience
+	}
+	isDamaged := rotation.Damaged > 0 && !rotation.GiveUpDamaged
+	if isDamaged || rotation.Error != "" || slices.ContainsFunc(rotation.WaitingFor, isBlocking) {
+		r.Problems = append(r.Problems,
+			"the rotation of the keyring is held up ("+cli.RotationText(&rotation)+"): see meridian seal status")
+	}
+}
+
+// hostKeyProblems returns what is wrong with the keys on a member's host.
+func hostKeyProblems(id string, k *protocol.KeyringStatus) (problems []string) {
+	if k.NodeKeyError != "" {
+		problems = append(problems, fmt.Sprintf(
+			"%s cannot read or replace its node key (seal.type %s): %s. Fix that before the node restarts, or it may "+
+				"stay sealed", id, k.Provider, strings.TrimSuffix(k.NodeKeyError, ".")))
+	}
+	switch h := k.PathHolder; {
+	case h == nil:
+	case !h.Removed.IsZero():
+		problems = append(problems, fmt.Sprintf(
+			"%s has the removed key %s at seal.path, and that key opens older backups: keep a copy offline until "+
+				"they expire, then delete the file and reload the node", id, h.Name))
+	case h.Kind == protocol.HolderRecovery:
+		problems = append(problems, fmt.Sprintf(
+			"%s has the recovery key %s at seal.path, and that key opens all backups: once meridian seal status "+
+				"shows a working node key, delete the file and reload the node", id, h.Name))
+	}
+	return problems
+}
+
+// summary returns the keyring's line of the status screen.
+func (k *keyringStatus) summary() string {
+	var parts []string
+	if k.SharedKey {
+		parts = append(parts, "every host holds a key that opens all backups (meridian seal status)")
+	}
+	if !k.RecoveryProved.IsZero() {
+		parts = append(parts, "a recovery key was last proved at "+cliout.FormatTime(k.RecoveryProved))
+	}
+	if k.Rotation != nil {
+		parts = append(parts, "rotating since "+cliout.FormatTime(k.Rotation.Started))
+	}
+	return strings.Join(parts, "; ")
+}
