@@ -60,6 +60,21 @@ func untyped(c, _ *caller) {
 	c.ask("TagResources", "query", map[string]string{"ResourceType": "key", "ResourceId.1": key.KeyId, "Tag.1.Key": "empty", "Tag.1.Value": ""}, nil)
 	c.wantTags(key.KeyId, tags{"empty": ""})
 	c.ask("UpdateKeyDescription", "query", map[string]string{"KeyId": key.KeyId, "Description": ""}, nil)
+	describeKeyring(c, key.KeyId)
+}
+
+// describeKeyring calls an action of Meridian's own API whose fields are JSON documents, also inside XML.
+func describeKeyring(c *caller, keyID string) {
+	var response struct{ Keyring, Key string }
+	c.askFor(c.commonOf(ownVersion, "DescribeKeyring", "query", map[string]string{"KeyId": keyID}), &response)
+	var keyring struct{ Holders []struct{ Name string } }
+	if err := json.Unmarshal([]byte(response.Keyring), &keyring); err != nil || len(keyring.Holders) == 0 {
+		c.Errorf("DescribeKeyring returns no holders: %s (%v)", response.Keyring, err)
+	}
+	var key struct{ Stage string }
+	if err := json.Unmarshal([]byte(response.Key), &key); err != nil || key.Stage != "exists" {
+		c.Errorf("DescribeKeyring describes an existing key as %s (%v)", response.Key, err)
+	}
 }
 
 // ask sends a request to the next node and reads the answer.

@@ -1,0 +1,83 @@
+package api
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/custody"
+	"meridian/crypto/seal"
+)
+
+func describeKeyring(t *testing.T, h *harness) (k protocol.Keyring) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(h.ok(t, "DescribeKeyring", nil).text("Keyring")), &k); err != nil {
+		t.Fatal(err)
+	}
+	return k
+}
+
+func holderParams(t *testing.T, r custody.Request, err error) params {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return params{"KeyId": r.KeyID, "Request": base64.StdEncoding.EncodeToString(r.Sealed)}
+}
+
+func TestKeyringActions(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		h, region, servers := realRegion(t, 1)
+		h.server = servers[0]
+		root, err := seal.Path(region.RootKeyFile()).Holder()
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := seal.GenerateKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer key.Close()
+		recovery, err := key.Holder()
+		if err != nil {
+			t.Fatal(err)
+		}
+		request, err := custody.NewAddRequest(testRegionID, "offline", protocol.HolderRecovery, recovery, root)
+		add := holderParams(t, request, err)
+		request, err = custody.NewAddRequest("another", "offline", protocol.HolderRecovery, recovery, root)
+		addElsewhere := holderParams(t, request, err)
+		request, err = custody.NewRemoveRequest(testRegionID, root.KeyID, root)
+		removeLast := holderParams(t, request, err)
+
+		h.fails(t, protocol.CodeDryRunOperationError, "AddKeyHolder", with(add, "DryRun", "true"))
+		h.fails(t, protocol.CodeDryRunOperationError, "RotateKeyring", params{"DryRun": "true"})
+		h.fails(t, protocol.CodeUnsupportedOperation, "AddKeyHolder", addElsewhere)
+		h.fails(t, protocol.CodeUnsupportedOperation, "RemoveKeyHolder", removeLast)
+		if k := describeKeyring(t, h); k.Generation != 0 || len(k.Holders) != 1 {
+			t.Fatalf("a dry run or a rejected call has changed the keyring: %+v", k)
+		}
+
+		h.ok(t, "AddKeyHolder", add)
+		isAdded := func(holder protocol.KeyHolder) bool { return holder.KeyID == recovery.KeyID }
+		if k := describeKeyring(t, h); !slices.ContainsFunc(k.Holders, isAdded) {
+			t.Errorf("the key %s was not added: %+v", recovery.KeyID, k)
+		}
+
+		if r := h.ok(t, "RotateKeyring", nil); r.body["Started"] != true {
+			t.Errorf("RotateKeyring has not started a rotation: %s", r.raw)
+		}
+
+		// Only a caller who may describe a key learns whether it exists.
+		keyID := params{"KeyId": h.ok(t, "CreateKey", nil).text("KeyMetadata.KeyId")}
+		h.newUser(t, allow("meridian:DescribeKeyring", "*")).fails(t, forbidden, "DescribeKeyring", keyID)
+		u := h.newUser(t, allow("meridian:DescribeKeyring kms:DescribeKey", "*"))
+		if got := u.ok(t, "DescribeKeyring", keyID).text("Key"); !strings.Contains(got, `"stage":"exists"`) {
+			t.Errorf("an existing key is described as %s", got)
+		}
+		h.fails(t, protocol.CodeInvalidParameter, "DescribeKeyring", params{"KeyId": "alias/default"})
+	})
+}
