@@ -272,6 +272,10 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_ConfirmDeletion{ConfirmDeletion: b}
 	case *storepb.SyncReplicas:
 		c.Body = &storepb.Command_SyncReplicas{SyncReplicas: b}
+	case *storepb.SetKeyring:
+		c.Body = &storepb.Command_SetKeyring{SetKeyring: b}
+	case *storepb.RewrapSecrets:
+		c.Body = &storepb.Command_RewrapSecrets{RewrapSecrets: b}
 	default:
 		panic("no such body")
 	}

@@ -102,6 +102,9 @@ func drawEntries(rt *rapid.T, r *testRegion) []Entry {
 		if isLinked && rapid.Bool().Draw(rt, "multi-region") {
 			setBody(c, drawReplicaBody(rt, revisions))
 		}
+		if rapid.IntRange(0, 19).Draw(rt, "keyring") == 19 {
+			setBody(c, drawKeyringBody(rt))
+		}
 		if index := uint64(len(commands) + 1); users != nil {
 			users.draw(rt, c, index)
 		}

@@ -1,0 +1,109 @@
+package custody
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/keys"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func newHolder(t testing.TB) seal.Holder {
+	t.Helper()
+	key, err := seal.GenerateKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer key.Close()
+	h, err := key.Holder()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// newDraft returns a draft without KEKs, for the rules that concern only its content.
+func newDraft() *draft {
+	return &draft{
+		Keyring: &keys.Keyring{Content: new(storepb.KeyringContent), Generation: 1},
+		region:  store.Region{Region: "r1"},
+		members: []string{"n1"},
+	}
+}
+
+func TestMergedFormerHoldersStillCountAgainstErasure(t *testing.T) {
+	d := newDraft()
+	for i := range maxFormerHolders + 2 {
+		opensFrom := &storepb.StatePosition{Index: 100}
+		if i == 1 {
+			opensFrom.Index = 5
+		}
+		d.addFormer(&storepb.KeyHolder{Name: fmt.Sprint(i), OpensFrom: opensFrom})
+	}
+	former := d.erasure(&store.Destruction{Index: 50}).FormerHolders
+	if len(d.Content.FormerHolders) != maxFormerHolders || len(former) != 1 || former[0].Name != mergedHolders {
+		t.Errorf("of %d former holders, %v open the key", len(d.Content.FormerHolders), former)
+	}
+}
+
+// An earlier attempt to add such a key may be in the log, with the KEK that has been retired since.
+func TestFirstNodeKeyAfterARetirementIsReplacedAgain(t *testing.T) {
+	d := newDraft()
+	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
+	d.Content.Rotation = &storepb.KeyringRotation{Step: storepb.KeyringRotation_REPLACE_NODE_KEYS_AGAIN}
+	first := newHolder(t)
+	if err := d.setNodeKey("n1", first, ""); err != nil {
+		t.Fatal(err)
+	}
+	if h := d.nodeKey("n1"); !h.Stale || h.OpensFrom.GetIndex() != 0 {
+		t.Errorf("the first key is stale: %v, and opens from %v", h.Stale, h.OpensFrom)
+	}
+	if err := d.setNodeKey("n1", newHolder(t), first.KeyID); err != nil {
+		t.Fatal(err)
+	}
+	if h := d.nodeKey("n1"); h.Stale || h.OpensFrom.GetIndex() != 100 || len(d.Content.FormerHolders) > 0 {
+		t.Errorf("the second key is stale: %v, and opens from %v", h.Stale, h.OpensFrom)
+	}
+	if e := d.erasure(&store.Destruction{Index: 50}); len(e.Holders) != 1 || !e.NeedsRotation {
+		t.Errorf("before the node is known to have deleted its old key, the erasure is %+v", e)
+	}
+}
+
+// FuzzAddRequest gives a draft any content, in a request that a holder has sealed.
+func FuzzAddRequest(f *testing.F) {
+	current := newHolder(f)
+	valid, err := json.Marshal(addition{"recovery", protocol.HolderRecovery, newHolder(f)})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(valid)
+	f.Add([]byte(`{"name":"a","kind":"node","holder":{"key_id":"00"}}`))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		d := newDraft()
+		_, errAdd := d.add(RootHolder, storepb.KeyHolder_SHARED, current)
+		sealed, errSeal := current.SealRequest(content, []byte(purposeAdd+"r1"))
+		if err := errors.Join(errAdd, errSeal); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := openRequest[addition](d, purposeAdd, Request{current.KeyID, content}); err == nil {
+			t.Fatal("a request that is not sealed has opened")
+		}
+		a, err := openRequest[addition](d, purposeAdd, Request{current.KeyID, sealed})
+		if err == nil {
+			err = d.addOperatorKey(a)
+		}
+		if err != nil && (!errors.As(err, new(*RejectedError)) || len(d.Content.Holders) != 1) {
+			t.Fatalf("the error %v is not a rejection, or the holders have changed", err)
+		}
+		for _, h := range d.Content.Holders {
+			if _, err := keys.HolderKeys(h).Wrap(make([]byte, 32), nil); err != nil || isNodeKey(h) {
+				t.Fatalf("the holder %s cannot be given a root key, or is a node key: %v", h.Name, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,84 @@
+package keys
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// newRegionWithHolder returns a region whose keyring has format 2, and the key of its only holder.
+func newRegionWithHolder(t testing.TB) (store.Region, *seal.Key) {
+	t.Helper()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	key, err := seal.GenerateKey()
+	check(err)
+	t.Cleanup(func() { check(key.Close()) })
+	region := store.Region{Region: "r1", ClusterID: []byte("cluster id 00001")}
+	wrapped, canary, err := Generate(t.Context(), key, region.Region, region.ClusterID)
+	check(err)
+	region.Keyrings = []store.WrappedKeyring{store.WrappedKeyring(wrapped)}
+	region.Canary = canary
+	k, err := Open(t.Context(), region, key)
+	check(err)
+	defer k.Close()
+	h, err := key.Holder()
+	check(err)
+	k.Content.Holders = []*storepb.KeyHolder{{Name: "root", KeyId: h.KeyID, PublicKey: h.PublicKey, AuthKey: h.AuthKey}}
+	next, err := k.Next()
+	check(err)
+	return region.WithKeyring(next), key
+}
+
+func TestKeyringIsBoundToItsRegionAndGeneration(t *testing.T) {
+	region, key := newRegionWithHolder(t)
+	k, err := Open(t.Context(), region, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	if k.Generation != 1 || k.Content.Holders[0].Name != "root" || k.Content.Keks != nil {
+		t.Errorf("generation %d has the wrong content", k.Generation)
+	}
+	for name, change := range map[string]func(*store.Region){
+		"region":     func(r *store.Region) { r.Region = "r2" },
+		"cluster":    func(r *store.Region) { r.ClusterID = []byte("cluster id 00002") },
+		"generation": func(r *store.Region) { r.Keyring.Generation++ },
+		"format 1":   func(r *store.Region) { r.Keyring = store.EncryptedKeyring{} },
+		"epoch":      func(r *store.Region) { r.Keyring.Epoch++ },
+	} {
+		changed := region
+		change(&changed)
+		if _, err := Open(t.Context(), changed, key); !errors.Is(err, seal.ErrUnwrap) || !errors.Is(err, ErrSealed) {
+			t.Errorf("with another %s: %v", name, err)
+		}
+	}
+}
+
+func FuzzOpen(f *testing.F) {
+	region, key := newRegionWithHolder(f)
+	f.Add(region.Keyring.Ciphertext, region.Keyrings[0].Ciphertext)
+	f.Add(region.Keyring.Ciphertext[1:], region.Keyrings[0].Ciphertext[:31])
+	f.Fuzz(func(t *testing.T, keyring, holderCopy []byte) {
+		changed := region
+		changed.Keyring.Ciphertext = keyring
+		changed.Keyrings = []store.WrappedKeyring{region.Keyrings[0]}
+		changed.Keyrings[0].Ciphertext = holderCopy
+		k, err := Open(t.Context(), changed, key)
+		if err == nil {
+			k.Close()
+		}
+		isOriginal := bytes.Equal(keyring, region.Keyring.Ciphertext) && bytes.Equal(holderCopy, region.Keyrings[0].Ciphertext)
+		if isOriginal != (err == nil) {
+			t.Fatalf("the keyring is the original: %v; opening it: %v", isOriginal, err)
+		}
+	})
+}

@@ -1,0 +1,55 @@
+package crypto
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+)
+
+func TestRetiredKEKLeavesDerivedValuesUnchanged(t *testing.T) {
+	keep := func(k *Keyring, err error) *Keyring {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(k.Close)
+		return k
+	}
+	b := Binding{Region: "r1", Purpose: PurposeMaterial}
+	values := func(k *Keyring) []byte {
+		t.Helper()
+		derived, errDerived := k.Derive(PurposeDigest)
+		fingerprint, errFingerprint := k.Fingerprint(b, []byte("material"))
+		same, errSame := k.SameMaterial(b, fingerprint, []byte("material"))
+		if err := errors.Join(errDerived, errFingerprint, errSame); err != nil || !same {
+			t.Fatalf("the fingerprint matches: %v, %v", same, err)
+		}
+		return append(derived, fingerprint...)
+	}
+	first := keep(GenerateKeyring())
+	wrapped, err := first.Wrap(b, []byte("secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rotated := keep(keep(first.Since(0)).Rotate())
+	encoded := keep(rotated.Since(99)).Marshal()
+	retired := keep(ParseKeyring(encoded))
+
+	if oldest, current := retired.Epochs(); oldest != 2 || current != 2 || bytes.Contains(encoded, first.entries[0].raw) {
+		t.Errorf("the keyring has the epochs %d to %d, or still contains the first KEK", oldest, current)
+	}
+	if !bytes.Equal(values(rotated), values(first)) || !bytes.Equal(values(retired), values(first)) {
+		t.Error("a derived key or a fingerprint has changed")
+	}
+	if _, err := retired.Unwrap(b, wrapped); !errors.Is(err, ErrUnwrap) {
+		t.Errorf("unwrapping without the first KEK: %v", err)
+	}
+	if _, err := keep(retired.Including(first)).Unwrap(b, wrapped); err != nil {
+		t.Errorf("unwrapping with the first KEK included: %v", err)
+	}
+	for size := range len(encoded) {
+		if _, err := ParseKeyring(encoded[:size]); !errors.Is(err, ErrKeyring) {
+			t.Fatalf("parsing the first %d bytes: %v", size, err)
+		}
+	}
+}

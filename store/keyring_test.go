@@ -1,0 +1,225 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"pgregory.net/rapid"
+
+	"meridian/crypto"
+	"meridian/store/internal/record"
+	"meridian/store/storepb"
+)
+
+// under returns a copy of a fake wrapped secret that names the KEK of an epoch.
+func under(epoch uint32, wrapped []byte) []byte {
+	header := binary.BigEndian.AppendUint32([]byte{1}, epoch)
+	return slices.Concat(header, wrapped[max(len(wrapped)-72, 0):], make([]byte, crypto.WrapOverhead))
+}
+
+func keyringOf(generation uint64, epoch uint32) *storepb.SetKeyring {
+	return &storepb.SetKeyring{
+		Keyring: &storepb.KeyringRecord{Generation: generation, Epoch: epoch, Ciphertext: []byte("keyring")},
+		Copies:  []*storepb.WrappedKeyring{{Provider: "holder", KeyId: "k1", Ciphertext: []byte("copy")}},
+		Canary:  []byte("canary"),
+	}
+}
+
+func drawKeyringBody(rt *rapid.T) any {
+	epoch := rapid.Uint32Range(0, 2).Draw(rt, "epoch")
+	if rapid.Bool().Draw(rt, "set") {
+		return keyringOf(rapid.Uint64Range(0, 2).Draw(rt, "generation"), epoch)
+	}
+	n := rapid.IntRange(1, 4).Draw(rt, "key")
+	old := StoredSecret{WrappedSecret{Wrapped: new(material(n))}, SecretCursor{record.Versions, record.VersionKey(id(n), version(n))}}
+	return &storepb.RewrapSecrets{Secrets: []*storepb.Rewrap{old.Rewrap(under(epoch, material(n)))}}
+}
+
+// secrets lists all secrets, with one call of View.Secrets for each record.
+func (r *testRegion) secrets() (all []StoredSecret) {
+	r.read(func(v *View) {
+		for cursor := new(SecretCursor); cursor != nil; {
+			var err error
+			cursor, err = v.Secrets(*cursor, func(s StoredSecret) bool {
+				all = append(all, s)
+				return false
+			})
+			if err != nil {
+				r.t.Fatal(err)
+			}
+		}
+	})
+	return all
+}
+
+func userWithSecret(revision uint64, wrapped []byte) *storepb.SetUser {
+	user := &storepb.User{Id: "1", Name: "ann", AccessKeys: []*storepb.AccessKey{{Id: "ak", Wrapped: wrapped}}}
+	return &storepb.SetUser{Name: "ann", Revision: revision, User: user, Limit: 1}
+}
+
+func TestKeyringGenerationsFollowEachOther(t *testing.T) {
+	r := newRegion(t)
+	r.mustReject(storepb.Code_OVERTAKEN, keyringOf(2, 1))
+	r.mustReject(storepb.Code_INVALID, keyringOf(1, 0))
+	r.mustReject(storepb.Code_INVALID, &storepb.SetKeyring{Keyring: keyringOf(1, 1).Keyring, Canary: []byte("canary")})
+	r.mustApply(keyringOf(1, 2))
+	r.mustReject(storepb.Code_OVERTAKEN, keyringOf(1, 2))
+	r.mustReject(storepb.Code_INVALID, keyringOf(2, 1))
+	r.mustApply(keyringOf(2, 2))
+}
+
+func TestNewSecretsNeedTheCurrentKEK(t *testing.T) {
+	r := newRegion(t)
+	old := under(1, []byte("old"))
+	revision := r.mustApply(userWithSecret(0, old)).CommandIndex
+	r.mustApply(keyringOf(1, 2))
+
+	key := createKey(1)
+	key.Wrapped = under(1, key.Wrapped)
+	c := r.command(key)
+	c.Nonce = &storepb.Nonce{AccessKeyId: "ak", Nonce: "once", ExpiresUnixMs: r.timestamp + minuteMs}
+	if result := r.apply(c); result.Code != storepb.Code_OLD_KEK {
+		t.Fatalf("a key under the old KEK: %v", result)
+	}
+	key.Wrapped = under(2, key.Wrapped)
+	if result := r.apply(c); result.Code != storepb.Code_OK {
+		t.Fatalf("the same command and nonce under the current KEK: %v", result)
+	}
+
+	r.mustReject(storepb.Code_OLD_KEK, userWithSecret(revision, under(1, []byte("another"))))
+	revision = r.mustApply(userWithSecret(revision, old)).CommandIndex // a record may keep its secret
+	r.mustApply(&storepb.RewrapSecrets{Secrets: []*storepb.Rewrap{r.secrets()[0].Rewrap(under(2, old))}})
+	r.mustReject(storepb.Code_OLD_KEK, userWithSecret(revision, old)) // but not get it back
+}
+
+func TestRewrapReachesEveryKindOfSecret(t *testing.T) {
+	r := newRegion(t)
+	ca := func(chain string) *storepb.Authority {
+		return &storepb.Authority{Chain: []byte(chain), Wrapped: []byte(chain)}
+	}
+	transport := &storepb.AddTransportKey{Public: make([]byte, crypto.TransportPublicBytes), Wrapped: []byte("transport")}
+	for _, body := range append(linkingBodies("r1"),
+		createKey(1), createKey(2), importKey(3), createToken(3, 1), transport, userWithSecret(0, []byte("secret")),
+		&storepb.SetRoster{Roster: &storepb.Roster{Revision: 1, Nodes: ca("nodes"), Api: ca("api")}}, schedule(2, 7),
+	) {
+		r.mustApply(body)
+	}
+	r.timestamp += 7 * dayMs
+	r.mustApply(destroy(2))
+	r.mustApply(createToken(3, 2)) // the first token has expired
+	r.mustApply(keyringOf(1, 2))
+
+	// What readers see, through the caches.
+	read := func() (wrapped [][]byte, revisions []uint64) {
+		r.read(func(v *View) {
+			key, errKey := v.Version(id(1), version(1))
+			transport, errTransport := v.TransportKey(0)
+			trusted, errTrusted := v.TrustedRegions()
+			membership, errMembership := v.DesiredMembership()
+			user, errUser := v.User("ann")
+			if err := errors.Join(errKey, errTransport, errTrusted, errMembership, errUser); err != nil {
+				t.Fatal(err)
+			}
+			wrapped = [][]byte{key.Wrapped, transport.Wrapped, trusted[0].Link.Wrapped, membership.Api.Wrapped, user.AccessKeys[0].Wrapped}
+			revisions = []uint64{membership.Revision, user.Revision, user.AccessKeys[0].Changed, v.AccessIndex()}
+		})
+		return wrapped, revisions
+	}
+	_, revisionsBefore := read()
+	rewrap := new(storepb.RewrapSecrets)
+	for _, s := range r.secrets() {
+		rewrap.Secrets = append(rewrap.Secrets, s.Rewrap(under(2, *s.Wrapped)))
+	}
+	if len(rewrap.Secrets) != 8 {
+		t.Fatalf("the secrets are %v, want two versions, a token, a transport key, a link, two CAs and an access key", r.secrets())
+	}
+	r.mustApply(rewrap)
+	for _, s := range r.secrets() {
+		if s.Epoch() != 2 {
+			t.Errorf("%v was not rewrapped", s)
+		}
+	}
+	wrapped, revisions := read()
+	if i := slices.IndexFunc(wrapped, func(w []byte) bool { return WrappedSecret{Wrapped: &w}.Epoch() != 2 }); i >= 0 {
+		t.Errorf("a reader still sees the old secret %d", i)
+	}
+	if !slices.Equal(revisions, revisionsBefore) {
+		t.Errorf("the revisions have changed from %v to %v", revisionsBefore, revisions)
+	}
+
+	for _, s := range rewrap.Secrets {
+		s.Wrapped = under(2, []byte("late"))
+	}
+	r.mustApply(rewrap)
+	if late, _ := read(); !slices.EqualFunc(late, wrapped, bytes.Equal) {
+		t.Error("a rewrap has replaced a secret that had changed")
+	}
+	rewrap.Secrets[0].Wrapped = under(1, []byte("old"))
+	r.mustReject(storepb.Code_OLD_KEK, rewrap)
+	r.check()
+}
+
+// fillSecrets gives m one element in each message field, and sets each field for a wrapped secret to its full name.
+func fillSecrets(m protoreflect.Message) (names []string) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		switch f := fields.Get(i); {
+		case f.Name() == "wrapped" || f.Name() == "material":
+			m.Set(f, protoreflect.ValueOfBytes([]byte(f.FullName())))
+			names = append(names, string(f.FullName()))
+		case f.Message() != nil && f.IsList():
+			names = append(names, fillSecrets(m.Mutable(f).List().AppendMutable().Message())...)
+		case f.Message() != nil:
+			names = append(names, fillSecrets(m.Mutable(f).Message())...)
+		}
+	}
+	return names
+}
+
+func listedSecrets(m proto.Message) (names []string) {
+	for _, s := range secretsIn("r1", make([]byte, 2*record.IDBytes), m) {
+		names = append(names, string(*s.Wrapped))
+	}
+	return names
+}
+
+// A secret that secretsIn misses would be lost when its KEK is retired.
+func TestEverySecretFieldIsListed(t *testing.T) {
+	command := new(storepb.Command).ProtoReflect()
+	bodies := command.Descriptor().Oneofs().ByName("body").Fields()
+	for i := range bodies.Len() {
+		f := bodies.Get(i)
+		if f.Name() == "rewrap_secrets" || f.Name() == "trust_region" { // the latter is rejected if it has a link
+			continue
+		}
+		body := command.NewField(f).Message()
+		if want, got := fillSecrets(body), listedSecrets(body.Interface()); !slices.Equal(got, want) {
+			t.Errorf("the secrets of %s are %v, want %v", f.Name(), got, want)
+		}
+	}
+
+	var listed []string
+	for _, r := range []Record{
+		{bucket: record.Versions, key: record.VersionKey(id(1), version(1))},
+		{bucket: record.ImportTokens},
+		{bucket: record.Region, key: record.TransportKeys},
+		{bucket: record.Region, key: record.Trust},
+		{bucket: record.Region, key: record.Membership},
+		{bucket: record.Region, key: record.UserKey("ann")},
+	} {
+		m, _ := r.secretHolder()
+		fillSecrets(m.ProtoReflect())
+		listed = append(listed, listedSecrets(m)...)
+	}
+	messages := storepb.File_store_storepb_record_proto.Messages()
+	for i := range messages.Len() {
+		if f := messages.Get(i).Fields().ByName("wrapped"); f != nil && !slices.Contains(listed, string(f.FullName())) {
+			t.Errorf("%s is not listed", f.FullName())
+		}
+	}
+}
