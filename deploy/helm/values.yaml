@@ -19,6 +19,14 @@ image:
 # a Secret. Tools that only render the chart, such as helm template and Argo CD, must set it.
 existingSecret: ""
 
+# The keys that open the region's keyring. Each node keeps its own node key on its data volume.
+seal:
+  # Whether the Secret has root.key. Set it to false only after "meridian seal remove root".
+  rootKey: true
+  # Name of a further Secret, which the pods mount at /seal: a provider's token and CA, or the recovery key for a
+  # restore. Choose the provider with seal.type in settings.
+  secret: ""
+
 # The data volume of each node. Kubernetes does not let an upgrade change these values.
 storage:
   size: 10Gi

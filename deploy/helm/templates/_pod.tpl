@@ -31,6 +31,12 @@ priorityClassName: {{ quote . }}
   secret:
     secretName: {{ include "meridian.secretName" . | quote }}
     defaultMode: 288 # 0440
+{{- with .Values.seal.secret }}
+- name: seal
+  secret:
+    secretName: {{ quote . }}
+    defaultMode: 288
+{{- end }}
 - name: tmp
   emptyDir: {}
 {{- if .Values.backups.enabled }}
@@ -54,6 +60,9 @@ resources: {{ toJson .Values.resources }}
 volumeMounts:
   - { name: data, mountPath: /data }
   - { name: secrets, mountPath: /secrets, readOnly: true }
+  {{- if .Values.seal.secret }}
+  - { name: seal, mountPath: /seal, readOnly: true }
+  {{- end }}
   - { name: tmp, mountPath: /tmp }
   {{- if .Values.backups.enabled }}
   - { name: backups, mountPath: /backups }
@@ -81,7 +90,7 @@ env:
 {{- $_ = set $settings "backups.keep" (toJson .Values.backups.keep) -}}
 {{- end -}}
 {{- range $path, $value := .Values.settings -}}
-{{- if regexMatch `^(node|region|seal|backups)\.|^listen\.(names|(api|cluster|ops)\.address|cluster\.advertise)$` $path -}}
+{{- if regexMatch `^(node|region|backups)\.|^seal\.(path|node_key)$|^listen\.(names|(api|cluster|ops)\.address|cluster\.advertise)$` $path -}}
 {{- fail (printf "settings cannot contain %s, which the chart sets: see values.yaml" $path) -}}
 {{- end -}}
 {{- $_ = set $settings $path (kindIs "string" $value | ternary $value (toJson $value)) -}}

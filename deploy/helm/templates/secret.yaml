@@ -4,6 +4,9 @@ has neither the Secret nor a data volume of this release. The Secret is also imm
 */ -}}
 {{- if not .Values.existingSecret -}}
 {{- $name := include "meridian.name" . -}}
+{{- if not .Values.seal.rootKey -}}
+{{- fail "the generated Secret contains root.key: with seal.rootKey=false, create a Secret without it and set existingSecret" -}}
+{{- end -}}
 
 {{- /* With a connection to the cluster, a lookup without a name returns a list object, even if it has no items. */ -}}
 {{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" -}}

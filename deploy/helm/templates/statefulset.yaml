@@ -50,7 +50,9 @@ spec:
             - --peers=$(PEERS)
             - --region={{ .Values.region }}
             - --account={{ .Values.account }}
+            {{- if .Values.seal.rootKey }}
             - --root-key=/secrets/root.key
+            {{- end }}
             - --root-secret=/secrets/root.secret
             - --join-secret=/secrets/join.secret
           ports:

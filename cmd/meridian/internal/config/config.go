@@ -196,6 +196,7 @@ type Transit struct {
 type Command struct {
 	Encrypt []string `key:"encrypt" help:"program and arguments, as a list, that encrypt 32 bytes from standard input to standard output"`
 	Decrypt []string `key:"decrypt" help:"program and arguments, as a list, that reverse seal.command.encrypt"`
+	Sources []string // not a setting: Load fills in the configuration's file and directory
 }
 
 // Limits bounds the resources that callers can consume.

@@ -84,7 +84,11 @@ func Load(o Options) (*Loaded, error) {
 	if err := l.checkCopy(o.File); err != nil {
 		return nil, err
 	}
-	l.setSealDefaults(o.File != "" || o.Dir != "")
+	hasDir := o.File != "" || o.Dir != ""
+	l.setSealDefaults(hasDir)
+	if hasDir && l.Config.Seal.Type == SealCommand {
+		l.Config.Seal.Command.Sources = []string{path, dir}
+	}
 	return l, nil
 }
 

@@ -41,7 +41,10 @@ func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 	var fields []*field
 	for i := range t.NumField() {
 		sf := t.Field(i)
-		name := sf.Tag.Get("key")
+		name, isSetting := sf.Tag.Lookup("key")
+		if !isSetting {
+			continue
+		}
 		f := &field{
 			name:   name,
 			path:   joinPath(prefix, name),

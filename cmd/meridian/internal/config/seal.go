@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"meridian/cmd/meridian/internal/provider"
 	"meridian/crypto/seal"
 )
 
@@ -46,9 +47,9 @@ func (s *Seal) NewNodeKey() *seal.NodeKey {
 	var protector seal.Protector
 	switch s.Type {
 	case SealTransit:
-		protector = seal.Transit(s.Transit)
+		protector = provider.Transit(s.Transit)
 	case SealCommand:
-		protector = seal.Command(s.Command)
+		protector = provider.Command(s.Command)
 	}
 	return seal.NewNodeKey(s.NodeKey, protector)
 }

@@ -68,7 +68,7 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	if err != nil {
 		return nil, err
 	}
-	if !crypto.IsPrivateFile(info) {
+	if !crypto.IsPrivateFile(info) && !crypto.IsSystemdCredential(path, info) {
 		return nil, fmt.Errorf("%s is accessible to other users (mode %04o): run chmod go= %s", path, info.Mode().Perm(), path)
 	}
 	text, err := textfile.ReadSecret(f, path, maxSecretBytes)

@@ -32,10 +32,10 @@ func openSeal(cfg config.Seal, log *slog.Logger) (seal.Provider, error) {
 
 // checkRootKey checks the file at seal.path, which a node that has a node key may lack.
 func checkRootKey(cfg *config.Seal) error {
-	provider, err := seal.OpenFile(cfg.Path)
+	key, err := seal.OpenFile(cfg.Path)
 	switch {
 	case err == nil:
-		return provider.Close()
+		return key.Close()
 	case errors.Is(err, fs.ErrNotExist) && cfg.HasNodeKey():
 		return nil
 	}

@@ -1,4 +1,4 @@
-package seal
+package provider
 
 import (
 	"bytes"
@@ -14,11 +14,12 @@ import (
 	"strings"
 
 	"meridian/crypto"
+	"meridian/crypto/seal"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
 )
 
-// Transit is a Protector that uses the transit secrets engine of Vault or OpenBao. It reads its files on every call, so
+// Transit is a [seal.Protector] that uses the transit secrets engine of Vault or OpenBao. It reads its files on every call, so
 // an agent can replace them at any time. It follows no redirect and uses no proxy.
 type Transit struct {
 	Address   string // such as https://vault.example.com:8200
@@ -35,16 +36,16 @@ type transitData struct {
 	Ciphertext string `json:"ciphertext,omitempty"`
 }
 
-// Name implements [Protector].
+// Name implements [seal.Protector].
 func (Transit) Name() string { return "transit" }
 
-// Protect implements [Protector].
+// Protect implements [seal.Protector].
 func (t Transit) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
 	data, err := t.call(ctx, "encrypt", transitData{Plaintext: key})
 	return []byte(data.Ciphertext), err
 }
 
-// Unprotect implements [Protector].
+// Unprotect implements [seal.Protector].
 func (t Transit) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
 	data, err := t.call(ctx, "decrypt", transitData{Ciphertext: string(protected)})
 	return data.Plaintext, err
@@ -74,7 +75,7 @@ func (t Transit) call(ctx context.Context, operation string, input transitData) 
 	if err == nil {
 		defer response.Body.Close()
 		var text []byte
-		text, err = bounded.Read(response.Body, "the response", 2*MaxProtectedBytes)
+		text, err = bounded.Read(response.Body, "the response", 2*seal.MaxProtectedBytes)
 		defer clear(text)
 		if err == nil {
 			data, err = parseTransitResponse(response.StatusCode, text, token)
@@ -132,7 +133,7 @@ func (t Transit) readToken() (string, error) {
 }
 
 func (t Transit) newTransport() (*http.Transport, error) {
-	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: MaxProtectedBytes}
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: seal.MaxProtectedBytes}
 	if t.CAFile == "" {
 		return transport, nil
 	}

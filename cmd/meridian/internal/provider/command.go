@@ -1,4 +1,4 @@
-package seal
+package provider
 
 import (
 	"bytes"
@@ -10,44 +10,48 @@ import (
 	"time"
 
 	"meridian/crypto"
+	"meridian/crypto/seal"
 )
 
-// Command is a Protector that runs two programs, which read standard input and write standard output. Each list has the
+// Command is a [seal.Protector] that runs two programs, which read standard input and write standard output. Each list has the
 // program and then its arguments; no shell is involved.
 //
 // A program runs in the root directory, and inherits only PATH and HOME. It thus sees none of the server's secrets, and
 // behaves the same whichever process starts it.
 type Command struct {
 	Encrypt, Decrypt []string
+	// Sources are the files and directories that the programs were configured in. If this process is root and another
+	// user owns one of them, the programs run as that user, who could otherwise make root run any program.
+	Sources []string
 }
 
 // pipeGrace is how long the children of a program that has exited may keep its output open.
 const pipeGrace = time.Second
 
-// Name implements [Protector].
+// Name implements [seal.Protector].
 func (Command) Name() string { return "command" }
 
-// Protect implements [Protector].
+// Protect implements [seal.Protector].
 func (c Command) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
-	return runFilter(ctx, c.Encrypt, key)
+	return c.run(ctx, c.Encrypt, key)
 }
 
-// Unprotect implements [Protector].
+// Unprotect implements [seal.Protector].
 func (c Command) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
-	return runFilter(ctx, c.Decrypt, protected)
+	return c.run(ctx, c.Decrypt, protected)
 }
 
-// runFilter runs a program on input and returns its output. Errors omit the arguments, which may include a PIN.
-func runFilter(ctx context.Context, argv []string, input []byte) ([]byte, error) {
+// run runs a program on input and returns its output. Errors omit the arguments, which may include a PIN.
+func (c Command) run(ctx context.Context, argv []string, input []byte) ([]byte, error) {
 	if len(argv) == 0 {
 		return nil, errors.New("no program is configured")
 	}
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	stdout := &boundedOutput{data: make([]byte, 0, MaxProtectedBytes), onOverflow: stop}
-	stderr := &boundedOutput{data: make([]byte, 0, MaxProtectedBytes), onOverflow: func() {}}
-	defer clear(stdout.data[:MaxProtectedBytes])
-	defer clear(stderr.data[:MaxProtectedBytes])
+	stdout := &boundedOutput{data: make([]byte, 0, seal.MaxProtectedBytes), onOverflow: stop}
+	stderr := &boundedOutput{data: make([]byte, 0, seal.MaxProtectedBytes), onOverflow: func() {}}
+	defer clear(stdout.data[:seal.MaxProtectedBytes])
+	defer clear(stderr.data[:seal.MaxProtectedBytes])
 
 	cmd := exec.CommandContext(running, argv[0], argv[1:]...)
 	cmd.Dir = "/"
@@ -56,10 +60,10 @@ func runFilter(ctx context.Context, argv []string, input []byte) ([]byte, error)
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
 	cmd.WaitDelay = pipeGrace
-	err := runInProcessGroup(cmd)
+	err := runInProcessGroup(cmd, c.Sources)
 	switch {
 	case stdout.overflowed:
-		err = fmt.Errorf("its output is longer than %d bytes", MaxProtectedBytes)
+		err = fmt.Errorf("its output is longer than %d bytes", seal.MaxProtectedBytes)
 	case err == nil:
 		return bytes.Clone(stdout.data), nil
 	case ctx.Err() != nil:
