@@ -171,7 +171,7 @@ func (n *NodeKey) Prepare(ctx context.Context) (Holder, error) {
 		k, err = n.read(ctx, path)
 	}
 	if err != nil {
-		k, err = n.generate(ctx, path)
+		k, err = n.rewriteSuccessor(ctx, path)
 	}
 	if err != nil {
 		return Holder{}, err
@@ -181,6 +181,17 @@ func (n *NodeKey) Prepare(ctx context.Context) (Holder, error) {
 		return Holder{}, fmt.Errorf("node key %s: %w", n.path, err)
 	}
 	return k.Holder()
+}
+
+// rewriteSuccessor writes the loaded successor again, because it may have been proposed. Without one, it generates one.
+func (n *NodeKey) rewriteSuccessor(ctx context.Context, path string) (*loadedKey, error) {
+	n.mu.Lock()
+	pending := n.pending
+	n.mu.Unlock()
+	if pending == nil {
+		return n.generate(ctx, path)
+	}
+	return n.write(ctx, path, pending.Key)
 }
 
 // Commit makes the successor the node's key, and deletes the old key. The keyring must list the successor.

@@ -1,0 +1,112 @@
+package provider
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"meridian/crypto/seal"
+)
+
+func shell(script string, args ...string) []string {
+	return append([]string{"sh", "-c", script, "sh"}, args...)
+}
+
+func TestCommandProtectsANodeKey(t *testing.T) {
+	encode := []string{"base64"}
+	decode := []string{"base64", "-d"}
+	for _, tt := range []struct {
+		name             string
+		encrypt, decrypt []string
+		want             string
+	}{
+		{"works", encode, decode, ""},
+		{"warns at length", encode, shell("head -c 100000 /dev/zero >&2; base64 -d"), ""},
+		{"missing", []string{"/no/such/program"}, decode, "/no/such/program"},
+		{"fails", encode, shell("echo no; echo token locked >&2; exit 3"), "sh: exit status 3: token locked"},
+		{"does not encrypt", []string{"cat"}, []string{"cat"}, "without encrypting it"},
+		{"prints nothing", []string{"true"}, decode, "returned 0 bytes"},
+		{"wrong key", encode, shell("head -c 32 /dev/zero"), "32 bytes that are not the key"},
+		{"adds a line break", encode, shell("base64 -d; echo"), "33 bytes that are not the key"},
+		{"prints for ever", encode, []string{"yes"}, "longer than 32768 bytes"},
+		{"prints the key as an error", shell("base64 >&2; exit 1"), decode, "exit status 1: [redacted]"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			err := seal.NewNodeKey("unused", Command{Encrypt: tt.encrypt, Decrypt: tt.decrypt}).CheckProtector(t.Context())
+			if tt.want != "" {
+				wantError(t, err, tt.want)
+			} else if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+func TestCommandSeesNoSecretOfTheServer(t *testing.T) {
+	t.Setenv("ROOT_SECRET", "secret")
+	got, err := Command{Encrypt: shell(`echo "$(pwd) $ROOT_SECRET."`)}.Protect(t.Context(), nil)
+	if string(got) != "/ .\n" || err != nil {
+		t.Errorf("got %q and %v, want the root directory and no variable", got, err)
+	}
+}
+
+func TestCommandKillsTheChildrenOfAHangingProgram(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, expire := newManualDeadline(t)
+	result := make(chan error)
+	go func() {
+		_, err := Command{Decrypt: shell(`sleep 3600 >"$1" & wait`, pipe)}.Unprotect(ctx, nil)
+		result <- err
+	}()
+	child, err := os.Open(pipe) // returns once the child runs
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer child.Close()
+	expire()
+	wantError(t, <-result, "sh: timed out")
+	if _, err := io.ReadAll(child); err != nil { // returns once the child has exited
+		t.Fatal(err)
+	}
+}
+
+func TestCommandOfRootRunsAsTheOwnerOfTheConfiguration(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	dir := t.TempDir()
+	if err := os.Chown(dir, 54321, 0); err != nil {
+		t.Skipf("this root cannot give files away: %v", err)
+	}
+	p := Command{Encrypt: shell("id -u; id -G"), Sources: []string{filepath.Join(dir, "missing.yaml"), "/", dir}}
+	if got, err := p.Protect(t.Context(), nil); string(got) != "54321\n54321\n" || err != nil {
+		t.Errorf("the program has the ids %q (%v), want only 54321", got, err)
+	}
+}
+
+func TestDiagnosticHidesKeys(t *testing.T) {
+	key := []byte("\xfb\xff\xfe\x00a key of thirty-two byte\xfb\xff\xfe\x01")
+	for text, want := range map[string]string{
+		"":                                     "",
+		"cannot open\n\t/usr/lib/libhsm.so\n":  ": cannot open /usr/lib/libhsm.so",
+		string(key):                            ": its error output is not text",
+		hex.EncodeToString(key):                ": [redacted]",
+		fmt.Sprintf("% x", key):                ": [redacted]",
+		base64.StdEncoding.EncodeToString(key): ": [redacted]",
+		base64.URLEncoding.EncodeToString(key): ": [redacted]",
+		strings.Repeat("x ", 1000):             ": " + strings.Repeat("x ", maxDiagnosticRunes/2) + "...",
+	} {
+		if got := diagnostic([]byte(text)); got != want {
+			t.Errorf("diagnostic(%q) = %q, want %q", text, got, want)
+		}
+	}
+}

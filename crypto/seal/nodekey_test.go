@@ -1,0 +1,266 @@
+package seal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"meridian/crypto"
+	"meridian/store/durable"
+)
+
+// xorProtector encrypts with a key of one byte. It calls fault, if that is set, before each operation.
+type xorProtector struct {
+	key   byte
+	fault func(context.Context) error
+}
+
+func (*xorProtector) Name() string { return "xor" }
+
+func (p *xorProtector) Protect(ctx context.Context, key crypto.Secret) ([]byte, error) {
+	return p.Unprotect(ctx, key)
+}
+
+func (p *xorProtector) Unprotect(ctx context.Context, protected []byte) (crypto.Secret, error) {
+	if p.fault != nil {
+		if err := p.fault(ctx); err != nil {
+			return nil, err
+		}
+	}
+	out := bytes.Clone(protected)
+	for i := range out {
+		out[i] ^= p.key
+	}
+	return out, nil
+}
+
+var errInjected = errors.New("injected fault")
+
+// installed returns a node key that has a file, and its holder.
+func installed(t *testing.T, p Protector) (*NodeKey, Holder) {
+	t.Helper()
+	key, holder := newHolder(t)
+	n := NewNodeKey(filepath.Join(t.TempDir(), "keys", "node.key"), p)
+	t.Cleanup(func() { _ = n.Close() })
+	if err := n.Install(t.Context(), key); err != nil {
+		t.Fatal(err)
+	}
+	return n, holder
+}
+
+// restarted returns the node key as a new process would load it, and the error of loading it.
+func restarted(t *testing.T, old *NodeKey, p Protector) (*NodeKey, error) {
+	n := NewNodeKey(old.Path(), p)
+	t.Cleanup(func() { _ = n.Close() })
+	return n, n.Load(t.Context())
+}
+
+// opens reports whether a provider opens a root key that was given to a holder.
+func opens(t *testing.T, p Provider, h Holder) bool {
+	t.Helper()
+	w, err := h.Wrap(crypto.Secret(testRootKey), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := p.Unwrap(t.Context(), w, nil)
+	return err == nil && string(got) == testRootKey
+}
+
+// A replacement stops at each of its syncs and calls of the protector in turn. After the restart, the node must open
+// the keyring as it is, and must propose no other key than one that it may have proposed before.
+func TestNodeKeyReplacementSurvivesACrashAtEveryStep(t *testing.T) {
+	realSync := durable.Sync
+	defer func() { durable.Sync = realSync }()
+	for crashAt, finished := 1, false; !finished; crashAt++ {
+		durable.Sync = func(*os.File) error { return nil }
+		p := &xorProtector{key: 1}
+		n, old := installed(t, p)
+		steps := 0
+		step := func() error {
+			steps++
+			if steps >= crashAt {
+				return errInjected
+			}
+			return nil
+		}
+		p.fault = func(context.Context) error { return step() }
+		durable.Sync = func(*os.File) error { return step() }
+
+		possible := []Holder{old} // the keys that the keyring may list
+		proposed, err := n.Prepare(t.Context())
+		if err == nil {
+			possible = append(possible, proposed)
+			err = step() // the proposal
+		}
+		if err == nil {
+			possible = []Holder{proposed}
+			err = step() // the node learns that the proposal was applied
+		}
+		if err == nil {
+			err = n.Commit()
+		}
+		finished = err == nil
+		if !finished && !errors.Is(err, errInjected) || finished && crashAt < 7 {
+			t.Fatalf("crash at step %d: the replacement ended with %v", crashAt, err)
+		}
+
+		durable.Sync = func(*os.File) error { return nil }
+		n, err = restarted(t, n, &xorProtector{key: 1})
+		for _, h := range possible {
+			if err != nil || !opens(t, n, h) {
+				t.Fatalf("crash at step %d: the node lost the key %s: %v", crashAt, h, err)
+			}
+		}
+		if current, _ := n.Loaded(); current.ID != proposed.KeyID {
+			again, err := n.Prepare(t.Context())
+			if err != nil || proposed.KeyID != "" && again.KeyID != proposed.KeyID {
+				t.Fatalf("crash at step %d: the node proposed %s and then %s: %v", crashAt, proposed, again, err)
+			}
+			if err := n.Commit(); err != nil {
+				t.Fatal(err)
+			}
+			proposed = again
+		}
+		n, err = restarted(t, n, &xorProtector{key: 1})
+		if err != nil || opens(t, n, old) || !opens(t, n, proposed) {
+			t.Fatalf("crash at step %d: in the end, the node must have only the new key: %v", crashAt, err)
+		}
+	}
+}
+
+// However long an outage of the protector lasts, it must not cost a successor that the keyring may list.
+func TestNodeKeyKeepsItsSuccessorThroughAnOutage(t *testing.T) {
+	p := &xorProtector{key: 1}
+	n, old := installed(t, p)
+	proposed, err := n.Prepare(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Each bit of failures makes one of the next calls fail.
+	for failures := range 1 << 4 {
+		remaining := failures
+		p.fault = func(context.Context) error {
+			fails := remaining&1 == 1
+			remaining >>= 1
+			if fails {
+				return errInjected
+			}
+			return nil
+		}
+		if again, err := n.Prepare(t.Context()); err == nil && again.KeyID != proposed.KeyID {
+			t.Fatalf("with the failures %04b, the successor was overwritten", failures)
+		}
+	}
+	p.fault = func(context.Context) error { return errInjected }
+	if err := errors.Join(n.Load(t.Context()), n.Verify(t.Context())); !errors.Is(err, errInjected) {
+		t.Errorf("got %v, want the protector's error", err)
+	}
+	if !opens(t, n, old) || !opens(t, n, proposed) {
+		t.Error("the outage cost a loaded key")
+	}
+}
+
+func TestNodeKeyReplacesAnUnusableSuccessor(t *testing.T) {
+	n, _ := installed(t, &xorProtector{key: 1})
+	if err := os.WriteFile(n.Path()+PendingSuffix, []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	next, err := n.Prepare(t.Context())
+	if err != nil || !opens(t, n, next) {
+		t.Fatalf("no usable successor: %v", err)
+	}
+}
+
+func TestNodeKeySaysWhyItCannotBeLoaded(t *testing.T) {
+	n, holder := installed(t, &xorProtector{key: 1})
+	hang := func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	for want, p := range map[string]Protector{
+		"32 bytes that are not the key " + holder.KeyID: &xorProtector{key: 2},
+		`the "xor" provider, but seal.type is file`:     nil,
+		"cannot decrypt it: context deadline exceeded":  &xorProtector{key: 1, fault: hang},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if _, err := restarted(t, n, p); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
+		})
+	}
+	other, _ := newHolder(t)
+	if err := NewNodeKey(n.Path(), nil).Install(t.Context(), other); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Verify(t.Context()); err == nil || !strings.Contains(err.Error(), "the node uses "+holder.KeyID) {
+		t.Errorf("with another key in the file, Verify returned %v", err)
+	}
+}
+
+// A node moves to a provider by reading its unprotected key, and protecting the next one.
+func TestNodeKeyGainsAProtector(t *testing.T) {
+	n, old := installed(t, nil)
+	n, err := restarted(t, n, &xorProtector{key: 1})
+	if err == nil {
+		_, err = n.Prepare(t.Context())
+	}
+	current, pending := n.Loaded()
+	if err != nil || current != (KeyState{old.KeyID, "file"}) || pending.Protection != "xor" {
+		t.Errorf("loaded %+v and %+v: %v", current, pending, err)
+	}
+}
+
+// ofOtherGroup is a file of root whose group the process is not in, like a credential.
+type ofOtherGroup struct{ os.FileInfo }
+
+func (ofOtherGroup) Sys() any { return &syscall.Stat_t{Gid: 54321} }
+
+func TestSystemdCredentialsMayBeReadableByTheGroup(t *testing.T) {
+	path, _ := mustGenerate(t)
+	for _, tt := range []struct {
+		dir  string
+		mode os.FileMode
+		want bool
+	}{
+		{filepath.Dir(path), 0o440, true},
+		{filepath.Dir(path), 0o444, false},
+		{filepath.Dir(path), 0o640, false},
+		{t.TempDir(), 0o440, false},
+		{"", 0o440, false},
+	} {
+		t.Setenv("CREDENTIALS_DIRECTORY", tt.dir)
+		if err := os.Chmod(path, tt.mode); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkFile(path, ofOtherGroup{info}); (err == nil) != tt.want {
+			t.Errorf("mode %04o with the credentials in %q: got %v, want accepted=%t", tt.mode, tt.dir, err, tt.want)
+		}
+	}
+}
+
+func FuzzDecodeNodeKey(f *testing.F) {
+	n := NewNodeKey("unused", &xorProtector{key: 1})
+	key, _ := newHolder(f)
+	text, err := n.encode(f.Context(), key)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add([]byte(text))
+	f.Add([]byte(`{"format": "meridian-node-key/1", "provider": "xor"}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		raw, err := n.decode(t.Context(), text)
+		if err == nil && (len(raw) != crypto.KeyBytes || !bytes.Contains(text, []byte(fingerprint(raw)))) {
+			t.Fatalf("accepted %d bytes whose id is not in the file", len(raw))
+		}
+	})
+}
