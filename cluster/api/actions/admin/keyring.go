@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"regexp"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -141,6 +142,8 @@ func handleRotateKeyring(ctx context.Context, c *actions.Call) error {
 	})
 }
 
+var holderKeyID = regexp.MustCompile(`^[0-9a-f]{32}$`)
+
 var holderRequestParams = []actions.ParamSpec{
 	{Name: actions.ParamKeyID, Required: true, Max: 64, Note: "the id of the holder's key that has encrypted Request"},
 	{
@@ -181,6 +184,10 @@ func holderHandler(
 			return err
 		}
 		request := custody.Request{KeyID: c.Param(actions.ParamKeyID), Sealed: sealed}
+		if !holderKeyID.MatchString(request.KeyID) { // other text may be the key itself, and must not be recorded
+			return actions.AsDryRunError(c.Action, c.Params, wire.Invalid(actions.ParamKeyID, "it must be 32 hex digits"))
+		}
+		c.Record.AddParam("HolderKeyId", request.KeyID)
 		return changeKeyring(ctx, c, func(keyring *custody.Custody) error {
 			return apply(keyring, ctx, request, c.IsDryRun())
 		})

@@ -65,6 +65,9 @@ func readKeyStream(in io.Reader) (*givenKey, error) {
 
 func parseKey(source string, text []byte) (*givenKey, error) {
 	provider, err := seal.OpenCopy(source, text)
+	if fileErr, ok := errors.AsType[*seal.FileError](err); ok { // its remedy is meant for the file at seal.path
+		return nil, fmt.Errorf("%s: %s", source, fileErr.Problem)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -89,8 +89,8 @@ func (r *removal) run(ctx context.Context, s *cli.Session, args []string) (err e
 		})
 	}
 	// The advice comes before the wait, which may be interrupted.
-	s.Warn("Delete the key %s from every host. Keep one copy offline until the last backup from before today has "+
-		"expired, because only the holders of its time open a backup. Then destroy that copy.", r.view.KeyID)
+	s.Warn("Keep one copy of the key %s offline until the backups from before its removal have expired: it may be "+
+		"the only key that opens them. Delete it from every host.", r.view.KeyID)
 	r.view.rotationResult, err = r.wait.awaitRotation(ctx, s)
 	if err != nil {
 		return clierr.Wrap(err, "%s is removed, but ", r.view.Name)
@@ -113,6 +113,10 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 	}
 	r.view = removeView{Name: name, KeyID: holder.KeyID, Kept: kept.Name, DryRun: r.confirm.DryRun}
 	if holder.Removed.IsZero() {
+		if !report.Keyring.BackupsScheduled {
+			s.WarnAlways("backups are not scheduled, so %s may open none of those that you have. To make one: "+
+				"meridian backup save FILE", kept.Name)
+		}
 		err = r.confirm.Prompt(s, name, "remove it", func(w io.Writer) {
 			cliout.Fields(w, "region", report.Region, "remove", holderText(*holder), "keep", holderText(*kept))
 		})

@@ -79,8 +79,10 @@ func (view *statusView) writeKeyring(w io.Writer, p *cliout.Printer) {
 	for _, node := range k.Nodes {
 		status := cmp.Or(node.Status, new(protocol.KeyringStatus))
 		onPath := ""
-		if status.PathHolder != nil {
-			onPath = status.PathHolder.Name
+		if h := status.PathHolder; h != nil && h.Removed.IsZero() {
+			onPath = h.Name
+		} else if h != nil {
+			onPath = h.Name + " (removed)"
 		}
 		state := "ok"
 		if problem := nodeProblem(node); problem != "" {

@@ -13,7 +13,8 @@ import (
 
 // keyringStatus describes who opens a region's keyring.
 type keyringStatus struct {
-	SharedKey      bool                      `json:"shared_key"`               // a key on the hosts opens all backups
+	SharedKey      bool                      `json:"shared_key"`               // the keyring has a key that is meant for the hosts
+	OnEveryHost    bool                      `json:"on_every_host"`            // each node that reported has a shared key at seal.path
 	RecoveryProved time.Time                 `json:"recovery_proved,omitzero"` // zero without a recovery key
 	Rotation       *protocol.KeyringRotation `json:"rotation,omitempty"`
 }
@@ -26,6 +27,7 @@ const rotationPatience = time.Minute
 func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now time.Time) {
 	var newest *protocol.KeyringStatus
 	var failing []string // the members that cannot replace their node keys
+	onEveryHost := true
 	for _, m := range members {
 		if m.Status == nil || m.Status.Keyring == nil {
 			failing = append(failing, m.ID)
@@ -35,6 +37,7 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 		if newest == nil || k.Generation > newest.Generation || k.Generation == newest.Generation && m == leader {
 			newest = k
 		}
+		onEveryHost = onEveryHost && hasSharedKey(k)
 		if k.NodeKeyError != "" {
 			failing = append(failing, m.ID)
 		}
@@ -43,7 +46,7 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 	if newest == nil {
 		return
 	}
-	r.Keyring = &keyringStatus{SharedKey: newest.SharedKey, RecoveryProved: newest.RecoveryProved}
+	r.Keyring = &keyringStatus{SharedKey: newest.SharedKey, OnEveryHost: onEveryHost, RecoveryProved: newest.RecoveryProved}
 	if newest.Rotation == nil {
 		return
 	}
@@ -61,6 +64,12 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 		r.Problems = append(r.Problems,
 			"the rotation of the keyring is held up ("+cli.RotationText(&rotation)+"): see meridian seal status")
 	}
+}
+
+// hasSharedKey reports whether a member has the root key or a current shared key at seal.path.
+func hasSharedKey(k *protocol.KeyringStatus) bool {
+	h := k.PathHolder
+	return k.Generation == 0 || h != nil && h.Kind == protocol.HolderShared && h.Removed.IsZero()
 }
 
 // hostKeyProblems returns what is wrong with the keys on a member's host.
@@ -87,8 +96,10 @@ func hostKeyProblems(id string, k *protocol.KeyringStatus) (problems []string) {
 // summary returns the keyring's line of the status screen.
 func (k *keyringStatus) summary() string {
 	var parts []string
-	if k.SharedKey {
+	if k.OnEveryHost {
 		parts = append(parts, "every host holds a key that opens all backups (meridian seal status)")
+	} else if k.SharedKey {
+		parts = append(parts, "a shared key opens all backups, and some hosts may hold it (meridian seal status)")
 	}
 	if !k.RecoveryProved.IsZero() {
 		parts = append(parts, "a recovery key was last proved at "+cliout.FormatTime(k.RecoveryProved))
