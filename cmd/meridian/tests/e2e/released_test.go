@@ -51,6 +51,7 @@ func TestReleasedRegions(t *testing.T) {
 				c.compareMetrics()
 				c.rememberNonces()
 				c.goOnMigrating()
+				c.describeOldKeyring()
 			})
 			t.Run("from an older snapshot and the log", func(t *testing.T) {
 				startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
@@ -177,6 +178,20 @@ func (r *releasedRegions) run(args ...string) (code int, out, said string) {
 	root.SetErr(&stderr)
 	code = cli.ReportError(&stderr, root.Execute())
 	return code, stdout.String(), stderr.String()
+}
+
+// describeOldKeyring checks that seal status needs no new feature level, and that a rotation says that it does.
+func (r *releasedRegions) describeOldKeyring() {
+	r.T.Helper()
+	target := []string{"--regions", r.file, "--region", r.Layout.Regions[0].ID}
+	code, out, said := r.run(append([]string{"seal", "status"}, target...)...)
+	if code != 0 || !strings.Contains(out, "only the root key opens it") {
+		r.T.Errorf("seal status: exit code %d\n%s%s", code, out, said)
+	}
+	code, out, said = r.run(append([]string{"seal", "rotate"}, target...)...)
+	if code != 1 || !strings.Contains(said, "meridian cluster upgrade") {
+		r.T.Errorf("seal rotate: exit code %d\n%s%s", code, out, said)
+	}
 }
 
 // releasedAnswer is a verb that was run by the earlier build, and what it answered.

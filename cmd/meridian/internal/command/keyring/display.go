@@ -28,7 +28,8 @@ func (d *display) show(p progress) {
 		return
 	}
 	if d.bars == nil {
-		d.bars = mpb.New(mpb.WithOutput(d.printer.Err), mpb.WithWidth(40), mpb.WithRefreshRate(cliout.ProgressRefreshInterval))
+		refresh := mpb.WithRefreshRate(cliout.ProgressRefreshInterval)
+		d.bars = mpb.New(mpb.WithOutput(d.printer.Err), mpb.WithWidth(40), refresh)
 		d.bar = d.bars.AddBar(0, mpb.AppendDecorators(decor.CountersNoUnit("%d of about %d secrets")))
 	}
 	d.bar.SetTotal(int64(max(p.total, p.done)), false)

@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// writeKey prints what has become of the key of --key.
+// writeKey prints the stage of the key of --key and, if it is destroyed, who can still open it.
 func (view *statusView) writeKey(w io.Writer, p *cliout.Printer) {
 	key := view.Key
 	until := cliout.FormatTime(key.Until)
@@ -54,7 +54,7 @@ func (view *statusView) writeErasure(w io.Writer, p *cliout.Printer) {
 	fmt.Fprintln(w, "\nThe region cannot see that a key file was destroyed, so a former holder stays in this list.")
 }
 
-// erasureSteps returns what an operator must do, in order, until no key opens a destroyed key. e may be nil.
+// erasureSteps returns the steps, in order, after which no key opens a destroyed key. e may be nil.
 func erasureSteps(k *protocol.Keyring, e *protocol.Erasure) (steps []string) {
 	if e == nil {
 		return nil

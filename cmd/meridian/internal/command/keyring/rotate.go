@@ -32,7 +32,7 @@ retires the old KEKs. Calls are served throughout. Shared and recovery keys stay
 
 The rotation runs in the background, and needs every member. The command waits
 until it has ended and a scheduled backup has followed. If the command is
-interrupted, the rotation goes on, and repeating the command waits for it again.
+interrupted, the rotation continues, and repeating the command waits for it.
 
 The first rotation gives each node a key of its own. The region's root key
 becomes the shared holder "root".`,

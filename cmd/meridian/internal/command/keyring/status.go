@@ -20,7 +20,7 @@ import (
 // statusView is the result of `meridian seal status`.
 type statusView struct {
 	cli.KeyringReport
-	NextSteps []string `json:"next_steps,omitempty"` // with --key: what to do until no key opens its material
+	NextSteps []string `json:"next_steps,omitempty"` // with --key: the steps after which no key opens its material
 }
 
 func newStatusCommand() *cobra.Command {
@@ -123,7 +123,7 @@ func backupText(k *protocol.Keyring) string {
 	return backupProgress(k).text
 }
 
-// nodeProblem says what is wrong with a node's keys, or returns "".
+// nodeProblem describes a problem with a node's keys, or returns "".
 func nodeProblem(node protocol.NodeKeyReport) string {
 	switch s := node.Status; {
 	case !node.Responded:

@@ -42,7 +42,7 @@ func (f *waitFlags) check() error {
 	return nil
 }
 
-// progress is what a command is waiting for. The zero value means that the wait is over.
+// progress describes the state of a wait. The zero value means that the wait is over.
 type progress struct {
 	text        string
 	stage       string // differs after each advance, but not after a change of error messages
