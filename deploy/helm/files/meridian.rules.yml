@@ -131,6 +131,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no root key: it replicates but rejects cryptographic operations"
           runbook_url: docs/runbooks/node-sealed.md
+      - alert: MeridianNodeKeyFailing
+        expr: meridian_keyring_node_key_failing == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read or replace its node key: it may stay sealed after a restart"
+          runbook_url: docs/runbooks/node-key-failing.md
+      - alert: MeridianKeyringRotationSlow
+        expr: time() - max by (job) (meridian_keyring_rotation_started_timestamp_seconds > 0) > 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "The rotation of the keyring of {{ $labels.job }} has been running for more than an hour"
+          runbook_url: docs/runbooks/keyring-rotation-slow.md
       - alert: MeridianNodeRemoved
         expr: meridian_node_refuses{reason="removed"} == 1
         labels: { severity: ticket }
