@@ -200,17 +200,7 @@ func strangers(t *testing.T, region *devregion.Region, plant func(string, []byte
 func regionKeys(t *testing.T, region *devregion.Region) []secret {
 	t.Helper()
 	path := filepath.Join(region.Dir, "root.key")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(text), "\nkey: ")
-	encoded, _, _ := strings.Cut(rest, "\n")
-	rootKey, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil || len(rootKey) != 32 {
-		t.Fatalf("the root key has %d bytes: %v", len(rootKey), err)
-	}
-	keys := []secret{newSecret("the root key", rootKey)}
+	keys := []secret{newSecret("the root key", readKeyFile(t, path))}
 
 	provider, err := seal.OpenFile(path)
 	if err != nil {

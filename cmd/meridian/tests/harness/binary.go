@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Binary is the path of the meridian executable under test. Main builds it.
+// Binary is the path of the meridian executable under test. Main builds it, unless it is set.
 var Binary string
 
 // Main builds the binary, runs the tests and returns their exit code. It also sets this process's umask to 077 and
@@ -24,12 +24,14 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	Binary = filepath.Join(dir, "bin", "meridian")
-	args := append([]string{"build"}, buildFlags...)
-	build := exec.Command("go", append(args, "-o", Binary, "meridian/cmd/meridian")...)
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "building meridian: %v\n%s", err, out)
-		return 1
+	if Binary == "" {
+		Binary = filepath.Join(dir, "bin", "meridian")
+		args := append([]string{"build"}, buildFlags...)
+		build := exec.Command("go", append(args, "-o", Binary, "meridian/cmd/meridian")...)
+		if out, err := build.CombinedOutput(); err != nil {
+			fmt.Fprintf(os.Stderr, "building meridian: %v\n%s", err, out)
+			return 1
+		}
 	}
 	// The tests must not find a node that is installed on this host.
 	if err := os.Setenv("MERIDIAN_DIR", dir); err != nil {

@@ -23,7 +23,7 @@ func BenchmarkMillionBackup(b *testing.B) {
 	node, region, dir := r.Layout.Nodes()[0], r.Layout.Regions[0], b.TempDir()
 	key, rootKey, file := harness.CreateKey(b, r.Client(region)), filepath.Join(region.Dir, "root.key"), filepath.Join(dir, "million.backup")
 	r.Stop(node)
-	fillState(b, rootKey, filepath.Join(node.DataDir, "state.db"))
+	fillState(b, rootKey, filepath.Join(node.DataDir, "state.db"), manyKeys)
 	r.Start(node)
 	r.WaitReady(node)
 	b.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", devregion.AccessKeyID)

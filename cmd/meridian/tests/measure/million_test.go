@@ -47,7 +47,7 @@ func BenchmarkMillionKeys(b *testing.B) {
 
 	empty := firstEncrypt(r, b, node, key)
 	state := filepath.Join(node.DataDir, "state.db")
-	fillState(b, filepath.Join(region.Dir, "root.key"), state)
+	fillState(b, filepath.Join(region.Dir, "root.key"), state, manyKeys)
 	full := firstEncrypt(r, b, node, key)
 
 	r.Start(node)
@@ -105,8 +105,8 @@ func firstEncrypt(r *harness.Regions, b *testing.B, n *devregion.Node, key strin
 	return times[len(times)/2]
 }
 
-// fillState adds the keys to a stopped server's state, sealed as it would.
-func fillState(b *testing.B, rootKey, state string) {
+// fillState adds keys to a stopped server's state, sealed as it would.
+func fillState(b *testing.B, rootKey, state string, keys int) {
 	b.Helper()
 	s, err := store.Open(store.Config{Path: state})
 	if err != nil {
@@ -139,10 +139,10 @@ func fillState(b *testing.B, rootKey, state string) {
 	}
 	defer ring.Close()
 	began := time.Now()
-	if err := storetest.Fill(state, manyKeys, ring.Wrap); err != nil {
+	if err := storetest.Fill(state, keys, ring.Wrap); err != nil {
 		b.Fatal(err)
 	}
-	b.Logf("%d keys filled in %v", manyKeys, time.Since(began))
+	b.Logf("%d keys filled in %v", keys, time.Since(began))
 }
 
 // loadManyKeys encrypts and decrypts under keys from all over the state.

@@ -28,14 +28,14 @@ func BenchmarkMillionSnapshot(b *testing.B) {
 	node, region := r.Layout.Nodes()[0], r.Layout.Regions[0]
 	key := harness.CreateKey(b, r.Client(region))
 	r.Stop(node)
-	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"))
+	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"), manyKeys)
 	r.Start(node)
 	r.WaitReady(node)
 	compareCalls(r, b, key, "snapshot", func() []span { return awaitLogged(b, node, 5, "starting snapshot up to", "snapshot complete up to") })
 }
 
 // compareCalls makes calls while work goes on, and compares those that overlap its stretches with the others.
-func compareCalls(r *harness.Regions, b *testing.B, key, name string, work func() []span) {
+func compareCalls(r *harness.Regions, b *testing.B, key, name string, work func() []span) (p99Ratio float64) {
 	region := r.Layout.Regions[0]
 	const (
 		callers, rest = 8, 3 * time.Millisecond // about half of two cores
@@ -64,12 +64,14 @@ func compareCalls(r *harness.Regions, b *testing.B, key, name string, work func(
 	writesDuring, writesApart := split(writes, stretches)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(stretches[0].to.Sub(stretches[0].from).Seconds(), "s-"+name)
-	b.ReportMetric(quantileMs(during, 0.99)/quantileMs(apart, 0.99), "crypto-p99-ratio-"+name)
+	p99Ratio = quantileMs(during, 0.99) / quantileMs(apart, 0.99)
+	b.ReportMetric(p99Ratio, "crypto-p99-ratio-"+name)
 	for when, calls := range map[string][2][]time.Duration{name: {during, writesDuring}, "no-" + name: {apart, writesApart}} {
 		b.ReportMetric(quantileMs(calls[0], 0.99), "ms-crypto-p99-"+when)
 		b.ReportMetric(quantileMs(calls[1], 0.99), "ms-write-p99-"+when)
 		b.ReportMetric(quantileMs(calls[1], 1), "ms-write-max-"+when)
 	}
+	return p99Ratio
 }
 
 // awaitLogged waits until a server's log has so many more stretches between two messages.

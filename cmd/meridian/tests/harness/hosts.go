@@ -1,0 +1,128 @@
+package harness
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// Hosts is a region that is set up with init and join, as an operator would. Each node has a directory of its own, and
+// protects its node key with a Provider. Region.Nodes lists the members.
+type Hosts struct {
+	*Regions
+	Region    *devregion.Region
+	Spare     []*devregion.Node // the hosts that have not joined
+	Providers map[*devregion.Node]*Provider
+	Dir       string // contains the hosts' directories and logs
+}
+
+// PrepareHosts reserves the addresses of count hosts for the first of some regions. It starts nothing. set holds extra
+// settings as PATH=VALUE.
+func PrepareHosts(t testing.TB, regions, count int, set ...string) *Hosts {
+	t.Helper()
+	r := PrepareRegions(t, regions, count, set...)
+	h := &Hosts{Regions: r, Providers: map[*devregion.Node]*Provider{}, Dir: t.TempDir()}
+	h.Region = &devregion.Region{ID: r.Layout.Regions[0].ID, Dir: r.Layout.Regions[0].Dir}
+	h.Spare = slices.Clone(r.Layout.Regions[0].Nodes)
+	for _, n := range h.Spare {
+		dir := filepath.Join(h.Dir, n.ID)
+		n.ConfigFile = filepath.Join(dir, n.ID+".yaml")
+		n.DataDir = filepath.Join(dir, "data", n.ID)
+		n.LogFile = dir + ".log"
+		h.Providers[n] = newProvider(t, filepath.Join(dir, "seal", "own.key"))
+	}
+	t.Cleanup(func() { r.Kill(slices.Collect(maps.Keys(r.Running))...) }) // before the directories are removed
+	return h
+}
+
+// HostDir returns the directory that contains a node's configuration and keys.
+func HostDir(n *devregion.Node) string { return filepath.Dir(n.ConfigFile) }
+
+// TakeSpare returns a host that has not joined, with the flags that set it up without starting its node.
+func (h *Hosts) TakeSpare() (n *devregion.Node, flags []string) {
+	n = h.Spare[0]
+	h.Spare = h.Spare[1:]
+	flags = []string{"--dir", HostDir(n), "--name", n.ID, "--address", "127.0.0.1", "--no-start"}
+	settings := append(h.Providers[n].settings(),
+		"listen.api.address="+n.API,
+		"listen.http.address="+n.HTTP,
+		"listen.ops.address="+n.Ops,
+		"listen.cluster.address="+n.Cluster,
+		"listen.cluster.advertise="+n.Cluster,
+		"disk.reserve=1MiB")
+	for _, s := range settings {
+		flags = append(flags, "--set", s)
+	}
+	return n, flags
+}
+
+// Init creates the region on a spare host, with extra flags for init.
+func (h *Hosts) Init(flags ...string) {
+	h.T.Helper()
+	n, hostFlags := h.TakeSpare()
+	region := []string{
+		"init", "--region", h.Region.ID, "--root-secret", filepath.Join(h.Region.Dir, "root.secret"),
+		"--set", "access.root.id=" + devregion.AccessKeyID,
+	}
+	h.MustRun(n, slices.Concat(region, hostFlags, flags)...)
+	h.Region.CAFile = filepath.Join(HostDir(n), "ca.crt")
+	h.StartMember(n)
+}
+
+// Token returns a token with which two hosts can join.
+func (h *Hosts) Token() string {
+	h.T.Helper()
+	return h.MustRun(h.Region.Nodes[0], "cluster", "token", "--quiet", "--uses", "2")
+}
+
+// Join adds a spare host to the region, with extra flags for join.
+func (h *Hosts) Join(token string, flags ...string) *devregion.Node {
+	h.T.Helper()
+	n, hostFlags := h.TakeSpare()
+	h.MustRun(n, slices.Concat([]string{"join", token}, hostFlags, flags)...)
+	h.StartMember(n)
+	return n
+}
+
+// StartMember starts the node of a host that has been set up, waits until it is ready, and adds it to Region.Nodes.
+func (h *Hosts) StartMember(n *devregion.Node) {
+	h.T.Helper()
+	h.Start(n)
+	h.WaitReady(n)
+	h.Region.Nodes = append(h.Region.Nodes, n)
+}
+
+// Run runs a subcommand on a node's host, and returns its standard output. The error includes its standard error.
+func (r *Regions) Run(on *devregion.Node, args ...string) (string, error) {
+	var stderr bytes.Buffer
+	ctx, cancel := context.WithTimeout(r.T.Context(), 5*clitest.Timeout)
+	defer cancel()
+	c := exec.CommandContext(ctx, Binary, args...)
+	c.Env = append(os.Environ(), "MERIDIAN_DIR="+HostDir(on), "HOME="+HostDir(on))
+	c.Stderr = &stderr
+	out, err := c.Output()
+	if err != nil {
+		err = fmt.Errorf("meridian %s: %w: %s%s", strings.Join(args, " "), err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+// MustRun is like Run, but an error fails the test.
+func (r *Regions) MustRun(on *devregion.Node, args ...string) string {
+	r.T.Helper()
+	out, err := r.Run(on, args...)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,164 @@
+//go:build faults
+
+package keyring
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// interrupt runs a subcommand, and kills a node at the command's last request for an action. The leader is killed when
+// that request arrives at a follower, which must complete it. A follower is killed when it has served the request, and
+// its response is lost; the command is then repeated at another node.
+func (r *region) interrupt(role, action string, args ...string) (victim *node) {
+	r.T.Helper()
+	victim, others := r.pick(role)
+	var requested, killed atomic.Bool
+	route := r.ProxyRoute(r.Region, func(_ context.Context, m harness.Message) bool {
+		isDryRun := bytes.Contains(m.Text, []byte("DryRun=true"))
+		if !m.IsResponse && !isDryRun && bytes.Contains(m.Text, []byte(action)) {
+			requested.Store(true)
+		}
+		if requested.Load() && m.IsResponse == (role == follower) && !killed.Swap(true) {
+			r.kill(victim)
+			return role == leader
+		}
+		return true
+	})
+	target := victim
+	if role == leader {
+		target = others[0]
+	}
+	dir := r.T.TempDir()
+	must(r.T, os.WriteFile(filepath.Join(dir, "ca.crt"), route.CA, 0o600))
+	connection := []string{
+		"--endpoint", route.Endpoints[slices.Index(r.Region.Nodes, target)],
+		"--ca", filepath.Join(dir, "ca.crt"),
+		"--access-key-id", devregion.AccessKeyID,
+		"--access-key-secret-file", filepath.Join(r.Region.Dir, "root.secret"),
+		"--timeout", "60s",
+	}
+	_, err := r.Run(target, slices.Concat(args, connection)...)
+	switch {
+	case !killed.Load():
+		r.T.Fatalf("the command has ended without calling %s: %v", action, err)
+	case role == leader:
+		must(r.T, err)
+	case err == nil:
+		r.T.Fatalf("%q succeeds without a response", args)
+	default:
+		r.T.Logf("repeating after: %v", err)
+		r.retry(others[0], args...)
+	}
+	r.load.waitForProgress(r.T)
+	return victim
+}
+
+func (r *region) waitForBackup() {
+	r.T.Helper()
+	r.waitForKeyring("a backup follows the last change", func(k protocol.Keyring) bool { return !k.BackupPending })
+}
+
+// The leader and a follower are killed while a recovery key is added, while the previous one is removed, and while a
+// backup is saved in the middle of a rotation.
+func TestKillDuringCommands(t *testing.T) {
+	r := startRegion(t)
+	name := "recovery"
+	for _, role := range []string{leader, follower} {
+		key := generateKey(t)
+		r.revive(r.interrupt(role, protocol.ActionAddKeyHolder, "seal", "add", role, key, "--holder", r.recoveryKey))
+
+		before := r.keyring()
+		r.revive(r.interrupt(role, protocol.ActionRemoveKeyHolder, removeHolderArgs(name, key)...))
+		r.waitForRotation(before)
+		if holderKeyID(r.keyring(), name) != "" {
+			t.Errorf("%s is still a holder", name)
+		}
+		name = role
+		r.recoveryKey = key
+
+		backup := filepath.Join(t.TempDir(), "saved.backup")
+		rotation := r.startHeldRotation(role)
+		rotation.reachNewKEK()
+		r.revive(r.interrupt(role, protocol.ActionSaveBackup, "backup", "save", backup))
+		r.Providers[rotation.victim].Repair()
+		r.waitForRotation(rotation.before)
+		r.checkBackups(key, backup)
+	}
+	r.finish()
+}
+
+// The leader and a follower are killed while a host joins, and while it is removed again. The removed host's key opens
+// nothing that is wrapped afterwards.
+func TestKillDuringJoinAndRemoval(t *testing.T) {
+	r := startRegion(t)
+	for _, role := range []string{leader, follower} {
+		joiner := r.joinAcrossKill(role)
+		stolen := newSearch(t, r.Region.ID, r.status(joiner).ClusterID)
+		stolenKey := r.Providers[joiner].CurrentKey()
+		earlier := r.encryptWithNewKey()
+
+		before := r.keyring()
+		r.Region.Nodes = harness.Others(r.Region, joiner)
+		victim := r.interrupt(role, protocol.ActionSetNodeRole, "cluster", "remove", joiner.ID, "--yes", "--reason", "test")
+		if id := nodeKeyID(r.keyring(), joiner); id != "" {
+			t.Fatalf("the removal has succeeded, but %s still holds the keyring with %s", joiner.ID, id)
+		}
+		later := r.encryptWithNewKey()
+		r.revive(victim)
+		r.waitForRotation(before)
+		r.waitForBackup()
+
+		stolen.addFiles(r.Dir)
+		stolen.addFiles(r.backups)
+		if len(stolen.recover(stolenKey, earlier)) == 0 {
+			t.Error("the search does not find a key from the time when the host was a member")
+		}
+		if files := stolen.recover(stolenKey, later); len(files) > 0 {
+			t.Errorf("the removed host's key recovers a later key from %v", files)
+		}
+	}
+	r.finish()
+}
+
+func (r *region) encryptWithNewKey() ciphertext {
+	r.T.Helper()
+	c := r.at(r.running()[0])
+	made, err := encrypt(r.T.Context(), c, harness.CreateKey(r.T, c))
+	must(r.T, err)
+	return made
+}
+
+// joinAcrossKill adds a non-voter, and kills a node after the region has admitted it and before it has a node key.
+func (r *region) joinAcrossKill(role string) *node {
+	r.T.Helper()
+	token := r.Token()
+	victim, _ := r.pick(role)
+	joiner, flags := r.TakeSpare()
+	p := r.Providers[joiner]
+	p.HoldWhile(p.NodeKey)
+	joined := make(chan error, 1)
+	go func() {
+		_, err := r.Run(joiner, append([]string{"join", token, "--non-voter"}, flags...)...)
+		joined <- err
+	}()
+	p.WaitHeld()
+	r.kill(victim)
+	p.Repair()
+	must(r.T, <-joined)
+	if nodeKeyID(r.keyring(), joiner) == "" {
+		r.T.Fatal("the kill came before the region had admitted the host")
+	}
+	r.StartMember(joiner)
+	r.revive(victim)
+	return joiner
+}

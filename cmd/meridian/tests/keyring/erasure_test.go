@@ -1,0 +1,204 @@
+//go:build faults
+
+package keyring
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto/seal"
+)
+
+// erasure is a region in which one key has been destroyed, with everything that has ever been found in its files.
+type erasure struct {
+	*harness.Regions
+	region    *devregion.Region
+	client    *client.Client
+	backups   string
+	copies    *search
+	keyFiles  map[string]string // those of the shared and recovery keys, by the holder's name
+	doomedID  string
+	doomed    ciphertext
+	deletedID string
+	deleted   ciphertext // its key can still be undeleted
+	live      ciphertext
+}
+
+// The material of a destroyed key is recovered from the raw bytes of the region's files, until every key that could
+// open it has been replaced. At each stage, DescribeKeyring names exactly the holders with which the search succeeds.
+func TestErasure(t *testing.T) {
+	e := startWithDestroyedKey(t)
+	rootKey := filepath.Join(e.region.Dir, "root.key")
+	e.keyFiles = map[string]string{"root": rootKey}
+	e.wantOpenedBy("in the first keyring", true, "root")
+
+	e.addHolder("early", "root")
+	e.waitFor("each node has a key", func(k protocol.Keyring) bool {
+		return !slices.ContainsFunc(k.Nodes, func(n protocol.NodeKeyReport) bool {
+			return n.Status == nil || n.Status.NodeKeyID == ""
+		})
+	})
+	everyHolder := []string{"early", "root"}
+	for _, n := range e.region.Nodes {
+		everyHolder = append(everyHolder, "node/"+n.ID)
+	}
+	e.wantOpenedBy("before the rotation", true, everyHolder...)
+	files := e.copies.recover(e.hostKeys(e.region.Nodes[0])[0], e.doomed)
+	for _, place := range []string{"raft.db", "snapshots", ".backup"} {
+		if !slices.ContainsFunc(files, func(path string) bool { return strings.Contains(path, place) }) {
+			t.Errorf("the search does not find the material in %s, but only in %v", place, files)
+		}
+	}
+
+	e.run("seal", "rotate")
+	e.wantOpenedBy("after the rotation", false, "early", "root")
+
+	e.addHolder("late", "early")
+	e.wantOpenedBy("with a new recovery key", false, "early", "root")
+	e.removeHolder("root", "late")
+	e.wantOpenedBy("without the root key", false, "early", "former root")
+	e.removeHolder("early", "late")
+	e.wantOpenedBy("without the first recovery key", false, "former early", "former root")
+
+	must(t, os.Remove(rootKey))
+	e.Kill(e.region.Nodes...)
+	e.Start(e.region.Nodes...)
+	e.WaitReady(e.region.Nodes...)
+	must(t, e.live.open(t.Context(), e.client))
+	harness.MustMeridian[struct{}](t, e.client, protocol.ActionUndeleteKey, params{"KeyId": e.deletedID})
+	harness.Must[struct{}](t, e.client, protocol.ActionEnableKey, params{"KeyId": e.deletedID})
+	if err := e.deleted.open(t.Context(), e.client); err != nil {
+		t.Errorf("a key that was deleted before the rotations does not decrypt after it is undeleted: %v", err)
+	}
+}
+
+func startWithDestroyedKey(t *testing.T) *erasure {
+	e := &erasure{backups: t.TempDir()}
+	e.Regions = harness.PrepareRegions(t, 1, 3, "backups.to="+e.backups, "raft.hold=30s", "disk.reserve=0")
+	e.region = e.Layout.Regions[0]
+
+	p := startInThePast(t, e.region, 11*day, e.backups)
+	doomedID, doomed := p.createKey(7)
+	deletedID, deleted := p.createKey(9)
+	_, e.live = p.createKey(0)
+	p.advance(4*day-time.Hour, "the first key is deleted", isDeleted(doomedID))
+	p.waitForBackupAndSnapshot()
+	e.copies = newSearch(t, e.region.ID, p.nodes[0].Status().ClusterID)
+	e.copies.addFiles(e.Layout.Dir) // later snapshots replace these
+	p.advance(2*day-time.Hour, "the second key is deleted", isDeleted(deletedID))
+	p.advance(time.Hour, "the first key is destroyed", isDestroyed(doomedID))
+	p.stop()
+	e.doomedID = doomedID.String()
+	e.doomed = doomed
+	e.deletedID = deletedID.String()
+	e.deleted = deleted
+
+	e.Start(e.region.Nodes...)
+	e.WaitReady(e.region.Nodes...)
+	e.client = e.Client(e.region)
+	if err := e.doomed.open(t.Context(), e.client); err == nil {
+		t.Fatal("the destroyed key still decrypts")
+	}
+	return e
+}
+
+func (e *erasure) run(args ...string) {
+	e.T.Helper()
+	e.MustRun(e.region.Nodes[0], append(args, "--regions", e.RegionsFile(), "--region", e.region.ID, "--timeout", "60s")...)
+}
+
+func (e *erasure) waitFor(what string, condition func(protocol.Keyring) bool) {
+	e.T.Helper()
+	waitForKeyring(e.T, e.client, what, condition)
+}
+
+func (e *erasure) addHolder(name, by string) {
+	e.T.Helper()
+	e.keyFiles[name] = generateKey(e.T)
+	e.run("seal", "add", name, e.keyFiles[name], "--holder", e.keyFiles[by])
+}
+
+func (e *erasure) removeHolder(name, kept string) {
+	e.T.Helper()
+	e.run(removeHolderArgs(name, e.keyFiles[kept])...)
+	e.waitFor("the rotation has ended", func(k protocol.Keyring) bool { return k.Rotation == nil })
+}
+
+// hostKeys returns the keys in a node's key file, and in any file beside it that has a similar name.
+func (e *erasure) hostKeys(n *node) (keys []seal.Provider) {
+	paths, err := filepath.Glob(loadConfig(e.T, n).Seal.NewNodeKey().Path() + "*")
+	must(e.T, err)
+	for _, path := range paths {
+		keys = append(keys, openKey(e.T, path))
+	}
+	return keys
+}
+
+func openKey(t testing.TB, path string) seal.Provider {
+	key, err := seal.OpenFile(path)
+	must(t, err)
+	t.Cleanup(func() { must(t, key.Close()) })
+	return key
+}
+
+// wantOpenedBy adds the current files to the copies, and searches all copies with each key. The keys that recover the
+// destroyed material must be those of the given holders, and DescribeKeyring must say so. Every key recovers the
+// live key's material.
+func (e *erasure) wantOpenedBy(stage string, needsRotation bool, want ...string) {
+	e.T.Helper()
+	keyring, fate, err := harness.DescribeKeyring(e.T.Context(), e.client, e.doomedID)
+	must(e.T, err)
+	if fate.Erasure == nil {
+		e.T.Fatalf("%s, the destroyed key is reported as %s", stage, fate.Stage)
+	}
+	var named []string
+	for _, h := range fate.Erasure.Holders {
+		named = append(named, h.Name)
+	}
+	for _, h := range fate.Erasure.FormerHolders {
+		named = append(named, "former "+h.Name)
+	}
+
+	keys := map[string][]seal.Provider{}
+	for name, path := range e.keyFiles {
+		if holderKeyID(keyring, name) == "" {
+			name = "former " + name
+		}
+		keys[name] = []seal.Provider{openKey(e.T, path)}
+	}
+	for _, n := range e.region.Nodes {
+		keys["node/"+n.ID] = e.hostKeys(n)
+	}
+	e.copies.addFiles(e.Layout.Dir)
+	e.copies.addFiles(e.backups)
+	var found []string
+	for name, files := range keys {
+		for _, key := range files {
+			if len(e.copies.recover(key, e.doomed)) > 0 {
+				found = append(found, name)
+			}
+			if len(e.copies.recover(key, e.live)) == 0 {
+				e.T.Errorf("%s, the search with the key of %s does not even find a live key", stage, name)
+			}
+		}
+	}
+
+	slices.Sort(want)
+	slices.Sort(named)
+	slices.Sort(found)
+	if !slices.Equal(found, want) {
+		e.T.Fatalf("%s, the destroyed key is recovered with the keys of %q, want %q", stage, found, want)
+	}
+	if !slices.Equal(named, want) || fate.Erasure.NeedsRotation != needsRotation {
+		e.T.Fatalf("%s, DescribeKeyring names %q and has needs_rotation=%v, want %q and %v",
+			stage, named, fate.Erasure.NeedsRotation, want, needsRotation)
+	}
+}

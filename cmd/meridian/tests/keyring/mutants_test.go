@@ -1,0 +1,59 @@
+//go:build faults
+
+package keyring
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryMutants = flag.Bool("keyring.mutants", false, "run TestMutants")
+
+// TestMutants plants bugs in the server, and requires that a test fails for the right reason.
+func TestMutants(t *testing.T) {
+	if !*tryMutants {
+		t.Skip("builds two more servers: pass -keyring.mutants")
+	}
+	const dir = "cluster/custody"
+	const skipAccessKeys = " && s.Binding.Purpose != crypto.PurposeAccessKey {"
+	for _, c := range []struct {
+		bug, test, failure string
+		edits              []mutant.Edit
+	}{
+		{
+			"access-keys-are-not-rewrapped", "TestFeaturesAcrossRotation", "an earlier access key does not work",
+			[]mutant.Edit{
+				{Path: dir, Old: "&& epoch < r.current {", New: "&& epoch < r.current" + skipAccessKeys},
+				{Path: dir, Old: "if s.Epoch() >= r.oldest {", New: "if s.Epoch() >= r.oldest" + skipAccessKeys},
+			},
+		},
+		{
+			"node-keys-are-replaced-once", "TestErasure", `after the rotation, the destroyed key is recovered .*"node/`,
+			[]mutant.Edit{{
+				Path: dir,
+				Old:  "d.requireNewNodeKeys(storepb.KeyringRotation_REPLACE_NODE_KEYS_AGAIN)",
+				New:  "d.Content.Rotation.Step = storepb.KeyringRotation_REPLACE_NODE_KEYS_AGAIN",
+			}},
+		},
+	} {
+		t.Run(c.bug, func(t *testing.T) {
+			server := filepath.Join(t.TempDir(), "meridian")
+			overlay := mutant.Overlay(t, c.edits)
+			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-o", server, "meridian/cmd/meridian")
+			if out, err := build.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			test := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+c.test+"$", "-keyring.binary", server)
+			out, err := test.CombinedOutput()
+			if err == nil || !regexp.MustCompile(c.failure).Match(out) {
+				t.Errorf("%s does not fail with %q: %v\n%s", c.test, c.failure, err, out)
+			}
+		})
+	}
+}

@@ -1,0 +1,185 @@
+//go:build faults
+
+package keyring
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/config"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const day = 24 * time.Hour
+
+// past runs a region's nodes in this process, on a clock that is days behind. Destroying a key takes ten days, and the
+// clock of a server process cannot be set. The servers then start on the files that these nodes leave.
+type past struct {
+	t      *testing.T
+	region *devregion.Region
+	nodes  []*cluster.Node
+	behind atomic.Int64
+	stop   func()
+}
+
+func loadConfig(t testing.TB, n *node) *config.Config {
+	loaded, err := config.Load(config.Options{File: n.ConfigFile})
+	must(t, err)
+	return &loaded.Config
+}
+
+func startInThePast(t *testing.T, region *devregion.Region, behind time.Duration, backups string) *past {
+	p := &past{t: t, region: region, nodes: make([]*cluster.Node, len(region.Nodes))}
+	p.behind.Store(int64(behind))
+	p.stop = sync.OnceFunc(func() {
+		must(t, p.onEachNode(func(i int) error {
+			if p.nodes[i] == nil {
+				return nil
+			}
+			return p.nodes[i].Shutdown(context.Background())
+		}))
+	})
+	t.Cleanup(p.stop)
+	var configs []cluster.Config
+	for _, n := range region.Nodes {
+		settings := loadConfig(t, n)
+		c := nodeconfig.From(settings)
+		c.Seal = seal.Path(settings.Seal.Path)
+		c.Logger = slog.New(slog.DiscardHandler)
+		c.Now = func() time.Time { return time.Now().Add(-time.Duration(p.behind.Load())) }
+		c.Disk.Reserve = -1
+		c.Backups.To = backups
+		c.Timing.Hold = 30 * time.Second
+		c.Timing.Jobs = 50 * time.Millisecond
+		c.Timing.SnapshotInterval = 100 * time.Millisecond
+		c.Timing.SnapshotThreshold = 1
+		configs = append(configs, c)
+	}
+	must(t, p.onEachNode(func(i int) (err error) {
+		p.nodes[i], err = cluster.Open(t.Context(), configs[i])
+		return err
+	}))
+	for _, n := range p.nodes {
+		eventually(t, "waiting for a node", func() error { return n.Ready(t.Context()) })
+	}
+	return p
+}
+
+func (p *past) onEachNode(f func(i int) error) error {
+	errs := make([]error, len(p.nodes))
+	var wg sync.WaitGroup
+	for i := range p.nodes {
+		wg.Go(func() { errs[i] = f(i) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// createKey returns a new key with a ciphertext. Unless days is 0, the key's deletion is scheduled.
+func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
+	n := p.nodes[0]
+	propose := func(c *storepb.Command) { must(p.t, clustertest.ResultError(n.Propose(p.t.Context(), c))) }
+	header := crypto.Header{
+		Algorithm: crypto.AlgorithmXAES256GCM,
+		Region:    p.region.ID,
+		KeyID:     crypto.NewKeyID(),
+		VersionID: crypto.NewVersionID(),
+	}
+	material := crypto.NewMaterial(header.Algorithm)
+	binding := crypto.MaterialBinding(header.Region, header.KeyID, header.VersionID, header.Algorithm)
+	wrapped, err := n.Wrap(binding, material)
+	must(p.t, err)
+	create := &storepb.CreateKey{
+		KeyId:     header.KeyID[:],
+		VersionId: header.VersionID[:],
+		Algorithm: uint32(header.Algorithm),
+		Wrapped:   wrapped,
+		Creator:   devregion.Account,
+	}
+	propose(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}})
+	if days > 0 {
+		deletion := &storepb.ScheduleKeyDeletion{KeyId: create.KeyId, Days: days}
+		propose(&storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{ScheduleKeyDeletion: deletion}})
+	}
+
+	cipher, err := crypto.NewCipher(header.Algorithm, material)
+	must(p.t, err)
+	made := ciphertext{plaintext: []byte("a plaintext of " + header.KeyID.String())}
+	made.blob, err = crypto.SealBlob(nil, cipher, header, crypto.Context{}, made.plaintext)
+	must(p.t, err)
+	return header.KeyID, made
+}
+
+// advance moves the clock, and waits until the leader's jobs have led to a condition.
+func (p *past) advance(behind time.Duration, what string, condition func(*store.View) (bool, error)) {
+	p.t.Helper()
+	p.behind.Store(int64(behind))
+	eventually(p.t, "waiting until "+what, func() error {
+		return p.nodes[0].Read(p.t.Context(), func(v *store.View) error {
+			met, err := condition(v)
+			if err == nil && !met {
+				return errors.New("the leader's jobs do not do it")
+			}
+			return err
+		})
+	})
+}
+
+func isDeleted(id crypto.KeyID) func(*store.View) (bool, error) {
+	return func(v *store.View) (bool, error) {
+		deleted, err := v.DeletedKeys(id, 1)
+		return len(deleted) == 1 && deleted[0].ID == id, err
+	}
+}
+
+func isDestroyed(id crypto.KeyID) func(*store.View) (bool, error) {
+	return func(v *store.View) (bool, error) {
+		destruction, err := v.Destruction(id)
+		return destruction != nil, err
+	}
+}
+
+// waitForBackupAndSnapshot waits until a backup and a snapshot have everything that the region has now.
+func (p *past) waitForBackupAndSnapshot() {
+	p.t.Helper()
+	index := p.nodes[0].Applied()
+	hasBackup := func(n *cluster.Node) bool { return n.Status().Backups.Newest.Index >= index }
+	if !clitest.Eventually(func() bool { return slices.ContainsFunc(p.nodes, hasBackup) }) {
+		p.t.Fatal("no backup is made")
+	}
+	eventually(p.t, "waiting for a snapshot", func() error {
+		paths, err := filepath.Glob(filepath.Join(p.region.Nodes[0].DataDir, "snapshots", "*", "state.bin"))
+		if err == nil && slices.ContainsFunc(paths, func(path string) bool { return snapshotIndex(path) >= index }) {
+			return nil
+		}
+		return errors.Join(err, fmt.Errorf("none of %v has the index %d", paths, index))
+	})
+}
+
+// snapshotIndex returns the last index in a snapshot, or 0 if the snapshot is incomplete or has been deleted.
+func snapshotIndex(path string) uint64 {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return 0
+	}
+	index, _ := store.SnapshotIndex(bytes.NewReader(text)) // 0 after an error
+	return index
+}

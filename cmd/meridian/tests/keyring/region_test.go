@@ -1,0 +1,322 @@
+//go:build faults
+
+package keyring
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+)
+
+type (
+	node   = devregion.Node
+	params = map[string]string
+)
+
+// region is a region of three nodes under load. Its hosts have no shared key, which would hide the loss of a node key.
+type region struct {
+	*harness.Hosts
+	load        *load
+	recoveryKey string
+	backups     string // the directory of scheduled backups
+}
+
+// startRegion starts a region with two spare hosts. The nodes of a second region are prepared, but not started.
+func startRegion(t *testing.T) *region {
+	r := &region{recoveryKey: filepath.Join(t.TempDir(), "recovery.key"), backups: t.TempDir()}
+	r.Hosts = harness.PrepareHosts(t, 2, 5, "backups.to="+r.backups, "backups.every=20s", "backups.keep=1000",
+		"limits.version_interval=0s", "export.keys=on", "raft.hold=30s", "raft.heartbeat_timeout=1s")
+	r.Init("--recovery-key", r.recoveryKey)
+	token := r.Token()
+	r.Join(token)
+	r.Join(token)
+	r.load = startLoad(t, r.Region.Nodes)
+	r.waitForVoters()
+	return r
+}
+
+// on returns the region for use in a subtest.
+func (r *region) on(t *testing.T) *region {
+	parent := r.T
+	r.T = t
+	t.Cleanup(func() { r.T = parent })
+	return r
+}
+
+// plainClient returns a client for one node. It uses plain HTTP, so it outlasts a restore.
+func plainClient(n *node, accessKeyID, secret string) (*client.Client, error) {
+	return client.New(client.Config{
+		Endpoints:   []string{n.HTTPEndpoint()},
+		AccessKeyID: accessKeyID,
+		Secret:      crypto.Secret(secret),
+		Timeout:     clitest.Timeout,
+	})
+}
+
+func (r *region) at(n *node) *client.Client {
+	c, err := plainClient(n, devregion.AccessKeyID, devregion.AccessKeySecret)
+	must(r.T, err)
+	r.T.Cleanup(c.Close)
+	return c
+}
+
+// eventually repeats a function until it succeeds.
+func eventually(t testing.TB, what string, try func() error) {
+	t.Helper()
+	var err error
+	succeeds := func() bool {
+		err = try()
+		return err == nil
+	}
+	if !clitest.Eventually(succeeds) {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
+
+// retry repeats a subcommand until it succeeds, as an operator would.
+func (r *region) retry(on *node, args ...string) {
+	r.T.Helper()
+	eventually(r.T, "repeating a command", func() error {
+		_, err := r.Run(on, args...)
+		return err
+	})
+}
+
+// running returns the members whose servers are running.
+func (r *region) running() []*node {
+	return slices.DeleteFunc(slices.Clone(r.Region.Nodes), func(n *node) bool { return !r.Running[n].Running() })
+}
+
+func (r *region) waitForVoters() {
+	r.T.Helper()
+	c := r.at(r.running()[0])
+	eventually(r.T, "waiting for the members to vote", func() error {
+		var described struct {
+			Nodes struct{ Node []struct{ Role string } }
+		}
+		_, err := c.CallMeridian(r.T.Context(), protocol.ActionDescribeCluster, nil, &described)
+		voters := 0
+		for _, n := range described.Nodes.Node {
+			if n.Role == "leader" || n.Role == "voter" {
+				voters++
+			}
+		}
+		if err == nil && voters < 3 {
+			return fmt.Errorf("the members are %v", described.Nodes.Node)
+		}
+		return err
+	})
+}
+
+// The roles of the node that a test kills.
+const leader, follower = "leader", "follower"
+
+// pick returns a node with a role, and the other members.
+func (r *region) pick(role string) (picked *node, others []*node) {
+	picked = r.Leader(r.Region)
+	if role == follower {
+		picked = harness.Others(r.Region, picked)[0]
+	}
+	return picked, harness.Others(r.Region, picked)
+}
+
+// kill sends SIGKILL to nodes. Only their calls may fail from then on.
+func (r *region) kill(nodes ...*node) {
+	r.load.exclude(nodes...)
+	r.Kill(nodes...)
+}
+
+// revive starts nodes that were killed, with working providers.
+func (r *region) revive(nodes ...*node) {
+	r.T.Helper()
+	for _, n := range nodes {
+		r.Providers[n].Repair()
+	}
+	r.Start(nodes...)
+	r.WaitReady(nodes...)
+	r.load.include(nodes...)
+}
+
+// holdNextKey makes a node stop once it has written its next node key, before it proposes that key.
+func (r *region) holdNextKey(n *node) {
+	p := r.Providers[n]
+	p.HoldWhile(p.NodeKey + seal.PendingSuffix)
+}
+
+// waitForKeyring waits until the keyring, as a running node describes it, meets a condition.
+func (r *region) waitForKeyring(what string, condition func(protocol.Keyring) bool) (k protocol.Keyring) {
+	r.T.Helper()
+	return waitForKeyring(r.T, r.at(r.running()[0]), what, condition)
+}
+
+// waitForKeyring gives up only when the keyring makes no progress, because a busy machine rewraps slowly.
+func waitForKeyring(t testing.TB, c *client.Client, what string, condition func(protocol.Keyring) bool) protocol.Keyring {
+	t.Helper()
+	var furthest [2]uint64 // the generation, and the secrets that have been visited in it
+	progressed := time.Now()
+	for ; ; time.Sleep(25 * time.Millisecond) {
+		k, _, err := harness.DescribeKeyring(t.Context(), c, "")
+		if err == nil && condition(k) {
+			return k
+		}
+		position := [2]uint64{k.Generation}
+		if k.Rotation != nil {
+			position[1] = k.Rotation.Done
+		}
+		if slices.Compare(position[:], furthest[:]) > 0 {
+			furthest = position
+			progressed = time.Now()
+		}
+		if time.Since(progressed) > clitest.Timeout {
+			text, errJSON := json.Marshal(k)
+			t.Fatalf("waiting until %s: the keyring is %s, with the error %v", what, text, errors.Join(err, errJSON))
+		}
+	}
+}
+
+func (r *region) keyring() protocol.Keyring {
+	r.T.Helper()
+	return r.waitForKeyring("a node responds", func(protocol.Keyring) bool { return true })
+}
+
+// startRotation starts a rotation, and returns the keyring from before it.
+func (r *region) startRotation() protocol.Keyring {
+	r.T.Helper()
+	before := r.keyring()
+	r.MustRun(r.running()[0], "seal", "rotate", "--no-wait")
+	return before
+}
+
+// waitForRotation waits until no rotation is running, and requires that all KEKs and node keys have been replaced.
+func (r *region) waitForRotation(before protocol.Keyring) {
+	r.T.Helper()
+	after := r.waitForKeyring("the rotation has ended", func(k protocol.Keyring) bool {
+		return k.Rotation == nil && k.OldestKEK > before.CurrentKEK
+	})
+	for _, n := range r.Region.Nodes {
+		if id := nodeKeyID(after, n); id == "" || id == nodeKeyID(before, n) {
+			r.T.Errorf("after the rotation, %s has the node key %q", n.ID, id)
+		}
+	}
+}
+
+func (r *region) rotate() {
+	r.T.Helper()
+	r.waitForRotation(r.startRotation())
+}
+
+// holderKeyID returns the id of a holder's key, or "" if the keyring has no such holder.
+func holderKeyID(k protocol.Keyring, name string) string {
+	if i := slices.IndexFunc(k.Holders, func(h protocol.KeyHolder) bool { return h.Name == name }); i >= 0 {
+		return k.Holders[i].KeyID
+	}
+	return ""
+}
+
+func nodeKeyID(k protocol.Keyring, n *node) string { return holderKeyID(k, "node/"+n.ID) }
+
+func isWaitingFor(k protocol.Keyring, step protocol.RotationStep, n *node) bool {
+	return k.Rotation != nil && k.Rotation.Step == step && slices.Contains(k.Rotation.WaitingFor, n.ID)
+}
+
+// generateKey returns the path of a new key file.
+func generateKey(t testing.TB) string {
+	path := filepath.Join(t.TempDir(), "holder.key")
+	must(t, seal.GenerateFile(path))
+	return path
+}
+
+// removeHolderArgs returns the command that removes a holder. It does not wait for the rotation, which needs all nodes.
+func removeHolderArgs(name, keptKey string) []string {
+	return []string{"seal", "remove", name, "--keep", keptKey, "--no-wait", "--yes", "--reason", "test"}
+}
+
+// logSince returns a function that reports whether a node has logged a text since the call of logSince.
+func logSince(t testing.TB, n *node) (contains func(text string) bool) {
+	f, err := os.Open(n.LogFile)
+	must(t, err)
+	t.Cleanup(func() { f.Close() })
+	_, err = f.Seek(0, io.SeekEnd)
+	must(t, err)
+	var logged bytes.Buffer
+	return func(text string) bool {
+		_, err := logged.ReadFrom(f)
+		must(t, err)
+		return bytes.Contains(logged.Bytes(), []byte(text))
+	}
+}
+
+// createKeys creates keys, so that rewrapping takes many commands.
+func (r *region) createKeys(count int) {
+	const callers = 32
+	c := r.at(r.Leader(r.Region))
+	errs := make([]error, callers)
+	var wg sync.WaitGroup
+	for i := range callers {
+		wg.Go(func() {
+			for n := i; n < count && errs[i] == nil; n += callers {
+				_, errs[i] = c.CreateKey(r.T.Context(), client.CreateKeyRequest{})
+			}
+		})
+	}
+	wg.Wait()
+	must(r.T, errors.Join(errs...))
+}
+
+// restartAll kills all nodes and starts them again. A node keeps retired KEKs and unwrapped keys in memory for a while,
+// so only a restart shows that the files suffice.
+func (r *region) restartAll() {
+	r.T.Helper()
+	r.kill(r.Region.Nodes...)
+	r.revive(r.Region.Nodes...)
+}
+
+// finish stops the load, restarts all nodes, and uses everything that the load has made.
+func (r *region) finish() {
+	r.T.Helper()
+	r.load.waitForProgress(r.T)
+	r.load.stop()
+	r.restartAll()
+	r.load.verify(r.T, r.Region.Nodes)
+}
+
+// scheduledBackups returns the paths of the scheduled backups, oldest first.
+func (r *region) scheduledBackups() []string {
+	paths, err := filepath.Glob(filepath.Join(r.backups, r.Region.ID+"-*.backup"))
+	if len(paths) == 0 {
+		r.T.Fatalf("there is no scheduled backup: %v", err)
+	}
+	return paths
+}
+
+// checkBackups requires that a key opens every secret in some backups.
+func (r *region) checkBackups(key string, paths ...string) {
+	r.T.Helper()
+	for _, path := range paths {
+		r.MustRun(r.Region.Nodes[0], "backup", "check", path, "--root-key", key)
+	}
+}
+
+func (r *region) status(n *node) protocol.NodeStatus {
+	r.T.Helper()
+	var response struct{ Status protocol.NodeStatus }
+	_, text := r.Get(n, "/status")
+	must(r.T, json.Unmarshal([]byte(text), &response))
+	return response.Status
+}

@@ -1,0 +1,291 @@
+//go:build faults
+
+package keyring
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// A provider hangs or returns garbage while its node replaces its key, and while it starts. The running node keeps its
+// old key and serves; the starting node is sealed. Both say why, and recover by themselves.
+func TestFailingProvider(t *testing.T) {
+	r := startRegion(t)
+	for _, fault := range []struct {
+		role, message string
+		begin         func(*harness.Provider)
+	}{
+		{leader, "the command provider cannot decrypt it", func(p *harness.Provider) { p.HoldWhile(p.NodeKey) }},
+		{follower, "bytes that are not the key", (*harness.Provider).ReturnGarbage},
+	} {
+		n, _ := r.pick(fault.role)
+		p := r.Providers[n]
+		oldFile, err := os.ReadFile(p.NodeKey)
+		must(t, err)
+		r.holdNextKey(n)
+		before := r.startRotation()
+		p.WaitHeld()
+		fault.begin(p)
+		k := r.waitForKeyring("the node reports its provider", func(k protocol.Keyring) bool {
+			status := nodeReport(k, n).Status
+			return status != nil && strings.Contains(status.NodeKeyError, fault.message)
+		})
+		r.load.waitForProgress(t)
+		file, err := os.ReadFile(p.NodeKey)
+		must(t, err)
+		if !bytes.Equal(file, oldFile) || nodeKeyID(k, n) != nodeKeyID(before, n) {
+			t.Errorf("%s has given up its old key", n.ID)
+		}
+
+		r.kill(n)
+		r.Start(n)
+		other := r.at(harness.Others(r.Region, n)[0])
+		waitForKeyring(t, other, "the node says why it is sealed", func(k protocol.Keyring) bool {
+			return strings.Contains(nodeReport(k, n).SealError, fault.message)
+		})
+		r.load.waitForProgress(t)
+		p.Repair()
+		r.WaitReady(n)
+		r.load.include(n)
+		r.waitForRotation(before)
+	}
+	r.finish()
+}
+
+// replaceRecoveryKey adds a recovery key, and removes the first one.
+func (r *region) replaceRecoveryKey(name string) (old string) {
+	r.T.Helper()
+	old = r.recoveryKey
+	r.recoveryKey = generateKey(r.T)
+	on := r.running()[0]
+	r.MustRun(on, "seal", "add", name, r.recoveryKey, "--holder", old)
+	r.MustRun(on, removeHolderArgs("recovery", r.recoveryKey)...)
+	return old
+}
+
+// A node misses several generations of the keyring, and a new KEK. The rotation names it and waits. On its return the
+// node opens the newest generation with its old key.
+func TestNodeAwayForGenerations(t *testing.T) {
+	r := startRegion(t)
+	away, others := r.pick(follower)
+	before := r.keyring()
+	r.kill(away)
+	if _, err := r.Run(others[0], "seal", "rotate", "--no-wait"); err == nil || !strings.Contains(err.Error(), away.ID) {
+		t.Errorf("starting a rotation without %s returns %v", away.ID, err)
+	}
+	r.replaceRecoveryKey("next")
+	k := r.waitForKeyring("the rotation waits only for the absent node", func(k protocol.Keyring) bool {
+		return isWaitingFor(k, protocol.StepReplaceNodeKeys, away) && len(k.Rotation.WaitingFor) == 1
+	})
+	if k.Generation < before.Generation+4 || k.CurrentKEK == before.CurrentKEK || k.OldestKEK != before.OldestKEK {
+		t.Errorf("the keyring has gone from %+v to %+v", before, k)
+	}
+	r.load.waitForProgress(t)
+	r.revive(away)
+	r.waitForRotation(before)
+	r.finish()
+}
+
+// The recovery key is replaced while a member is away, and then all hosts are lost. The new key restores the region.
+// An older backup needs the key of its day, which does not become a holder again.
+func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
+	r := startRegion(t)
+	oldCiphertext := r.encryptWithNewKey()
+	oldBackup := filepath.Join(t.TempDir(), "old.backup")
+	r.MustRun(r.Region.Nodes[0], "backup", "save", oldBackup)
+	away, _ := r.pick(follower)
+	r.kill(away)
+	r.load.waitForProgress(t)
+	r.load.stop()
+	oldKey := r.replaceRecoveryKey("next")
+	r.waitForBackup()
+	r.kill(r.Region.Nodes...)
+	for _, n := range r.Region.Nodes {
+		must(t, os.RemoveAll(harness.HostDir(n)))
+	}
+	list := filepath.Join(t.TempDir(), "list.destroyed")
+	must(t, os.Link(filepath.Join(r.backups, r.Region.ID+".destroyed"), list))
+	backups := r.scheduledBackups()
+	newest := backups[len(backups)-1]
+
+	n, flags := r.TakeSpare()
+	if _, err := r.Run(n, "backup", "check", newest, "--root-key", oldKey); err == nil {
+		t.Error("the removed key opens a backup from after its removal")
+	}
+	restore := []string{"backup", "restore", newest, "--destroyed", list, "--root-key", r.recoveryKey}
+	r.MustRun(n, append(restore, flags...)...)
+	r.startRestored(n)
+	r.load.verify(t, r.Region.Nodes)
+	r.kill(n)
+
+	n, flags = r.TakeSpare()
+	restore = append([]string{"backup", "restore", oldBackup, "--destroyed", list, "--root-key", oldKey}, flags...)
+	if _, err := r.Run(n, restore...); err == nil || !strings.Contains(err.Error(), "--recovery-key") {
+		t.Fatalf("a restore with only a removed key returns %v", err)
+	}
+	r.MustRun(n, append(restore, "--recovery-key", r.recoveryKey)...)
+	r.startRestored(n)
+	must(t, oldCiphertext.open(t.Context(), r.at(n)))
+	later := filepath.Join(t.TempDir(), "later.backup")
+	r.MustRun(n, "backup", "save", later)
+	r.checkBackups(r.recoveryKey, later)
+	if _, err := r.Run(n, "backup", "check", later, "--root-key", oldKey); err == nil {
+		t.Error("the removed key opens a backup of the restored region")
+	}
+}
+
+// startRestored starts a restored node, and restarts it after its first rotation.
+func (r *region) startRestored(n *node) {
+	r.T.Helper()
+	r.Region.Nodes = nil
+	r.StartMember(n)
+	r.waitForKeyring("the restored region has rotated", func(k protocol.Keyring) bool { return k.Rotation == nil })
+	r.restartAll()
+}
+
+// Each feature that keeps a wrapped secret, or derives a key from the keyring, is started before a rotation and
+// continued after the rotation and a restart.
+func TestFeaturesAcrossRotation(t *testing.T) {
+	r := startRegion(t)
+	features := []struct {
+		name  string
+		begin func(*region) (continued func(*testing.T))
+	}{
+		{"reimport", beginReimport},
+		{"import-token", beginImport},
+		{"audit-log", beginAuditLog},
+		{"linked-region", beginReplication},
+		{"certificates", beginRenewal},
+		{"join-token", beginJoin},
+	}
+	var continuations []func(*testing.T)
+	for _, f := range features {
+		continuations = append(continuations, f.begin(r))
+	}
+	r.rotate()
+	r.finish()
+	for i, f := range features {
+		t.Run(f.name, func(t *testing.T) {
+			r.on(t)
+			continuations[i](t)
+		})
+	}
+}
+
+func beginReimport(r *region) func(*testing.T) {
+	c := r.at(r.Region.Nodes[0])
+	material := randomMaterial()
+	token, err := prepareImport(r.T.Context(), c)
+	must(r.T, err)
+	must(r.T, token.Import(r.T.Context(), c, material))
+	made, err := encrypt(r.T.Context(), c, token.KeyID)
+	must(r.T, err)
+	harness.Must[struct{}](r.T, c, protocol.ActionDeleteKeyMaterial, params{"KeyId": token.KeyID})
+	return func(t *testing.T) {
+		reimport := func(material []byte) error {
+			token, err := harness.GetImportToken(t.Context(), c, token.KeyID)
+			must(t, err)
+			return token.Import(t.Context(), c, material)
+		}
+		if err := reimport(randomMaterial()); err == nil {
+			t.Fatal("the key accepts different material")
+		}
+		must(t, reimport(material))
+		must(t, made.open(t.Context(), c))
+	}
+}
+
+func beginImport(r *region) func(*testing.T) {
+	c := r.at(r.Region.Nodes[0])
+	token, err := prepareImport(r.T.Context(), c)
+	must(r.T, err)
+	return func(t *testing.T) { must(t, token.Import(t.Context(), c, randomMaterial())) }
+}
+
+func beginAuditLog(r *region) func(*testing.T) {
+	n := r.Region.Nodes[0]
+	c := r.at(n)
+	request := params{"KeyId": harness.CreateKey(r.T, c), "Plaintext": "AAAA", "EncryptionContext": `{"customer":"42"}`}
+	harness.Must[struct{}](r.T, c, protocol.ActionEncrypt, request)
+	verify := []string{"audit", "verify"}
+	addCheckpoint := func() {
+		path := filepath.Join(r.T.TempDir(), "checkpoint.txt")
+		must(r.T, os.WriteFile(path, []byte(r.MustRun(n, "audit", "checkpoint")+"\n"), 0o600))
+		verify = append(verify, "--checkpoint", path)
+	}
+	addCheckpoint()
+	return func(t *testing.T) {
+		harness.Must[struct{}](t, c, protocol.ActionEncrypt, request)
+		found := r.MustRun(n, "audit", "search", "--context", "customer=42", "--action", "Encrypt", "--output", "jsonl")
+		if got := strings.Count(found, `"action":"Encrypt"`); got != 2 {
+			t.Errorf("the search finds %d calls, want the one before the rotation and the one after it:\n%s", got, found)
+		}
+		addCheckpoint()
+		for _, member := range r.Region.Nodes {
+			verify = append(verify, filepath.Join(member.DataDir, "audit"))
+		}
+		r.MustRun(n, verify...)
+	}
+}
+
+// beginReplication also rotates the keyring of the replica's region.
+func beginReplication(r *region) func(*testing.T) {
+	peer := r.Layout.Regions[1]
+	r.Start(peer.Nodes...)
+	r.WaitReady(peer.Nodes...)
+	r.Link(r.DirectRoute(r.Region), r.DirectRoute(peer))
+	here := r.at(r.Region.Nodes[0])
+	there := r.at(peer.Nodes[0])
+	id := harness.CreateKey(r.T, here)
+	harness.MustMeridian[struct{}](r.T, here, protocol.ActionReplicateKey, params{"KeyId": id, "Region": peer.ID})
+	first, err := encrypt(r.T.Context(), here, id)
+	must(r.T, err)
+	harness.MustMeridian[struct{}](r.T, there, protocol.ActionRotateKeyring, nil)
+	return func(t *testing.T) {
+		waitForKeyring(t, there, "the other region has rotated", func(k protocol.Keyring) bool {
+			return !k.Rotated.IsZero()
+		})
+		r.Kill(peer.Nodes...)
+		r.Start(peer.Nodes...)
+		r.WaitReady(peer.Nodes...)
+		must(t, first.open(t.Context(), there))
+		eventually(t, "creating a version in both regions", func() error {
+			_, err := here.Call(t.Context(), protocol.ActionCreateKeyVersion, params{"KeyId": id}, nil)
+			return err
+		})
+		second, err := encrypt(t.Context(), here, id)
+		must(t, err)
+		must(t, second.open(t.Context(), there))
+	}
+}
+
+func beginRenewal(r *region) func(*testing.T) {
+	return func(t *testing.T) {
+		n := r.Region.Nodes[0]
+		listen := loadConfig(t, n).Listen
+		old := map[string][]byte{}
+		for _, path := range []string{listen.API.TLS.Cert, listen.Cluster.TLS.Cert} {
+			text, err := os.ReadFile(path)
+			must(t, err)
+			old[path] = text
+		}
+		r.MustRun(n, "cluster", "renew")
+		for path, text := range old {
+			if renewed, err := os.ReadFile(path); err != nil || bytes.Equal(renewed, text) {
+				t.Errorf("%s was not renewed: %v", path, err)
+			}
+		}
+	}
+}
+
+func beginJoin(r *region) func(*testing.T) {
+	token := r.Token()
+	made := r.encryptWithNewKey()
+	return func(t *testing.T) { must(t, made.open(t.Context(), r.at(r.Join(token)))) }
+}
