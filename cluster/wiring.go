@@ -200,6 +200,10 @@ func newCustody(n *Node) *custody.Custody {
 		RequireLevel: func(ctx context.Context, level uint32) error { return n.levels.Require(ctx, level) },
 		MemberIDs:    n.MemberIDs,
 		Statuses:     n.Members,
+		HandOver: func(ctx context.Context) error {
+			_, err := n.membership.TransferLeader(ctx, "", false)
+			return err
+		},
 		Probe: func(ctx context.Context, id string) ([]byte, error) {
 			return n.QueryPeer(ctx, id, probeNodeKeyTopic, nil)
 		},

@@ -21,7 +21,7 @@ type Revocations struct {
 	Known    time.Time       // time of the last list of the state's own data epoch
 	Restored time.Time       // when a later data epoch began, if any did
 	Members  []protocol.Peer // the members named by any of the lists
-	// KeyHolders are the current and former holders of the keyring, from the newest list that names any.
+	// KeyHolders are the current and former holders of the keyring that any of the lists names.
 	KeyHolders []protocol.KeyHolder
 
 	keys             map[crypto.KeyID]store.KeyRevocation
@@ -87,8 +87,8 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 	} else {
 		s.Restored = l.Began
 	}
-	if len(l.KeyHolders) > 0 {
-		s.KeyHolders = l.KeyHolders
+	for _, h := range l.KeyHolders {
+		s.addKeyHolder(h)
 	}
 	s.inventory = l.Inventory
 	if l.Users != nil {
@@ -111,6 +111,25 @@ func (s *Revocations) add(l *RevocationList, state Origin) {
 		}
 	}
 	s.listCount++
+}
+
+// addKeyHolder merges a list's entry for a holder. A later list cannot undo a removal, or the holder's access to a KEK.
+func (s *Revocations) addKeyHolder(h protocol.KeyHolder) {
+	i := slices.IndexFunc(s.KeyHolders, func(other protocol.KeyHolder) bool { return other.KeyID == h.KeyID })
+	if i < 0 {
+		s.KeyHolders = append(s.KeyHolders, h)
+		return
+	}
+	earlier := s.KeyHolders[i]
+	if earlier.WasRemoved() {
+		h.Removed = earlier.Removed
+		h.LeftOut = false
+	}
+	if earlier.ErasedUntilIndex < h.ErasedUntilIndex {
+		h.ErasedUntil = earlier.ErasedUntil
+		h.ErasedUntilIndex = earlier.ErasedUntilIndex
+	}
+	s.KeyHolders[i] = h
 }
 
 // mergeEntries combines the entries of two lists for one key. earlier may be the zero value. An entry without a state

@@ -30,6 +30,8 @@ type Config struct {
 
 	MemberIDs func() []string
 	Statuses  func(context.Context) ([]protocol.MemberStatus, error)
+	// HandOver transfers leadership to a healthy voter.
+	HandOver func(context.Context) error
 	// Probe calls ServeProbe on a member.
 	Probe func(ctx context.Context, id string) ([]byte, error)
 }

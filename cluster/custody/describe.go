@@ -31,18 +31,24 @@ func timeOf(unixMs int64) time.Time {
 	return time.UnixMilli(unixMs).UTC()
 }
 
-func describeHolders(holders []*storepb.KeyHolder) []protocol.KeyHolder {
+// describeHolders describes some of a keyring's current or former holders.
+func describeHolders(content *storepb.KeyringContent, holders []*storepb.KeyHolder) []protocol.KeyHolder {
 	described := make([]protocol.KeyHolder, len(holders))
 	for i, h := range holders {
+		erasedUntil := h.OpensFrom
+		if h.RemovedMs == 0 {
+			erasedUntil = opensFrom(content, h)
+		}
 		described[i] = protocol.KeyHolder{
 			Name:             h.Name,
 			Kind:             holderKinds[h.Kind],
 			KeyID:            h.KeyId,
-			ErasedUntil:      timeOf(h.OpensFrom.GetTimeMs()),
-			ErasedUntilIndex: h.OpensFrom.GetIndex(),
+			ErasedUntil:      timeOf(erasedUntil.GetTimeMs()),
+			ErasedUntilIndex: erasedUntil.GetIndex(),
 			Added:            timeOf(h.AddedMs),
 			Proved:           timeOf(h.ProvedMs),
 			Removed:          timeOf(h.RemovedMs),
+			LeftOut:          h.LeftOut,
 		}
 	}
 	return described
@@ -50,7 +56,7 @@ func describeHolders(holders []*storepb.KeyHolder) []protocol.KeyHolder {
 
 // DescribeHolders returns the current holders of a keyring, followed by the former ones.
 func DescribeHolders(content *storepb.KeyringContent) []protocol.KeyHolder {
-	return describeHolders(slices.Concat(content.GetHolders(), content.GetFormerHolders()))
+	return describeHolders(content, slices.Concat(content.Holders, content.FormerHolders))
 }
 
 // currentHolders returns the holders, or the root key if the keyring has format 1.
@@ -60,7 +66,7 @@ func (d *draft) currentHolders() []protocol.KeyHolder {
 		root.Added = d.region.Created
 		return []protocol.KeyHolder{root}
 	}
-	holders := describeHolders(d.Content.Holders)
+	holders := describeHolders(d.Content, d.Content.Holders)
 	slices.SortFunc(holders, func(a, b protocol.KeyHolder) int { return strings.Compare(a.Name, b.Name) })
 	return holders
 }
@@ -112,7 +118,7 @@ func (c *Custody) Describe(ctx context.Context) (*protocol.Keyring, error) {
 	k := &protocol.Keyring{
 		Generation:    d.Generation,
 		Holders:       d.currentHolders(),
-		FormerHolders: describeHolders(d.Content.FormerHolders),
+		FormerHolders: describeHolders(d.Content, d.Content.FormerHolders),
 		Rotation:      describeRotation(d.Content, d.members),
 		Rotated:       timeOf(d.Content.RotatedMs),
 	}
@@ -166,17 +172,15 @@ func (c *Custody) Erasure(ctx context.Context, id crypto.KeyID) (*protocol.Erasu
 }
 
 func (d *draft) erasure(destroyed *store.Destruction) *protocol.Erasure {
-	// Until a rotation has ended, a node may still have a key file from before it.
-	rotation := d.Content.Rotation
-	nodesMayOpen := rotation != nil && rotation.OldestKek.GetIndex() < destroyed.Index
-	isErasedFor := func(h protocol.KeyHolder) bool {
-		mayHaveOldFile := nodesMayOpen && h.Kind == protocol.HolderNode && h.Removed.IsZero()
-		return h.ErasedUntilIndex >= destroyed.Index && !mayHaveOldFile
+	isErasedFor := func(h protocol.KeyHolder) bool { return h.ErasedUntilIndex >= destroyed.Index }
+	oldestKEK := d.Content.OldestKek
+	if rotation := d.Content.Rotation; rotation != nil {
+		oldestKEK = rotation.OldestKek
 	}
 	return &protocol.Erasure{
 		Destroyed:     destroyed.Time,
 		Holders:       slices.DeleteFunc(d.currentHolders(), isErasedFor),
-		FormerHolders: slices.DeleteFunc(describeHolders(d.Content.FormerHolders), isErasedFor),
-		NeedsRotation: nodesMayOpen || d.Content.OldestKek.GetIndex() < destroyed.Index,
+		FormerHolders: slices.DeleteFunc(describeHolders(d.Content, d.Content.FormerHolders), isErasedFor),
+		NeedsRotation: oldestKEK.GetIndex() < destroyed.Index,
 	}
 }

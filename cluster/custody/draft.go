@@ -75,6 +75,26 @@ func find(holders []*storepb.KeyHolder, matches func(*storepb.KeyHolder) bool) *
 	return nil
 }
 
+func without(holders []*storepb.KeyHolder, h *storepb.KeyHolder) []*storepb.KeyHolder {
+	return slices.DeleteFunc(holders, func(other *storepb.KeyHolder) bool { return other == h })
+}
+
+func earlier(a, b *storepb.StatePosition) *storepb.StatePosition {
+	if b.GetIndex() < a.GetIndex() {
+		return b
+	}
+	return a
+}
+
+// opensFrom returns the position up to which material is erased for a current holder. Until a rotation has ended, a
+// node may still have a key file from before it.
+func opensFrom(content *storepb.KeyringContent, h *storepb.KeyHolder) *storepb.StatePosition {
+	if rotation := content.Rotation; rotation != nil && isNodeKey(h) {
+		return earlier(h.OpensFrom, rotation.OldestKek)
+	}
+	return h.OpensFrom
+}
+
 func isNodeKey(h *storepb.KeyHolder) bool { return h.GetKind() == storepb.KeyHolder_NODE }
 
 // nodeKey returns the holder that is a node's key, or nil.
@@ -119,7 +139,8 @@ func (d *draft) add(name string, kind storepb.KeyHolder_Kind, key seal.Holder) (
 	if other := findByKey(d.Content.Holders, key.KeyID); other != nil {
 		return nil, reject("the key %s is already the holder %s", key.KeyID, other.Name)
 	}
-	if former := findByKey(d.Content.FormerHolders, key.KeyID); former != nil {
+	former := findByKey(d.Content.FormerHolders, key.KeyID)
+	if former != nil && !former.LeftOut {
 		return nil, reject("the key %s was removed as the holder %s, and cannot return: generate a new key with "+
 			"meridian seal keygen", key.KeyID, former.Name)
 	}
@@ -136,6 +157,10 @@ func (d *draft) add(name string, kind storepb.KeyHolder_Kind, key seal.Holder) (
 	if rotation := d.Content.Rotation; rotation != nil {
 		h.OpensFrom = rotation.OldestKek
 	}
+	if former != nil {
+		h.OpensFrom = earlier(h.OpensFrom, former.OpensFrom)
+		d.Content.FormerHolders = without(d.Content.FormerHolders, former)
+	}
 	if !isNodeKey(h) {
 		h.ProvedMs = h.AddedMs
 		d.needsBackup = true
@@ -146,12 +171,11 @@ func (d *draft) add(name string, kind storepb.KeyHolder_Kind, key seal.Holder) (
 }
 
 // drop takes a holder off the list, without a trace.
-func (d *draft) drop(h *storepb.KeyHolder) {
-	d.Content.Holders = slices.DeleteFunc(d.Content.Holders, func(other *storepb.KeyHolder) bool { return other == h })
-}
+func (d *draft) drop(h *storepb.KeyHolder) { d.Content.Holders = without(d.Content.Holders, h) }
 
 // remove makes a holder a former one.
 func (d *draft) remove(h *storepb.KeyHolder) {
+	h.OpensFrom = opensFrom(d.Content, h)
 	d.drop(h)
 	d.addFormer(h)
 	d.note("remove holder %s (%s)", h.Name, h.KeyId)
@@ -165,41 +189,49 @@ func (d *draft) addFormer(h *storepb.KeyHolder) {
 	former := append(d.Content.FormerHolders, h)
 	if len(former) > maxFormerHolders {
 		merged := &storepb.KeyHolder{Name: mergedHolders, Kind: former[0].Kind, RemovedMs: former[1].RemovedMs}
-		merged.OpensFrom = former[0].OpensFrom
-		if former[1].OpensFrom.GetIndex() < merged.OpensFrom.GetIndex() {
-			merged.OpensFrom = former[1].OpensFrom
-		}
+		merged.OpensFrom = earlier(former[0].OpensFrom, former[1].OpensFrom)
 		former = slices.Replace(former, 0, 2, merged)
 	}
 	d.Content.FormerHolders = former
 }
 
-// setNodeKey makes a key the holder for a node. deletes is the id of the key that the node will delete afterwards. Any
-// other key that the node had becomes a former holder, because a copy of it may remain.
-func (d *draft) setNodeKey(id string, key seal.Holder, deletes string) error {
-	if !slices.Contains(d.members, id) {
-		return reject("%s is not a member of the region", id)
+// newNodeKey is a key that is to become the holder for a node.
+type newNodeKey struct {
+	seal.Holder
+	node string
+	// notBefore is a generation that existed before the key did, or 0 if none is known.
+	notBefore uint64
+	// deletes is the id of the key whose file the node will delete afterwards, if any.
+	deletes string
+}
+
+// setNodeKey makes a key the holder for its node. A previous key that the node will not delete counts as removed,
+// because a copy of it may be anywhere.
+func (d *draft) setNodeKey(key newNodeKey) error {
+	if !slices.Contains(d.members, key.node) {
+		return reject("%s is not a member of the region", key.node)
 	}
-	old := d.nodeKey(id)
-	isReplacement := old != nil && old.KeyId == deletes
+	old := d.nodeKey(key.node)
+	isLost := old != nil && old.KeyId != key.deletes
 	switch {
 	case old.GetKeyId() == key.KeyID:
 		return nil
-	case isReplacement:
-		d.drop(old)
-	case old != nil:
+	case isLost:
 		d.remove(old)
+	case old != nil:
+		d.drop(old)
 	}
-	h, err := d.add(NodeHolderPrefix+id, storepb.KeyHolder_NODE, key)
+	h, err := d.add(NodeHolderPrefix+key.node, storepb.KeyHolder_NODE, key.Holder)
 	if err != nil {
 		return err
 	}
-	switch rotation := d.Content.Rotation; {
-	case rotation == nil:
-	case isReplacement && old.Stale: // the node was asked for this key after the last retirement
+	// An older key may have leaked with its predecessor, or have been given a retired KEK by an attempt that failed.
+	h.Stale = key.notBefore < d.Content.Rotation.GetAskedAt()
+	if !h.Stale {
 		h.OpensFrom = d.Content.OldestKek
-	default:
-		h.Stale = rotation.Step != storepb.KeyringRotation_REPLACE_NODE_KEYS
+	}
+	if isLost {
+		return d.shutOutFormerHolders()
 	}
 	return nil
 }
@@ -245,6 +277,7 @@ func (d *draft) startRotation() {
 
 func (d *draft) requireNewNodeKeys(step storepb.KeyringRotation_Step) {
 	d.Content.Rotation.Step = step
+	d.Content.Rotation.AskedAt = d.Generation + 1
 	for _, h := range d.Content.Holders {
 		h.Stale = isNodeKey(h)
 	}

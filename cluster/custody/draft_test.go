@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
@@ -33,6 +34,7 @@ func newDraft() *draft {
 		Keyring: &keys.Keyring{Content: new(storepb.KeyringContent), Generation: 1},
 		region:  store.Region{Region: "r1"},
 		members: []string{"n1"},
+		now:     time.Now(),
 	}
 }
 
@@ -52,18 +54,18 @@ func TestMergedFormerHoldersStillCountAgainstErasure(t *testing.T) {
 }
 
 // An earlier attempt to add such a key may be in the log, with the KEK that has been retired since.
-func TestFirstNodeKeyAfterARetirementIsReplacedAgain(t *testing.T) {
+func TestNodeKeyFromBeforeARetirementIsReplacedAgain(t *testing.T) {
 	d := newDraft()
 	d.Content.OldestKek = &storepb.StatePosition{Index: 100}
-	d.Content.Rotation = &storepb.KeyringRotation{Step: storepb.KeyringRotation_REPLACE_NODE_KEYS_AGAIN}
+	d.Content.Rotation = &storepb.KeyringRotation{Step: storepb.KeyringRotation_REPLACE_NODE_KEYS_AGAIN, AskedAt: 7}
 	first := newHolder(t)
-	if err := d.setNodeKey("n1", first, ""); err != nil {
+	if err := d.setNodeKey(newNodeKey{Holder: first, node: "n1", notBefore: 6}); err != nil {
 		t.Fatal(err)
 	}
 	if h := d.nodeKey("n1"); !h.Stale || h.OpensFrom.GetIndex() != 0 {
 		t.Errorf("the first key is stale: %v, and opens from %v", h.Stale, h.OpensFrom)
 	}
-	if err := d.setNodeKey("n1", newHolder(t), first.KeyID); err != nil {
+	if err := d.setNodeKey(newNodeKey{newHolder(t), "n1", 7, first.KeyID}); err != nil {
 		t.Fatal(err)
 	}
 	if h := d.nodeKey("n1"); h.Stale || h.OpensFrom.GetIndex() != 100 || len(d.Content.FormerHolders) > 0 {
@@ -71,6 +73,11 @@ func TestFirstNodeKeyAfterARetirementIsReplacedAgain(t *testing.T) {
 	}
 	if e := d.erasure(&store.Destruction{Index: 50}); len(e.Holders) != 1 || !e.NeedsRotation {
 		t.Errorf("before the node is known to have deleted its old key, the erasure is %+v", e)
+	}
+	d.remove(d.nodeKey("n1"))
+	d.finishRotation()
+	if e := d.erasure(&store.Destruction{Index: 50}); len(e.FormerHolders) != 1 {
+		t.Errorf("after the node was removed with its old key, the erasure is %+v", e)
 	}
 }
 

@@ -22,7 +22,8 @@ var statusGauges = []statusGauge{
 		func(s *protocol.KeyringStatus) float64 { return float64(min(len(s.NodeKeyError), 1)) },
 	},
 	{
-		"meridian_keyring_rotation_started_timestamp_seconds", "When the running rotation of the keyring began; 0 if none is running.",
+		"meridian_keyring_rotation_started_timestamp_seconds",
+		"When the running rotation of the keyring began; 0 if none is running.",
 		func(s *protocol.KeyringStatus) float64 {
 			if s.Rotation == nil {
 				return 0
@@ -35,7 +36,8 @@ var statusGauges = []statusGauge{
 // RegisterMetrics registers the node's metrics about the keyring. They are 0 while the node is sealed.
 func (c *Custody) RegisterMetrics(registerer prometheus.Registerer) {
 	for _, g := range statusGauges {
-		registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: g.name, Help: g.help}, func() float64 {
+		options := prometheus.GaugeOpts{Name: g.name, Help: g.help}
+		registerer.MustRegister(prometheus.NewGaugeFunc(options, func() float64 {
 			if s := c.Status(); s != nil {
 				return g.value(s)
 			}

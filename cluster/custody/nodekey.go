@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"time"
 
@@ -17,7 +19,7 @@ import (
 // VerifyInterval is the time between two tests of a node key's file and provider.
 const VerifyInterval = 24 * time.Hour
 
-// hostStatus is what the node has found out about the keys on its host.
+// hostStatus holds the results of the last check of the host's keys.
 type hostStatus struct {
 	nodeKeyError string
 	pathKeyID    string // of the key at seal.path; empty if there is none
@@ -63,6 +65,7 @@ type nodeKeyKeeper struct {
 	*Custody
 	key       *seal.NodeKey // nil if the node has none
 	verifyDue bool
+	prepared  newNodeKey // the last key that this process has generated
 }
 
 // runOnce brings the node key up to date, publishes the result, and reports whether nothing is left to do.
@@ -111,15 +114,32 @@ func (k *nodeKeyKeeper) reconcile(ctx context.Context) error {
 	if _, pending := k.key.Loaded(); listed != nil && pending.ID == listed.KeyId { // it could not be committed
 		return nodeKeyError{errUnusable}
 	}
-	next, err := k.key.Prepare(ctx)
+	next, err := k.prepare(ctx, d.Generation)
 	if err != nil {
 		return nodeKeyError{err}
 	}
-	if errUnusable != nil && listed != nil {
-		k.cfg.Logger.Warn("replacing the node key, because it is unusable", "event", "node_key_lost", "error", errUnusable)
+	if k.key.IsOnDisk(listed.GetKeyId()) {
+		next.deletes = listed.KeyId
+	} else if listed != nil {
+		k.cfg.Logger.Warn("replacing the node key, because it is lost", "event", "node_key_lost", "error", errUnusable)
 	}
 	// The change of the keyring wakes KeepNodeKey, which then adopts the key.
-	return k.edit(ctx, false, func(d *draft) error { return d.setNodeKey(k.cfg.NodeID, next, current.ID) })
+	return k.edit(ctx, false, func(d *draft) error { return d.setNodeKey(next) })
+}
+
+// prepare returns the successor of the node key. generation is that of the keyring now.
+func (k *nodeKeyKeeper) prepare(ctx context.Context, generation uint64) (newNodeKey, error) {
+	_, errFile := os.Lstat(k.key.Path() + seal.PendingSuffix)
+	_, pending := k.key.Loaded()
+	holder, err := k.key.Prepare(ctx)
+	if err != nil || holder.KeyID == k.prepared.KeyID {
+		return k.prepared, err
+	}
+	k.prepared = newNodeKey{Holder: holder, node: k.cfg.NodeID}
+	if errors.Is(errFile, fs.ErrNotExist) && pending.ID == "" { // so the key has just been generated
+		k.prepared.notBefore = generation
+	}
+	return k.prepared, nil
 }
 
 // adopt makes the key that the keyring lists the node's current key. It returns an error if the node could not load

@@ -81,8 +81,15 @@ func (d *draft) markProved(h *storepb.KeyHolder) {
 func (c *Custody) Remove(ctx context.Context, r Request, dryRun bool) error {
 	return c.editAsOperator(ctx, dryRun, func(d *draft) error {
 		request, err := openRequest[removal](d, purposeRemove, r)
-		if err != nil || findByKey(d.Content.FormerHolders, request.KeyID) != nil {
+		if err != nil {
 			return err
+		}
+		if former := findByKey(d.Content.FormerHolders, request.KeyID); former != nil {
+			if former.LeftOut {
+				former.LeftOut = false
+				d.note("remove holder %s (%s)", former.Name, former.KeyId)
+			}
+			return nil
 		}
 		statuses, err := c.cfg.Statuses(ctx)
 		if err != nil {
@@ -134,17 +141,20 @@ func (d *draft) mayDependOn(h *storepb.KeyHolder, id string, status *protocol.No
 	return (isShared || isOnHost) && (own == nil || own.KeyId != k.NodeKeyID || k.NodeKeyError != "")
 }
 
-// Rotate starts a rotation, unless one is running. It first checks that every member can write a node key. With
+// Rotate starts a rotation, and reports whether none was running. A running rotation starts over, because a key may
+// have leaked or been destroyed since it began. Rotate first checks that every member can write a node key. With
 // giveUpDamaged, the rotation retires the old KEKs although some secrets do not unwrap.
 func (c *Custody) Rotate(ctx context.Context, giveUpDamaged, dryRun bool) (started bool, err error) {
+	probed := false
 	err = c.editAsOperator(ctx, dryRun, func(d *draft) error {
-		started = d.Content.Rotation == nil
-		if started {
+		if !probed {
 			if err := c.probeMembers(ctx, d.members); err != nil {
 				return err
 			}
-			d.startRotation()
+			probed = true
 		}
+		started = d.Content.Rotation == nil
+		d.startRotation()
 		if giveUpDamaged && !d.Content.Rotation.GiveUpDamaged {
 			d.Content.Rotation.GiveUpDamaged = true
 			d.note("give up damaged secrets")
@@ -225,7 +235,7 @@ func (c *Custody) Found(ctx context.Context, recovery seal.Holder) error {
 		if _, err := d.add(defaultRecoveryName, storepb.KeyHolder_RECOVERY, recovery); err != nil {
 			return err
 		}
-		return d.setNodeKey(c.cfg.NodeID, own, "")
+		return d.setNodeKey(newNodeKey{Holder: own, node: c.cfg.NodeID})
 	})
 }
 
@@ -233,7 +243,23 @@ const defaultRecoveryName = "recovery"
 
 // AddNodeKey makes a key the node key of a host that is joining, and that the desired membership already lists.
 func (c *Custody) AddNodeKey(ctx context.Context, id string, key seal.Holder) error {
-	return c.edit(ctx, false, func(d *draft) error { return d.setNodeKey(id, key, "") })
+	return c.edit(ctx, false, func(d *draft) error { return d.setNodeKey(newNodeKey{Holder: key, node: id}) })
+}
+
+// AdmitWithSharedKey checks that the shared key of a joining host is still a holder. The desired membership must list
+// the host already. It writes a new generation, so that a concurrent removal of that key has to notice the host.
+func (c *Custody) AdmitWithSharedKey(ctx context.Context, id, keyID string) error {
+	return c.edit(ctx, false, func(d *draft) error {
+		if d.Generation == 0 {
+			return nil
+		}
+		h := findByKey(d.Content.Holders, keyID)
+		if h == nil {
+			return reject("the shared key %s has just been removed", keyID)
+		}
+		d.note("admit %s with holder %s (%s)", id, h.Name, keyID)
+		return nil
+	})
 }
 
 // KindOf returns the kind of the current holder with a key id, or "" if there is none. In a keyring of format 1, every

@@ -37,19 +37,26 @@ func (r *Reset) IsNeeded() bool {
 	return r.Keyring.Generation > 0 || len(r.Listed) > 0 || r.RecoveryKey != nil
 }
 
-// Holders returns the shared and recovery keys that the region will have, or ErrNoHolder. It writes nothing.
-func (r *Reset) Holders(now time.Time) ([]protocol.KeyHolder, error) {
+// Holders returns the shared and recovery keys that the region will have, or ErrNoHolder. It also returns those that
+// the region had later, and that it loses although no operator has removed them. It writes nothing.
+func (r *Reset) Holders(now time.Time) (kept, leftOut []protocol.KeyHolder, err error) {
 	d, err := r.draft(now)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer d.Close()
-	return describeHolders(d.operatorKeys()), nil
+	leftOut = slices.DeleteFunc(describeHolders(d.Content, d.Content.FormerHolders), func(h protocol.KeyHolder) bool {
+		return !h.LeftOut || r.findListed(h.KeyID) == nil
+	})
+	return describeHolders(d.Content, d.operatorKeys()), leftOut, nil
 }
 
 // Command writes the next node key, and returns the new keyring. The node adopts that key at its start. index is the
 // log index of the new region's first state.
 func (r *Reset) Command(ctx context.Context, index uint64, now time.Time) (*storepb.SetKeyring, error) {
+	if r.Host.NodeKey != nil {
+		_ = r.Host.NodeKey.Load(ctx) // a key that does not load counts as lost
+	}
 	d, err := r.draft(now)
 	if err != nil {
 		return nil, err
@@ -61,7 +68,7 @@ func (r *Reset) Command(ctx context.Context, index uint64, now time.Time) (*stor
 	if r.Host.NodeKey != nil {
 		key, err := r.Host.NodeKey.Prepare(ctx)
 		if err == nil {
-			err = d.setNodeKey(r.NodeID, key, "")
+			err = d.setNodeKey(newNodeKey{Holder: key, node: r.NodeID})
 		}
 		if err != nil {
 			return nil, err
@@ -93,7 +100,7 @@ func (r *Reset) selectHolders(d *draft) error {
 	}
 	for _, h := range slices.Clone(d.Content.Holders) {
 		switch {
-		case h.Name == NodeHolderPrefix+r.NodeID: // a survivor replaces its key, and deletes it
+		case r.isOwn(h.KeyId):
 			d.drop(h)
 		case isNodeKey(h), len(r.Listed) > 0 && r.findListed(h.KeyId) == nil:
 			d.remove(h)
@@ -104,12 +111,15 @@ func (r *Reset) selectHolders(d *draft) error {
 			return err
 		}
 	}
-	// The holders that came after the data still open the backups of their time.
-	for _, h := range r.Listed {
-		isOwn := h.Name == NodeHolderPrefix+r.NodeID && h.Removed.IsZero()
-		isKnown := findByKey(d.Content.Holders, h.KeyID) != nil || findByKey(d.Content.FormerHolders, h.KeyID) != nil
-		if !isOwn && !isKnown {
-			d.addFormer(formerHolder(h))
+	for _, listed := range r.Listed {
+		h := formerHolder(listed)
+		known := findByKey(slices.Concat(d.Content.Holders, d.Content.FormerHolders), h.KeyId)
+		switch {
+		case known != nil: // another restore may have given it an older KEK
+			known.OpensFrom = earlier(known.OpensFrom, h.OpensFrom)
+			known.LeftOut = known.LeftOut && h.LeftOut
+		case !r.isOwn(h.KeyId): // it came after the data, and still opens the backups of its time
+			d.addFormer(h)
 		}
 	}
 	if len(d.operatorKeys()) == 0 {
@@ -118,9 +128,18 @@ func (r *Reset) selectHolders(d *draft) error {
 	return nil
 }
 
-// findListed returns the current holder that the list has for a key, or nil.
+// isOwn reports whether a key is in one of this host's node key files, which the node replaces and deletes.
+func (r *Reset) isOwn(keyID string) bool {
+	if r.Host.NodeKey == nil {
+		return false
+	}
+	_, pending := r.Host.NodeKey.Loaded()
+	return keyID != "" && keyID == pending.ID || r.Host.NodeKey.IsOnDisk(keyID)
+}
+
+// findListed returns the holder that the list has for a key, or nil if it has none or the holder has been removed.
 func (r *Reset) findListed(keyID string) *protocol.KeyHolder {
-	i := slices.IndexFunc(r.Listed, func(h protocol.KeyHolder) bool { return h.KeyID == keyID && h.Removed.IsZero() })
+	i := slices.IndexFunc(r.Listed, func(h protocol.KeyHolder) bool { return h.KeyID == keyID && !h.WasRemoved() })
 	if i < 0 {
 		return nil
 	}
@@ -157,5 +176,6 @@ func formerHolder(h protocol.KeyHolder) *storepb.KeyHolder {
 		OpensFrom: &storepb.StatePosition{Index: h.ErasedUntilIndex, TimeMs: unixMs(h.ErasedUntil)},
 		AddedMs:   unixMs(h.Added),
 		RemovedMs: unixMs(h.Removed),
+		LeftOut:   h.Kind != protocol.HolderNode && !h.WasRemoved(),
 	}
 }

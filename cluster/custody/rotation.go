@@ -2,6 +2,7 @@ package custody
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,6 +17,8 @@ const (
 	retryInterval   = time.Second
 	damagedInterval = time.Minute // each look reads every secret
 	idleInterval    = time.Hour
+	// sealedPatience is how long a leader may be sealed before it hands over, in a region with key holders.
+	sealedPatience = 3 * time.Second
 )
 
 // MembersChanged tells the leader that a node may have been removed. It does not block.
@@ -57,7 +60,9 @@ func (c *Custody) reportFailure(err error) {
 
 // advance takes the next step that is possible, and returns when to look again.
 func (c *Custody) advance(ctx context.Context) (delay time.Duration, err error) {
-	if generation, _ := c.cfg.Keys.Content(); generation == 0 { // the node is sealed, or the keyring has no holders
+	if generation, content := c.cfg.Keys.Content(); content == nil {
+		return sealedPatience, c.handOverIfStillSealed(ctx)
+	} else if generation == 0 {
 		return idleInterval, nil
 	}
 	if err := c.edit(ctx, false, (*draft).dropRemovedNodes); err != nil {
@@ -93,16 +98,33 @@ func (c *Custody) advance(ctx context.Context) (delay time.Duration, err error) 
 	})
 }
 
+// handOverIfStillSealed makes another voter the leader unless this node is unsealed soon. A sealed leader could neither
+// shut out a removed node nor check the other nodes' changes of the keyring.
+func (c *Custody) handOverIfStillSealed(ctx context.Context) error {
+	if err := wait.Sleep(ctx, sealedPatience, c.cfg.Keys.Changed()); err != nil || !c.cfg.Keys.Sealed() {
+		return err
+	}
+	region, _, err := c.cfg.State().Region()
+	if err != nil || region.Keyring.Generation == 0 {
+		return err
+	}
+	if err := c.cfg.HandOver(ctx); err != nil {
+		return fmt.Errorf("the leader is sealed, and cannot hand over: %w", err)
+	}
+	return nil
+}
+
 // withOldKeyFile returns the members that are not known to have deleted the node key that they have replaced.
 func (d *draft) withOldKeyFile(statuses []protocol.MemberStatus) []string {
 	return slices.DeleteFunc(slices.Clone(d.members), func(id string) bool {
 		own := d.nodeKey(id)
 		status := statusOf(statuses, id)
-		return own != nil && !own.Stale && status != nil && status.Keyring != nil && status.Keyring.NodeKeyID == own.KeyId
+		hasReported := status != nil && status.Keyring != nil
+		return own != nil && !own.Stale && hasReported && status.Keyring.NodeKeyID == own.KeyId
 	})
 }
 
-// rewrapAndRetire rewraps all secrets under the current KEK of d, and retires the older KEKs if none is needed any more.
+// rewrapAndRetire rewraps all secrets under the current KEK of d, and then retires the older KEKs.
 func (c *Custody) rewrapAndRetire(ctx context.Context, d *draft) (delay time.Duration, err error) {
 	r := newRewrapper(c, d)
 	if done, err := r.rewrapAll(ctx); err != nil || !done {
@@ -117,7 +139,8 @@ func (c *Custody) rewrapAndRetire(ctx context.Context, d *draft) (delay time.Dur
 		return damagedInterval, nil
 	}
 	return 0, c.edit(ctx, false, func(d *draft) error {
-		if _, current := d.Epochs(); current != r.current || d.Content.Rotation.GetStep() != storepb.KeyringRotation_REWRAP {
+		_, current := d.Epochs()
+		if current != r.current || d.Content.Rotation.GetStep() != storepb.KeyringRotation_REWRAP {
 			return nil
 		}
 		if r.progress.Damaged > 0 {

@@ -3,6 +3,7 @@ package seal
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,8 @@ const (
 	// PendingSuffix is appended to the path of a node key to name its successor, until the keyring lists that key.
 	PendingSuffix = ".new"
 
-	protectedFormat = "meridian-node-key/1"
+	protectedFormat     = "meridian-node-key/1"
+	maxNodeKeyFileBytes = 2 * MaxProtectedBytes
 )
 
 // protectedFile is the content of a node key file that a Protector has encrypted. Without a Protector, a node key file
@@ -53,7 +55,7 @@ type protectedFile struct {
 // is safe for concurrent use.
 //
 // A replacement has three steps, and can be resumed after a crash at any point: Prepare writes the successor beside the
-// key, the caller adds it to the keyring, and Commit moves it over the old key.
+// key, the caller adds it to the keyring, and Commit writes it over the old key.
 type NodeKey struct {
 	path      string
 	protector Protector
@@ -68,6 +70,16 @@ type NodeKey struct {
 type loadedKey struct {
 	*Key
 	protection string
+	protected  []byte // the content of its file, if that is encrypted
+	fileHash   [sha256.Size]byte
+}
+
+// fileText returns the content for the key's file without calling the protector. The caller must wipe it.
+func (k *loadedKey) fileText() (crypto.Secret, error) {
+	if k.protected != nil {
+		return bytes.Clone(k.protected), nil
+	}
+	return k.Text()
 }
 
 // NewNodeKey returns the node key that is stored at path, without reading it. protector may be nil.
@@ -163,6 +175,9 @@ func (n *NodeKey) Prepare(ctx context.Context) (Holder, error) {
 	defer n.lockFiles()()
 	path := n.path + PendingSuffix
 	k, err := n.read(ctx, path)
+	if _, pending := n.Loaded(); err == nil && pending.ID != "" && pending.ID != k.id {
+		err = errors.Join(errNoFile, k.Close()) // another key has taken the place of the one that may have been proposed
+	}
 	if err != nil && !errors.Is(err, errNoFile) {
 		// The successor counts as unusable only if it still fails after the protector has been seen to work.
 		if err := n.probe(ctx); err != nil {
@@ -194,21 +209,44 @@ func (n *NodeKey) rewriteSuccessor(ctx context.Context, path string) (*loadedKey
 	return n.write(ctx, path, pending.Key)
 }
 
-// Commit makes the successor the node's key, and deletes the old key. The keyring must list the successor.
+// Commit makes the successor the node's key, and deletes the old key. The keyring must list the successor. Commit
+// writes the key from memory, because its file may have changed since it was proposed.
 func (n *NodeKey) Commit() error {
 	defer n.lockFiles()()
-	if err := os.Rename(n.path+PendingSuffix, n.path); err != nil {
+	n.mu.Lock()
+	next := n.pending
+	n.mu.Unlock()
+	if next == nil {
+		return errNoNodeKey
+	}
+	text, err := next.fileText()
+	defer text.Wipe()
+	if err == nil {
+		err = durable.WriteFile(n.path, text, 0o600)
+	}
+	if err == nil {
+		err = os.RemoveAll(n.path + PendingSuffix)
+	}
+	if err != nil {
 		return fmt.Errorf("node key %s: %w", n.path, err)
 	}
+	next.fileHash = sha256.Sum256(text)
+	n.set(&n.current, next)
 	n.mu.Lock()
-	old := n.current
-	n.current = n.pending
 	n.pending = nil
 	n.mu.Unlock()
-	if old != nil {
-		_ = old.Close() // it cannot fail
-	}
 	return durable.SyncDir(filepath.Dir(n.path))
+}
+
+// IsOnDisk reports whether a key is the loaded one, and its file is unchanged. Commit then deletes that key. Otherwise
+// the file may have been moved elsewhere.
+func (n *NodeKey) IsOnDisk(keyID string) bool {
+	defer n.lockFiles()()
+	text, err := bounded.ReadFile(n.path, maxNodeKeyFileBytes)
+	defer clear(text)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return err == nil && n.current != nil && n.current.id == keyID && n.current.fileHash == sha256.Sum256(text)
 }
 
 // Install writes a key as the node's key, replacing any other. It is for a host on which no node has run yet.
@@ -322,17 +360,18 @@ func (n *NodeKey) read(ctx context.Context, path string) (*loadedKey, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := bounded.Read(f, path, 2*MaxProtectedBytes)
+	text, err := bounded.Read(f, path, maxNodeKeyFileBytes)
 	defer clear(text)
 	if err != nil {
 		return nil, err
 	}
-	k := &loadedKey{protection: fileProviderName}
+	k := &loadedKey{protection: fileProviderName, fileHash: sha256.Sum256(text)}
 	if !bytes.HasPrefix(text, []byte("{")) {
 		k.Key, err = newKey(readKey(path, bytes.NewReader(text)))
 		return k, err
 	}
 	k.protection = n.Name()
+	k.protected = bytes.Clone(text)
 	if k.Key, err = newKey(n.decode(ctx, text)); err != nil {
 		return nil, fmt.Errorf("node key %s: %w", path, err)
 	}

@@ -264,3 +264,22 @@ func FuzzDecodeNodeKey(f *testing.F) {
 		}
 	})
 }
+
+func TestNodeKeyCommitsTheProposedKeyWhateverItsFileHas(t *testing.T) {
+	for name, change := range map[string]func(path string) error{
+		"removed":  os.Remove,
+		"replaced": func(path string) error { return errors.Join(os.Remove(path), GenerateFile(path)) },
+	} {
+		n, old := installed(t, &xorProtector{key: 1})
+		proposed, err := n.Prepare(t.Context())
+		if err := errors.Join(err, change(n.Path()+PendingSuffix)); err != nil || !n.IsOnDisk(old.KeyID) {
+			t.Fatalf("the old key is not on disk: %v", err)
+		}
+		if err := n.Commit(); err != nil || !n.IsOnDisk(proposed.KeyID) {
+			t.Fatalf("%s: the new key is not on disk: %v", name, err)
+		}
+		if n, err := restarted(t, n, &xorProtector{key: 1}); err != nil || !opens(t, n, proposed) || opens(t, n, old) {
+			t.Errorf("%s: after a restart, the node must have only the new key: %v", name, err)
+		}
+	}
+}

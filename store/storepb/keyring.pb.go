@@ -284,11 +284,13 @@ type KeyHolder struct {
 	PublicKey []byte                 `protobuf:"bytes,4,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"` // the root key is encrypted to it
 	AuthKey   []byte                 `protobuf:"bytes,5,opt,name=auth_key,json=authKey,proto3" json:"auth_key,omitempty"`       // authenticates the holder's copy of the root key
 	// The position of the oldest KEK that the holder was ever given. It cannot open material destroyed up to there.
-	OpensFrom     *StatePosition `protobuf:"bytes,6,opt,name=opens_from,json=opensFrom,proto3" json:"opens_from,omitempty"`
-	AddedMs       int64          `protobuf:"varint,7,opt,name=added_ms,json=addedMs,proto3" json:"added_ms,omitempty"`
-	ProvedMs      int64          `protobuf:"varint,8,opt,name=proved_ms,json=provedMs,proto3" json:"proved_ms,omitempty"`    // when an operator last showed the key
-	RemovedMs     int64          `protobuf:"varint,9,opt,name=removed_ms,json=removedMs,proto3" json:"removed_ms,omitempty"` // only for a former holder
-	Stale         bool           `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`                         // the running rotation waits for the node to replace this key
+	OpensFrom *StatePosition `protobuf:"bytes,6,opt,name=opens_from,json=opensFrom,proto3" json:"opens_from,omitempty"`
+	AddedMs   int64          `protobuf:"varint,7,opt,name=added_ms,json=addedMs,proto3" json:"added_ms,omitempty"`
+	ProvedMs  int64          `protobuf:"varint,8,opt,name=proved_ms,json=provedMs,proto3" json:"proved_ms,omitempty"`    // when an operator last showed the key
+	RemovedMs int64          `protobuf:"varint,9,opt,name=removed_ms,json=removedMs,proto3" json:"removed_ms,omitempty"` // only for a former holder
+	Stale     bool           `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`                         // the running rotation waits for the node to replace this key
+	// Only for a former holder: no operator has removed it, but a restore went back to before it was added.
+	LeftOut       bool `protobuf:"varint,11,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +395,13 @@ func (x *KeyHolder) GetStale() bool {
 	return false
 }
 
+func (x *KeyHolder) GetLeftOut() bool {
+	if x != nil {
+		return x.LeftOut
+	}
+	return false
+}
+
 // KeyringRotation is the progress of a rotation.
 type KeyringRotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -400,6 +409,8 @@ type KeyringRotation struct {
 	StartedMs     int64                  `protobuf:"varint,2,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
 	OldestKek     *StatePosition         `protobuf:"bytes,3,opt,name=oldest_kek,json=oldestKek,proto3" json:"oldest_kek,omitempty"`                // the keyring's oldest KEK when the rotation began
 	GiveUpDamaged bool                   `protobuf:"varint,4,opt,name=give_up_damaged,json=giveUpDamaged,proto3" json:"give_up_damaged,omitempty"` // secrets that do not unwrap do not hold up the rotation
+	// The generation that last asked for new node keys. Only a key that was generated from then on counts as new.
+	AskedAt       uint64 `protobuf:"varint,5,opt,name=asked_at,json=askedAt,proto3" json:"asked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +473,13 @@ func (x *KeyringRotation) GetGiveUpDamaged() bool {
 	return false
 }
 
+func (x *KeyringRotation) GetAskedAt() uint64 {
+	if x != nil {
+		return x.AskedAt
+	}
+	return 0
+}
+
 var File_store_storepb_keyring_proto protoreflect.FileDescriptor
 
 const file_store_storepb_keyring_proto_rawDesc = "" +
@@ -480,7 +498,7 @@ const file_store_storepb_keyring_proto_rawDesc = "" +
 	"rotated_ms\x18\a \x01(\x03R\trotatedMs\">\n" +
 	"\rStatePosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
-	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\"\x91\x03\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\"\xac\x03\n" +
 	"\tKeyHolder\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.meridian.store.KeyHolder.KindR\x04kind\x12\x15\n" +
@@ -495,20 +513,22 @@ const file_store_storepb_keyring_proto_rawDesc = "" +
 	"\n" +
 	"removed_ms\x18\t \x01(\x03R\tremovedMs\x12\x14\n" +
 	"\x05stale\x18\n" +
-	" \x01(\bR\x05stale\"@\n" +
+	" \x01(\bR\x05stale\x12\x19\n" +
+	"\bleft_out\x18\v \x01(\bR\aleftOut\"@\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04NODE\x10\x01\x12\n" +
 	"\n" +
 	"\x06SHARED\x10\x02\x12\f\n" +
-	"\bRECOVERY\x10\x03\"\xae\x02\n" +
+	"\bRECOVERY\x10\x03\"\xc9\x02\n" +
 	"\x0fKeyringRotation\x128\n" +
 	"\x04step\x18\x01 \x01(\x0e2$.meridian.store.KeyringRotation.StepR\x04step\x12\x1d\n" +
 	"\n" +
 	"started_ms\x18\x02 \x01(\x03R\tstartedMs\x12<\n" +
 	"\n" +
 	"oldest_kek\x18\x03 \x01(\v2\x1d.meridian.store.StatePositionR\toldestKek\x12&\n" +
-	"\x0fgive_up_damaged\x18\x04 \x01(\bR\rgiveUpDamaged\"\\\n" +
+	"\x0fgive_up_damaged\x18\x04 \x01(\bR\rgiveUpDamaged\x12\x19\n" +
+	"\basked_at\x18\x05 \x01(\x04R\aaskedAt\"\\\n" +
 	"\x04Step\x12\x14\n" +
 	"\x10STEP_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11REPLACE_NODE_KEYS\x10\x01\x12\n" +

@@ -24,7 +24,12 @@ type KeyHolder struct {
 	Added            time.Time `json:"added,omitzero"`
 	Proved           time.Time `json:"proved,omitzero"`  // when an operator last showed the key
 	Removed          time.Time `json:"removed,omitzero"` // set for a former holder
+	// LeftOut marks a former holder that was lost in a restore of older data. Unlike a removed one, it can be added again.
+	LeftOut bool `json:"left_out,omitempty"`
 }
+
+// WasRemoved reports whether the holder has been removed for good.
+func (h KeyHolder) WasRemoved() bool { return !h.Removed.IsZero() && !h.LeftOut }
 
 // RotationStep is the step that a rotation of the keyring has reached.
 type RotationStep string

@@ -51,7 +51,8 @@ type joinRequest struct {
 	skew         time.Duration // how far the host's clock is ahead of this node's
 	// verifier identifies the join secret that the host has proved. It is nil for a host with a token.
 	verifier      joinsecret.Verifier
-	getsSharedKey bool // the host is sent this node's shared key
+	getsSharedKey bool   // the host is sent this node's shared key
+	sharedKeyID   string // the holder with which the host opens a keyring of format 2, unless that is its node key
 }
 
 // key returns the fingerprint of the host's public key.
@@ -222,9 +223,8 @@ func (j *JoinServer) admit(ctx context.Context, a *joinRequest) (response *join.
 		}
 		return err
 	})
-	if err == nil && a.RootKey == "" && !a.getsSharedKey {
-		response.NodeKeyAdded = true
-		err = j.cfg.Custody.AddNodeKey(ctx, response.Node, *a.NodeKey)
+	if err == nil {
+		err = j.admitToKeyring(ctx, a, response)
 	}
 	for err == nil && !j.cfg.Members.Has(response.Node) {
 		if wait.Sleep(ctx, j.cfg.LeaseMargin, nil) != nil {
@@ -296,12 +296,25 @@ func (j *JoinServer) chooseKey(ctx context.Context, a *joinRequest, region store
 		return err
 	case kind == protocol.HolderShared:
 		a.getsSharedKey = a.RootKey == ""
+		a.sharedKeyID = cmp.Or(a.RootKey, own.KeyID)
 	case a.RootKey != "":
 		return roster.Reject("--root-key is a %s key, which must not be installed on this host: join without it", kind)
 	case a.NodeKey == nil || a.NodeKey.Check() != nil:
 		return roster.Reject("%s has no shared key, and the host has sent no valid node key", j.cfg.Region)
 	}
 	return nil
+}
+
+// admitToKeyring carries out the decision of chooseKey, once the desired membership lists the host.
+func (j *JoinServer) admitToKeyring(ctx context.Context, a *joinRequest, response *join.Response) error {
+	switch {
+	case a.sharedKeyID != "":
+		return j.cfg.Custody.AdmitWithSharedKey(ctx, response.Node, a.sharedKeyID)
+	case a.RootKey != "" || a.getsSharedKey:
+		return nil
+	}
+	response.NodeKeyAdded = true
+	return j.cfg.Custody.AddNodeKey(ctx, response.Node, *a.NodeKey)
 }
 
 // buildResponse returns the certificates and settings for a new node. The caller adds the list of members.

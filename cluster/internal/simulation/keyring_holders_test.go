@@ -91,6 +91,7 @@ func TestJoinRacesARemoval(t *testing.T) {
 
 func TestRulesForHolders(t *testing.T) {
 	simulate(t, 3, func(r *region) {
+		r.slowDownKeyring()
 		leader, n, away := r.leaderAndFollowers()
 		stranger := r.newKey()
 		r.enableHolders(leader)
@@ -296,5 +297,32 @@ func TestRecoverUsesTheSurvivorsKey(t *testing.T) {
 		r.checkClosed(file, lost, "a lost node's key")
 		r.checkClosed(file, own, "the survivor's former key")
 		r.checkNames("the former holders", r.describe(n3).FormerHolders, "node/n1", "node/n2", "root")
+	})
+}
+
+func TestRepeatedRestoreKeepsARemovedHolderOut(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		r.scheduleBackups(time.Hour, n1)
+		kept := r.addRecoveryKey(n1, "kept", r.seal)
+		file := r.backupFile(n1)
+		later := r.addRecoveryKey(n1, "later", r.seal)
+		r.await("the removal", func() bool { return r.tryRemove(n1, r.seal, kept) == nil })
+		time.Sleep(time.Second) // for the list
+		r.kill(n1)
+
+		n2, report := r.restoreOn("n2", r.mustOpen(file, kept, nil))
+		r.checkNames("without the list, the holders", report.KeyHolders, "kept", "root")
+		r.scheduleBackups(time.Hour, n2)
+		r.await("a list of the new region", func() bool { return r.lists().HasEpoch(n2.status().DataEpoch) })
+		r.kill(n2)
+
+		n3, report := r.restoreOn("n3", r.mustOpen(file, kept, r.lists()))
+		r.checkNames("with the list, the holders", report.KeyHolders, "kept")
+		if !strings.Contains(strings.Join(report.Warnings, " "), "seal add later") {
+			r.Errorf("the warnings %q do not name the holder that was left out", report.Warnings)
+		}
+		r.must(r.tryAdd(n3, "later", later, kept))
+		r.checkRejected(r.tryAdd(n3, "root", r.seal, kept), "cannot return")
 	})
 }

@@ -233,9 +233,12 @@ func TestDamagedSecretHoldsUpTheRotation(t *testing.T) {
 		if k.OldestKEK != 1 || k.Rotation.Damaged != 1 || !strings.Contains(k.Rotation.Names[0], id.String()) {
 			r.Fatalf("the keyring is %+v with the rotation %+v, want it to keep KEK 1 and name the key", k, k.Rotation)
 		}
-		_, err = n.custody().Rotate(r.Context(), true, false)
+		started, err := n.custody().Rotate(r.Context(), true, false)
 		r.must(err)
 		r.awaitRotation(n)
+		if k := r.describe(n); started || k.CurrentKEK != 3 {
+			r.Errorf("the rotation counts as new: %v; the KEK is %d, want the rotation to start over", started, k.CurrentKEK)
+		}
 		r.rotate(n) // the secret was given up once and for all
 		check(n)
 	})
@@ -282,5 +285,43 @@ func TestErasure(t *testing.T) {
 		if e.NeedsRotation {
 			r.Error("another rotation is asked for")
 		}
+	})
+}
+
+func TestMovedNodeKeyCountsAsRemoved(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		r.rotate(n)
+		r.must(os.Rename(n.nodeKeyFile(), r.file("elsewhere")))
+		r.must(n.open.Load().TryRootKey())
+		r.await("a new KEK", func() bool { return r.describe(n).OldestKEK > 2 })
+		r.awaitRotation(n)
+		r.checkNames("the former holders", r.describe(n).FormerHolders, "node/n1")
+	})
+}
+
+func TestSealedLeaderHandsOver(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, sealed, _ := r.leaderAndFollowers()
+		r.replaceRootKey(leader)
+		provider := new(testProvider)
+		sealed.protector = provider
+		r.restart(sealed)
+		r.await("a protected key", func() bool { return sealed.serves() && sealed.status().Keyring.Provider == "test" })
+		provider.behavior.Store(returnsGarbage)
+		defer provider.behavior.Store(works)
+		r.restart(sealed)
+		for leader != sealed { // each election has even odds
+			time.Sleep(severalElections)
+			r.kill(leader)
+			former := leader
+			others := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return n == former })
+			leader, _ = r.leader(others...)
+			r.start(former)
+		}
+		r.await("an unsealed leader", func() bool {
+			leader, _ := r.leader(r.nodes...)
+			return leader != sealed
+		})
 	})
 }

@@ -118,8 +118,8 @@ var rotateKeyringAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRotateKeyring,
 	DryRun:  true,
-	Summary: "Starts a rotation of the node keys and the key-encryption key, unless one is running. Every member " +
-		"must be able to replace its node key. DescribeKeyring shows the progress.",
+	Summary: "Starts a rotation of the node keys and the key-encryption key, or starts a running one over. " +
+		"Every member must be able to replace its node key. DescribeKeyring shows the progress.",
 	Params: []actions.ParamSpec{
 		{
 			Name:    "GiveUpDamaged",

@@ -32,7 +32,8 @@ retires the old KEKs. Calls are served throughout. Shared and recovery keys stay
 
 The rotation runs in the background, and needs every member. The command waits
 until it has ended and a scheduled backup has followed. If the command is
-interrupted, the rotation continues, and repeating the command waits for it.
+interrupted, the rotation continues, and "meridian seal status" shows its progress.
+Repeating the command starts a running rotation over.
 
 The first rotation gives each node a key of its own. The region's root key
 becomes the shared holder "root".`,
@@ -60,7 +61,7 @@ becomes the shared holder "root".`,
 			return s.Value(view, func(w io.Writer) { fmt.Fprintln(w, "The keyring would be rotated; nothing was changed") })
 		}
 		if !view.Started {
-			s.Warn("A rotation is running already.")
+			s.Warn("A rotation is running already, and starts over.")
 		}
 		view.rotationResult, err = wait.awaitRotation(ctx, s)
 		if err != nil {
