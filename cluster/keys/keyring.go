@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"google.golang.org/protobuf/proto"
 
@@ -213,10 +214,14 @@ func (h HostKeys) Open(ctx context.Context, region store.Region) (*Keyring, erro
 		return k, err
 	}
 	errLoad := h.NodeKey.Load(ctx)
-	if k, err = h.OpenLoaded(ctx, region); err != nil {
-		return nil, errors.Join(errLoad, err)
+	k, err = h.OpenLoaded(ctx, region)
+	switch {
+	case err == nil:
+		return k, nil
+	case errLoad != nil && errors.Is(err, fs.ErrNotExist): // a node with a node key needs no file at seal.path
+		return nil, errors.Join(errLoad, ErrSealed)
 	}
-	return k, nil
+	return nil, errors.Join(errLoad, err)
 }
 
 // OpenLoaded is like Open, but never calls the node key's protector.

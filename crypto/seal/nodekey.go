@@ -304,7 +304,12 @@ func (n *NodeKey) generate(ctx context.Context, path string) (*loadedKey, error)
 		return nil, err
 	}
 	defer key.Close()
-	return n.write(ctx, path, key)
+	k, err := n.write(ctx, path, key)
+	if err != nil {
+		// Nothing has proposed this key. If it stayed, a rotation could take it for a new key long after it has leaked.
+		_ = os.Remove(path) // it may not have been written
+	}
+	return k, err
 }
 
 // write stores a key durably, and returns the key as it reads back.

@@ -177,6 +177,19 @@ func TestNodeKeyReplacesAnUnusableSuccessor(t *testing.T) {
 	}
 }
 
+func TestNodeKeyLeavesNoSuccessorThatItCouldNotReadBack(t *testing.T) {
+	p := &xorProtector{key: 1}
+	n, _ := installed(t, p)
+	p.fault = func(context.Context) error {
+		p.key++
+		return nil
+	}
+	_, err := n.Prepare(t.Context())
+	if _, errStat := os.Stat(n.Path() + PendingSuffix); err == nil || !errors.Is(errStat, os.ErrNotExist) {
+		t.Errorf("Prepare returned %v, and Stat of the successor %v; want an error and no file", err, errStat)
+	}
+}
+
 func TestNodeKeySaysWhyItCannotBeLoaded(t *testing.T) {
 	n, holder := installed(t, &xorProtector{key: 1})
 	hang := func(ctx context.Context) error {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/internal/config"
+	"meridian/crypto/seal"
 	"meridian/deploy/systemd"
 	"meridian/store/bounded"
 	"meridian/store/durable"
@@ -114,7 +115,7 @@ func checkPackageNotHidden(root string) error {
 }
 
 // Install installs the executable and the unit template, unless the package provides them. It creates the system user,
-// and gives that user ownership of configDir and of the node's data. It does not start the unit, and fails if a
+// and gives that user ownership of configDir and the node's data and key. It does not start the unit, and fails if a
 // different build is already installed. A backup directory that cannot be created is no reason not to serve, so that
 // error goes to onBackupDirError and the installation continues.
 func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config, onBackupDirError func(error)) error {
@@ -129,8 +130,14 @@ func (u Unit) Install(ctx context.Context, configDir string, cfg *config.Config,
 	if err != nil {
 		return err
 	}
+	chown := []string{"chown", "-hR", unitUser + ":" + unitUser, configDir + "/", cfg.Node.Data + "/"}
+	for _, path := range []string{cfg.Seal.NodeKey, cfg.Seal.NodeKey + seal.PendingSuffix} { // may be outside both
+		if Exists(path) {
+			chown = append(chown, path)
+		}
+	}
 	return errors.Join(
-		runCommand(ctx, "chown", "-hR", unitUser+":"+unitUser, configDir+"/", cfg.Node.Data+"/"),
+		runCommand(ctx, chown...),
 		runCommand(ctx, "systemctl", "daemon-reload"),
 	)
 }
