@@ -63,7 +63,7 @@ func erasureSteps(k *protocol.Keyring, e *protocol.Erasure) (steps []string) {
 	if e.NeedsRotation || slices.ContainsFunc(e.Holders, isNodeKey) {
 		if k.Rotation != nil {
 			// The running rotation may have added its KEK before the key was destroyed.
-			return []string{"Wait for the running rotation to end: meridian seal status shows its progress.", "Run this command again."}
+			return []string{"Wait for the running rotation to end: meridian seal wait", "Run this command again."}
 		}
 		steps = append(steps, "meridian seal rotate")
 	}

@@ -32,8 +32,8 @@ retires the old KEKs. Calls are served throughout. Shared and recovery keys stay
 
 The rotation runs in the background, and needs every member. The command waits
 until it has ended and a scheduled backup has followed. If the command is
-interrupted, the rotation continues, and "meridian seal status" shows its progress.
-Repeating the command starts a running rotation over.
+interrupted, the rotation continues, and "meridian seal wait" waits for it again.
+Repeating "seal rotate" starts a running rotation over.
 
 The first rotation gives each node a key of its own. The region's root key
 becomes the shared holder "root".`,
@@ -74,5 +74,39 @@ becomes the shared holder "root".`,
 	c.Flags().BoolVar(&giveUpDamaged, "give-up-damaged", false,
 		"retire the old KEKs even if some secrets do not unwrap; those secrets stay unusable")
 	cli.AddDryRun(c, &dryRun)
+	return c
+}
+
+// waitView is the result of `meridian seal wait`.
+type waitView struct{ rotationResult }
+
+func newWaitCommand() *cobra.Command {
+	var v cli.APICommand
+	var wait waitFlags
+	c := &cobra.Command{
+		Use:   "wait",
+		Short: "Wait for the end of a running rotation",
+		Long: `Shows the progress of a rotation of the keyring, and waits until it has ended and a
+scheduled backup has followed. It fails if the keyring has never been rotated.`,
+		Example: "  meridian seal wait",
+		Args:    cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		if err := wait.check(); err != nil {
+			return err
+		}
+		s, err := withAllEndpoints(ctx, s)
+		if err != nil {
+			return err
+		}
+		defer s.Client.Close()
+		result, err := wait.awaitRotation(ctx, s)
+		if err != nil {
+			return err
+		}
+		return s.Value(waitView{result}, result.write)
+	})
+	v.AddTo(c)
+	wait.addTimeoutTo(c)
 	return c
 }

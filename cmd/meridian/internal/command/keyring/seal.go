@@ -15,7 +15,8 @@ a recovery key is kept offline.`,
   meridian seal add offline recovery.key
   meridian seal rotate`,
 	}
-	c.AddCommand(newKeygenCommand(), newStatusCommand(), newAddCommand(), newRemoveCommand(), newRotateCommand())
+	c.AddCommand(newKeygenCommand(), newStatusCommand(), newAddCommand(), newRemoveCommand())
+	c.AddCommand(newRotateCommand(), newWaitCommand())
 	return c
 }
 
@@ -27,5 +28,6 @@ func Results() map[string]any {
 		"seal add":    addView{},
 		"seal remove": removeView{},
 		"seal rotate": rotateView{},
+		"seal wait":   waitView{},
 	}
 }

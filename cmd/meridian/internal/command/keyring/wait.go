@@ -32,12 +32,16 @@ type waitFlags struct {
 
 func (f *waitFlags) addTo(c *cobra.Command) {
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return once the rotation has started")
+	f.addTimeoutTo(c)
+}
+
+func (f *waitFlags) addTimeoutTo(c *cobra.Command) {
 	c.Flags().DurationVar(&f.timeout, "wait-timeout", 10*time.Minute, "stop waiting after this `TIME` without progress")
 }
 
 func (f *waitFlags) check() error {
 	if f.timeout <= 0 {
-		return clierr.UsageError("--wait-timeout must be positive: to not wait for the rotation, pass --no-wait")
+		return clierr.UsageError("--wait-timeout must be positive")
 	}
 	return nil
 }
@@ -113,6 +117,9 @@ func backupProgress(k *protocol.Keyring) progress {
 // rotationProgress waits for the end of a rotation.
 func rotationProgress(k *protocol.Keyring) progress {
 	r := k.Rotation
+	if r == nil && k.Rotated.IsZero() {
+		return progress{err: errors.New("the keyring has never been rotated: run meridian seal rotate")}
+	}
 	if r == nil {
 		return progress{}
 	}
