@@ -13,8 +13,8 @@ import (
 	"meridian/crypto/seal"
 )
 
-// Command is a [seal.Protector] that runs two programs, which read standard input and write standard output. Each list has the
-// program and then its arguments; no shell is involved.
+// Command is a [seal.Protector] that runs two programs, which read standard input and write standard output. Each list
+// has the program and then its arguments; no shell is involved.
 //
 // A program runs in the root directory, and inherits only PATH and HOME. It thus sees none of the server's secrets, and
 // behaves the same whichever process starts it.

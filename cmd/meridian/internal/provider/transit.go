@@ -19,8 +19,8 @@ import (
 	"meridian/store/textfile"
 )
 
-// Transit is a [seal.Protector] that uses the transit secrets engine of Vault or OpenBao. It reads its files on every call, so
-// an agent can replace them at any time. It follows no redirect and uses no proxy.
+// Transit is a [seal.Protector] that uses the transit secrets engine of Vault or OpenBao. It reads its files on every
+// call, so an agent can replace them at any time. It follows no redirect and uses no proxy.
 type Transit struct {
 	Address   string // such as https://vault.example.com:8200
 	Mount     string // the path of the secrets engine
