@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -22,9 +23,31 @@ import (
 // TestScripts runs every script below testdata/script as a user could type it.
 // Each has a folder of its own for files, home and runtime files, and the
 // binary first in its PATH.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "script") }
+
+var (
+	longScripts    = flag.Bool("scripts.long", false, "run the scripts in testdata/long")
+	earlierRelease = flag.String("scripts.from", "", "the binary of an earlier release, for the scripts in testdata/upgrade")
+)
+
+func TestLongScripts(t *testing.T) {
+	if !*longScripts {
+		t.Skip("needs -scripts.long")
+	}
+	runScripts(t, "long")
+}
+
+func TestUpgradeScripts(t *testing.T) {
+	if *earlierRelease == "" {
+		t.Skip("needs -scripts.from")
+	}
+	runScripts(t, "upgrade")
+}
+
+// runScripts runs the scripts in a directory of testdata.
+func runScripts(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
-		Dir: filepath.Join("testdata", "script"),
+		Dir: filepath.Join("testdata", dir),
 		Setup: func(e *testscript.Env) error {
 			runtime := filepath.Join(e.WorkDir, "run")
 			if err := os.Mkdir(runtime, 0o700); err != nil {
@@ -35,6 +58,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("MERIDIAN_DIR", runtime)
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("NO_COLOR", "1")
+			e.Setenv("EARLIER", *earlierRelease)
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -42,6 +66,7 @@ func TestScripts(t *testing.T) {
 			"exits":    exits,
 			"ports":    portRows,
 			"until":    until,
+			"retry":    retryProgram,
 			"authority": func(ts *testscript.TestScript, _ bool, args []string) {
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
 			},
@@ -83,6 +108,16 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	if code != args[0] {
 		ts.Fatalf("%s ended with exit code %s, want %s", strings.Join(args[1:], " "), code, args[0])
+	}
+}
+
+// retryProgram runs a program until it succeeds: retry PROGRAM ARGUMENT...
+func retryProgram(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: retry PROGRAM [ARGUMENT...]")
+	}
+	if !clitest.Eventually(func() bool { return ts.Exec(args[0], args[1:]...) == nil }) {
+		ts.Fatalf("%s did not succeed", strings.Join(args, " "))
 	}
 }
 
