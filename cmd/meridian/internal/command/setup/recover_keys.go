@@ -67,7 +67,8 @@ func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStat
 func (r *recoverer) checkRootKey(keyring *protocol.KeyringStatus) error {
 	if r.lists != nil && r.errSharedKey != nil {
 		return fmt.Errorf(
-			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none",
+			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none. "+
+				"If the region has a recovery key, pass --recovery-key FILE instead",
 			r.node.Seal.Path)
 	}
 	return r.checkHolderStays(keyring)
