@@ -60,15 +60,6 @@ func (f *RevocationFile) RevocationsSince(state Origin, ring keys.Ring) (s Revoc
 	return s, WithFileName(f.name, err)
 }
 
-// UnverifiedHoldersSince returns the key holders in the newest list, if that list is of the state's data epoch and not
-// older than the state. It authenticates nothing, so the result may only serve to refuse a recovery early.
-func (f *RevocationFile) UnverifiedHoldersSince(state Origin) []protocol.KeyHolder {
-	if newest := f.lists[0]; newest.DataEpoch == state.DataEpoch && newest.Index >= state.Index {
-		return newest.KeyHolders
-	}
-	return nil
-}
-
 // IsAheadOf reports whether the file has an authentic list of the same cluster that is later than state.
 func (f *RevocationFile) IsAheadOf(state Origin, ring keys.Ring) bool {
 	return slices.ContainsFunc(f.lists, func(l *RevocationList) bool {

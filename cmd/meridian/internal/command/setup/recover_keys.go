@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/backup"
-	"meridian/cluster/custody"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto/seal"
@@ -39,11 +37,11 @@ func (r *recoverer) closeKeys() {
 }
 
 // checkKeys returns an error if the keys on this host would make the recovery fail. It reads no data, so it works while
-// the node runs. keyring is that node's report, or nil if the node is stopped or sealed; less is checked then. The
-// recovery itself repeats every check.
+// the node runs. keyring is that node's report, or nil if the node is stopped or sealed; less is checked then.
+// The recovery itself repeats every check, and decides which holders stay.
 func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStatus) error {
 	if !r.node.Seal.HasNodeKey() && r.cluster.RecoveryKey == nil && (keyring == nil || keyring.Generation == 0) {
-		return r.checkRootKey(keyring)
+		return r.checkRootKey()
 	}
 	nodeKey := r.cluster.NodeKey
 	if err := nodeKey.Probe(ctx); err != nil {
@@ -60,34 +58,16 @@ func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStat
 		return fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery key or "+
 			"a shared key of the region", strings.ReplaceAll(cause.Error(), "\n", "; "))
 	}
-	return r.checkHolderStays(keyring)
+	return nil
 }
 
 // checkRootKey is checkKeys for a region with a single root key, which only the list of destroyed keys needs.
-func (r *recoverer) checkRootKey(keyring *protocol.KeyringStatus) error {
+func (r *recoverer) checkRootKey() error {
 	if r.lists != nil && r.errSharedKey != nil {
 		return fmt.Errorf(
 			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none. "+
 				"If the region has a recovery key, pass --recovery-key FILE instead",
 			r.node.Seal.Path)
-	}
-	return r.checkHolderStays(keyring)
-}
-
-// checkHolderStays returns custody.ErrNoHolder if the region has removed all shared and recovery keys that the running
-// node knows, and --recovery-key supplies no other.
-func (r *recoverer) checkHolderStays(keyring *protocol.KeyringStatus) error {
-	if keyring == nil || r.lists == nil || r.cluster.RecoveryKey != nil {
-		return nil
-	}
-	own := backup.Origin{DataEpoch: r.preflight.DataEpoch, Index: r.preflight.Own().Log.Index}
-	listed := r.lists.UnverifiedHoldersSince(own)
-	stays := func(h protocol.KeyHolder) bool {
-		isKnown := slices.Contains(keyring.KeyIDs, h.KeyID) || keyring.Generation == 0 && h.Name == custody.RootHolder
-		return isKnown && h.Kind != protocol.HolderNode && h.Removed.IsZero()
-	}
-	if len(listed) > 0 && !slices.ContainsFunc(listed, stays) {
-		return custody.ErrNoHolder
 	}
 	return nil
 }
