@@ -1,0 +1,40 @@
+//go:build unix
+
+package seal
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// meridian recover runs as root, for a node that runs as the owner of the directory.
+func TestRootActsForTheOwnerOfTheNodeKeysDirectory(t *testing.T) {
+	const nodeUID, otherUID = 65534, 65533
+	dir := t.TempDir()
+	if os.Geteuid() != 0 || os.Chown(dir, nodeUID, nodeUID) != nil {
+		t.Skip("needs root")
+	}
+	path := filepath.Join(dir, "node.key")
+	key := NewNodeKey(path, nil)
+	defer key.Close()
+	if _, err := key.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(path + PendingSuffix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if uid, _ := foreignOwner(info); uid != nodeUID {
+		t.Errorf("the new key belongs to user %d; want %d", uid, nodeUID)
+	}
+	if err := key.Load(t.Context()); err != nil {
+		t.Errorf("root cannot load the key of the directory's owner: %v", err)
+	}
+	if err := os.Chown(path+PendingSuffix, otherUID, otherUID); err != nil {
+		t.Fatal(err)
+	}
+	if key.Load(t.Context()) == nil {
+		t.Error("root loads a key that belongs to a third user")
+	}
+}
