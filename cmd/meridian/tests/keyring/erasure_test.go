@@ -3,6 +3,7 @@
 package keyring
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,12 +52,7 @@ func TestErasure(t *testing.T) {
 		everyHolder = append(everyHolder, "node/"+n.ID)
 	}
 	e.wantOpenedBy("before the rotation", true, everyHolder...)
-	files := e.copies.recover(e.hostKeys(e.region.Nodes[0])[0], e.doomed)
-	for _, place := range []string{"raft.db", "snapshots", ".backup"} {
-		if !slices.ContainsFunc(files, func(path string) bool { return strings.Contains(path, place) }) {
-			t.Errorf("the search does not find the material in %s, but only in %v", place, files)
-		}
-	}
+	must(t, checkEveryPlace(e.copies.recover(e.hostKeys(e.region.Nodes[0])[0], e.doomed)))
 
 	e.run("seal", "rotate")
 	e.wantOpenedBy("after the rotation", false, "early", "root")
@@ -90,9 +86,12 @@ func startWithDestroyedKey(t *testing.T) *erasure {
 	deletedID, deleted := p.createKey(9)
 	_, e.live = p.createKey(0)
 	p.advance(4*day-time.Hour, "the first key is deleted", isDeleted(doomedID))
-	p.waitForBackupAndSnapshot()
 	e.copies = newSearch(t, e.region.ID, p.nodes[0].Status().ClusterID)
-	e.copies.addFiles(e.Layout.Dir) // later snapshots replace these
+	eventually(t, "copying a snapshot and a backup that have the key", func() error {
+		e.copies.addFiles(e.Layout.Dir)
+		e.copies.addFiles(e.backups)
+		return checkEveryPlace(e.copies.recover(seal.Path(filepath.Join(e.region.Dir, "root.key")), doomed))
+	})
 	p.advance(2*day-time.Hour, "the second key is deleted", isDeleted(deletedID))
 	p.advance(time.Hour, "the first key is destroyed", isDestroyed(doomedID))
 	p.stop()
@@ -108,6 +107,16 @@ func startWithDestroyedKey(t *testing.T) *erasure {
 		t.Fatal("the destroyed key still decrypts")
 	}
 	return e
+}
+
+// checkEveryPlace returns an error unless the files include a Raft log, a state file, a snapshot and a backup.
+func checkEveryPlace(files []string) error {
+	for _, place := range []string{"raft.db", "state.db", "snapshots", ".backup"} {
+		if !slices.ContainsFunc(files, func(path string) bool { return strings.Contains(path, place) }) {
+			return fmt.Errorf("the search does not find the material in %s, but only in %v", place, files)
+		}
+	}
+	return nil
 }
 
 func (e *erasure) run(args ...string) {

@@ -3,14 +3,9 @@
 package keyring
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,7 +13,6 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/clustertest"
-	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/nodeconfig"
@@ -155,31 +149,4 @@ func isDestroyed(id crypto.KeyID) func(*store.View) (bool, error) {
 		destruction, err := v.Destruction(id)
 		return destruction != nil, err
 	}
-}
-
-// waitForBackupAndSnapshot waits until a backup and a snapshot have everything that the region has now.
-func (p *past) waitForBackupAndSnapshot() {
-	p.t.Helper()
-	index := p.nodes[0].Applied()
-	hasBackup := func(n *cluster.Node) bool { return n.Status().Backups.Newest.Index >= index }
-	if !clitest.Eventually(func() bool { return slices.ContainsFunc(p.nodes, hasBackup) }) {
-		p.t.Fatal("no backup is made")
-	}
-	eventually(p.t, "waiting for a snapshot", func() error {
-		paths, err := filepath.Glob(filepath.Join(p.region.Nodes[0].DataDir, "snapshots", "*", "state.bin"))
-		if err == nil && slices.ContainsFunc(paths, func(path string) bool { return snapshotIndex(path) >= index }) {
-			return nil
-		}
-		return errors.Join(err, fmt.Errorf("none of %v has the index %d", paths, index))
-	})
-}
-
-// snapshotIndex returns the last index in a snapshot, or 0 if the snapshot is incomplete or has been deleted.
-func snapshotIndex(path string) uint64 {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return 0
-	}
-	index, _ := store.SnapshotIndex(bytes.NewReader(text)) // 0 after an error
-	return index
 }
