@@ -69,3 +69,8 @@ type Sequel = Revocations
 func (s *Revocations) Withdrawals() []store.KeyRevocation {
 	return s.Keys()
 }
+
+// Ring returns the region's keyring, which is valid until Close.
+//
+// Deprecated: Use [Checked.OpenedKeyring].
+func (c *Checked) Ring() keys.Ring { return c.ring }

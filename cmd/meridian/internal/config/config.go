@@ -190,6 +190,8 @@ type Transit struct {
 	Namespace string `key:"namespace" help:"namespace of the secrets engine; empty for none"`
 	TokenFile string `key:"token_file" kind:"path" help:"file with the token, read on every use; must have mode 0600. Defaults to transit.token beside this file"`
 	CAFile    string `key:"ca_file" kind:"path" help:"PEM certificate of the server's CA; defaults to the CAs that the host trusts"`
+
+	Sources []string // as in Command
 }
 
 // Command configures the provider that runs two programs.

@@ -88,6 +88,7 @@ func Load(o Options) (*Loaded, error) {
 	l.setSealDefaults(hasDir)
 	if hasDir && l.Config.Seal.Type == SealCommand {
 		l.Config.Seal.Command.Sources = []string{path, dir}
+		l.Config.Seal.Transit.Sources = []string{path, dir}
 	}
 	return l, nil
 }

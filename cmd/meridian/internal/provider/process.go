@@ -2,6 +2,7 @@ package provider
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -28,24 +29,48 @@ func runInProcessGroup(cmd *exec.Cmd, sources []string) error {
 	return err
 }
 
-// dropRoot makes a command that root starts run as the first other user who owns one of sources.
+// dropRoot makes a command that root starts run as the user who has configured it.
 func dropRoot(cmd *exec.Cmd, sources []string) error {
+	author, err := unprivilegedAuthor(sources)
+	if author != nil {
+		runAs(cmd, author.Uid)
+	}
+	return err
+}
+
+// unprivilegedAuthor returns the owner of the first of sources that does not belong to root. It returns nil if there is
+// none, or if this process is not root.
+func unprivilegedAuthor(sources []string) (*syscall.Stat_t, error) {
 	if os.Geteuid() != 0 {
-		return nil
+		return nil, nil
 	}
 	for _, path := range sources {
 		info, err := os.Stat(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
-			return err
+			return nil, err
 		}
 		if owner := info.Sys().(*syscall.Stat_t); owner.Uid != 0 {
-			runAs(cmd, owner.Uid)
-			break
+			return owner, nil
 		}
 	}
-	return nil
+	return nil, nil
+}
+
+// checkAuthorMayRead fails if root would read a file on behalf of a user who cannot read it.
+func checkAuthorMayRead(path string, info fs.FileInfo, sources []string) error {
+	author, err := unprivilegedAuthor(sources)
+	if author == nil {
+		return err
+	}
+	file := info.Sys().(*syscall.Stat_t)
+	const groupMayRead = 0o040
+	if file.Uid == author.Uid || file.Gid == author.Gid && file.Gid != 0 && info.Mode()&groupMayRead != 0 {
+		return nil
+	}
+	return fmt.Errorf("%s does not belong to the owner of the configuration (uid %d): give it to that user",
+		path, author.Uid)
 }
 
 // runAs gives a command a user's id, groups and home directory. A user without an account gets the group of that id.

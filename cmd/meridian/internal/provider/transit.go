@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 
 	"meridian/crypto"
 	"meridian/crypto/seal"
@@ -28,6 +29,9 @@ type Transit struct {
 	Namespace string // optional
 	TokenFile string
 	CAFile    string // optional; replaces the host's trusted CAs
+	// Sources are as for Command. Root reads only a token that their owner can read, who could otherwise make root send
+	// any file to any address.
+	Sources []string
 }
 
 // transitData has the fields of both requests and of their responses. JSON has Plaintext in Base64.
@@ -112,7 +116,12 @@ func parseTransitResponse(status int, body []byte, token string) (transitData, e
 }
 
 func (t Transit) readToken() (string, error) {
-	info, err := os.Stat(t.TokenFile)
+	f, err := os.OpenFile(t.TokenFile, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe must not block
+	if err != nil {
+		return "", fmt.Errorf("cannot read the token: %w", err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("cannot read the token: %w", err)
@@ -121,7 +130,10 @@ func (t Transit) readToken() (string, error) {
 	case !crypto.IsPrivateFile(info) && !crypto.IsSystemdCredential(t.TokenFile, info):
 		return "", fmt.Errorf("other users can access the token file: run `chmod 0600 %s`", t.TokenFile)
 	}
-	text, err := textfile.ReadFile(t.TokenFile, bounded.MaxConfigBytes)
+	if err := checkAuthorMayRead(t.TokenFile, info, t.Sources); err != nil {
+		return "", err
+	}
+	text, err := textfile.Read(f, t.TokenFile, bounded.MaxConfigBytes)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the token: %w", err)
 	}

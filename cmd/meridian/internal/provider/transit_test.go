@@ -167,3 +167,19 @@ func FuzzParseTransitResponse(f *testing.F) {
 		}
 	})
 }
+
+func TestRootSendsOnlyATokenThatTheOwnerOfTheConfigurationCanRead(t *testing.T) {
+	p := startTransit(t, transitEngine)
+	p.Sources = []string{t.TempDir()}
+	if os.Geteuid() != 0 || os.Chown(p.Sources[0], 54321, 0) != nil {
+		t.Skip("needs a root that can give files away")
+	}
+	_, err := p.Protect(t.Context(), []byte("key"))
+	wantError(t, err, "does not belong to the owner of the configuration")
+	if err := os.Chown(p.TokenFile, 54321, 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.Protect(t.Context(), []byte("key")); err != nil {
+		t.Errorf("with that user's token: %v", err)
+	}
+}
