@@ -19,6 +19,9 @@ import (
 // VerifyInterval is the time between two tests of a node key's file and provider.
 const VerifyInterval = 24 * time.Hour
 
+// pathInterval is the time between two looks at seal.path while a key lies there that the operator has to take away.
+const pathInterval = 2 * time.Second
+
 // hostStatus holds the results of the last check of the host's keys.
 type hostStatus struct {
 	nodeKeyError string
@@ -47,14 +50,7 @@ func (c *Custody) KeepNodeKey(ctx context.Context) {
 			retry = time.After(wait.Jitter(delay))
 			delay = min(2*delay, maxRetry)
 		}
-		select {
-		case <-changed:
-		case <-retry:
-		case <-daily.C:
-			keeper.verifyDue = true
-		case <-c.recheck:
-			keeper.verifyDue = true
-		case <-ctx.Done():
+		if !keeper.awaitWork(ctx, changed, retry, daily.C) {
 			return
 		}
 	}
@@ -68,14 +64,57 @@ type nodeKeyKeeper struct {
 	prepared  newNodeKey // the last key that this process has generated
 }
 
+// awaitWork waits for a reason to call runOnce, and keeps the status of seal.path current meanwhile. It returns false
+// once ctx is done.
+func (k *nodeKeyKeeper) awaitWork(ctx context.Context, changed <-chan struct{}, retry, daily <-chan time.Time) bool {
+	for {
+		var look <-chan time.Time
+		if k.hasMisplacedKey() {
+			look = time.After(pathInterval)
+		}
+		select {
+		case <-look:
+			status := *k.host.Load()
+			status.pathKeyID = k.readPathKeyID()
+			k.host.Store(&status)
+			continue
+		case <-changed:
+		case <-retry:
+		case <-daily:
+			k.verifyDue = true
+		case <-k.recheck:
+			k.verifyDue = true
+		case <-ctx.Done():
+			return false
+		}
+		return true
+	}
+}
+
+// hasMisplacedKey reports whether the last look at seal.path has found a recovery key or a removed key.
+func (k *nodeKeyKeeper) hasMisplacedKey() bool {
+	id := k.host.Load().pathKeyID
+	_, content := k.cfg.Keys.Content()
+	if id == "" || content == nil {
+		return false
+	}
+	return findByKey(content.Holders, id).GetKind() == storepb.KeyHolder_RECOVERY ||
+		findByKey(content.FormerHolders, id) != nil
+}
+
+// readPathKeyID returns the id of the key at seal.path, or "" if there is none.
+func (k *nodeKeyKeeper) readPathKeyID() string {
+	holder, _ := seal.HolderOf(k.cfg.Keys.Host().Seal) // most hosts have no such key
+	return holder.KeyID
+}
+
 // runOnce brings the node key up to date, publishes the result, and reports whether nothing is left to do.
 func (k *nodeKeyKeeper) runOnce(ctx context.Context) bool {
 	if generation, _ := k.cfg.Keys.Content(); generation == 0 { // the node is sealed, or needs no node key
 		return true
 	}
 	status := *k.host.Load()
-	onPath, _ := seal.HolderOf(k.cfg.Keys.Host().Seal) // most hosts have no such key
-	status.pathKeyID = onPath.KeyID
+	status.pathKeyID = k.readPathKeyID()
 	var err error
 	if k.key != nil {
 		err = k.reconcile(ctx)

@@ -34,11 +34,46 @@ func (c *Custody) editAsOperator(ctx context.Context, dryRun bool, change func(*
 	})
 }
 
+// Effect says what a request has done to a holder.
+type Effect string
+
+// The effects of a request.
+const (
+	EffectNone    Effect = "none" // the holder had been removed already, or the request was a dry run
+	EffectAdded   Effect = "added"
+	EffectProved  Effect = "proved" // the region had the holder already
+	EffectRemoved Effect = "removed"
+)
+
+// HolderChange is the result of Add and Remove.
+type HolderChange struct {
+	Name, KeyID string // of the holder that the request is about
+	Effect      Effect
+}
+
+// editHolder is editAsOperator for a change of one holder.
+func (c *Custody) editHolder(
+	ctx context.Context, dryRun bool, change func(*draft, *HolderChange) error,
+) (HolderChange, error) {
+	var result HolderChange
+	if err := c.editAsOperator(ctx, dryRun, func(d *draft) error { return change(d, &result) }); err != nil {
+		return HolderChange{}, err
+	}
+	if dryRun {
+		result.Effect = EffectNone
+	}
+	return result, nil
+}
+
 // Add adds the shared or recovery key of a request from NewAddRequest. If the region has that holder already, Add only
 // records that the key was shown.
-func (c *Custody) Add(ctx context.Context, r Request, dryRun bool) error {
-	return c.editAsOperator(ctx, dryRun, func(d *draft) error {
+func (c *Custody) Add(ctx context.Context, r Request, dryRun bool) (HolderChange, error) {
+	return c.editHolder(ctx, dryRun, func(d *draft, result *HolderChange) error {
 		a, err := openRequest[addition](d, purposeAdd, r)
+		*result = HolderChange{a.Name, a.Holder.KeyID, EffectAdded}
+		if findByKey(d.Content.Holders, a.Holder.KeyID) != nil {
+			result.Effect = EffectProved
+		}
 		if err == nil {
 			err = d.addOperatorKey(a)
 		}
@@ -78,14 +113,16 @@ func (d *draft) markProved(h *storepb.KeyHolder) {
 
 // Remove removes the shared or recovery key that a request from NewRemoveRequest names, adds a KEK and starts a
 // rotation. It is idempotent.
-func (c *Custody) Remove(ctx context.Context, r Request, dryRun bool) error {
-	return c.editAsOperator(ctx, dryRun, func(d *draft) error {
+func (c *Custody) Remove(ctx context.Context, r Request, dryRun bool) (HolderChange, error) {
+	return c.editHolder(ctx, dryRun, func(d *draft, result *HolderChange) error {
 		request, err := openRequest[removal](d, purposeRemove, r)
 		if err != nil {
 			return err
 		}
 		if former := findByKey(d.Content.FormerHolders, request.KeyID); former != nil {
+			*result = HolderChange{former.Name, former.KeyId, EffectNone}
 			if former.LeftOut {
+				result.Effect = EffectRemoved
 				former.LeftOut = false
 				d.note("remove holder %s (%s)", former.Name, former.KeyId)
 			}
@@ -100,6 +137,7 @@ func (c *Custody) Remove(ctx context.Context, r Request, dryRun bool) error {
 		if err := d.checkRemovable(h, kept, statuses); err != nil {
 			return err
 		}
+		*result = HolderChange{h.Name, h.KeyId, EffectRemoved}
 		d.markProved(kept)
 		d.remove(h)
 		return d.shutOutFormerHolders()

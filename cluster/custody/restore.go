@@ -152,6 +152,9 @@ func (r *Reset) addRecoveryKey(d *draft) error {
 	if err != nil || findByKey(d.Content.Holders, key.KeyID) != nil {
 		return err
 	}
+	if err := seal.CheckNewHolder(r.RecoveryKey); err != nil {
+		return reject("--recovery-key: %v", err)
+	}
 	stem := defaultRecoveryName
 	if listed := r.findListed(key.KeyID); listed != nil && listed.Kind != protocol.HolderNode {
 		stem = listed.Name

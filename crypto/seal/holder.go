@@ -45,6 +45,16 @@ func HolderOf(p Provider) (Holder, error) {
 	return Holder{}, errors.New("seal: no root key file is configured")
 }
 
+// CheckNewHolder returns an error if a key comes from the file of a node key. Such a key must not become a shared or
+// recovery key, because a rotation may have retired it after a leak.
+func CheckNewHolder(p Provider) error {
+	if k, ok := p.(*Key); ok && k.isNodeKey {
+		return fmt.Errorf("the key %s is a node key, which cannot become a shared or recovery key: generate a new key "+
+			"with meridian seal keygen", k.id)
+	}
+	return nil
+}
+
 // Holder derives the key's Holder.
 func (k *Key) Holder() (Holder, error) {
 	raw, err := k.bytes()

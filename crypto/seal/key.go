@@ -14,7 +14,9 @@ import (
 
 // Key is the 32-byte key of a key file, kept in locked memory. It is a Provider, and can hold a keyring of format 2.
 type Key struct {
-	id    string
+	id        string
+	isNodeKey bool // its file has nodeKeyMark
+
 	mu    sync.RWMutex
 	arena *crypto.Arena // nil once closed
 	raw   crypto.Secret // in the arena
@@ -32,12 +34,12 @@ const fileWrapFormat = 1
 //   - is accessible to other users (see [crypto.IsPrivateFile]), or is owned by another user other than root
 //   - is not a regular file, or is a symbolic link that leaves its directory
 //   - is truncated, corrupt, or not a root key file
-func OpenFile(path string) (Provider, error) { return asProvider(newKey(readFile(path))) }
+func OpenFile(path string) (Provider, error) { return asProvider(readFile(path)) }
 
 // OpenCopy is like OpenFile, but takes the content of a copy of the key file that an operator supplies. It does not
 // check ownership or permissions, and uses path only in errors. The caller must wipe text.
 func OpenCopy(path string, text []byte) (Provider, error) {
-	return asProvider(newKey(readKey(path, bytes.NewReader(text))))
+	return asProvider(readKey(path, bytes.NewReader(text)))
 }
 
 func asProvider(k *Key, err error) (Provider, error) {
@@ -89,12 +91,19 @@ func (k *Key) bytes() (crypto.Secret, error) {
 
 // Text returns the content of the key's file, which the caller must wipe.
 func (k *Key) Text() (crypto.Secret, error) {
+	if k.isNodeKey {
+		return k.text(nodeKeyComment)
+	}
+	return k.text(keyFileComment)
+}
+
+func (k *Key) text(comment string) (crypto.Secret, error) {
 	raw, err := k.bytes()
 	if err != nil {
 		return nil, err
 	}
 	defer raw.Wipe()
-	return formatKeyFile(raw), nil
+	return formatKeyFile(comment, raw), nil
 }
 
 // Wrap implements [Provider].
@@ -163,7 +172,7 @@ func (Path) Name() string { return fileProviderName }
 
 // Wrap implements [Provider].
 func (p Path) Wrap(ctx context.Context, plaintext crypto.Secret, aad []byte) (Wrapped, error) {
-	k, err := newKey(readFile(string(p)))
+	k, err := readFile(string(p))
 	if err != nil {
 		return Wrapped{}, err
 	}
@@ -173,7 +182,7 @@ func (p Path) Wrap(ctx context.Context, plaintext crypto.Secret, aad []byte) (Wr
 
 // Unwrap implements [Provider].
 func (p Path) Unwrap(ctx context.Context, w Wrapped, aad []byte) (crypto.Secret, error) {
-	k, err := newKey(readFile(string(p)))
+	k, err := readFile(string(p))
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +196,7 @@ func (p Path) Unwrap(ctx context.Context, w Wrapped, aad []byte) (crypto.Secret,
 
 // Holder returns the holder that the file's key is.
 func (p Path) Holder() (Holder, error) {
-	k, err := newKey(readFile(string(p)))
+	k, err := readFile(string(p))
 	if err != nil {
 		return Holder{}, err
 	}

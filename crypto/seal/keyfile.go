@@ -35,6 +35,12 @@ const (
 	keyFileComment = `# Root key of a Meridian region. Whoever reads this file together with the region's data can read every key of the
 # region; whoever loses it has lost them all. Keep it away from the data and its backups, and keep a copy offline.
 `
+
+	// nodeKeyMark identifies the file of a node key, because a keyring does not remember the node keys that it has had.
+	nodeKeyMark    = "# Node key of a Meridian node."
+	nodeKeyComment = nodeKeyMark + ` Whoever reads this file together with the node's data can read every
+# key of the region. The node replaces it at every rotation, so it needs no backup and cannot be a recovery key.
+`
 )
 
 // FileError describes a problem with a root key file and how to fix it.
@@ -67,7 +73,7 @@ func GenerateFile(path string) error {
 	key := make(crypto.Secret, crypto.KeyBytes)
 	defer key.Wipe()
 	rand.Read(key)
-	text := formatKeyFile(key)
+	text := formatKeyFile(keyFileComment, key)
 	defer text.Wipe()
 	return writeNewFile(path, text)
 }
@@ -80,11 +86,11 @@ func fingerprint(key []byte) string {
 	return hex.EncodeToString(h.Sum(nil)[:fingerprintBytes])
 }
 
-// formatKeyFile returns the content of a root key file, which the caller must wipe.
-func formatKeyFile(key []byte) crypto.Secret {
+// formatKeyFile returns the content of a key file, which the caller must wipe.
+func formatKeyFile(comment string, key []byte) crypto.Secret {
 	// Allocate more than the file needs, because growing the slice would leave copies of the key in memory.
 	text := make(crypto.Secret, 0, 1024)
-	text = append(text, keyFileComment...)
+	text = append(text, comment...)
 	text = fmt.Appendf(text, "meridian-root-key: %s\nid: %s\nkey: ", keyFileVersion, fingerprint(key))
 	text = base64.StdEncoding.AppendEncode(text, key)
 	return append(text, '\n')
@@ -142,7 +148,7 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 }
 
 // readFile checks a root key file's type, permissions and owner, and returns the key in it.
-func readFile(path string) (crypto.Secret, error) {
+func readFile(path string) (*Key, error) {
 	f, err := openPrivate(path)
 	if err != nil {
 		return nil, err
@@ -200,7 +206,7 @@ func openPrivate(path string) (*os.File, error) {
 }
 
 // readKey reads and parses the content of a root key file. path is used only in errors.
-func readKey(path string, f io.Reader) (crypto.Secret, error) {
+func readKey(path string, f io.Reader) (*Key, error) {
 	text, err := textfile.Read(f, "it", maxKeyFileBytes)
 	defer clear(text)
 	if errors.Is(err, bounded.ErrTooLong) {
@@ -210,10 +216,15 @@ func readKey(path string, f io.Reader) (crypto.Secret, error) {
 	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot be read", Err: err}
 	}
-	key, problem, fix := parseKeyFile(text)
+	raw, problem, fix := parseKeyFile(text)
 	if problem != "" {
 		return nil, &FileError{Path: path, Problem: problem, Fix: fix}
 	}
+	key, err := newKey(raw, nil)
+	if err != nil {
+		return nil, err
+	}
+	key.isNodeKey = bytes.Contains(text, []byte(nodeKeyMark))
 	return key, nil
 }
 

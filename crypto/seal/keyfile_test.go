@@ -43,7 +43,7 @@ func TestGoldenKeyFile(t *testing.T) {
 		key[i] = byte(i)
 	}
 	text := readGolden(t)
-	if got := string(formatKeyFile(key)); got != text {
+	if got := string(formatKeyFile(keyFileComment, key)); got != text {
 		t.Errorf("the key is written as\n%swant\n%s", got, text)
 	}
 	p := mustOpen(t, place(t, text))
@@ -270,7 +270,7 @@ func FuzzParseKeyFile(f *testing.F) {
 		if key == nil {
 			return
 		}
-		if again, problem, _ := parseKeyFile(formatKeyFile(key)); problem != "" || !again.Equal(key) {
+		if again, problem, _ := parseKeyFile(formatKeyFile(keyFileComment, key)); problem != "" || !again.Equal(key) {
 			t.Fatalf("%q: is not read again: %s", text, problem)
 		}
 	})

@@ -42,7 +42,7 @@ const (
 )
 
 // protectedFile is the content of a node key file that a Protector has encrypted. Without a Protector, a node key file
-// has the format of a root key file.
+// has the format of a root key file, with nodeKeyComment.
 type protectedFile struct {
 	Format     string `json:"format"`
 	ID         string `json:"id"`
@@ -79,7 +79,7 @@ func (k *loadedKey) fileText() (crypto.Secret, error) {
 	if k.protected != nil {
 		return bytes.Clone(k.protected), nil
 	}
-	return k.Text()
+	return k.text(nodeKeyComment)
 }
 
 // NewNodeKey returns the node key that is stored at path, without reading it. protector may be nil.
@@ -330,7 +330,7 @@ func (n *NodeKey) write(ctx context.Context, path string, key *Key) (*loadedKey,
 
 func (n *NodeKey) encode(ctx context.Context, key *Key) (crypto.Secret, error) {
 	if n.protector == nil {
-		return key.Text()
+		return key.text(nodeKeyComment)
 	}
 	raw, err := key.bytes()
 	if err != nil {
@@ -372,7 +372,7 @@ func (n *NodeKey) read(ctx context.Context, path string) (*loadedKey, error) {
 	}
 	k := &loadedKey{protection: fileProviderName, fileHash: sha256.Sum256(text)}
 	if !bytes.HasPrefix(text, []byte("{")) {
-		k.Key, err = newKey(readKey(path, bytes.NewReader(text)))
+		k.Key, err = readKey(path, bytes.NewReader(text))
 		return k, err
 	}
 	k.protection = n.Name()

@@ -45,6 +45,9 @@ func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, 
 	var cas certs.BootstrapCAs
 	root := cfg.Seal
 	if cfg.RecoveryKey != nil {
+		if err := seal.CheckNewHolder(cfg.RecoveryKey); err != nil {
+			return err
+		}
 		recovery, err := seal.HolderOf(cfg.RecoveryKey)
 		if err := cmp.Or(err, ensureNodeKey(ctx, &cfg)); err != nil {
 			return err

@@ -110,7 +110,8 @@ func (r *region) rotate(at *node) {
 func (r *region) tryAdd(at *node, name string, key, by seal.Provider) error {
 	request, err := custody.NewAddRequest(regionName, name, protocol.HolderRecovery, r.holderOf(key), r.holderOf(by))
 	r.must(err)
-	return at.custody().Add(r.Context(), request, false)
+	_, err = at.custody().Add(r.Context(), request, false)
+	return err
 }
 
 func (r *region) addRecoveryKey(at *node, name string, by seal.Provider) *seal.Key {
@@ -124,7 +125,8 @@ func (r *region) addRecoveryKey(at *node, name string, by seal.Provider) *seal.K
 func (r *region) tryRemove(at *node, key, kept seal.Provider) error {
 	request, err := custody.NewRemoveRequest(regionName, r.holderOf(key).KeyID, r.holderOf(kept))
 	r.must(err)
-	return at.custody().Remove(r.Context(), request, false)
+	_, err = at.custody().Remove(r.Context(), request, false)
+	return err
 }
 
 // replaceRootKey makes a new recovery key the only holder besides the node keys.

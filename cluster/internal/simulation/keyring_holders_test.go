@@ -100,7 +100,8 @@ func TestRulesForHolders(t *testing.T) {
 		forged.KeyID = r.holderOf(r.seal).KeyID
 		request, err := custody.NewAddRequest(regionName, "mine", protocol.HolderRecovery, r.holderOf(stranger), forged)
 		r.must(err)
-		r.checkRejected(n.custody().Add(r.Context(), request, false), "was not made with the key")
+		_, err = n.custody().Add(r.Context(), request, false)
+		r.checkRejected(err, "was not made with the key")
 		r.checkRejected(r.tryRemove(n, r.seal, r.seal), "--keep must be another")
 		r.checkRejected(r.tryAdd(n, "node/n1", stranger, r.seal), "name must be")
 		if generation := r.describe(n).Generation; generation != 0 {

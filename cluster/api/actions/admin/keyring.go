@@ -176,7 +176,7 @@ var removeKeyHolderAction = actions.Action{
 
 // holderHandler builds the handler of an action that has holderRequestParams.
 func holderHandler(
-	apply func(keyring *custody.Custody, ctx context.Context, r custody.Request, dryRun bool) error,
+	apply func(k *custody.Custody, ctx context.Context, r custody.Request, dryRun bool) (custody.HolderChange, error),
 ) func(context.Context, *actions.Call) error {
 	return func(ctx context.Context, c *actions.Call) error {
 		sealed, err := c.ReadBase64("Request")
@@ -187,9 +187,16 @@ func holderHandler(
 		if !holderKeyID.MatchString(request.KeyID) { // other text may be the key itself, and must not be recorded
 			return actions.AsDryRunError(c.Action, c.Params, wire.Invalid(actions.ParamKeyID, "it must be 32 hex digits"))
 		}
-		c.Record.AddParam("HolderKeyId", request.KeyID)
+		c.Record.AddParam("AuthorizingKeyId", request.KeyID)
 		return changeKeyring(ctx, c, func(keyring *custody.Custody) error {
-			return apply(keyring, ctx, request, c.IsDryRun())
+			change, err := apply(keyring, ctx, request, c.IsDryRun())
+			if err != nil {
+				return err
+			}
+			c.Record.AddParam("HolderName", change.Name)
+			c.Record.AddParam("HolderKeyId", change.KeyID)
+			c.Record.AddParam("Effect", string(change.Effect))
+			return nil
 		})
 	}
 }

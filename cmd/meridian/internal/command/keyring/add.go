@@ -102,6 +102,9 @@ func (a *addition) run(ctx context.Context, s *cli.Session, args []string) (err 
 func (a *addition) send(ctx context.Context, s *cli.Session, r *cli.KeyringReport) error {
 	existing := findByKey(r.Keyring.Holders, a.view.KeyID)
 	a.view.Added = existing == nil
+	if err := seal.CheckNewHolder(a.key.Provider); err != nil && a.view.Added {
+		return fmt.Errorf("%s: %w", a.key.source, err)
+	}
 	if existing != nil && existing.Name == a.view.Name { // the region must not record a proof that has failed
 		if err := proveOpens(ctx, s, a.key); err != nil {
 			return err

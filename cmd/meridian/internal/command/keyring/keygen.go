@@ -7,6 +7,9 @@ import (
 	"meridian/crypto/seal"
 )
 
+const newKeyAdvice = "It opens nothing until you add it to a region with meridian seal add, or create a region with " +
+	"it. From then on, keep a copy offline."
+
 // keygenView is the result of `meridian seal keygen`.
 type keygenView struct {
 	KeyID string `json:"key_id"`
@@ -23,8 +26,9 @@ func newKeygenCommand() *cobra.Command {
 never overwritten, because the keys that it protects would be lost. Pass - to
 print the key instead, for example to encrypt or split it.
 
-The key can be the root key of a new region, or be added to a region with
-"meridian seal add". Keep a copy in a safe place, separate from the backups.`,
+The key opens nothing until you add it to a region with "meridian seal add", or
+create a region with it as the root key or recovery key. Keep a copy in a safe
+place, separate from the backups.`,
 		Example: `  meridian seal keygen /etc/meridian/root.key
   meridian seal keygen - | age -p > recovery.key.age`,
 		Args: cobra.ExactArgs(1),
@@ -54,8 +58,11 @@ func printNewKey(p *cliout.Printer) error {
 	}
 	defer text.Wipe()
 	if p.IsHuman() {
-		_, err = p.Out.Write(text)
-		return err
+		if _, err := p.Out.Write(text); err != nil {
+			return err
+		}
+		p.Warn("Generated a new key. %s", newKeyAdvice)
+		return nil
 	}
 	return p.Value(keygenView{KeyID: key.ID(), Key: string(text)}, nil)
 }
@@ -64,7 +71,7 @@ func writeNewKey(p *cliout.Printer, path string) error {
 	if err := seal.GenerateFile(path); err != nil {
 		return err
 	}
-	p.Warn("Wrote a new root key to %s. Keep a copy: without it the region's keys cannot be decrypted.", path)
+	p.Warn("Wrote a new key to %s. %s", path, newKeyAdvice)
 	if p.IsHuman() {
 		return nil
 	}

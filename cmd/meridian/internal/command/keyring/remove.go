@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,10 +18,12 @@ import (
 
 // removeView is the result of `meridian seal remove`.
 type removeView struct {
-	Name   string `json:"name"`
-	KeyID  string `json:"key_id"`
-	Kept   string `json:"kept"` // the name of the holder of --keep
-	DryRun bool   `json:"dry_run,omitempty"`
+	Name      string   `json:"name"`
+	KeyID     string   `json:"key_id"`
+	Kept      string   `json:"kept"`      // the name of the holder of --keep
+	Changed   bool     `json:"changed"`   // false if the holder had been removed already, and in a dry run
+	Remaining []string `json:"remaining"` // the names of the other shared and recovery keys
+	DryRun    bool     `json:"dry_run,omitempty"`
 	rotationResult
 	cli.ResponseInfo
 }
@@ -31,8 +34,10 @@ type removal struct {
 	wait     waitFlags
 	keepFile string
 
-	kept *givenKey
-	view removeView
+	kept   *givenKey
+	before *protocol.Keyring   // the keyring at the start of the command
+	holder *protocol.KeyHolder // the holder to remove, as of then
+	view   removeView
 }
 
 func newRemoveCommand() *cobra.Command {
@@ -84,21 +89,45 @@ func (r *removal) run(ctx context.Context, s *cli.Session, args []string) (err e
 		return err
 	}
 	if r.view.DryRun {
-		return s.Value(r.view, func(w io.Writer) {
-			fmt.Fprintf(w, "%s opens a backup, and %s would be removed; nothing was changed\n", r.view.Kept, r.view.Name)
-		})
+		return s.Value(r.view, r.write)
 	}
 	// The advice comes before the wait, which may be interrupted.
 	s.Warn("Keep one copy of the key %s offline until the backups from before its removal have expired: it may be "+
 		"the only key that opens them. Delete it from every host.", r.view.KeyID)
+	if !r.hasRotation() {
+		r.view.rotationResult = finishedRotation(r.before)
+		return s.Value(r.view, r.write)
+	}
 	r.view.rotationResult, err = r.wait.awaitRotation(ctx, s)
-	if err != nil {
+	switch {
+	case err == nil:
+		return s.Value(r.view, r.write)
+	case r.view.Changed:
 		return clierr.Wrap(err, "%s is removed, but ", r.view.Name)
 	}
-	return s.Value(r.view, func(w io.Writer) {
-		fmt.Fprintf(w, "The holder %s (%s) is removed.\n", r.view.Name, r.view.KeyID)
-		r.view.rotationResult.write(w)
-	})
+	return clierr.Wrap(err, "nothing was changed, because %s was removed already, and ", r.view.Name)
+}
+
+// hasRotation reports whether the command starts a rotation, or has found one that an earlier run may have started.
+func (r *removal) hasRotation() bool {
+	return r.holder.Removed.IsZero() || r.before.Rotation != nil || r.before.BackupPending
+}
+
+func (r *removal) write(w io.Writer) {
+	v := r.view
+	switch {
+	case r.holder.WasRemoved():
+		fmt.Fprintf(w, "Nothing was changed: %s (%s) was removed already, at %s.\n",
+			v.Name, v.KeyID, cliout.FormatTime(r.holder.Removed))
+	case v.DryRun:
+		fmt.Fprintf(w, "%s opens a backup, and %s would be removed; nothing was changed\n", v.Kept, v.Name)
+	default:
+		fmt.Fprintf(w, "The holder %s (%s) is removed.\n", v.Name, v.KeyID)
+	}
+	if !v.DryRun && r.hasRotation() {
+		v.rotationResult.write(w)
+	}
+	fmt.Fprintf(w, "Shared and recovery keys that remain: %s\n", strings.Join(v.Remaining, ", "))
 }
 
 // remove checks, confirms and sends the removal. It changes nothing if the holder has been removed already.
@@ -112,7 +141,16 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 		return err
 	}
 	r.view = removeView{Name: name, KeyID: holder.KeyID, Kept: kept.Name, DryRun: r.confirm.DryRun}
-	if holder.Removed.IsZero() {
+	r.before = &report.Keyring
+	r.holder = holder
+	r.view.Changed = !holder.WasRemoved() && !r.view.DryRun
+	for _, h := range report.Keyring.Holders {
+		if h.Kind != protocol.HolderNode && h.KeyID != holder.KeyID {
+			r.view.Remaining = append(r.view.Remaining, h.Name)
+		}
+	}
+	warnIfOnHost(s, kept)
+	if !holder.WasRemoved() {
 		if !report.Keyring.BackupsScheduled {
 			s.WarnAlways("backups are not scheduled, so %s may open none of those that you have. To make one: "+
 				"meridian backup save FILE", kept.Name)
@@ -120,8 +158,6 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 		err = r.confirm.Prompt(s, name, "remove it", func(w io.Writer) {
 			cliout.Fields(w, "region", report.Region, "remove", holderText(*holder), "keep", holderText(*kept))
 		})
-	} else {
-		s.Warn("%s was removed already, at %s.", name, cliout.FormatTime(holder.Removed))
 	}
 	if err != nil {
 		return err
@@ -131,6 +167,24 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 		return err
 	}
 	return withKeyring(ctx, s, func(*cli.KeyringReport) error { return r.send(ctx, s, request) })
+}
+
+// warnIfOnHost warns if the kept key lies at this host's seal.path. It is silent if that file cannot be read, because
+// --keep then has the key from elsewhere.
+func warnIfOnHost(s *cli.Session, kept *protocol.KeyHolder) {
+	cfg, _, err := cli.LoadHostConfig()
+	if err != nil || cfg == nil {
+		return
+	}
+	key, err := readKeyFile(cfg.Seal.Path)
+	if err != nil {
+		return
+	}
+	defer key.Close()
+	if key.holder.KeyID == kept.KeyID {
+		s.WarnAlways("the key of %s lies at %s (seal.path), so --keep does not prove that an offline copy exists. "+
+			"Make sure that you have one, or the backups may be lost with the hosts", kept.Name, cfg.Seal.Path)
+	}
 }
 
 // findHolders returns the holder to remove, which may be a former one, and the holder that is kept. The region checks
@@ -158,8 +212,8 @@ func (r *removal) findHolders(report *cli.KeyringReport, name string) (holder, k
 	return holder, kept, nil
 }
 
-// send makes sure that the kept key opens a backup, and then sends the request.
-func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Request) error {
+// proveKept makes sure that the kept key opens a backup.
+func (r *removal) proveKept(ctx context.Context, s *cli.Session) error {
 	_, err := r.wait.poll(ctx, s, backupProgress)
 	if err == nil {
 		err = checkBackup(ctx, s, r.kept)
@@ -168,6 +222,16 @@ func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Requ
 		return clierr.Wrap(err, "nothing was changed: ")
 	}
 	s.Warn("The key of %s opens a whole backup.", r.view.Kept)
+	return nil
+}
+
+// send sends the request. It does so even for a holder that has been removed, so that the audit log shows the attempt.
+func (r *removal) send(ctx context.Context, s *cli.Session, request custody.Request) (err error) {
+	if !r.holder.WasRemoved() {
+		if err := r.proveKept(ctx, s); err != nil {
+			return err
+		}
+	}
 	params := r.confirm.Params(requestParams(request))
 	r.view.ResponseInfo, err = change(ctx, s, protocol.ActionRemoveKeyHolder, params, r.view.DryRun, nil)
 	return err

@@ -51,7 +51,8 @@ type progress struct {
 	text        string
 	stage       string // differs after each advance, but not after a change of error messages
 	done, total uint64
-	err         error // ends the wait
+	remedy      string // what the operator can do, if the wait will not end by itself
+	err         error  // ends the wait
 }
 
 // poll looks at the keyring until examine reports nothing to wait for, and returns that keyring. It retries while the
@@ -62,6 +63,7 @@ func (f *waitFlags) poll(
 	display := newDisplay(s.Printer)
 	defer display.close()
 	stage := ""
+	advised := false
 	advanced := time.Now()
 	for delay := minPoll; ; delay = min(delay*3/2, maxPoll) {
 		var p progress
@@ -80,13 +82,22 @@ func (f *waitFlags) poll(
 		if p.text == "" {
 			return &report.Keyring, nil
 		}
+		if p.remedy != "" && !advised {
+			display.close()
+			s.WarnAlways("%s", p.remedy)
+			advised = true
+		}
 		display.show(p)
 		if p.stage != stage {
 			stage = p.stage
 			advanced = time.Now()
 		}
 		if time.Since(advanced) >= f.timeout {
-			return nil, clierr.Fail(clierr.ExitUnavailable, fmt.Errorf("no progress for %v (%s)", f.timeout, p.text))
+			err := fmt.Errorf("no progress for %v (%s)", f.timeout, p.text)
+			if p.remedy != "" {
+				err = fmt.Errorf("%w: %s", err, p.remedy)
+			}
+			return nil, clierr.Fail(clierr.ExitUnavailable, err)
 		}
 		if wait.Sleep(ctx, delay, nil) != nil {
 			return nil, clierr.Fail(clierr.ExitInterrupted, fmt.Errorf("interrupted (%s)", p.text))
@@ -110,6 +121,8 @@ func backupProgress(k *protocol.Keyring) progress {
 	p := progress{text: "waiting for a scheduled backup, because the existing ones have an older keyring", stage: "backup"}
 	if k.BackupError != "" {
 		p.text += "; the last attempt failed on " + k.BackupError
+		p.remedy = "scheduled backups fail. Repair the directory (backups.to) and reload the node, which retries at " +
+			"once. Or set backups.every to 0s on every node, reload them, and run meridian backup save FILE"
 	}
 	return p
 }
@@ -143,6 +156,11 @@ type rotationResult struct {
 	BackedUp   bool   `json:"backed_up"`             // a scheduled backup has the rotated keyring
 }
 
+// finishedRotation returns the result for a keyring that has no rotation running and no backup pending.
+func finishedRotation(k *protocol.Keyring) rotationResult {
+	return rotationResult{Finished: true, CurrentKEK: k.CurrentKEK, BackedUp: k.BackupsScheduled}
+}
+
 // awaitRotation waits for the end of the running rotation and for the backup after it, unless --no-wait was given.
 func (f *waitFlags) awaitRotation(ctx context.Context, s *cli.Session) (result rotationResult, err error) {
 	var k *protocol.Keyring
@@ -161,7 +179,7 @@ func (f *waitFlags) awaitRotation(ctx context.Context, s *cli.Session) (result r
 			return result, clierr.Wrap(err, "no backup was seen to follow the rotation, which has ended "+
 				"(make one with meridian backup save FILE): ")
 		}
-		result = rotationResult{Finished: true, CurrentKEK: k.CurrentKEK, BackedUp: k.BackupsScheduled}
+		result = finishedRotation(k)
 	}
 	if !k.BackupsScheduled {
 		s.WarnAlways("no responding node makes scheduled backups (backups.to). Once the rotation has ended, make a " +

@@ -84,11 +84,11 @@ func hostKeyProblems(id string, k *protocol.KeyringStatus) (problems []string) {
 	case !h.Removed.IsZero():
 		problems = append(problems, fmt.Sprintf(
 			"%s has the removed key %s at seal.path, and that key opens older backups: keep a copy offline until "+
-				"they expire, then delete the file and reload the node", id, h.Name))
+				"they expire, then delete the file", id, h.Name))
 	case h.Kind == protocol.HolderRecovery:
 		problems = append(problems, fmt.Sprintf(
 			"%s has the recovery key %s at seal.path, and that key opens all backups: once meridian seal status "+
-				"shows a working node key, delete the file and reload the node", id, h.Name))
+				"shows a working node key, delete the file", id, h.Name))
 	}
 	return problems
 }

@@ -83,7 +83,8 @@ func (m *member) notServingProblem(hasLeader bool) string {
 		return "rejects requests until it has caught up with the region. If this persists, check its disk"
 	case protocol.NotReadySealed:
 		return "is sealed: " + sealReason(m.Status) +
-			". It rejects cryptographic operations until it has the region's root key (seal.path)"
+			". It rejects cryptographic operations until one of its keys opens the keyring: repair its node key " +
+			"(seal.node_key) or provider (seal.type), or put the region's root key or a recovery key at seal.path"
 	case protocol.NotReadyAPI:
 		return "rejects API requests: " + m.Status.APIError
 	case reasonNotReady:
@@ -141,7 +142,7 @@ func leaderErrorSuffix(s *protocol.NodeStatus) string {
 
 func sealReason(s *protocol.NodeStatus) string {
 	if s.SealError == "" {
-		return "its root key has not been tried yet"
+		return "its keys have not been tried yet"
 	}
 	return strings.TrimSuffix(s.SealError, ".")
 }
