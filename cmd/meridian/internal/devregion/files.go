@@ -21,18 +21,13 @@ import (
 // renewBefore is the remaining validity below which existing certificates are reissued.
 const renewBefore = 30 * 24 * time.Hour
 
-// writeFiles writes the region's files. It keeps an existing root key. If any certificate is missing, is about to
-// expire or lacks a host name, it replaces all of them and their CAs.
+// writeFiles writes the region's files. If any certificate is missing, is about to expire or lacks a host name,
+// it replaces all of them and their CAs.
 func (r *Region) writeFiles(l *Layout) error {
 	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
 		return err
 	}
-	rootKey := filepath.Join(r.Dir, "root.key")
-	if _, err := os.Stat(rootKey); errors.Is(err, fs.ErrNotExist) {
-		if err := seal.GenerateFile(rootKey); err != nil {
-			return err
-		}
-	} else if err != nil {
+	if err := r.generateRootKey(); err != nil {
 		return err
 	}
 	if err := writeFile(filepath.Join(r.Dir, "root.secret"), []byte(AccessKeySecret+"\n")); err != nil {
@@ -50,6 +45,22 @@ func (r *Region) writeFiles(l *Layout) error {
 		}
 	}
 	return r.writeConfigs(l)
+}
+
+// generateRootKey writes root.key, unless the file exists or a node has data. A new key would not open that data, and
+// a region that has removed its root key needs none.
+func (r *Region) generateRootKey() error {
+	for _, n := range r.Nodes {
+		entries, err := os.ReadDir(n.DataDir)
+		if len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	path := filepath.Join(r.Dir, "root.key")
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return seal.GenerateFile(path)
 }
 
 // writeConfigs writes the configuration file of each node.

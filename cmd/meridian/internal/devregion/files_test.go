@@ -1,6 +1,8 @@
 package devregion
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +10,23 @@ import (
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/config"
 )
+
+func TestOnlyANewRegionGetsARootKey(t *testing.T) {
+	dir := t.TempDir()
+	for _, isNew := range []bool{true, false} {
+		l, err := Prepare(Options{Dir: dir, Regions: 1, Nodes: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+		if err := os.Remove(filepath.Join(l.Regions[0].Dir, "root.key")); (err == nil) != isNew {
+			t.Errorf("the region is new: %t; removing its root key: %v", isNew, err)
+		}
+		if err := os.WriteFile(filepath.Join(l.Nodes()[1].DataDir, "raft.db"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
 
 func TestHostsOpenOnlyTheAPI(t *testing.T) {
 	dir := t.TempDir() // each run reuses the files of the one before
