@@ -23,6 +23,10 @@ const (
 	SealCommand = "command"
 )
 
+// ProgramAdvice names the flags with which a host joins or restores a region whose seal.type is command.
+const ProgramAdvice = "add --set seal.command.encrypt=PROGRAM,ARGUMENT --set seal.command.decrypt=PROGRAM,ARGUMENT, " +
+	"or --set seal.type=file to keep the node key in a plain file"
+
 // defaultTokenFile is the default of seal.transit.token_file, in the configuration's directory.
 const defaultTokenFile = "transit.token"
 
@@ -160,8 +164,9 @@ func (c *checker) checkTransit(t *Transit) {
 func (c *checker) checkProgram(path string, argv []string) {
 	switch {
 	case len(argv) == 0 || argv[0] == "":
-		c.fail(path, "is missing: a program and its arguments, such as [/usr/local/bin/hsm, decrypt]. Each host sets "+
-			"its own, because programs are not inherited from a region or a backup")
+		c.fail(path, "is missing: a program and its arguments, such as [/usr/local/bin/hsm, %s]. Each host sets "+
+			"its own, because programs are not inherited from a region or a backup",
+			strings.TrimPrefix(path, "seal.command."))
 	case !filepath.IsAbs(argv[0]) && strings.ContainsAny(argv[0], "/ "):
 		c.fail(path, "must begin with an absolute path or a name in PATH, and have each argument as an item of its own")
 	}

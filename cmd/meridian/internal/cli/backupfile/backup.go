@@ -44,7 +44,7 @@ func OpenBackup(ctx context.Context, path string, source KeySource) (b *Backup, 
 		return nil, err
 	}
 	if source.Flag == "" {
-		b.RootKey, err = b.findHostKey(ctx, source.Node)
+		b.RootKey, err = b.findKey(ctx, source)
 	} else {
 		b.RootKey, err = ReadKey("--root-key", source.Flag, source.Stdin)
 	}
@@ -57,7 +57,9 @@ func OpenBackup(ctx context.Context, path string, source KeySource) (b *Backup, 
 // Close closes the file and the root key. It ignores errors, because nothing was written.
 func (b *Backup) Close() {
 	_ = b.File.Close()
-	_ = b.RootKey.Close()
+	if !b.RootKey.borrowed {
+		_ = b.RootKey.Close()
+	}
 }
 
 // Check reads and verifies the whole backup from the file's current position, so a second read needs Rewind. destroyed

@@ -24,7 +24,9 @@ const maxKeyFileBytes = 64 << 10
 type RootKey struct {
 	seal.Provider
 	ID   string
-	Text []byte // the contents of the file; nil for the node key of this host
+	Text []byte // the contents of the file; nil for a key that must not be stored
+
+	borrowed bool // the key is KeySource.Recovery
 }
 
 // ReadRootKey reads the file that --root-key names.
@@ -64,21 +66,33 @@ type KeySource struct {
 	Stdin io.Reader // read if Flag is "-"
 	// Node is the configuration of this host's node. If it is nil, it is looked up as for any other command.
 	Node *config.Config
+	// Recovery is the key of --recovery-key, or nil. It is tried if Flag is empty, and stays the caller's to close.
+	Recovery seal.Provider
 }
 
-// findHostKey returns the key at seal.path or the node key, whichever is a holder of the backup. node may be nil. The
-// node key's provider is called only if the other key does not fit. If neither does, the error says which is needed.
-func (b *Backup) findHostKey(ctx context.Context, node *config.Config) (RootKey, error) {
+// findKey returns the first holder of the backup among the key at seal.path, the recovery key and the node key. The
+// node key's provider is called only if no other key fits. If none does, the error says which is needed.
+func (b *Backup) findKey(ctx context.Context, source KeySource) (RootKey, error) {
 	r, err := backup.NewReader(ctx, io.TeeReader(b.File, &b.header))
 	if err != nil {
 		return RootKey{}, BackupError(b.Name, err)
 	}
 	advice := fmt.Sprintf("%s is a backup of region %s from %s; pass --root-key FILE with %s",
 		b.Name, r.Region, cliout.FormatTime(r.Time), r.NeededKey())
+	recovery, errRecovery := seal.HolderOf(source.Recovery) // fails only for nil
+	recoveryOpens := errRecovery == nil && r.HasHolder(recovery.KeyID)
+	recoveryKey := RootKey{Provider: source.Recovery, ID: recovery.KeyID, borrowed: true}
+	if errRecovery == nil && !recoveryOpens {
+		advice = "--recovery-key does not open the backup: " + advice
+	}
+	node := source.Node
 	if node == nil {
 		node, _, err = cli.LoadHostConfig()
 	}
 	if err != nil || node == nil { // with the flag, the configuration is not needed
+		if recoveryOpens {
+			return recoveryKey, nil
+		}
 		return RootKey{}, clierr.UsageError("%s", advice)
 	}
 
@@ -94,6 +108,9 @@ func (b *Backup) findHostKey(ctx context.Context, node *config.Config) (RootKey,
 		_ = shared.Close() // it cannot fail
 	case !errors.Is(err, fs.ErrNotExist):
 		reasons = append(reasons, err.Error())
+	}
+	if recoveryOpens {
+		return recoveryKey, nil
 	}
 
 	nodeKey := node.Seal.NewNodeKey()

@@ -56,6 +56,9 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is intact but older than the backup, so a restore would not use it\n", destroyed)
 		}
+		if err := o.warnAboutRestore(); err != nil {
+			return err
+		}
 		return run(c.Context(), o)
 	}
 	return c

@@ -19,6 +19,8 @@ type diffView struct {
 	Backup      backup.Origin       `json:"backup"`
 	Region      backup.Origin       `json:"region"`
 	Differences []backup.Difference `json:"differences"`
+
+	holdersCompared bool
 }
 
 func newDiffCommand() *cobra.Command {
@@ -28,8 +30,8 @@ func newDiffCommand() *cobra.Command {
 		Short: "Compare a backup with the region's current state",
 		Long: `Lists everything that restoring the backup would change: keys with their versions,
 settings, regions, tags and policies; aliases; users with their limits, access keys
-and policies; and trusted regions, links, transport keys and CAs. The root key is
-not needed. The exit code is 0 even if there are differences.`,
+and policies; trusted regions, links, transport keys and CAs; and shared and
+recovery keys. No key is needed. The exit code is 0 even if there are differences.`,
 		Example: "  meridian backup diff hz.backup",
 		Args:    cobra.ExactArgs(1),
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -70,7 +72,16 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 	view.Backup = saved.Origin
 	view.Region = current.Origin
 	view.Differences, err = backup.Diff(&saved, &current)
-	return view, err
+	if err != nil {
+		return view, err
+	}
+	holders, err := diffHolders(ctx, s, &saved.Manifest, &current.Manifest)
+	if err != nil {
+		fmt.Fprintln(s.Err, "! Not all key holders were compared:", cliout.Printable(err.Error()))
+	}
+	view.holdersCompared = err == nil
+	view.Differences = append(view.Differences, holders...)
+	return view, ctx.Err()
 }
 
 // diffSource reads one of the two backups being compared, and wraps errors so that they say which.
@@ -94,9 +105,12 @@ func (s *diffSource) Next() (store.Record, error) {
 
 func (v diffView) show(p *cliout.Printer) error {
 	if len(v.Differences) == 0 && p.IsHuman() && !p.Quiet {
-		_, err := fmt.Fprintf(p.Out,
-			"the backup from %s has the same keys, aliases, users, policies, trust and CAs as %s\n",
-			cliout.FormatTime(v.Backup.Time), v.Region.Region)
+		compared := "keys, aliases, users, policies, trust and CAs"
+		if v.holdersCompared {
+			compared = "keys, aliases, users, policies, trust, CAs, and shared and recovery keys"
+		}
+		_, err := fmt.Fprintf(p.Out, "the backup from %s has the same %s as %s\n",
+			cliout.FormatTime(v.Backup.Time), compared, v.Region.Region)
 		return err
 	}
 	header := []string{"NAME", "KIND", "BACKUP", "REGION"}

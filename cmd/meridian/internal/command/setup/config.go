@@ -96,7 +96,28 @@ func (h *host) buildConfig(id string, regionSettings ...string) (*nodeConfig, er
 	}
 	regionSettings = config.Inherited(regionSettings, ownProvider)
 	base := slices.Concat([]string{"node.id=" + id}, files, regionSettings, hostSettings, h.listenSettings())
-	return h.loadConfig(config.Options{Dir: h.dir, Base: base})
+	l, err := h.loadConfig(config.Options{Dir: h.dir, Base: base})
+	if err != nil && !ownProvider && lacksPrograms(slices.Concat(base, h.set)) {
+		return nil, clierr.UsageError("the region has seal.type command, and a host does not inherit its programs: %s",
+			config.ProgramAdvice)
+	}
+	return l, err
+}
+
+// lacksPrograms reports whether PATH=VALUE settings choose the provider command without naming both of its programs.
+func lacksPrograms(settings []string) bool {
+	return lastValue(settings, "seal.type") == config.SealCommand &&
+		(lastValue(settings, "seal.command.encrypt") == "" || lastValue(settings, "seal.command.decrypt") == "")
+}
+
+// lastValue returns the value that PATH=VALUE settings give to path, or "" if they do not set it.
+func lastValue(settings []string, path string) string {
+	for _, setting := range slices.Backward(settings) {
+		if value, ok := strings.CutPrefix(setting, path+"="); ok {
+			return value
+		}
+	}
+	return ""
 }
 
 // setsProvider reports whether --set or the environment of start chooses the provider of the node key.

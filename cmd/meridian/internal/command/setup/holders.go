@@ -38,8 +38,12 @@ func (h *host) checkProvider(ctx context.Context, cfg *config.Config) error {
 	trial.NodeKey = h.stagingPath("seal.key")
 	if err := trial.NewNodeKey().Probe(ctx); err != nil {
 		// The outer error only names the file of the test.
-		return fmt.Errorf("seal.type %s cannot protect a node key on this host: %w",
+		err = fmt.Errorf("seal.type %s cannot protect a node key on this host: %w",
 			cfg.Seal.Type, cmp.Or(errors.Unwrap(err), err))
+		if !h.setsProvider() {
+			err = fmt.Errorf("%w. To do without that provider, use --set seal.type=file and no other seal setting", err)
+		}
+		return err
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func (j *joiner) write(ctx context.Context) error {
 	}
 	if err := j.installNode(ctx, req, response); err != nil {
 		return clierr.Wrap(err,
-			"%s was admitted; fix this error and run the same command again to resume: ", response.Node)
+			"%s was admitted; fix this error and join again with the same token to resume: ", response.Node)
 	}
 	return nil
 }

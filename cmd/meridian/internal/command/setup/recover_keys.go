@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/backupfile"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto/seal"
 )
@@ -45,7 +46,13 @@ func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStat
 	}
 	nodeKey := r.cluster.NodeKey
 	if err := nodeKey.Probe(ctx); err != nil {
-		return fmt.Errorf("a recovery needs a new node key: %w. Repair that, or change seal.type", err)
+		if r.node.Seal.Type == config.SealFile {
+			return fmt.Errorf("a recovery needs a new node key: %w", err)
+		}
+		// --set would not do: the node needs the same settings at its next start.
+		return fmt.Errorf("a recovery needs a new node key: %w. Repair the provider. If it is lost, delete seal.type, "+
+			"seal.transit and seal.command from %s and from the node's environment, and pass --recovery-key FILE",
+			err, r.configFile)
 	}
 	errLoad := nodeKey.Load(ctx)
 	current, pending := nodeKey.Loaded()

@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/cmd/meridian/internal/nodeconfig"
+	"meridian/crypto/seal"
 )
 
 // restorer implements `meridian backup restore`: it makes this host the first node of a region that is restored from a
@@ -77,7 +78,7 @@ leaves none, pass --recovery-key.
 	c.Flags().StringVar(&r.destroyed, "destroyed", "",
 		"`FILE` with the list of destroyed keys (REGION.destroyed in the directory of scheduled backups), or none")
 	c.Flags().Lookup("root-key").Usage = "`FILE` with a key that opens the backup, or - for stdin (default: the keys " +
-		"of this host's node)"
+		"of this host's node, or --recovery-key)"
 	r.addRecoveryKeyFlag(c)
 	c.Flags().StringVar(&r.replace, "replace", "", "existing `NODE` on this host to replace; its data is moved aside")
 	return c
@@ -97,7 +98,16 @@ func (r *restorer) write(ctx context.Context) error {
 	if r.recoveryKey == "-" && (r.rootKey == "-" || r.path == "-") {
 		return clierr.UsageError("only one of the backup, --root-key and --recovery-key can come from stdin")
 	}
-	file, err := backupfile.OpenBackup(ctx, r.path, backupfile.KeySource{Flag: r.rootKey, Stdin: r.in, Node: r.node})
+	source := backupfile.KeySource{Flag: r.rootKey, Stdin: r.in, Node: r.node}
+	if r.recoveryKey != "" {
+		key, err := r.readRecoveryKey(r.in)
+		if err != nil {
+			return err
+		}
+		defer key.Close()
+		source.Recovery = key
+	}
+	file, err := backupfile.OpenBackup(ctx, r.path, source)
 	if err != nil {
 		return err
 	}
@@ -113,7 +123,7 @@ func (r *restorer) write(ctx context.Context) error {
 	if err := r.confirmWithoutList(checked.Region); err != nil {
 		return err
 	}
-	return r.restore(ctx, file, checked)
+	return r.restore(ctx, file, checked, source.Recovery)
 }
 
 // destroyedListPath returns the file that --destroyed names, or "" if the flag is unset or "none".
@@ -170,8 +180,10 @@ func (r *restorer) checkExistingNode() error {
 }
 
 // restore plans the restore of a verified backup, retires the host's old node, and writes the new node's data, files
-// and configuration. A dry run only prints the plan and returns errDryRun.
-func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *backup.Checked) error {
+// and configuration. A dry run only prints the plan and returns errDryRun. recoveryKey may be nil.
+func (r *restorer) restore(
+	ctx context.Context, file *backupfile.Backup, b *backup.Checked, recoveryKey seal.Provider,
+) error {
 	all, values := install.SharedSettings(r.dir, b.Settings)
 	l, err := r.configure(b, values)
 	if err != nil {
@@ -180,12 +192,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	clusterConfig := nodeconfig.From(&l.Config)
 	defer clusterConfig.NodeKey.Close()
 	clusterConfig.Seal = file.RootKey.Provider
-	if r.recoveryKey != "" {
-		if clusterConfig.RecoveryKey, err = r.readRecoveryKey(r.in); err != nil {
-			return err
-		}
-		defer clusterConfig.RecoveryKey.Close()
-	}
+	clusterConfig.RecoveryKey = recoveryKey
 	plan, err := r.plan(ctx, &l.Config, clusterConfig, b, all)
 	if err == nil {
 		err = cmp.Or(r.addSharedKey(&l.Config, file.RootKey, plan.KeyHolders, all), r.checkStartable(&l.Config))
@@ -214,7 +221,7 @@ func (r *restorer) restore(ctx context.Context, file *backupfile.Backup, b *back
 	} {
 		if err := step(); err != nil {
 			return clierr.Wrap(backupfile.BackupError(file.Name, err),
-				"the region is not restored yet; fix this error and run the same command again to resume: ")
+				"the region is not restored yet; fix this error and run the restore again to resume: ")
 		}
 	}
 	return nil
@@ -276,10 +283,11 @@ func (r *restorer) plan(
 		"Root's access key, the settings and the transport key come from the backup: if you changed any of them after "+
 			"the backup, repeat the change",
 		"If the addresses have changed, update the clients and the regions that trust this one (meridian region trust)")
+	formerDir := lastValue(b.Settings.Values, "backups.to")
 	switch {
-	case r.destroyed == "" && cfg.Backups.To != "":
+	case r.destroyed == "" && formerDir != "":
 		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept a list that you "+
-			"can pass to --destroyed: "+backup.Dir(cfg.Backups.To).ListPath(b.Region))
+			"can pass to --destroyed: "+backup.Dir(formerDir).ListPath(b.Region))
 	case r.destroyedListPath() != "" && b.Sequel.Index == 0:
 		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup and was not used")
 	}
