@@ -114,3 +114,23 @@ func FuzzAddRequest(f *testing.F) {
 		}
 	})
 }
+
+func TestRemovalWaitsForAScheduledBackup(t *testing.T) {
+	d := newDraft()
+	d.region.BackupNeededIndex = 10
+	removed := &storepb.KeyHolder{Name: "old", Kind: storepb.KeyHolder_RECOVERY}
+	kept := &storepb.KeyHolder{Name: "new", Kind: storepb.KeyHolder_RECOVERY}
+	for _, c := range []struct {
+		every   time.Duration
+		newest  uint64
+		allowed bool
+	}{{time.Hour, 9, false}, {time.Hour, 10, true}, {0, 9, true}} {
+		status := new(protocol.NodeStatus)
+		status.Backups.Every = c.every
+		status.Backups.Newest.Index = c.newest
+		err := d.checkRemovable(removed, kept, []protocol.MemberStatus{{Status: status}})
+		if (err == nil) != c.allowed {
+			t.Errorf("with backups every %v, the newest at index %d: %v", c.every, c.newest, err)
+		}
+	}
+}

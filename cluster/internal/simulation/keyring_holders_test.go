@@ -223,7 +223,6 @@ func TestRecoveryKeyIsReplacedWhileAMemberIsAway(t *testing.T) {
 		old := r.replaceRootKey(n1)
 		r.kill(n3)
 		current := r.addRecoveryKey(n1, "next", old)
-		r.checkRejected(r.tryRemove(n1, old, current), "no scheduled backup")
 		r.await("the removal", func() bool { return r.tryRemove(n1, old, current) == nil })
 		file := r.newestBackup(n1)
 		time.Sleep(time.Second) // for the list

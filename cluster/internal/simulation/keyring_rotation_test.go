@@ -36,10 +36,10 @@ func TestRotationSurvivesACrashAtEachStep(t *testing.T) {
 					r.startRotation(third)
 					r.catch(string(step), func() bool { return killed.step() == step })
 					r.kill(killed)
-					time.Sleep(2 * time.Second)
-					if waiting := r.describe(other).Rotation; waiting == nil || !slices.Contains(waiting.WaitingFor, killed.id) {
-						r.Fatalf("at %s, the rotation does not wait for %s: %+v", step, killed.id, waiting)
-					}
+					r.await("the rotation waits for "+killed.id, func() bool {
+						rotation := r.describe(other).Rotation
+						return rotation != nil && slices.Contains(rotation.WaitingFor, killed.id)
+					})
 					r.start(killed)
 					r.awaitRotation(other)
 					stop()
