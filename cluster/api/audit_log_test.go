@@ -28,6 +28,7 @@ import (
 
 // auditNode is the fake node behind one server's audit recorder.
 type auditNode struct {
+	keyring  *crypto.Keyring // the region's first; a test may replace that while the recorder runs
 	region   *testRegion
 	id, dir  string
 	memories sync.Map
@@ -59,7 +60,9 @@ var auditNodes sync.Map
 
 func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	tb.Helper()
-	n := &auditNode{region: r, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]auditRecord{}}
+	n := &auditNode{
+		region: r, keyring: r.keyring, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]auditRecord{},
+	}
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
 	r.mu.Unlock()
@@ -84,7 +87,7 @@ func (n *auditNode) HandlePeerQuery(t cluster.Topic, m cluster.PeerQueryHandler)
 func (n *auditNode) WithWatchdog(_ string, call func() error) error { return call() }
 
 func (n *auditNode) Derive(p crypto.Purpose) (crypto.Secret, error) {
-	return n.region.keyring.Derive(p)
+	return n.keyring.Derive(p)
 }
 
 func (n *auditNode) members() []*auditNode {
