@@ -153,11 +153,12 @@ func (k *nodeKeyKeeper) reconcile(ctx context.Context) error {
 	if _, pending := k.key.Loaded(); listed != nil && pending.ID == listed.KeyId { // it could not be committed
 		return nodeKeyError{errUnusable}
 	}
+	isOnDisk := k.key.IsOnDisk(listed.GetKeyId())
 	next, err := k.prepare(ctx, d.Generation)
 	if err != nil {
 		return nodeKeyError{err}
 	}
-	if k.key.IsOnDisk(listed.GetKeyId()) {
+	if isOnDisk {
 		next.deletes = listed.KeyId
 	} else if listed != nil {
 		k.cfg.Logger.Warn("replacing the node key, because it is lost", "event", "node_key_lost", "error", errUnusable)
