@@ -170,7 +170,7 @@ func (s StoredSecret) Rewrap(wrapped []byte) *storepb.Rewrap {
 // Secrets calls f for each secret in the records from a cursor on, and stops after the record for which f returns
 // false. It returns the cursor at which to continue, or nil at the end. The arguments of f outlast the view.
 func (v *View) Secrets(from SecretCursor, f func(StoredSecret) (more bool)) (*SecretCursor, error) {
-	region, _ := v.Region()
+	region, _ := v.Region() // a state without a region has no secrets
 	return readGuarded(func() (next *SecretCursor, err error) {
 		for _, bucket := range []record.Bucket{record.Region, record.Versions, record.ImportTokens} {
 			if bucket < from.bucket {

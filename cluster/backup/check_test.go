@@ -84,6 +84,16 @@ func TestOnlyTheRegionMakesABackup(t *testing.T) {
 	}
 }
 
+func TestMalformedClusterIDIsRejected(t *testing.T) {
+	r := newRegion(t)
+	for _, suffix := range []string{"0", "zz"} { // the valid prefix alone would open the keyring
+		file := r.backup(func(m *Manifest) { m.ClusterID += suffix })
+		if err := readWithoutKey(t, file); err != errForged {
+			t.Errorf("with %q after the cluster id: %v, want %v", suffix, err, errForged)
+		}
+	}
+}
+
 func TestBackupShowsNoSecretAndNothingDestroyed(t *testing.T) {
 	r := newRegion(t)
 	key := r.key(1, "r1")

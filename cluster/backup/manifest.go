@@ -135,7 +135,7 @@ func (m *Manifest) NeededKey() string {
 
 // KeyringRegion returns those parts of the backup's region that are needed to open its keyring.
 func (m *Manifest) KeyringRegion() store.Region {
-	cluster, _ := hex.DecodeString(m.ClusterID) // with a malformed id, the keyring does not open
+	cluster, _ := hex.DecodeString(m.ClusterID) // NewReader rejects a malformed id, and ManifestOf writes none
 	return store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Keyring: m.Keyring, Canary: m.Canary}
 }
 

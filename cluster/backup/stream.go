@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -146,6 +147,9 @@ func (r *Reader) readManifest(size uint32) error {
 		return errForged
 	case r.FeatureLevel > store.FeatureLevel:
 		return r.tooNewError()
+	}
+	if _, err := hex.DecodeString(r.ClusterID); err != nil {
+		return errForged
 	}
 	return nil
 }

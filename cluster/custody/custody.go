@@ -68,7 +68,11 @@ func (c *Custody) read(ctx context.Context) (*draft, error) {
 		d := new(draft)
 		var membership *storepb.Roster
 		err := c.cfg.Read(ctx, func(v *store.View) (err error) {
-			d.region, _ = v.Region()
+			region, ok := v.Region()
+			if !ok { // the region has no keyring yet
+				return keys.ErrSealed
+			}
+			d.region = region
 			d.at = &storepb.StatePosition{Index: v.Index(), TimeMs: v.LastTimestamp().UnixMilli()}
 			membership, err = v.DesiredMembership()
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"slices"
 	"time"
@@ -75,7 +76,7 @@ func (k *nodeKeyKeeper) awaitWork(ctx context.Context, changed <-chan struct{}, 
 		select {
 		case <-look:
 			status := *k.host.Load()
-			status.pathKeyID = k.readPathKeyID()
+			status.pathKeyID = readPathKeyID(k.cfg.Keys.Host().Seal, k.cfg.Logger)
 			k.host.Store(&status)
 			continue
 		case <-changed:
@@ -102,9 +103,15 @@ func (k *nodeKeyKeeper) hasMisplacedKey() bool {
 		findByKey(content.FormerHolders, id) != nil
 }
 
-// readPathKeyID returns the id of the key at seal.path, or "" if there is none.
-func (k *nodeKeyKeeper) readPathKeyID() string {
-	holder, _ := seal.HolderOf(k.cfg.Keys.Host().Seal) // most hosts have no such key
+// readPathKeyID returns the id of the key at seal.path, or "" if there is none, as on most hosts. It logs a file that
+// exists but cannot be used, because that file may hold a key that the operator has to remove.
+func readPathKeyID(p seal.Provider, log *slog.Logger) string {
+	holder, err := seal.HolderOf(p)
+	_, isFile := p.(seal.Path)
+	if isFile && err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("the file at seal.path cannot be used, and would prevent the next start: repair or delete it",
+			"error", err)
+	}
 	return holder.KeyID
 }
 
@@ -114,7 +121,7 @@ func (k *nodeKeyKeeper) runOnce(ctx context.Context) bool {
 		return true
 	}
 	status := *k.host.Load()
-	status.pathKeyID = k.readPathKeyID()
+	status.pathKeyID = readPathKeyID(k.cfg.Keys.Host().Seal, k.cfg.Logger)
 	var err error
 	if k.key != nil {
 		err = k.reconcile(ctx)

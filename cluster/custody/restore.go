@@ -55,7 +55,7 @@ func (r *Reset) Holders(now time.Time) (kept, leftOut []protocol.KeyHolder, err 
 // log index of the new region's first state.
 func (r *Reset) Command(ctx context.Context, index uint64, now time.Time) (*storepb.SetKeyring, error) {
 	if r.Host.NodeKey != nil {
-		_ = r.Host.NodeKey.Load(ctx) // a key that does not load counts as lost
+		_ = r.Host.NodeKey.Load(ctx) // a key that does not load counts as lost, and Prepare replaces it
 	}
 	d, err := r.draft(now)
 	if err != nil {

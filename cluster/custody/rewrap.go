@@ -135,7 +135,8 @@ func (r *rewrapper) verify(ctx context.Context) (left int, err error) {
 		return errScan == nil
 	}
 	_, err = store.FromView(r.cfg.State(), func(v *store.View) (*store.SecretCursor, error) {
-		if region, _ := v.Region(); region.Keyring.Epoch != r.current {
+		region, _ := v.Region() // a region that rotates its keyring exists
+		if region.Keyring.Epoch != r.current {
 			left = 1 // the pass must be repeated for the new KEK
 			return nil, nil
 		}

@@ -15,6 +15,7 @@ func (f *LockedFile) Advertise() { f.setAdvertisedLock(unix.F_WRLCK) }
 func (f *LockedFile) stopAdvertising() { f.setAdvertisedLock(unix.F_UNLCK) }
 
 func (f *LockedFile) setAdvertisedLock(lockType int16) {
+	// The error is ignored because the flock still protects the file; see Advertise.
 	_ = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: lockType, Whence: io.SeekStart})
 }
 

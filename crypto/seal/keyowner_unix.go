@@ -27,7 +27,7 @@ func nodeUser(path string) *syscall.Stat_t {
 	if err != nil || os.Geteuid() != 0 {
 		return nil
 	}
-	owner, _ := dir.Sys().(*syscall.Stat_t)
+	owner, _ := dir.Sys().(*syscall.Stat_t) // os.Stat always returns this type on Unix
 	return owner
 }
 

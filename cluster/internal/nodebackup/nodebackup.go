@@ -134,7 +134,8 @@ func (b *Service) openViewAndKeyring(
 			ring.Close()
 			return nil, nil, nil, err
 		}
-		if region, _ := v.Region(); region.Keyring.Generation == ring.Generation {
+		region, _ := v.Region() // the region exists, because its keyring is open
+		if region.Keyring.Generation == ring.Generation {
 			return v, ring, release, nil
 		}
 		release()
@@ -255,7 +256,8 @@ func (b *Service) listRevocations(ctx context.Context) (*backup.RevocationList, 
 		l.Members = b.cfg.Members().All()
 		// A list that named a removed holder as current would let a restore bring it back.
 		generation, content := b.cfg.Keys.Content()
-		if region, _ := v.Region(); content == nil || generation < region.Keyring.Generation {
+		region, _ := v.Region() // the region exists, because origin has succeeded
+		if content == nil || generation < region.Keyring.Generation {
 			return nil, keys.ErrSealed
 		}
 		l.KeyHolders = custody.DescribeHolders(content)
