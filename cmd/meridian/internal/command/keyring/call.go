@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"meridian/cluster/api/client"
@@ -32,14 +31,11 @@ func change(
 		return cli.ResponseInfo{}, err
 	}
 	defer s.Client.Close()
-	params["DryRun"] = strconv.FormatBool(dryRun)
-	resp, err := s.CallMeridian(ctx, action, params, out)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
-		err = nil
-	} else if err == nil && s.Explain {
-		err = cli.ErrExplained
+	info, err := s.CallChange(ctx, action, params, dryRun, out)
+	if errors.Is(err, cli.ErrDryRunOK) {
+		return info, nil
 	}
-	return cli.NewResponseInfo(resp), err
+	return info, err
 }
 
 // requestParams returns the parameters of AddKeyHolder and RemoveKeyHolder.

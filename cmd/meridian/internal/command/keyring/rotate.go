@@ -42,10 +42,7 @@ becomes the shared holder "root".`,
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		if err := wait.check(); err != nil {
-			return err
-		}
-		s, err := withAllEndpoints(ctx, s)
+		s, err := wait.openSession(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -92,10 +89,7 @@ scheduled backup has followed. It fails if the keyring has never been rotated.`,
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		if err := wait.check(); err != nil {
-			return err
-		}
-		s, err := withAllEndpoints(ctx, s)
+		s, err := wait.openSession(ctx, s)
 		if err != nil {
 			return err
 		}

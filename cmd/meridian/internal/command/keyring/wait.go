@@ -46,6 +46,14 @@ func (f *waitFlags) check() error {
 	return nil
 }
 
+// openSession checks the flags, and returns a session that fails over during the wait. The caller closes its client.
+func (f *waitFlags) openSession(ctx context.Context, s *cli.Session) (*cli.Session, error) {
+	if err := f.check(); err != nil {
+		return nil, err
+	}
+	return withAllEndpoints(ctx, s)
+}
+
 // progress describes the state of a wait. The zero value means that the wait is over.
 type progress struct {
 	text        string

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -42,33 +40,10 @@ func NewClusterCommand() *cobra.Command {
 	return c
 }
 
-// errDryRunOK means that the server accepted a dry run: the real call would succeed.
-var errDryRunOK = errors.New("the dry run succeeded")
-
-// callClusterAction calls an action that changes the cluster, and decodes the response into out. It sets DryRun in
-// params. It returns errDryRunOK for a successful dry run, and cli.ErrExplained under --explain-api.
-func callClusterAction(
-	ctx context.Context,
-	s *cli.Session,
-	action string,
-	params map[string]string,
-	dryRun bool,
-	out any,
-) (cli.ResponseInfo, error) {
-	params["DryRun"] = strconv.FormatBool(dryRun)
-	resp, err := s.CallMeridian(ctx, action, params, out)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
-		err = errDryRunOK
-	} else if err == nil && s.Explain {
-		err = cli.ErrExplained
-	}
-	return cli.NewResponseInfo(resp), err
-}
-
-// printOutcome finishes a command, given the error from callClusterAction. On success it prints view, or the text that
+// printOutcome finishes a command, given the error from CallChange. On success it prints view, or the text that
 // table writes. After a successful dry run dryRunText replaces that text. Any other error is returned.
 func printOutcome(s *cli.Session, err error, view any, dryRunText string, table func(io.Writer)) error {
-	if errors.Is(err, errDryRunOK) {
+	if errors.Is(err, cli.ErrDryRunOK) {
 		err = nil
 		table = func(w io.Writer) { fmt.Fprintln(w, dryRunText+"; nothing was changed") }
 	}

@@ -49,7 +49,7 @@ func (view *certificatesView) reissue(
 			Node []struct{ NodeID, CertificateEnd, APICertificateEnd, CertificateError string }
 		}
 	}
-	view.ResponseInfo, err = callClusterAction(ctx, s, action, params, view.DryRun, &body)
+	view.ResponseInfo, err = s.CallChange(ctx, action, params, view.DryRun, &body)
 	var rows [][]string
 	var failed []string
 	for _, n := range body.Nodes.Node {

@@ -48,7 +48,7 @@ The revoked node exits. To add its host again with a new key and a new id, run
 			}
 			defer s.Client.Close()
 		}
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionRevokeNode, params, flags.DryRun, nil)
 		if err == nil {
 			view.Keyring, err = awaitKeyRemoval(ctx, s, view.ID)
 		}

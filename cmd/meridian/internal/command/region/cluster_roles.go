@@ -83,7 +83,7 @@ func newRoleCommand(v *cli.APICommand, role, roleText string, c *cobra.Command) 
 			defer s.Client.Close()
 		}
 		var members *cli.Members
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
 		if err == nil {
 			members, err = awaitRole(ctx, s, view.ID, role)
 		}
@@ -120,8 +120,8 @@ func prepareRemoval(
 	id := params["NodeId"]
 	members, err := s.Members(ctx)
 	if err == nil && ask {
-		_, err = callClusterAction(ctx, s, action, params, true, nil)
-		if errors.Is(err, errDryRunOK) {
+		_, err = s.CallChange(ctx, action, params, true, nil)
+		if errors.Is(err, cli.ErrDryRunOK) {
 			fmt.Fprintf(s.Err, "Currently %s. %s can rejoin only under a new id.\n", quorumSummary(members), id)
 			err = s.ConfirmByTyping(id, "remove it")
 		}
@@ -167,7 +167,7 @@ func newTransferCommand(v *cli.APICommand) *cobra.Command {
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		body := struct{ NodeId string }{strings.Join(args, "")}
 		params := map[string]string{"NodeId": body.NodeId}
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionTransferLeadership, params, view.DryRun, &body)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionTransferLeadership, params, view.DryRun, &body)
 		view.ID = body.NodeId
 		dryRunText := cmp.Or(view.ID, "another voter") + " would become the leader"
 		return printOutcome(s, err, view, dryRunText, func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })

@@ -103,7 +103,7 @@ on every host, or the revoked host can join again.`,
 		}
 		view.ID = secret.Verifier().ID()
 		params := map[string]string{"Verifier": secret.Verifier().Hex()}
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionSetJoinSecret, params, view.DryRun, nil)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionSetJoinSecret, params, view.DryRun, nil)
 		return printOutcome(s, err, view, "the region would accept the join secret "+view.ID, func(w io.Writer) {
 			fmt.Fprintf(w, "hosts may join with the join secret %s, through members that have it too\n", view.ID)
 		})
@@ -124,7 +124,7 @@ func newRevokeSecretCommand(v *cli.APICommand) *cobra.Command {
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		params := map[string]string{}
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionRevokeJoinSecret, params, view.DryRun, nil)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionRevokeJoinSecret, params, view.DryRun, nil)
 		return printOutcome(s, err, view, "the join secret would be revoked", func(w io.Writer) {
 			fmt.Fprintln(w, "the region accepts no join secret")
 		})

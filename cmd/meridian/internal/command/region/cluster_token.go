@@ -37,7 +37,7 @@ key and root's access key, so protect it like a password.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		var body struct{ Token, ExpireTime string }
 		params := map[string]string{"Uses": strconv.Itoa(view.Uses)}
-		view.ResponseInfo, err = callClusterAction(ctx, s, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
+		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
 		view.Token = body.Token
 		view.Expires = body.ExpireTime
 		return printOutcome(s, err, view, "a token would be created", func(w io.Writer) {
