@@ -52,6 +52,8 @@ type backupView struct {
 	Aliases    uint64          `json:"aliases"`
 	Users      uint64          `json:"users,omitempty"`       // not set by save
 	AccessKeys uint64          `json:"access_keys,omitempty"` // the users' access keys; not set by save
+	// RestoreNeeds lists the requirements of a restore that were not tested. It is not set by save.
+	RestoreNeeds []restoreNeed `json:"restore_needs,omitempty"`
 }
 
 func newBackupView(file string, m *backup.Manifest, bytes int64) backupView {
@@ -72,6 +74,7 @@ func newBackupView(file string, m *backup.Manifest, bytes int64) backupView {
 
 // summary describes the backup in one line. outcome follows the file name, for example "is saved".
 func (v backupView) summary(outcome string) string {
+	outcome = withRestoreNeeds(outcome, v.RestoreNeeds)
 	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, outcome, v.Region, cliout.FormatTime(v.Time), v.Index,
 		cliout.FormatCount(v.Keys, "key", "keys"),
 		cliout.FormatCount(v.Versions, "version", "versions"),

@@ -20,6 +20,7 @@ type offlineBackup struct {
 	file    *backupfile.Backup
 	checked *backup.Checked
 	start   time.Time
+	needs   []restoreNeed
 }
 
 // offlineCommand completes c as a command that opens and verifies the backup in its argument and then calls run. It
@@ -56,7 +57,7 @@ func offlineCommand(c *cobra.Command, run func(context.Context, *offlineBackup) 
 		if destroyed != "" && o.checked.Sequel.Index == 0 {
 			fmt.Fprintf(o.Err, "! %s is intact but older than the backup, so a restore would not use it\n", destroyed)
 		}
-		if err := o.warnAboutRestore(); err != nil {
+		if err := o.findRestoreNeeds(); err != nil {
 			return err
 		}
 		return run(c.Context(), o)
@@ -68,6 +69,7 @@ func (o *offlineBackup) view() backupView {
 	view := newBackupView(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
 	view.Users = o.checked.Users
 	view.AccessKeys = o.checked.AccessKeys
+	view.RestoreNeeds = o.needs
 	return view
 }
 
@@ -80,7 +82,10 @@ needs no server and writes nothing. Pass - to read from stdin. The exit code is 
 if the backup is corrupt, was modified, or needs a different key.
 
 --root-key takes any key that opened the keyring when the backup was made: the
-root key, a recovery key, a shared key, or a node key with seal.type file.`,
+root key, a recovery key, a shared key, or a node key with seal.type file.
+
+If a restore needs more than the given key, the result says so (restore_needs in
+JSON). The exit code is still 0, because the backup itself is intact.`,
 		Example: `  meridian backup check hz.backup --root-key root.key
   age --decrypt recovery.key.age | meridian backup check hz.backup --root-key -`,
 	}, func(_ context.Context, o *offlineBackup) error {

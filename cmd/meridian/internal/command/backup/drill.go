@@ -32,7 +32,11 @@ func newDrillCommand() *cobra.Command {
 loopback interface. Through that node's API it encrypts and decrypts, or signs and
 verifies, with every key; keys that are not enabled are enabled for the test. The
 node makes no outgoing connections, so a drill is safe while the region is
-running. The temporary files are removed afterwards.`,
+running. The temporary files are removed afterwards.
+
+A drill keeps the backup's key holders and calls no provider for its node. If a
+real restore needs more than the given key, the result says so, as for "meridian
+backup check".`,
 		Example: "  meridian backup drill hz.backup --root-key root.key",
 	}, func(ctx context.Context, o *offlineBackup) error {
 		ctx, stop := process.Interruptible(ctx)

@@ -2,18 +2,13 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
-	"meridian/cluster/custody"
-	"meridian/cluster/keys"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/config"
 )
 
 // diffHolders returns the shared and recovery keys that open only one of two backups. A manifest has only their ids,
@@ -56,35 +51,4 @@ func diffHolders(ctx context.Context, s *cli.Session, saved, current *backup.Man
 			"former node keys", strings.Join(ids, ", "))
 	}
 	return differences, nil
-}
-
-// warnAboutRestore prints the flags that a restore of the backup would need in addition, and warns if the list of
-// destroyed keys says that the given key has been removed.
-func (o *offlineBackup) warnAboutRestore() error {
-	reset := custody.Reset{
-		Keyring: o.checked.OpenedKeyring(),
-		Region:  o.checked.KeyringRegion(),
-		NodeID:  scratchID,
-		Host:    keys.HostKeys{Seal: o.file.RootKey.Provider},
-		Listed:  o.checked.Sequel.KeyHolders,
-	}
-	for _, h := range reset.Listed {
-		if h.KeyID == o.file.RootKey.ID && h.Kind != protocol.HolderNode && h.WasRemoved() {
-			fmt.Fprintf(o.Err, "! The given key (%s) has been removed from the region since the backup. It opens no "+
-				"later backup, and a restored region does not keep it.\n", h.Name)
-		}
-	}
-	if reset.IsNeeded() {
-		_, _, err := reset.Holders(time.Now())
-		if errors.Is(err, custody.ErrNoHolder) {
-			fmt.Fprintf(o.Err, "! A restore needs another key too, because %v\n", err)
-		} else if err != nil {
-			return err
-		}
-	}
-	if slices.Contains(o.checked.Settings.Values, "seal.type="+config.SealCommand) {
-		fmt.Fprintf(o.Err, "! The region has seal.type command, and its programs are not in the backup. For a restore "+
-			"on a new host, %s\n", config.ProgramAdvice)
-	}
-	return nil
 }
