@@ -33,9 +33,9 @@ func (n *Node) WithWatchdog(name string, call func() error) error {
 	return call()
 }
 
-// proposeAudited calls proposeUnderCurrentKEK, and audits the command if the region issued it on its own. Commands of API
-// requests are skipped because the request has its own audit records. So is UseNonce, which only advances the time of
-// an idle region, and RewrapSecrets, because the steps of a rotation have records. If the audit record cannot be
+// proposeAudited calls proposeUnderCurrentKEK, and audits the command if the region issued it on its own. Commands of
+// API requests are skipped because the request has its own audit records. So is UseNonce, which only advances the time
+// of an idle region, and RewrapSecrets, because the steps of a rotation have records. If the audit record cannot be
 // written, the command is not proposed and the error is ErrUnavailable.
 func (w *writer) proposeAudited(ctx context.Context, c *storepb.Command) (result *storepb.Result, err error) {
 	n := w.node

@@ -279,7 +279,12 @@ func (c *Config) dialer() *peers.Dialer {
 
 // hostConfig returns the settings for preparing this host for a node's first start.
 func (c *Config) hostConfig() provision.Host {
-	return provision.Host{Config: *c.dirConfig(), Address: c.address(), Certs: c.certConfig(), RecoveryKey: c.RecoveryKey}
+	return provision.Host{
+		Config:      *c.dirConfig(),
+		Address:     c.address(),
+		Certs:       c.certConfig(),
+		RecoveryKey: c.RecoveryKey,
+	}
 }
 
 // recoveryConfig returns the settings for a restore or a recovery.

@@ -35,7 +35,8 @@ func TestRetiredKEKLeavesDerivedValuesUnchanged(t *testing.T) {
 	encoded := keep(rotated.Since(99)).Marshal()
 	retired := keep(ParseKeyring(encoded))
 
-	if oldest, current := retired.Epochs(); oldest != 2 || current != 2 || bytes.Contains(encoded, first.entries[0].raw) {
+	oldest, current := retired.Epochs()
+	if oldest != 2 || current != 2 || bytes.Contains(encoded, first.entries[0].raw) {
 		t.Errorf("the keyring has the epochs %d to %d, or still contains the first KEK", oldest, current)
 	}
 	if !bytes.Equal(values(rotated), values(first)) || !bytes.Equal(values(retired), values(first)) {

@@ -222,7 +222,8 @@ func TestKeyringClosedUnderLoad(t *testing.T) {
 }
 
 func FuzzParseKeyring(f *testing.F) {
-	f.Add(slices.Concat([]byte(keyringMagic2), make([]byte, KeyBytes), []byte{0, 1, 0, 0, 0, 2}, make([]byte, KeyBytes)))
+	f.Add(slices.Concat([]byte(keyringMagic2), make([]byte, KeyBytes),
+		[]byte{0, 1, 0, 0, 0, 2}, make([]byte, KeyBytes)))
 	f.Add([]byte(keyringMagic + "\x00\x01" + referenceU32(1) + string(counting(0, KeyBytes))))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		k, err := ParseKeyring(text)

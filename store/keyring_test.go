@@ -36,7 +36,8 @@ func drawKeyringBody(rt *rapid.T) any {
 		return keyringOf(rapid.Uint64Range(0, 2).Draw(rt, "generation"), epoch)
 	}
 	n := rapid.IntRange(1, 4).Draw(rt, "key")
-	old := StoredSecret{WrappedSecret{Wrapped: new(material(n))}, SecretCursor{record.Versions, record.VersionKey(id(n), version(n))}}
+	at := SecretCursor{record.Versions, record.VersionKey(id(n), version(n))}
+	old := StoredSecret{WrappedSecret{Wrapped: new(material(n))}, at}
 	return &storepb.RewrapSecrets{Secrets: []*storepb.Rewrap{old.Rewrap(under(epoch, material(n)))}}
 }
 
@@ -102,7 +103,10 @@ func TestRewrapReachesEveryKindOfSecret(t *testing.T) {
 	ca := func(chain string) *storepb.Authority {
 		return &storepb.Authority{Chain: []byte(chain), Wrapped: []byte(chain)}
 	}
-	transport := &storepb.AddTransportKey{Public: make([]byte, crypto.TransportPublicBytes), Wrapped: []byte("transport")}
+	transport := &storepb.AddTransportKey{
+		Public:  make([]byte, crypto.TransportPublicBytes),
+		Wrapped: []byte("transport"),
+	}
 	for _, body := range append(linkingBodies("r1"),
 		createKey(1), createKey(2), importKey(3), createToken(3, 1), transport, userWithSecret(0, []byte("secret")),
 		&storepb.SetRoster{Roster: &storepb.Roster{Revision: 1, Nodes: ca("nodes"), Api: ca("api")}}, schedule(2, 7),
@@ -125,7 +129,10 @@ func TestRewrapReachesEveryKindOfSecret(t *testing.T) {
 			if err := errors.Join(errKey, errTransport, errTrusted, errMembership, errUser); err != nil {
 				t.Fatal(err)
 			}
-			wrapped = [][]byte{key.Wrapped, transport.Wrapped, trusted[0].Link.Wrapped, membership.Api.Wrapped, user.AccessKeys[0].Wrapped}
+			wrapped = [][]byte{
+				key.Wrapped, transport.Wrapped, trusted[0].Link.Wrapped,
+				membership.Api.Wrapped, user.AccessKeys[0].Wrapped,
+			}
 			revisions = []uint64{membership.Revision, user.Revision, user.AccessKeys[0].Changed, v.AccessIndex()}
 		})
 		return wrapped, revisions
@@ -136,7 +143,8 @@ func TestRewrapReachesEveryKindOfSecret(t *testing.T) {
 		rewrap.Secrets = append(rewrap.Secrets, s.Rewrap(under(2, *s.Wrapped)))
 	}
 	if len(rewrap.Secrets) != 8 {
-		t.Fatalf("the secrets are %v, want two versions, a token, a transport key, a link, two CAs and an access key", r.secrets())
+		t.Fatalf("the secrets are %v, want two versions, a token, a transport key, a link, two CAs and an access key",
+			r.secrets())
 	}
 	r.mustApply(rewrap)
 	for _, s := range r.secrets() {

@@ -130,13 +130,17 @@ func (m *Manifest) NeededKey() string {
 	if m.Keyring.Generation == 0 {
 		return "the root key that has the id " + m.RootKeys()
 	}
-	return "a recovery key, shared key or node key that the region had when the backup was made (id " + m.RootKeys() + ")"
+	return "a recovery key, shared key or node key that the region had when the backup was made (id " +
+		m.RootKeys() + ")"
 }
 
 // KeyringRegion returns those parts of the backup's region that are needed to open its keyring.
 func (m *Manifest) KeyringRegion() store.Region {
 	cluster, _ := hex.DecodeString(m.ClusterID) // NewReader rejects a malformed id, and ManifestOf writes none
-	return store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Keyring: m.Keyring, Canary: m.Canary}
+	return store.Region{
+		Region: m.Region, ClusterID: cluster,
+		Keyrings: m.Keyrings, Keyring: m.Keyring, Canary: m.Canary,
+	}
 }
 
 // OpenKeyring opens the backup's keyring with its root key, or with any of its holders. The caller must close it.

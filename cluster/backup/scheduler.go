@@ -114,7 +114,7 @@ func (s *Scheduler) NotifyRevocation() {
 	wait.Signal(s.listChanged)
 }
 
-// NotifyKeyringChanged tells the scheduler that a backup may be due early, and that the list may have changed. It does
+// NotifyKeyringChanged wakes the scheduler, because a backup may be due early and the list may have changed. It does
 // not block.
 func (s *Scheduler) NotifyKeyringChanged() {
 	s.withLock(func() {

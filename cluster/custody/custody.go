@@ -99,10 +99,10 @@ func (c *Custody) read(ctx context.Context) (*draft, error) {
 // been removed.
 func splitMembers(configured []string, membership *storepb.Roster) (members, removed []string) {
 	members = slices.Clone(configured)
-	for _, seat := range membership.Seats {
-		members = append(members, seat.Id)
-		if seat.Role == storepb.Seat_REMOVED {
-			removed = append(removed, seat.Id)
+	for _, spec := range membership.Seats {
+		members = append(members, spec.Id)
+		if spec.Role == storepb.Seat_REMOVED {
+			removed = append(removed, spec.Id)
 		}
 	}
 	members = slices.DeleteFunc(members, func(id string) bool { return slices.Contains(removed, id) })

@@ -251,8 +251,8 @@ func (d *draft) dropRemovedNodes() error {
 	return d.shutOutFormerHolders()
 }
 
-// shutOutFormerHolders adds a KEK at once, so that a removed holder opens nothing that is wrapped from now on, and
-// starts a rotation for the secrets that exist.
+// shutOutFormerHolders adds a KEK immediately, so that a removed holder opens nothing that is wrapped from now on,
+// and starts a rotation for the secrets that exist.
 func (d *draft) shutOutFormerHolders() error {
 	d.needsBackup = true
 	d.startRotation()

@@ -20,7 +20,7 @@ import (
 // VerifyInterval is the time between two tests of a node key's file and provider.
 const VerifyInterval = 24 * time.Hour
 
-// pathInterval is the time between two looks at seal.path while a key lies there that the operator has to take away.
+// pathInterval is how often seal.path is read while it holds a key that the operator has to remove.
 const pathInterval = 2 * time.Second
 
 // hostStatus holds the results of the last check of the host's keys.
@@ -35,7 +35,7 @@ type nodeKeyError struct{ error }
 // Recheck makes the node test its key files and its provider now. It does not block.
 func (c *Custody) Recheck() { wait.Signal(c.recheck) }
 
-// KeepNodeKey sees to it that the keyring lists a node key that this node can load, until ctx is done. It replaces the
+// KeepNodeKey ensures that the keyring lists a node key that this node can load, until ctx is done. It replaces the
 // key when a rotation asks for that, when its file has become unusable, and when seal.type has changed.
 func (c *Custody) KeepNodeKey(ctx context.Context) {
 	const minRetry, maxRetry = 100 * time.Millisecond, 30 * time.Second
@@ -69,12 +69,12 @@ type nodeKeyKeeper struct {
 // once ctx is done.
 func (k *nodeKeyKeeper) awaitWork(ctx context.Context, changed <-chan struct{}, retry, daily <-chan time.Time) bool {
 	for {
-		var look <-chan time.Time
+		var poll <-chan time.Time
 		if k.hasMisplacedKey() {
-			look = time.After(pathInterval)
+			poll = time.After(pathInterval)
 		}
 		select {
-		case <-look:
+		case <-poll:
 			status := *k.host.Load()
 			status.pathKeyID = readPathKeyID(k.cfg.Keys.Host().Seal, k.cfg.Logger)
 			k.host.Store(&status)
@@ -92,7 +92,7 @@ func (k *nodeKeyKeeper) awaitWork(ctx context.Context, changed <-chan struct{}, 
 	}
 }
 
-// hasMisplacedKey reports whether the last look at seal.path has found a recovery key or a removed key.
+// hasMisplacedKey reports whether the last read of seal.path found a recovery key or a removed key.
 func (k *nodeKeyKeeper) hasMisplacedKey() bool {
 	id := k.host.Load().pathKeyID
 	_, content := k.cfg.Keys.Content()

@@ -34,7 +34,7 @@ func (c *Custody) editAsOperator(ctx context.Context, dryRun bool, change func(*
 	})
 }
 
-// Effect says what a request has done to a holder.
+// Effect is the change that a request made to a holder.
 type Effect string
 
 // The effects of a request.
@@ -150,7 +150,8 @@ func (d *draft) checkRemovable(h, kept *storepb.KeyHolder, statuses []protocol.M
 	case h == nil:
 		return reject("the keyring has no such holder: see meridian seal status")
 	case isNodeKey(h):
-		return reject("%s is a node key: meridian seal rotate replaces it, and meridian cluster remove removes it", h.Name)
+		return reject("%s is a node key: meridian seal rotate replaces it, and meridian cluster remove removes it",
+			h.Name)
 	case kept == h || isNodeKey(kept):
 		return reject("--keep must be another shared or recovery key than %s: add one with meridian seal add", h.Name)
 	case backupPending:

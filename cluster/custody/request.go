@@ -40,12 +40,13 @@ var holderName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 // CheckName returns an error unless name can be the name of a shared or recovery key.
 func CheckName(name string) error {
 	if !holderName.MatchString(name) {
-		return reject("a holder's name must be 1 to 64 letters, digits, '.', '_' or '-', and start with a letter or digit")
+		return reject("a holder's name must be 1 to 64 letters, digits, '.', '_' or '-', and start with a " +
+			"letter or digit")
 	}
 	return nil
 }
 
-// NewAddRequest returns the request to add a shared or recovery key, on the authority of a current holder.
+// NewAddRequest returns the request to add a shared or recovery key, authorized by a current holder.
 func NewAddRequest(region, name string, kind protocol.HolderKind, added, current seal.Holder) (Request, error) {
 	return sealRequest(current, purposeAdd+region, addition{name, kind, added})
 }
@@ -75,7 +76,8 @@ func openRequest[T addition | removal](d *draft, purpose string, r Request) (con
 	plaintext, err := keys.HolderKeys(by).OpenRequest(r.Sealed, []byte(purpose+d.region.Region))
 	defer plaintext.Wipe()
 	if err != nil || json.Unmarshal(plaintext, &content) != nil {
-		return content, reject("the request was not made with the key of the holder %s for %s", by.Name, d.region.Region)
+		return content, reject("the request was not made with the key of the holder %s for %s",
+			by.Name, d.region.Region)
 	}
 	return content, nil
 }

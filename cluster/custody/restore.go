@@ -16,8 +16,8 @@ import (
 )
 
 // ErrNoHolder means that a restored or recovered region would have no key besides its node's own.
-var ErrNoHolder = errors.New("every shared and recovery key of this data has been removed from the region since: pass " +
-	"--recovery-key FILE with a current recovery key, or with a new one from meridian seal keygen")
+var ErrNoHolder = errors.New("every shared and recovery key of this data has been removed from the region since: " +
+	"pass --recovery-key FILE with a current recovery key, or with a new one from meridian seal keygen")
 
 // Reset describes the keyring of a region that is restored or recovered. Such a region keeps only the shared and
 // recovery keys that are not known to have been removed, and gets a new node key and a new KEK.

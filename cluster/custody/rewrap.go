@@ -63,7 +63,8 @@ func (r *rewrapper) rewrapAll(ctx context.Context) (done bool, err error) {
 		}
 		if len(batch) > 0 {
 			body := &storepb.RewrapSecrets{Secrets: batch}
-			result, err := r.cfg.Propose(ctx, &storepb.Command{Body: &storepb.Command_RewrapSecrets{RewrapSecrets: body}})
+			command := &storepb.Command{Body: &storepb.Command_RewrapSecrets{RewrapSecrets: body}}
+			result, err := r.cfg.Propose(ctx, command)
 			switch {
 			case err != nil || result.Code == storepb.Code_OLD_KEK:
 				return false, err
@@ -128,7 +129,8 @@ func (r *rewrapper) verify(ctx context.Context) (left int, err error) {
 				left++
 			}
 		}
-		if visited++; visited%scanBurst == 0 {
+		visited++
+		if visited%scanBurst == 0 {
 			errScan = pauseAfter(ctx, start)
 			start = time.Now()
 		}

@@ -17,11 +17,11 @@ const (
 	retryInterval   = time.Second
 	damagedInterval = time.Minute // each look reads every secret
 	idleInterval    = time.Hour
-	// sealedPatience is how long a leader may be sealed before it hands over, in a region with key holders.
-	sealedPatience = 3 * time.Second
+	// maxSealedTime is how long a leader may be sealed before it hands over, in a region with key holders.
+	maxSealedTime = 3 * time.Second
 )
 
-// MembersChanged tells the leader that a node may have been removed. It does not block.
+// MembersChanged notifies the leader that a node may have been removed. It does not block.
 func (c *Custody) MembersChanged() { wait.Signal(c.membersChanged) }
 
 // Lead removes the keys of removed nodes and advances rotations, until ctx is done. The leader runs it during its term.
@@ -61,7 +61,7 @@ func (c *Custody) reportFailure(err error) {
 // advance takes the next step that is possible, and returns when to look again.
 func (c *Custody) advance(ctx context.Context) (delay time.Duration, err error) {
 	if generation, content := c.cfg.Keys.Content(); content == nil {
-		return sealedPatience, c.handOverIfStillSealed(ctx)
+		return maxSealedTime, c.handOverIfStillSealed(ctx)
 	} else if generation == 0 {
 		return idleInterval, nil
 	}
@@ -101,7 +101,7 @@ func (c *Custody) advance(ctx context.Context) (delay time.Duration, err error) 
 // handOverIfStillSealed makes another voter the leader unless this node is unsealed soon. A sealed leader could neither
 // shut out a removed node nor check the other nodes' changes of the keyring.
 func (c *Custody) handOverIfStillSealed(ctx context.Context) error {
-	if err := wait.Sleep(ctx, sealedPatience, c.cfg.Keys.Changed()); err != nil || !c.cfg.Keys.Sealed() {
+	if err := wait.Sleep(ctx, maxSealedTime, c.cfg.Keys.Changed()); err != nil || !c.cfg.Keys.Sealed() {
 		return err
 	}
 	region, _, err := c.cfg.State().Region()

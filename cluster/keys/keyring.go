@@ -91,7 +91,8 @@ func (k *Keyring) Next() (*storepb.SetKeyring, error) {
 		if err != nil {
 			return nil, fmt.Errorf("key holder %s: %w", h.Name, err)
 		}
-		c.Copies = append(c.Copies, &storepb.WrappedKeyring{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext})
+		wrapped := &storepb.WrappedKeyring{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}
+		c.Copies = append(c.Copies, wrapped)
 	}
 	c.Canary, err = k.Wrap(canaryBinding(k.region, k.clusterID), []byte(canary))
 	return c, err

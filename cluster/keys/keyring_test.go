@@ -76,7 +76,8 @@ func FuzzOpen(f *testing.F) {
 		if err == nil {
 			k.Close()
 		}
-		isOriginal := bytes.Equal(keyring, region.Keyring.Ciphertext) && bytes.Equal(holderCopy, region.Keyrings[0].Ciphertext)
+		isOriginal := bytes.Equal(keyring, region.Keyring.Ciphertext) &&
+			bytes.Equal(holderCopy, region.Keyrings[0].Ciphertext)
 		if isOriginal != (err == nil) {
 			t.Fatalf("the keyring is the original: %v; opening it: %v", isOriginal, err)
 		}

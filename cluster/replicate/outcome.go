@@ -27,7 +27,8 @@ func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState
 // wantsMaterial reports whether the region lacks versions that it may have and would store.
 func (o *Outcome) wantsMaterial() bool {
 	rejection := o.Report.GetRejection()
-	wouldStore := rejection == storepb.Rejection_NOT_REJECTED || rejection == storepb.Rejection_ALIAS_LIMIT && o.hasKey()
+	wouldStore := rejection == storepb.Rejection_NOT_REJECTED ||
+		rejection == storepb.Rejection_ALIAS_LIMIT && o.hasKey()
 	isListed := slices.Contains(o.key.share.Regions, o.Region)
 	return o.Err == nil && wouldStore && isListed && len(o.Report.GetMissingVersions()) > 0
 }

@@ -46,7 +46,8 @@ func TestRestoredRegionIsToldHowToRejoin(t *testing.T) {
 			self:   "a",
 		}
 		kind, text := o.Problem()
-		if kind != c.kind || !strings.Contains(text, c.text) || !strings.HasSuffix(text, "--to a --take-over --region b") {
+		if kind != c.kind || !strings.Contains(text, c.text) ||
+			!strings.HasSuffix(text, "--to a --take-over --region b") {
 			t.Errorf("%s: got %s, %q; want %s, %q and the command that adds a", name, kind, text, c.kind, c.text)
 		}
 	}

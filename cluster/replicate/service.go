@@ -74,8 +74,8 @@ func reject(format string, args ...any) error { return &RejectedError{fmt.Sprint
 
 func isRejected(err error) bool { return errors.As(err, new(*RejectedError)) }
 
-// Explain says why a region rejects something, and what to do. primary is the key's primary region according to that
-// region, if known.
+// Explain returns the reason for a region's rejection, and the remedy. primary is the key's primary region according to
+// that region, if known.
 func Explain(rejection storepb.Rejection, region, primary string) string {
 	switch rejection {
 	case storepb.Rejection_OTHER_PRIMARY:

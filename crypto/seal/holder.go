@@ -100,7 +100,8 @@ func (h Holder) Wrap(rootKey crypto.Secret, aad []byte) (Wrapped, error) {
 	if err != nil {
 		return Wrapped{}, err
 	}
-	return Wrapped{Provider: holderProviderName, KeyID: h.KeyID, Ciphertext: append(message, h.mac(aad, message)...)}, nil
+	ciphertext := append(message, h.mac(aad, message)...)
+	return Wrapped{Provider: holderProviderName, KeyID: h.KeyID, Ciphertext: ciphertext}, nil
 }
 
 func (h Holder) mac(aad, message []byte) []byte {

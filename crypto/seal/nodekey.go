@@ -176,7 +176,7 @@ func (n *NodeKey) Prepare(ctx context.Context) (Holder, error) {
 	path := n.path + PendingSuffix
 	k, err := n.read(ctx, path)
 	if _, pending := n.Loaded(); err == nil && pending.ID != "" && pending.ID != k.id {
-		err = errors.Join(errNoFile, k.Close()) // another key has taken the place of the one that may have been proposed
+		err = errors.Join(errNoFile, k.Close()) // another key has replaced the one that may have been proposed
 	}
 	if err != nil && !errors.Is(err, errNoFile) {
 		// The successor counts as unusable only if it still fails after the protector has been seen to work.

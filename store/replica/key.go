@@ -211,8 +211,8 @@ func Give(k *storepb.KeyRecord, kind storepb.Order_Kind, days uint32, env Env) {
 	applyOrder(k, &storepb.Order{Kind: kind, Revision: r.Revision, Days: days}, env)
 }
 
-// IsLater reports whether an order replaces the last one. Two regions that both act as primary can give different orders
-// at the same revision. Then the stricter order wins, so that an acknowledged disable holds.
+// IsLater reports whether an order replaces the last one. Two regions that both act as primary can give different
+// orders at the same revision. Then the stricter order wins, so that an acknowledged disable holds.
 func IsLater(order, last *storepb.Order) bool {
 	return cmp.Or(cmp.Compare(order.GetRevision(), last.GetRevision()), cmp.Compare(order.GetKind(), last.GetKind())) > 0
 }

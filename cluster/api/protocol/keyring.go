@@ -8,7 +8,7 @@ type HolderKind string
 // The kinds of key holders.
 const (
 	HolderNode     HolderKind = "node"     // one node's own key
-	HolderShared   HolderKind = "shared"   // a key that lies on the hosts, and is sent to joining hosts
+	HolderShared   HolderKind = "shared"   // a key that is stored on the hosts, and is sent to joining hosts
 	HolderRecovery HolderKind = "recovery" // a key that is kept offline
 )
 
@@ -22,13 +22,14 @@ type KeyHolder struct {
 	ErasedUntil      time.Time `json:"erased_until,omitzero"`
 	ErasedUntilIndex uint64    `json:"erased_until_index,omitempty"`
 	Added            time.Time `json:"added,omitzero"`
-	Proved           time.Time `json:"proved,omitzero"`  // when an operator last showed the key
+	Proved           time.Time `json:"proved,omitzero"`  // when an operator last proved possession of the key
 	Removed          time.Time `json:"removed,omitzero"` // set for a former holder
-	// LeftOut marks a former holder that was lost in a restore of older data. Unlike a removed one, it can be added again.
+	// LeftOut is true for a former holder that was dropped by a restore of older data. Unlike a removed holder, it can
+	// be added again.
 	LeftOut bool `json:"left_out,omitempty"`
 }
 
-// WasRemoved reports whether the holder has been removed for good.
+// WasRemoved reports whether the holder was permanently removed.
 func (h KeyHolder) WasRemoved() bool { return !h.Removed.IsZero() && !h.LeftOut }
 
 // RotationStep is the step that a rotation of the keyring has reached.
@@ -63,16 +64,16 @@ type KeyringRotation struct {
 	Step       RotationStep `json:"step"`
 	Started    time.Time    `json:"started"`
 	WaitingFor []string     `json:"waiting_for,omitempty"` // the nodes that have yet to replace their keys
-	// GiveUpDamaged is true if the rotation goes on although some secrets do not unwrap.
+	// GiveUpDamaged is true if the rotation continues although some secrets do not unwrap.
 	GiveUpDamaged bool `json:"give_up_damaged,omitempty"`
 	RewrapProgress
 }
 
-// RewrapProgress is what only the leader knows about a rotation.
+// RewrapProgress is the progress of rewrapping the secrets. Only the leader reports it.
 type RewrapProgress struct {
 	Done    uint64   `json:"done,omitempty"`          // the number of secrets that have been visited
 	Total   uint64   `json:"total,omitempty"`         // an estimate
-	Damaged uint64   `json:"damaged,omitempty"`       // the secrets that do not unwrap, and hold up the rotation
+	Damaged uint64   `json:"damaged,omitempty"`       // the secrets that do not unwrap, and block the rotation
 	Names   []string `json:"damaged_names,omitempty"` // the first few of them
 	Error   string   `json:"error,omitempty"`         // why the leader's last attempt failed
 }
@@ -93,7 +94,7 @@ type KeyringStatus struct {
 	NodeKeyError string `json:"node_key_error,omitempty"`
 	// KeyIDs are the ids of all keys that open this generation.
 	KeyIDs []string `json:"key_ids,omitempty"`
-	// PathHolder is the holder whose key lies at seal.path, which may be a former one. It is nil if there is no such
+	// PathHolder is the holder whose key is at seal.path, which may be a former one. It is nil if there is no such
 	// file, or the keyring does not know its key.
 	PathHolder *KeyHolder `json:"path_holder,omitempty"`
 	// SharedKey is true if the keyring has a shared key, with which any host opens all backups.
@@ -102,7 +103,7 @@ type KeyringStatus struct {
 	Rotation       *KeyringRotation `json:"rotation,omitempty"`       // with RewrapProgress only on the leader
 }
 
-// KeyStage says how far the deletion of a key has come.
+// KeyStage is the step that the deletion of a key has reached.
 type KeyStage string
 
 // The stages of a key.
@@ -114,7 +115,7 @@ const (
 	KeyUnknown         KeyStage = "unknown" // the region has no record of it
 )
 
-// KeyFate says what has become of a key.
+// KeyFate is the deletion status of a key.
 type KeyFate struct {
 	KeyID   string    `json:"key_id"`
 	Stage   KeyStage  `json:"stage"`

@@ -262,8 +262,8 @@ func (j *JoinServer) checkHost(ctx context.Context, a *joinRequest) error {
 		)
 	case a.RootKey != "" &&
 		!slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
-		return roster.Reject("--root-key is not the root key of %s, or the region has removed that key: omit the flag, "+
-			"or copy root.key from a member", j.cfg.Region)
+		return roster.Reject("--root-key is not the root key of %s, or the region has removed that key: omit the "+
+			"flag, or copy root.key from a member", j.cfg.Region)
 	}
 	if err := j.chooseKey(ctx, a, region); err != nil {
 		return err

@@ -38,9 +38,8 @@ type Host struct {
 }
 
 // Bootstrap creates the CAs of a new region and prepares its first node, whose certificates are issued for nodeKey and
-// apiKey. cfg needs a Seal, or a RecoveryKey and a NodeKey.
-// founding is nil for a region that serves at once and has no first key. Bootstrap
-// fails if a node has ever started on the data directory.
+// apiKey. cfg needs a Seal, or a RecoveryKey and a NodeKey. founding is nil for a region that serves immediately and
+// has no first key. Bootstrap fails if a node has ever started on the data directory.
 func Bootstrap(ctx context.Context, cfg Host, nodeKey, apiKey crypto.PublicKey, founding *join.Founding) error {
 	var cas certs.BootstrapCAs
 	root := cfg.Seal

@@ -168,8 +168,8 @@ func (s *newRegion) planKeyring(k *keys.Keyring, region store.Region) (err error
 	var leftOut []protocol.KeyHolder
 	s.KeyHolders, leftOut, err = reset.Holders(s.cfg.Now())
 	for _, h := range leftOut {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("The key holder %s was added after this data was written, and will "+
-			"open no new backup until you add it again: meridian seal add %[1]s FILE", h.Name))
+		s.Warnings = append(s.Warnings, fmt.Sprintf("The key holder %s was added after this data was written, and "+
+			"will open no new backup until you add it again: meridian seal add %[1]s FILE", h.Name))
 	}
 	return err
 }

@@ -186,8 +186,8 @@ func (s *Source) ResetTime() { s.resetTime = true }
 
 // Recover stages a one-node region with all the data that this node has, unless the Preflight forbids it. It first
 // waits for two lease periods. The staged files take effect when they are installed, explicitly or by the node's start.
-// lost names the nodes that are permanently lost. lists holds the lists of destroyed keys; it may be nil. With lists, or in a region
-// with key holders, the host's keys must open the keyring.
+// lost names the nodes that are permanently lost. lists holds the lists of destroyed keys; it may be nil. With lists,
+// or in a region with key holders, the host's keys must open the keyring.
 func (s *Source) Recover(ctx context.Context, lost []string, lists *backup.RevocationFile) error {
 	// Wait until all leases have expired. A leader may have counted this node towards its quorum until the node
 	// stopped, and may have granted leases for one more lease period.

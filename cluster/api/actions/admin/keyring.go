@@ -30,7 +30,7 @@ var describeKeyringAction = actions.Action{
 }
 
 func handleDescribeKeyring(ctx context.Context, c *actions.Call) error {
-	fate, err := readKeyFate(ctx, c)
+	status, err := readKeyStatus(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -41,11 +41,11 @@ func handleDescribeKeyring(ctx context.Context, c *actions.Call) error {
 	if err := writeJSON(c, "Keyring", keyring); err != nil {
 		return err
 	}
-	if fate == nil {
+	if status == nil {
 		c.Response.Text("Key", "")
 		return nil
 	}
-	return writeJSON(c, "Key", fate)
+	return writeJSON(c, "Key", status)
 }
 
 func writeJSON(c *actions.Call, field string, value any) error {
@@ -54,8 +54,8 @@ func writeJSON(c *actions.Call, field string, value any) error {
 	return err
 }
 
-// readKeyFate returns what has become of the key in the parameter KeyId, or nil if the request names none.
-func readKeyFate(ctx context.Context, c *actions.Call) (*protocol.KeyFate, error) {
+// readKeyStatus returns the deletion status of the key in the parameter KeyId, or nil if the request names none.
+func readKeyStatus(ctx context.Context, c *actions.Call) (*protocol.KeyFate, error) {
 	if c.Param(actions.ParamKeyID) == "" {
 		return nil, c.Read(ctx, func(*store.View) error { return nil }) // checks the permission on a current view
 	}
@@ -64,45 +64,45 @@ func readKeyFate(ctx context.Context, c *actions.Call) (*protocol.KeyFate, error
 		return nil, wire.Invalid(actions.ParamKeyID, "it must be a key id")
 	}
 	c.Record.AddKey(id)
-	var fate *protocol.KeyFate
+	var status *protocol.KeyFate
 	err := c.Read(ctx, func(v *store.View) (err error) {
 		if err := c.AuthorizeKey(v, "kms:DescribeKey", id, ""); err != nil {
 			return err
 		}
-		fate, err = findUndestroyed(v, id)
+		status, err = findUndestroyed(v, id)
 		return err
 	})
-	if err != nil || fate.Stage != protocol.KeyUnknown {
-		return fate, err
+	if err != nil || status.Stage != protocol.KeyUnknown {
+		return status, err
 	}
-	fate.Erasure, err = c.Config().Backend.Custody().Erasure(ctx, id)
-	if fate.Erasure != nil {
-		fate.Stage = protocol.KeyDestroyed
+	status.Erasure, err = c.Config().Backend.Custody().Erasure(ctx, id)
+	if status.Erasure != nil {
+		status.Stage = protocol.KeyDestroyed
 	}
-	return fate, err
+	return status, err
 }
 
 // findUndestroyed returns the stage of a key that the state still has. Any other key is reported as unknown.
 func findUndestroyed(v *store.View, id crypto.KeyID) (*protocol.KeyFate, error) {
-	fate := &protocol.KeyFate{KeyID: id.String(), Stage: protocol.KeyUnknown}
+	status := &protocol.KeyFate{KeyID: id.String(), Stage: protocol.KeyUnknown}
 	key, err := v.Key(id)
 	switch {
 	case err == nil && key.State == store.PendingDeletion:
-		fate.Stage = protocol.KeyPendingDeletion
-		fate.Until = key.DeleteAt
-		return fate, nil
+		status.Stage = protocol.KeyPendingDeletion
+		status.Until = key.DeleteAt
+		return status, nil
 	case err == nil:
-		fate.Stage = protocol.KeyExists
-		return fate, nil
+		status.Stage = protocol.KeyExists
+		return status, nil
 	case !errors.Is(err, store.ErrKeyNotFound):
 		return nil, err
 	}
 	deleted, err := v.DeletedKeys(id, 1)
 	if len(deleted) == 1 && deleted[0].ID == id {
-		fate.Stage = protocol.KeyDeleted
-		fate.Until = deleted[0].DeleteAt
+		status.Stage = protocol.KeyDeleted
+		status.Until = deleted[0].DeleteAt
 	}
-	return fate, err
+	return status, err
 }
 
 // changeKeyring runs an operation on the keyring for a call, and translates a rejection.
@@ -129,9 +129,11 @@ var rotateKeyringAction = actions.Action{
 		},
 		actions.DryRunParam,
 	},
-	ResponseFields: []actions.ResponseField{{Path: "Started", Type: "boolean", Note: "false if a rotation was running"}},
-	Errors:         clusterErrors,
-	Handle:         handleRotateKeyring,
+	ResponseFields: []actions.ResponseField{
+		{Path: "Started", Type: "boolean", Note: "false if a rotation was running"},
+	},
+	Errors: clusterErrors,
+	Handle: handleRotateKeyring,
 }
 
 func handleRotateKeyring(ctx context.Context, c *actions.Call) error {
@@ -157,7 +159,7 @@ var addKeyHolderAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionAddKeyHolder,
 	DryRun:  true,
-	Summary: "Adds a shared or recovery key that opens the keyring, on the authority of a current holder. If the " +
+	Summary: "Adds a shared or recovery key that opens the keyring, authorized by a current holder. If the " +
 		"region has that holder already, records that its key was proved.",
 	Params: holderRequestParams,
 	Errors: clusterErrors,
@@ -168,7 +170,7 @@ var removeKeyHolderAction = actions.Action{
 	Version: protocol.MeridianVersion,
 	Name:    protocol.ActionRemoveKeyHolder,
 	DryRun:  true,
-	Summary: "Removes a shared or recovery key, on the authority of another one that stays, and starts a rotation.",
+	Summary: "Removes a shared or recovery key, authorized by another one that stays, and starts a rotation.",
 	Params:  holderRequestParams,
 	Errors:  clusterErrors,
 	Handle:  holderHandler((*custody.Custody).Remove),
@@ -185,7 +187,8 @@ func holderHandler(
 		}
 		request := custody.Request{KeyID: c.Param(actions.ParamKeyID), Sealed: sealed}
 		if !holderKeyID.MatchString(request.KeyID) { // other text may be the key itself, and must not be recorded
-			return actions.AsDryRunError(c.Action, c.Params, wire.Invalid(actions.ParamKeyID, "it must be 32 hex digits"))
+			invalid := wire.Invalid(actions.ParamKeyID, "it must be 32 hex digits")
+			return actions.AsDryRunError(c.Action, c.Params, invalid)
 		}
 		c.Record.AddParam("AuthorizingKeyId", request.KeyID)
 		return changeKeyring(ctx, c, func(keyring *custody.Custody) error {

@@ -173,8 +173,10 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 			return errOrigin(c, k)
 		}
 		found = *k
-		if rejection := replica.CheckPrimary(k.Replication, c.Config().RegionID); rejection != storepb.Rejection_NOT_REJECTED {
-			return &replicate.RejectedError{Text: replicate.Explain(rejection, c.Config().RegionID, k.Replication.PrimaryRegion)}
+		region := c.Config().RegionID
+		rejection := replica.CheckPrimary(k.Replication, region)
+		if rejection != storepb.Rejection_NOT_REJECTED {
+			return &replicate.RejectedError{Text: replicate.Explain(rejection, region, k.Replication.PrimaryRegion)}
 		}
 		if isShared(c, k) && !k.NextVersion.IsZero() { // the call will finish that version, and add none
 			return nil

@@ -16,7 +16,7 @@ type KeyringReport struct {
 	ResponseInfo
 }
 
-// DescribeKeyring fetches the keyring of the session's region and, unless keyID is empty, what has become of that key.
+// DescribeKeyring fetches the keyring of the session's region and, unless keyID is empty, that key's deletion status.
 // Under --explain-api, it returns ErrExplained.
 func (s *Session) DescribeKeyring(ctx context.Context, keyID string) (*KeyringReport, error) {
 	params := map[string]string{}
@@ -42,7 +42,7 @@ func (s *Session) DescribeKeyring(ctx context.Context, keyID string) (*KeyringRe
 	return report, nil
 }
 
-// RotationText says in one line what a rotation of the keyring is doing, and what holds it up.
+// RotationText describes in one line the current step of a keyring rotation, and anything that blocks it.
 func RotationText(r *protocol.KeyringRotation) string {
 	parts := []string{string(r.Step)}
 	switch r.Step {

@@ -125,8 +125,8 @@ func (c *checker) checkSeal() {
 		c.checkProgram("seal.command.decrypt", s.Command.Decrypt)
 	case SealFile:
 		if s.Transit.Address != "" || len(s.Command.Encrypt)+len(s.Command.Decrypt) > 0 {
-			c.fail("seal.type", "is file, so the configured provider would not protect the node key: set it to transit "+
-				"or command, or remove the provider's settings")
+			c.fail("seal.type", "is file, so the configured provider would not protect the node key: set it to "+
+				"transit or command, or remove the provider's settings")
 		}
 	default:
 		c.fail("seal.type", "is %q; must be file, transit or command", s.Type)
@@ -139,13 +139,15 @@ var (
 )
 
 func (c *checker) checkTransit(t *Transit) {
-	if c.require("seal.transit.address", t.Address, "the URL of Vault or OpenBao, such as https://vault.internal:8200") {
+	if c.require("seal.transit.address", t.Address,
+		"the URL of Vault or OpenBao, such as https://vault.internal:8200") {
 		// The messages omit the address, which may include a password.
 		u, err := url.Parse(t.Address)
 		switch {
 		case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil ||
 			u.RawQuery != "" || u.Fragment != "":
-			c.fail("seal.transit.address", "must be a URL without a user or a query, such as https://vault.internal:8200")
+			c.fail("seal.transit.address",
+				"must be a URL without a user or a query, such as https://vault.internal:8200")
 		case u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback():
 			c.fail("seal.transit.address", "must use https unless it is a loopback address: it carries the node key")
 		}

@@ -38,7 +38,8 @@ func TestCommandProtectsANodeKey(t *testing.T) {
 		{"prints the key as an error", shell("base64 >&2; exit 1"), decode, "exit status 1: [redacted]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := seal.NewNodeKey("unused", Command{Encrypt: tt.encrypt, Decrypt: tt.decrypt}).CheckProtector(t.Context())
+			key := seal.NewNodeKey("unused", Command{Encrypt: tt.encrypt, Decrypt: tt.decrypt})
+			err := key.CheckProtector(t.Context())
 			if tt.want != "" {
 				wantError(t, err, tt.want)
 			} else if err != nil {

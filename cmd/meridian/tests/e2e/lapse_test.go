@@ -18,8 +18,8 @@ import (
 	"meridian/store"
 )
 
-// lapse BACKUP ROOT-KEY FILE [destroyed] has the key whose id is in a file deleted or destroyed in a backup, which takes
-// a region a week or more. It sets $KEY.
+// lapse BACKUP ROOT-KEY FILE [destroyed] has the key whose id is in a file deleted or destroyed in a backup, which
+// takes a region a week or more. It sets $KEY.
 func lapse(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, file := context.Background(), ts.ReadFile(args[0])
 	id, ok := crypto.ParseKeyID(strings.TrimSpace(ts.ReadFile(args[2])))
@@ -41,7 +41,8 @@ func lapse(ts *testscript.TestScript, _ bool, args []string) {
 		revocation.State = store.Destroyed
 	}
 	ts.Check(state.ForceNewCluster(&store.NewClusterConfig{
-		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.KeyRevocation{revocation},
+		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster,
+		Withdrawals: []store.KeyRevocation{revocation},
 	}))
 	v, err := state.View()
 	ts.Check(err)

@@ -27,7 +27,8 @@ func TestScripts(t *testing.T) { runScripts(t, "script") }
 
 var (
 	longScripts    = flag.Bool("scripts.long", false, "run the scripts in testdata/long")
-	earlierRelease = flag.String("scripts.from", "", "the binary of an earlier release, for the scripts in testdata/upgrade")
+	earlierRelease = flag.String("scripts.from", "",
+		"the binary of an earlier release, for the scripts in testdata/upgrade")
 )
 
 func TestLongScripts(t *testing.T) {

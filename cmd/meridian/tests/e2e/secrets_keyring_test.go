@@ -92,13 +92,15 @@ func TestNoKeyOfTheKeyringLeaks(t *testing.T) {
 		if len(s.findIn(request)) > 0 {
 			inRequest = append(inRequest, s.name)
 		}
-		for place, text := range map[string]string{"the response to a join": string(response), "an output": said.String()} {
+		places := map[string]string{"the response to a join": string(response), "an output": said.String()}
+		for place, text := range places {
 			if forms := s.findIn([]byte(text)); len(forms) > 0 {
 				t.Errorf("%s holds %s (%s)", place, s.name, strings.Join(forms, ", "))
 			}
 		}
 	}
-	if want := "the authentication key of a node key of " + h.Region.Nodes[1].ID; !slices.Equal(inRequest, []string{want}) {
+	want := "the authentication key of a node key of " + h.Region.Nodes[1].ID
+	if !slices.Equal(inRequest, []string{want}) {
 		t.Errorf("the request to join holds %q, want only %s", inRequest, want)
 	}
 	if files := searchFiles(t, h.Dir, secrets, func(string) bool { return false }); files < 20 {

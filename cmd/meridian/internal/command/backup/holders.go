@@ -25,7 +25,8 @@ func diffHolders(ctx context.Context, s *cli.Session, saved, current *backup.Man
 	}
 	described, err := s.DescribeKeyring(ctx, "")
 	if err != nil {
-		return nil, fmt.Errorf("the keys %s open only one side, and the region did not say whether they are node keys: %w",
+		return nil, fmt.Errorf("the keys %s open only one side, and the region did not say whether they "+
+			"are node keys: %w",
 			strings.Join(ids, ", "), err)
 	}
 	var differences []backup.Difference

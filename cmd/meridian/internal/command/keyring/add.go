@@ -53,8 +53,9 @@ It then checks that key, and records when it was proved to work.`,
 		RunE: v.Run(a.run),
 	}
 	v.AddTo(c)
-	c.Flags().BoolVar(&a.shared, "shared", false, "add a key that will lie on the hosts (seal.path), not a recovery key")
-	c.Flags().StringVar(&a.holderFile, "holder", "", "authorize with the shared or recovery key in `FILE` (- for stdin)")
+	c.Flags().BoolVar(&a.shared, "shared", false, "add a key to store on the hosts (seal.path), not a recovery key")
+	c.Flags().StringVar(&a.holderFile, "holder", "",
+		"authorize with the shared or recovery key in `FILE` (- for stdin)")
 	cli.AddDryRun(c, &a.dryRun)
 	return c
 }
@@ -110,7 +111,7 @@ func (a *addition) send(ctx context.Context, s *cli.Session, r *cli.KeyringRepor
 			return err
 		}
 	}
-	by, err := a.authority(ctx, r)
+	by, err := a.authorizer(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -122,8 +123,8 @@ func (a *addition) send(ctx context.Context, s *cli.Session, r *cli.KeyringRepor
 	return err
 }
 
-// authority returns the current holder that authorizes the request. A key that is a holder already vouches for itself.
-func (a *addition) authority(ctx context.Context, r *cli.KeyringReport) (seal.Holder, error) {
+// authorizer returns the current holder that authorizes the request. A key that is a holder already vouches for itself.
+func (a *addition) authorizer(ctx context.Context, r *cli.KeyringReport) (seal.Holder, error) {
 	switch {
 	case a.holder != nil:
 		if _, err := requireHolder(r, a.holder.source, a.holder.holder.KeyID); err != nil {

@@ -16,11 +16,13 @@ func (view *statusView) writeKey(w io.Writer, p *cliout.Printer) {
 	switch key.Stage {
 	case protocol.KeyExists:
 		fmt.Fprintf(w, "Key %s exists, so every holder opens it.\n", key.KeyID)
-		fmt.Fprintln(w, "Only the destruction of a whole key is tracked, not the deletion or expiry of imported material.")
+		fmt.Fprintln(w,
+			"Only the destruction of a whole key is tracked, not the deletion or expiry of imported material.")
 	case protocol.KeyPendingDeletion:
 		fmt.Fprintf(w, "Key %s is pending deletion until %s, so every holder opens it.\n", key.KeyID, until)
 	case protocol.KeyDeleted:
-		fmt.Fprintf(w, "Key %s is deleted, but can be undeleted until %s, so every holder opens it.\n", key.KeyID, until)
+		fmt.Fprintf(w, "Key %s is deleted, but can be undeleted until %s, so every holder opens it.\n",
+			key.KeyID, until)
 	case protocol.KeyDestroyed:
 		view.writeErasure(w, p)
 	default:
@@ -41,7 +43,8 @@ func (view *statusView) writeErasure(w io.Writer, p *cliout.Printer) {
 		fmt.Fprintf(w, "It is erased: no current or former holder of %s opens its material.\n", view.Region)
 		return
 	case len(e.Holders) == 0:
-		fmt.Fprintln(w, "No current holder opens its material. These former holders do, if a copy of their key remains:")
+		fmt.Fprintln(w,
+			"No current holder opens its material. These former holders do, if a copy of their key remains:")
 	default:
 		fmt.Fprintln(w, "These holders can still open its material in old logs, snapshots and backups:")
 	}

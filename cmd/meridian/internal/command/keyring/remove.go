@@ -169,8 +169,8 @@ func (r *removal) remove(ctx context.Context, s *cli.Session, name string) error
 	return withKeyring(ctx, s, func(*cli.KeyringReport) error { return r.send(ctx, s, request) })
 }
 
-// warnIfOnHost warns if the kept key lies at this host's seal.path. It is silent if that file cannot be read, because
-// --keep then has the key from elsewhere.
+// warnIfOnHost warns if the kept key is at this host's seal.path. It prints nothing if that file cannot be read,
+// because --keep then has the key from elsewhere.
 func warnIfOnHost(s *cli.Session, kept *protocol.KeyHolder) {
 	cfg, _, err := cli.LoadHostConfig()
 	if err != nil || cfg == nil {
@@ -182,8 +182,8 @@ func warnIfOnHost(s *cli.Session, kept *protocol.KeyHolder) {
 	}
 	defer key.Close()
 	if key.holder.KeyID == kept.KeyID {
-		s.WarnAlways("the key of %s lies at %s (seal.path), so --keep does not prove that an offline copy exists. "+
-			"Make sure that you have one, or the backups may be lost with the hosts", kept.Name, cfg.Seal.Path)
+		s.WarnAlways("the key of %s is stored at %s (seal.path), so --keep does not prove that an offline copy "+
+			"exists. Make sure that you have one, or the backups may be lost with the hosts", kept.Name, cfg.Seal.Path)
 	}
 }
 
@@ -207,7 +207,8 @@ func (r *removal) findHolders(report *cli.KeyringReport, name string) (holder, k
 	case kept.KeyID == holder.KeyID:
 		return nil, nil, fmt.Errorf("--keep: %s is the key of %s itself: %s", r.kept.source, name, remedy)
 	case kept.Kind == protocol.HolderNode:
-		return nil, nil, fmt.Errorf("--keep: %s is a node key, which every rotation replaces: %s", r.kept.source, remedy)
+		return nil, nil, fmt.Errorf("--keep: %s is a node key, which every rotation replaces: %s",
+			r.kept.source, remedy)
 	}
 	return holder, kept, nil
 }

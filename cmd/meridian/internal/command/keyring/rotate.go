@@ -55,7 +55,9 @@ becomes the shared holder "root".`,
 		}
 		view := rotateView{Started: body.Started, DryRun: dryRun, ResponseInfo: info}
 		if dryRun {
-			return s.Value(view, func(w io.Writer) { fmt.Fprintln(w, "The keyring would be rotated; nothing was changed") })
+			return s.Value(view, func(w io.Writer) {
+				fmt.Fprintln(w, "The keyring would be rotated; nothing was changed")
+			})
 		}
 		if !view.Started {
 			s.Warn("A rotation is running already, and starts over.")

@@ -8,7 +8,7 @@ func NewCommand() *cobra.Command {
 		Use:   "seal",
 		Short: "Manage the keys that open the keyring",
 		Long: `The keyring wraps all secrets of a region, and any one of its holders opens it:
-a node key belongs to one node, a shared key lies on every host (root.key), and
+a node key belongs to one node, a shared key is on every host (root.key), and
 a recovery key is kept offline.`,
 		Example: `  meridian seal status
   meridian seal keygen recovery.key

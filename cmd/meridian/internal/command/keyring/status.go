@@ -71,7 +71,8 @@ func (view *statusView) writeKeyring(w io.Writer, p *cliout.Printer) {
 		writeHolders(w, p, k.Holders)
 		return
 	}
-	cliout.Fields(w, "region", view.Region, "keyring", keyringText(k), "rotation", rotationText(k), "backup", backupText(k))
+	cliout.Fields(w, "region", view.Region, "keyring", keyringText(k),
+		"rotation", rotationText(k), "backup", backupText(k))
 	fmt.Fprintln(w)
 	writeHolders(w, p, holders)
 	fmt.Fprintln(w)

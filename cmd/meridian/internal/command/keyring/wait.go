@@ -18,7 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
-// The delay between two looks at the keyring grows from minPoll to maxPoll, because each look has an audit record.
+// The delay between two reads of the keyring grows from minPoll to maxPoll, because each read has an audit record.
 const (
 	minPoll = 50 * time.Millisecond
 	maxPoll = time.Second
@@ -59,7 +59,7 @@ type progress struct {
 	text        string
 	stage       string // differs after each advance, but not after a change of error messages
 	done, total uint64
-	remedy      string // what the operator can do, if the wait will not end by itself
+	remedy      string // advice for the operator, if the wait will not end by itself
 	err         error  // ends the wait
 }
 
@@ -80,7 +80,8 @@ func (f *waitFlags) poll(
 		case err == nil:
 			p = examine(&report.Keyring)
 		case clierr.ExitCode(err) == clierr.ExitUnavailable:
-			p = progress{text: "the region is unavailable: " + cmp.Or(apiMessage(err), "no node responds"), stage: stage}
+			reason := cmp.Or(apiMessage(err), "no node responds")
+			p = progress{text: "the region is unavailable: " + reason, stage: stage}
 		default:
 			return nil, err
 		}
@@ -126,7 +127,10 @@ func backupProgress(k *protocol.Keyring) progress {
 	if !k.BackupPending {
 		return progress{}
 	}
-	p := progress{text: "waiting for a scheduled backup, because the existing ones have an older keyring", stage: "backup"}
+	p := progress{
+		text:  "waiting for a scheduled backup, because the existing ones have an older keyring",
+		stage: "backup",
+	}
 	if k.BackupError != "" {
 		p.text += "; the last attempt failed on " + k.BackupError
 		p.remedy = "scheduled backups fail. Repair the directory (backups.to) and reload the node, which retries at " +

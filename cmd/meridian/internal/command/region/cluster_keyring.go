@@ -17,10 +17,10 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
-// keyringReadTimeout bounds the retries of the first look at the keyring, which fails while the nodes are sealed.
+// keyringReadTimeout bounds the retries of the first read of the keyring, which fails while the nodes are sealed.
 const keyringReadTimeout = 10 * time.Second
 
-// keyRemoval says what has become of the keys of a node that was removed or revoked.
+// keyRemoval describes the state of the keys of a node that was removed or revoked.
 type keyRemoval struct {
 	// NodeKeyRemoved is true if the node had a key of its own. Its removal has started a rotation of the keyring.
 	NodeKeyRemoved bool     `json:"node_key_removed"`

@@ -13,14 +13,14 @@ import (
 
 // keyringStatus describes who opens a region's keyring.
 type keyringStatus struct {
-	SharedKey      bool                      `json:"shared_key"`               // the keyring has a key that is meant for the hosts
-	OnEveryHost    bool                      `json:"on_every_host"`            // each node that reported has a shared key at seal.path
+	SharedKey      bool                      `json:"shared_key"`               // the keyring has a shared key
+	OnEveryHost    bool                      `json:"on_every_host"`            // all reporting nodes have it on disk
 	RecoveryProved time.Time                 `json:"recovery_proved,omitzero"` // zero without a recovery key
 	Rotation       *protocol.KeyringRotation `json:"rotation,omitempty"`
 }
 
-// rotationPatience is how long a rotation may have run before a wait for a responding node is reported as a problem.
-const rotationPatience = time.Minute
+// slowRotationAfter is the age from which a rotation that waits for a responding node is reported as a problem.
+const slowRotationAfter = time.Minute
 
 // addKeyringStatus sets r.Keyring from the newest keyring that a member has opened, and reports problems with keys and
 // with a rotation. They do not change the region's state, because callers are not affected. leader may be nil.
@@ -46,7 +46,11 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 	if newest == nil {
 		return
 	}
-	r.Keyring = &keyringStatus{SharedKey: newest.SharedKey, OnEveryHost: onEveryHost, RecoveryProved: newest.RecoveryProved}
+	r.Keyring = &keyringStatus{
+		SharedKey:      newest.SharedKey,
+		OnEveryHost:    onEveryHost,
+		RecoveryProved: newest.RecoveryProved,
+	}
 	if newest.Rotation == nil {
 		return
 	}
@@ -57,7 +61,7 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 	}
 	r.Keyring.Rotation = &rotation
 	isBlocking := func(id string) bool {
-		return slices.Contains(failing, id) || now.Sub(rotation.Started) > rotationPatience
+		return slices.Contains(failing, id) || now.Sub(rotation.Started) > slowRotationAfter
 	}
 	isDamaged := rotation.Damaged > 0 && !rotation.GiveUpDamaged
 	if isDamaged || rotation.Error != "" || slices.ContainsFunc(rotation.WaitingFor, isBlocking) {
@@ -72,7 +76,7 @@ func hasSharedKey(k *protocol.KeyringStatus) bool {
 	return k.Generation == 0 || h != nil && h.Kind == protocol.HolderShared && h.Removed.IsZero()
 }
 
-// hostKeyProblems returns what is wrong with the keys on a member's host.
+// hostKeyProblems returns the problems of the keys on a member's host.
 func hostKeyProblems(id string, k *protocol.KeyringStatus) (problems []string) {
 	if k.NodeKeyError != "" {
 		problems = append(problems, fmt.Sprintf(

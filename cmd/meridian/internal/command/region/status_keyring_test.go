@@ -23,9 +23,11 @@ func TestKeyringProblemsLeaveTheRegionHealthy(t *testing.T) {
 		leader  keyring
 		problem string
 	}{
-		"a shared key":    {keyring{SharedKey: true, PathHolder: &protocol.KeyHolder{Kind: protocol.HolderShared}}, ""},
-		"a failing key":   {keyring{Provider: "transit", NodeKeyError: "403"}, "node key (seal.type transit): 403"},
-		"a recovery key":  {keyring{PathHolder: &protocol.KeyHolder{Kind: protocol.HolderRecovery}}, "a has the recovery key"},
+		"a shared key":  {keyring{SharedKey: true, PathHolder: &protocol.KeyHolder{Kind: protocol.HolderShared}}, ""},
+		"a failing key": {keyring{Provider: "transit", NodeKeyError: "403"}, "node key (seal.type transit): 403"},
+		"a recovery key": {
+			keyring{PathHolder: &protocol.KeyHolder{Kind: protocol.HolderRecovery}}, "a has the recovery key",
+		},
 		"a removed key":   {keyring{PathHolder: &protocol.KeyHolder{Removed: time.Now()}}, "a has the removed key"},
 		"a new rotation":  {keyring{Rotation: waiting(-time.Hour)}, ""},
 		"a long wait":     {keyring{Rotation: waiting(time.Hour)}, "waiting for b"},
@@ -33,7 +35,9 @@ func TestKeyringProblemsLeaveTheRegionHealthy(t *testing.T) {
 		"damaged secrets": {keyring{Rotation: rewrapping(protocol.RewrapProgress{Damaged: 2})}, "damaged secrets: 2"},
 		"a failed rewrap": {keyring{Rotation: rewrapping(protocol.RewrapProgress{Error: "full"})}, "failed: full"},
 	} {
-		all := []protocol.MemberStatus{serving("b", "follower", 10), serving("a", "leader", 10), serving("c", "follower", 10)}
+		all := []protocol.MemberStatus{
+			serving("b", "follower", 10), serving("a", "leader", 10), serving("c", "follower", 10),
+		}
 		for _, m := range all {
 			m.Status.Keyring = new(keyring)
 		}

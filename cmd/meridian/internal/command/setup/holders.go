@@ -149,8 +149,8 @@ func (h *host) checkSameRecoveryKey() error {
 			region)
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return clierr.UsageError("--recovery-key: region %s already exists, and has a root key: omit the flag, and add "+
-			"a recovery key with meridian seal add", region)
+		return clierr.UsageError("--recovery-key: region %s already exists, and has a root key: omit the flag, and "+
+			"add a recovery key with meridian seal add", region)
 	case err != nil:
 		return err
 	}

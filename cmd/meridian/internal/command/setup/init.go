@@ -108,7 +108,11 @@ func (b *bootstrapper) write(ctx context.Context) error {
 	}
 	l, err := b.buildConfig(b.nodeName(), settings...)
 	if err == nil {
-		err = cmp.Or(cluster.CheckUnused(l.Config.Node.Data), b.checkNewRecoveryKey(&l.Config), b.checkStartable(&l.Config))
+		err = cmp.Or(
+			cluster.CheckUnused(l.Config.Node.Data),
+			b.checkNewRecoveryKey(&l.Config),
+			b.checkStartable(&l.Config),
+		)
 	}
 	if err != nil {
 		return err

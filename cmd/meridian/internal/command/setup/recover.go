@@ -198,8 +198,8 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	r.Hint("Waiting for all leases to expire, then copying the data.")
 	if err := source.Recover(ctx, r.lost, r.lists); err != nil {
 		if errors.Is(err, cluster.ErrSealed) {
-			err = fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery key "+
-				"or a shared key that this node knows", strings.ReplaceAll(err.Error(), "\n", "; "))
+			err = fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery "+
+				"key or a shared key that this node knows", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		return clierr.Wrap(explainListError(err), "%s is unchanged and stopped: ", r.node.Node.ID)
 	}

@@ -15,7 +15,7 @@ import (
 	"meridian/crypto/seal"
 )
 
-// openKeys sets r.cluster, with the survivor's node key, the key at seal.path if that is readable, and the key of
+// openKeys sets r.cluster, with this host's node key, the key at seal.path if that is readable, and the key of
 // --recovery-key. The caller must call closeKeys, even after an error.
 func (r *recoverer) openKeys() (err error) {
 	r.cluster = nodeconfig.From(r.node)
@@ -62,8 +62,8 @@ func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStat
 	}
 	if !slices.ContainsFunc(ids, opens) {
 		cause := cmp.Or(errLoad, errors.New(nodeKey.Path()+" does not have the node's key"))
-		return fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery key or "+
-			"a shared key of the region", strings.ReplaceAll(cause.Error(), "\n", "; "))
+		return fmt.Errorf("no key on this host opens the keyring (%s): pass --recovery-key FILE with a recovery key "+
+			"or a shared key of the region", strings.ReplaceAll(cause.Error(), "\n", "; "))
 	}
 	return nil
 }
@@ -72,8 +72,8 @@ func (r *recoverer) checkKeys(ctx context.Context, keyring *protocol.KeyringStat
 func (r *recoverer) checkRootKey() error {
 	if r.lists != nil && r.errSharedKey != nil {
 		return fmt.Errorf(
-			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed none. "+
-				"If the region has a recovery key, pass --recovery-key FILE instead",
+			"reading the list of destroyed keys requires the root key: restore the key to %s, or pass --destroyed "+
+				"none. If the region has a recovery key, pass --recovery-key FILE instead",
 			r.node.Seal.Path)
 	}
 	return nil

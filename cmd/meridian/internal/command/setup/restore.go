@@ -227,8 +227,8 @@ func (r *restorer) restore(
 	return nil
 }
 
-// addSharedKey adds the key that has opened the backup to the host's files, if the region keeps it as its root key or as
-// a shared key. holders are the keys that the region keeps; there are none in a region with a single root key.
+// addSharedKey adds the key that has opened the backup to the host's files, if the region keeps it as its root key or
+// as a shared key. holders are the keys that the region keeps; there are none in a region with a single root key.
 func (r *restorer) addSharedKey(
 	cfg *config.Config, key backupfile.RootKey, holders []protocol.KeyHolder, all install.Files,
 ) error {
@@ -237,8 +237,8 @@ func (r *restorer) addSharedKey(
 	case len(holders) == 0 || slices.ContainsFunc(holders, isShared):
 		all[cfg.Seal.Path] = key.Text
 	case r.inPlace:
-		return clierr.UsageError("--in-place: %s is not a shared key of the restored region, and must not stay on this "+
-			"host: omit the flag", r.rootKey)
+		return clierr.UsageError("--in-place: %s is not a shared key of the restored region, and must not stay on "+
+			"this host: omit the flag", r.rootKey)
 	}
 	return nil
 }
