@@ -45,6 +45,20 @@ func PrepareHosts(t testing.TB, regions, count int, set ...string) *Hosts {
 	return h
 }
 
+// WithProviders gives each node of a prepared region a Provider, from its next start on. The result has no spare hosts.
+func (r *Regions) WithProviders(region *devregion.Region) *Hosts {
+	h := &Hosts{Regions: r, Region: region, Providers: map[*devregion.Node]*Provider{}, Dir: region.Dir}
+	r.nodeArgs = map[*devregion.Node][]string{}
+	for _, n := range region.Nodes {
+		h.Providers[n] = newProvider(r.T, filepath.Join(region.Dir, n.ID+".own.key"))
+		for _, s := range h.Providers[n].settings() {
+			r.nodeArgs[n] = append(r.nodeArgs[n], "--set", s)
+		}
+	}
+	r.T.Cleanup(func() { r.Kill(slices.Collect(maps.Keys(r.Running))...) }) // before the providers are removed
+	return h
+}
+
 // HostDir returns the directory that contains a node's configuration and keys.
 func HostDir(n *devregion.Node) string { return filepath.Dir(n.ConfigFile) }
 

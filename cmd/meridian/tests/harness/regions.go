@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,8 @@ type Regions struct {
 	Layout   *devregion.Layout
 	Launcher *devregion.Launcher
 	Running  map[*devregion.Node]*devregion.Process
+
+	nodeArgs map[*devregion.Node][]string // passed in addition to Launcher.Args
 }
 
 // StartRegions starts count regions with nodes servers each, and waits until every server can decrypt. set holds extra
@@ -88,7 +91,10 @@ func (r *Regions) Close() {
 // Start starts the nodes' servers without waiting for them. It does not stop a server that is still running.
 func (r *Regions) Start(nodes ...*devregion.Node) {
 	r.T.Helper()
+	common := r.Launcher.Args
+	defer func() { r.Launcher.Args = common }()
 	for _, n := range nodes {
+		r.Launcher.Args = slices.Concat(common, r.nodeArgs[n])
 		p, err := r.Launcher.Start(n)
 		if err != nil {
 			r.T.Fatal(err)

@@ -22,6 +22,7 @@ import (
 type erasure struct {
 	*harness.Regions
 	region    *devregion.Region
+	hosts     *harness.Hosts // nil unless the nodes have providers
 	client    *client.Client
 	backups   string
 	copies    *search
@@ -36,17 +37,13 @@ type erasure struct {
 // The material of a destroyed key is recovered from the raw bytes of the region's files, until every key that could
 // open it has been replaced. At each stage, DescribeKeyring names exactly the holders with which the search succeeds.
 func TestErasure(t *testing.T) {
-	e := startWithDestroyedKey(t)
+	e := prepareDestroyedKey(t)
+	e.start()
 	rootKey := filepath.Join(e.region.Dir, "root.key")
-	e.keyFiles = map[string]string{"root": rootKey}
 	e.wantOpenedBy("in the first keyring", true, "root")
 
 	e.addHolder("early", "root")
-	e.waitFor("each node has a key", func(k protocol.Keyring) bool {
-		return !slices.ContainsFunc(k.Nodes, func(n protocol.NodeKeyReport) bool {
-			return n.Status == nil || n.Status.NodeKeyID == ""
-		})
-	})
+	e.waitForNodeKeys()
 	everyHolder := []string{"early", "root"}
 	for _, n := range e.region.Nodes {
 		everyHolder = append(everyHolder, "node/"+n.ID)
@@ -68,6 +65,20 @@ func TestErasure(t *testing.T) {
 	e.Kill(e.region.Nodes...)
 	e.Start(e.region.Nodes...)
 	e.WaitReady(e.region.Nodes...)
+	e.checkOtherKeys(t)
+}
+
+func (e *erasure) waitForNodeKeys() {
+	e.T.Helper()
+	e.waitFor("each node has a key", func(k protocol.Keyring) bool {
+		return !slices.ContainsFunc(k.Nodes, func(n protocol.NodeKeyReport) bool {
+			return n.Status == nil || n.Status.NodeKeyID == ""
+		})
+	})
+}
+
+// checkOtherKeys uses the live key, and undeletes and uses the deleted one.
+func (e *erasure) checkOtherKeys(t *testing.T) {
 	must(t, e.live.open(t.Context(), e.client))
 	harness.MustMeridian[struct{}](t, e.client, protocol.ActionUndeleteKey, params{"KeyId": e.deletedID})
 	harness.Must[struct{}](t, e.client, protocol.ActionEnableKey, params{"KeyId": e.deletedID})
@@ -76,10 +87,13 @@ func TestErasure(t *testing.T) {
 	}
 }
 
-func startWithDestroyedKey(t *testing.T) *erasure {
+// prepareDestroyedKey leaves the region stopped. set holds extra settings as PATH=VALUE.
+func prepareDestroyedKey(t *testing.T, set ...string) *erasure {
 	e := &erasure{backups: t.TempDir()}
-	e.Regions = harness.PrepareRegions(t, 1, 3, "backups.to="+e.backups, "raft.hold=30s", "disk.reserve=0")
+	own := []string{"backups.to=" + e.backups, "raft.hold=30s", "disk.reserve=0"}
+	e.Regions = harness.PrepareRegions(t, 1, 3, append(own, set...)...)
 	e.region = e.Layout.Regions[0]
+	e.keyFiles = map[string]string{"root": filepath.Join(e.region.Dir, "root.key")}
 
 	p := startInThePast(t, e.region, 11*day, e.backups)
 	doomedID, doomed := p.createKey(7)
@@ -99,14 +113,16 @@ func startWithDestroyedKey(t *testing.T) *erasure {
 	e.doomed = doomed
 	e.deletedID = deletedID.String()
 	e.deleted = deleted
+	return e
+}
 
+func (e *erasure) start() {
 	e.Start(e.region.Nodes...)
 	e.WaitReady(e.region.Nodes...)
 	e.client = e.Client(e.region)
-	if err := e.doomed.open(t.Context(), e.client); err == nil {
-		t.Fatal("the destroyed key still decrypts")
+	if err := e.doomed.open(e.T.Context(), e.client); err == nil {
+		e.T.Fatal("the destroyed key still decrypts")
 	}
-	return e
 }
 
 // checkEveryPlace returns an error unless the files include a Raft log, a state file, a snapshot and a backup.
@@ -121,7 +137,11 @@ func checkEveryPlace(files []string) error {
 
 func (e *erasure) run(args ...string) {
 	e.T.Helper()
-	e.MustRun(e.region.Nodes[0], append(args, "--regions", e.RegionsFile(), "--region", e.region.ID, "--timeout", "60s")...)
+	e.MustRun(e.region.Nodes[0], append(args, e.connection()...)...)
+}
+
+func (e *erasure) connection() []string {
+	return []string{"--regions", e.RegionsFile(), "--region", e.region.ID, "--timeout", "60s"}
 }
 
 func (e *erasure) waitFor(what string, condition func(protocol.Keyring) bool) {
@@ -143,6 +163,9 @@ func (e *erasure) removeHolder(name, kept string) {
 
 // hostKeys returns the keys in a node's key file, and in any file beside it that has a similar name.
 func (e *erasure) hostKeys(n *node) (keys []seal.Provider) {
+	if e.hosts != nil {
+		return []seal.Provider{e.hosts.Providers[n].CurrentKey()}
+	}
 	paths, err := filepath.Glob(loadConfig(e.T, n).Seal.NewNodeKey().Path() + "*")
 	must(e.T, err)
 	for _, path := range paths {
@@ -158,17 +181,16 @@ func openKey(t testing.TB, path string) seal.Provider {
 	return key
 }
 
-// wantOpenedBy adds the current files to the copies, and searches all copies with each key. The keys that recover the
-// destroyed material must be those of the given holders, and DescribeKeyring must say so. Every key recovers the
-// live key's material.
-func (e *erasure) wantOpenedBy(stage string, needsRotation bool, want ...string) {
+// openedBy adds the current files to the copies, and searches all copies with each key. It returns the holders whose
+// keys recover the destroyed material, and those that DescribeKeyring names. Every key recovers the live key's
+// material.
+func (e *erasure) openedBy(stage string) (found, named []string, needsRotation bool) {
 	e.T.Helper()
 	keyring, fate, err := harness.DescribeKeyring(e.T.Context(), e.client, e.doomedID)
 	must(e.T, err)
 	if fate.Erasure == nil {
 		e.T.Fatalf("%s, the destroyed key is reported as %s", stage, fate.Stage)
 	}
-	var named []string
 	for _, h := range fate.Erasure.Holders {
 		named = append(named, h.Name)
 	}
@@ -188,7 +210,6 @@ func (e *erasure) wantOpenedBy(stage string, needsRotation bool, want ...string)
 	}
 	e.copies.addFiles(e.Layout.Dir)
 	e.copies.addFiles(e.backups)
-	var found []string
 	for name, files := range keys {
 		for _, key := range files {
 			if len(e.copies.recover(key, e.doomed)) > 0 {
@@ -200,14 +221,21 @@ func (e *erasure) wantOpenedBy(stage string, needsRotation bool, want ...string)
 		}
 	}
 
-	slices.Sort(want)
 	slices.Sort(named)
 	slices.Sort(found)
+	return found, named, fate.Erasure.NeedsRotation
+}
+
+// wantOpenedBy requires that exactly the given holders recover the material, and that DescribeKeyring says so.
+func (e *erasure) wantOpenedBy(stage string, needsRotation bool, want ...string) {
+	e.T.Helper()
+	found, named, reportsRotation := e.openedBy(stage)
+	slices.Sort(want)
 	if !slices.Equal(found, want) {
 		e.T.Fatalf("%s, the destroyed key is recovered with the keys of %q, want %q", stage, found, want)
 	}
-	if !slices.Equal(named, want) || fate.Erasure.NeedsRotation != needsRotation {
+	if !slices.Equal(named, want) || reportsRotation != needsRotation {
 		e.T.Fatalf("%s, DescribeKeyring names %q and has needs_rotation=%v, want %q and %v",
-			stage, named, fate.Erasure.NeedsRotation, want, needsRotation)
+			stage, named, reportsRotation, want, needsRotation)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -70,6 +71,12 @@ func (l *list[T]) pick() T {
 	defer l.mu.Unlock()
 	l.next = (l.next + 1) % len(l.items)
 	return l.items[l.next]
+}
+
+func (l *list[T]) all() []T {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.items)
 }
 
 // caller calls one node.
@@ -254,6 +261,14 @@ func (l *load) waitForProgress(t testing.TB) {
 		}
 		return nil
 	})
+}
+
+// soFar returns a stopped load that has the results of l up to now.
+func (l *load) soFar() *load {
+	past := new(load)
+	past.ciphertexts.items = l.ciphertexts.all()
+	past.accessKeys.items = l.accessKeys.all()
+	return past
 }
 
 // verify opens every ciphertext and uses every access key. The load must have stopped.

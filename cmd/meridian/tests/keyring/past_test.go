@@ -91,16 +91,30 @@ func (p *past) onEachNode(f func(i int) error) error {
 func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
 	n := p.nodes[0]
 	propose := func(c *storepb.Command) { must(p.t, clustertest.ResultError(n.Propose(p.t.Context(), c))) }
+	create, made := newKey(p.t, p.region.ID, n.Wrap)
+	id := create.GetCreateKey().KeyId
+	propose(create)
+	if days > 0 {
+		deletion := &storepb.ScheduleKeyDeletion{KeyId: id, Days: days}
+		propose(&storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{ScheduleKeyDeletion: deletion}})
+	}
+	return crypto.KeyID(id), made
+}
+
+// newKey returns a command that creates a key, and a ciphertext of that key.
+func newKey(
+	t testing.TB, region string, wrap func(crypto.Binding, []byte) ([]byte, error),
+) (*storepb.Command, ciphertext) {
 	header := crypto.Header{
 		Algorithm: crypto.AlgorithmXAES256GCM,
-		Region:    p.region.ID,
+		Region:    region,
 		KeyID:     crypto.NewKeyID(),
 		VersionID: crypto.NewVersionID(),
 	}
 	material := crypto.NewMaterial(header.Algorithm)
 	binding := crypto.MaterialBinding(header.Region, header.KeyID, header.VersionID, header.Algorithm)
-	wrapped, err := n.Wrap(binding, material)
-	must(p.t, err)
+	wrapped, err := wrap(binding, material)
+	must(t, err)
 	create := &storepb.CreateKey{
 		KeyId:     header.KeyID[:],
 		VersionId: header.VersionID[:],
@@ -108,18 +122,13 @@ func (p *past) createKey(days uint32) (crypto.KeyID, ciphertext) {
 		Wrapped:   wrapped,
 		Creator:   devregion.Account,
 	}
-	propose(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}})
-	if days > 0 {
-		deletion := &storepb.ScheduleKeyDeletion{KeyId: create.KeyId, Days: days}
-		propose(&storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{ScheduleKeyDeletion: deletion}})
-	}
 
 	cipher, err := crypto.NewCipher(header.Algorithm, material)
-	must(p.t, err)
+	must(t, err)
 	made := ciphertext{plaintext: []byte("a plaintext of " + header.KeyID.String())}
 	made.blob, err = crypto.SealBlob(nil, cipher, header, crypto.Context{}, made.plaintext)
-	must(p.t, err)
-	return header.KeyID, made
+	must(t, err)
+	return &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}}, made
 }
 
 // advance moves the clock, and waits until the leader's jobs have led to a condition.

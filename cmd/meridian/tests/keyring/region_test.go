@@ -34,14 +34,21 @@ type region struct {
 	*harness.Hosts
 	load        *load
 	recoveryKey string
-	backups     string // the directory of scheduled backups
+	backups     string   // the directory of scheduled backups
+	connection  []string // the flags with which a subcommand reaches the region, unless it finds its host's node
+}
+
+// loadSettings are the settings that the load needs.
+var loadSettings = []string{
+	"limits.version_interval=0s", "export.keys=on", "raft.hold=30s", "raft.heartbeat_timeout=1s",
 }
 
 // startRegion starts a region with two spare hosts. The nodes of a second region are prepared, but not started.
-func startRegion(t *testing.T) *region {
+// set holds extra settings as PATH=VALUE.
+func startRegion(t *testing.T, set ...string) *region {
 	r := &region{recoveryKey: filepath.Join(t.TempDir(), "recovery.key"), backups: t.TempDir()}
-	r.Hosts = harness.PrepareHosts(t, 2, 5, "backups.to="+r.backups, "backups.every=20s", "backups.keep=1000",
-		"limits.version_interval=0s", "export.keys=on", "raft.hold=30s", "raft.heartbeat_timeout=1s")
+	backups := []string{"backups.to=" + r.backups, "backups.every=20s", "backups.keep=1000"}
+	r.Hosts = harness.PrepareHosts(t, 2, 5, slices.Concat(backups, loadSettings, set)...)
 	r.Init("--recovery-key", r.recoveryKey)
 	token := r.Token()
 	r.Join(token)
@@ -199,7 +206,7 @@ func (r *region) keyring() protocol.Keyring {
 func (r *region) startRotation() protocol.Keyring {
 	r.T.Helper()
 	before := r.keyring()
-	r.MustRun(r.running()[0], "seal", "rotate", "--no-wait")
+	r.MustRun(r.running()[0], append([]string{"seal", "rotate", "--no-wait"}, r.connection...)...)
 	return before
 }
 

@@ -153,6 +153,13 @@ func (r *region) startRestored(n *node) {
 // continued after the rotation and a restart.
 func TestFeaturesAcrossRotation(t *testing.T) {
 	r := startRegion(t)
+	continueFeatures := r.beginFeatures()
+	r.rotate()
+	r.finish()
+	continueFeatures(t)
+}
+
+func (r *region) beginFeatures() (continueAll func(*testing.T)) {
 	features := []struct {
 		name  string
 		begin func(*region) (continued func(*testing.T))
@@ -168,13 +175,13 @@ func TestFeaturesAcrossRotation(t *testing.T) {
 	for _, f := range features {
 		continuations = append(continuations, f.begin(r))
 	}
-	r.rotate()
-	r.finish()
-	for i, f := range features {
-		t.Run(f.name, func(t *testing.T) {
-			r.on(t)
-			continuations[i](t)
-		})
+	return func(t *testing.T) {
+		for i, f := range features {
+			t.Run(f.name, func(t *testing.T) {
+				r.on(t)
+				continuations[i](t)
+			})
+		}
 	}
 }
 

@@ -10,16 +10,21 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
 	"meridian/crypto/seal"
+	"meridian/store/storepb"
 )
 
-// killPoints are the points of a rotation at which a node is killed. reach takes a rotation that waits for the victim's
+// killPoint is a point of a rotation at which a node is killed. reach takes a rotation that waits for the victim's
 // first new key to the point, and isHit says whether the keyring shows that the kill came in time.
-var killPoints = []struct {
+type killPoint struct {
 	name  string
 	reach func(*rotation)
 	isHit func(*rotation, protocol.Keyring) bool
-}{
+}
+
+var killPoints = []killPoint{
 	{"1-key-written", func(*rotation) {}, func(r *rotation, k protocol.Keyring) bool {
 		return isWaitingFor(k, protocol.StepReplaceNodeKeys, r.victim)
 	}},
@@ -37,22 +42,21 @@ var killPoints = []struct {
 }
 
 // The leader and a follower are killed at each step of a rotation. The others serve, and the rotation ends once the
-// node is back.
+// node is back. While it is down, a write of its own arrives late, and forged keyrings and backups are rejected. All
+// features that were started before these rotations continue after them.
 func TestKillAtEachStep(t *testing.T) {
 	r := startRegion(t)
+	continueFeatures := r.beginFeatures()
 	r.createKeys(3000)
+	spare, restoreFlags := r.TakeSpare()
 	for _, point := range killPoints {
 		for _, role := range []string{leader, follower} {
 			passed := t.Run(point.name+"-"+role, func(t *testing.T) {
-				rotation := r.on(t).startHeldRotation(role)
-				point.reach(rotation)
-				if isLeader := r.Leader(r.Region) == rotation.victim; isLeader != (role == leader) {
-					t.Fatalf("%s is no longer a %s", rotation.victim.ID, role)
-				}
-				r.kill(rotation.victim)
-				if k := r.keyring(); !point.isHit(rotation, k) {
-					t.Fatalf("the kill has missed its step: the rotation is at %+v", k.Rotation)
-				}
+				saved := r.on(t).saveBackup()
+				rotation := r.killAt(point, role)
+				rotation.sendSlowWrite(saved)
+				r.rejectForgedKeyrings(rotation.victim)
+				r.rejectForgedBackups(r.saveBackup(), spare, restoreFlags)
 				rotation.finish()
 			})
 			if !passed {
@@ -62,6 +66,52 @@ func TestKillAtEachStep(t *testing.T) {
 	}
 	r.finish()
 	r.checkBackups(r.recoveryKey, r.scheduledBackups()...)
+	continueFeatures(t)
+}
+
+// killAt starts a rotation, and kills the node with a role at a point of it.
+func (r *region) killAt(point killPoint, role string) *rotation {
+	r.T.Helper()
+	rotation := r.startHeldRotation(role)
+	point.reach(rotation)
+	if isLeader := r.Leader(r.Region) == rotation.victim; isLeader != (role == leader) {
+		r.T.Fatalf("%s is no longer a %s", rotation.victim.ID, role)
+	}
+	r.kill(rotation.victim)
+	if k := r.keyring(); !point.isHit(rotation, k) {
+		r.T.Fatalf("the kill has missed its step: the rotation is at %+v", k.Rotation)
+	}
+	return rotation
+}
+
+// sendSlowWrite delivers a write of the dead node, wrapped with the KEK of a backup from before the rotation. The
+// region stores it only while that KEK is current, and it must then outlast the rotation.
+func (r *rotation) sendSlowWrite(before string) {
+	r.T.Helper()
+	keyring, err := readManifest(r.T, before).OpenKeyring(r.T.Context(), openKey(r.T, r.recoveryKey))
+	must(r.T, err)
+	defer keyring.Close()
+	create, made := newKey(r.T, r.Region.ID, keyring.Wrap)
+	k := r.keyring()
+	if isWaitingFor(k, protocol.StepReplaceNodeKeysAgain, r.victim) && k.OldestKEK <= r.before.CurrentKEK {
+		r.T.Fatalf("the KEK of the write has not been retired: the oldest is %d", k.OldestKEK)
+	}
+	var result *storepb.Result
+	eventually(r.T, "delivering the write", func() (err error) {
+		result, err = r.peer(r.victim).Forward(r.T.Context(), voter(r.Leader(r.Region)), create)
+		return err
+	})
+	id := crypto.KeyID(create.GetCreateKey().KeyId)
+	_, fate, err := harness.DescribeKeyring(r.T.Context(), r.at(r.other), id.String())
+	must(r.T, err)
+	switch isCurrent := k.CurrentKEK == r.before.CurrentKEK; {
+	case isCurrent && result.Code == storepb.Code_OK:
+		r.load.ciphertexts.add(made)
+	case !isCurrent && result.Code == storepb.Code_OLD_KEK && fate.Stage == protocol.KeyUnknown:
+	default:
+		r.T.Fatalf("a write under KEK %d returns %s while KEK %d is current, and its key has the stage %s",
+			r.before.CurrentKEK, result.Code, k.CurrentKEK, fate.Stage)
+	}
 }
 
 // rotation is a rotation whose progress a test controls through the providers of two nodes.
@@ -141,12 +191,17 @@ func (r *rotation) isRewrapping(k protocol.Keyring) bool {
 	return k.Rotation != nil && k.Rotation.Step == protocol.StepRewrap
 }
 
-// finish lets the other nodes get as far as they can without the victim, and then starts the victim.
-func (r *rotation) finish() {
+// continueWithoutVictim lets the other nodes get as far as they can.
+func (r *rotation) continueWithoutVictim() {
 	r.Providers[r.other].Repair()
 	r.waitForKeyring("the rotation waits only for the dead node", func(k protocol.Keyring) bool {
 		return k.Rotation != nil && slices.Equal(k.Rotation.WaitingFor, []string{r.victim.ID})
 	})
+}
+
+// finish starts the victim once the rotation waits only for it, and waits for the rotation's end.
+func (r *rotation) finish() {
+	r.continueWithoutVictim()
 	r.load.waitForProgress(r.T)
 	r.restoreFile()
 	r.revive(r.victim)

@@ -1,0 +1,170 @@
+//go:build faults
+
+package keyring
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// A host joins while another is removed, and two nodes propose their keys for the same generation of the rotation that
+// follows. The leader or a follower is killed at the first change of the keyring, when both changes are stored, and
+// while both proposals are under way. The removed holder never returns, and no other is lost.
+func TestRacingChanges(t *testing.T) {
+	for _, role := range []string{leader, follower} {
+		t.Run(role, func(t *testing.T) {
+			r := startRegion(t)
+			token := r.Token()
+			leaver := r.Join(token, "--non-voter")
+			stolenKey := r.Providers[leaver].CurrentKey()
+			earlier := r.encryptWithNewKey()
+			before := r.keyring()
+			r.Region.Nodes = harness.Others(r.Region, leaver)
+
+			joiner := r.joinDuringRemoval(role, token, leaver)
+			later := r.encryptWithNewKey()
+			r.raceNodeKeys(role, joiner)
+			r.waitForRotation(before)
+			r.waitForBackup()
+
+			want := []string{"recovery"}
+			for _, n := range r.Region.Nodes {
+				want = append(want, "node/"+n.ID)
+			}
+			k := r.keyring()
+			wantHolders(t, "holders", k.Holders, want...)
+			wantHolders(t, "former holders", k.FormerHolders, "node/"+leaver.ID)
+			files := newSearch(t, r.Region.ID, r.status(joiner).ClusterID)
+			files.addFiles(r.Dir)
+			files.addFiles(r.backups)
+			if len(files.recover(stolenKey, earlier)) == 0 {
+				t.Error("the search does not find a key from the time when the host was a member")
+			}
+			if found := files.recover(stolenKey, later); len(found) > 0 {
+				t.Errorf("the removed host's key recovers a later key from %v", found)
+			}
+			r.finish()
+		})
+	}
+}
+
+func wantHolders(t testing.TB, what string, holders []protocol.KeyHolder, want ...string) {
+	t.Helper()
+	var names []string
+	for _, h := range holders {
+		names = append(names, h.Name)
+	}
+	slices.Sort(names)
+	slices.Sort(want)
+	if !slices.Equal(names, want) {
+		t.Errorf("the %s are %q, want %q", what, names, want)
+	}
+}
+
+// joinDuringRemoval runs a join and a removal at once, with two kills. It does not start the node that has joined.
+func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *node) {
+	r.T.Helper()
+	victim, others := r.pick(role)
+	joiner, flags := r.TakeSpare()
+	p := r.Providers[joiner]
+	p.HoldWhile(p.NodeKey) // so that the join outlasts both kills
+	generation := r.keyring().Generation
+	var errJoin, errRemove error
+	var join, removal sync.WaitGroup
+	args := append([]string{"join", token, "--non-voter", "--via", others[1].Cluster}, flags...)
+	join.Go(func() { _, errJoin = r.Run(joiner, args...) })
+	removal.Go(func() { _, errRemove = r.Run(others[0], "cluster", "remove", leaver.ID, "--yes", "--reason", "test") })
+	if !clitest.Eventually(func() bool { return r.status(victim).Keyring.Generation > generation }) {
+		r.T.Fatal("neither the join nor the removal changes the keyring")
+	}
+	r.kill(victim)
+	removal.Wait()
+	must(r.T, errRemove)
+	p.WaitHeld()
+	r.revive(victim)
+
+	victim, _ = r.pick(role)
+	r.kill(victim)
+	if k := r.keyring(); nodeKeyID(k, joiner) == "" || nodeKeyID(k, leaver) != "" {
+		r.T.Fatalf("after the admission and the removal, the holders are %+v", k.Holders)
+	}
+	p.Repair()
+	join.Wait()
+	must(r.T, errJoin)
+	r.revive(victim)
+	return joiner
+}
+
+// raceNodeKeys starts the node for which a rotation waits. In the last step, it pauses the leader until both followers
+// have proposed the same generation, and then kills a node.
+func (r *region) raceNodeKeys(role string, joiner *node) {
+	r.T.Helper()
+	waitFor := func(step protocol.RotationStep, nodes ...*node) protocol.Keyring {
+		return r.waitForKeyring("the rotation waits only for the held nodes", func(k protocol.Keyring) bool {
+			isLate := func(n *node) bool {
+				status := nodeReport(k, n).Status
+				return status == nil || status.NodeKeyID != nodeKeyID(k, n)
+			}
+			isDone := func(n *node) bool { return !isWaitingFor(k, step, n) }
+			return !slices.ContainsFunc(r.Region.Nodes, isLate) &&
+				!slices.ContainsFunc(nodes, isDone) && len(k.Rotation.WaitingFor) == len(nodes)
+		})
+	}
+	waitFor(protocol.StepReplaceNodeKeys, joiner)
+	paused, racers := r.pick(leader)
+	for _, n := range racers {
+		r.holdNextKey(n)
+	}
+	r.StartMember(joiner)
+	next := waitFor(protocol.StepReplaceNodeKeysAgain, racers...).Generation + 1
+	for _, n := range racers {
+		r.Providers[n].WaitHeld()
+	}
+	if r.Leader(r.Region) != paused {
+		r.T.Fatalf("%s is no longer the leader", paused.ID)
+	}
+
+	r.load.exclude(paused)
+	r.Running[paused].Signal(syscall.SIGSTOP)
+	for _, n := range racers {
+		r.Providers[n].Repair()
+	}
+	for _, n := range racers {
+		eventually(r.T, "waiting for the proposal of "+n.ID, func() error { return findProposal(n, next) })
+	}
+	victim := paused
+	if role == follower {
+		victim = racers[0]
+	}
+	r.kill(victim)
+	r.Running[paused].Signal(syscall.SIGCONT)
+	r.load.waitForProgress(r.T)
+	r.revive(victim)
+	r.WaitReady(paused)
+	r.load.include(paused)
+}
+
+// findProposal returns an error unless a node's audit log shows that it has proposed its key for a generation.
+func findProposal(n *node, generation uint64) error {
+	record := regexp.MustCompile(fmt.Sprintf(`"Generation":"%d".*add holder node/%s `, generation, n.ID))
+	paths, err := filepath.Glob(filepath.Join(n.DataDir, "audit", "*", "changes-*.jsonl"))
+	for _, path := range paths {
+		text, errRead := os.ReadFile(path)
+		if record.Match(text) {
+			return nil
+		}
+		err = errors.Join(err, errRead)
+	}
+	return errors.Join(fmt.Errorf("no audit record matches %s", record), err)
+}
