@@ -78,7 +78,7 @@ func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *no
 	victim, others := r.pick(role)
 	joiner, flags := r.TakeSpare()
 	p := r.Providers[joiner]
-	p.HoldWhile(p.NodeKey) // so that the join outlasts both kills
+	p.HoldWhile(p.NodeKey) // so that the join outlasts the first kill and the removal
 	generation := r.keyring().Generation
 	var errJoin, errRemove error
 	var join, removal sync.WaitGroup
@@ -92,6 +92,9 @@ func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *no
 	removal.Wait()
 	must(r.T, errRemove)
 	p.WaitHeld()
+	p.Repair()
+	join.Wait()
+	must(r.T, errJoin)
 	r.revive(victim)
 
 	victim, _ = r.pick(role)
@@ -99,9 +102,6 @@ func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *no
 	if k := r.keyring(); nodeKeyID(k, joiner) == "" || nodeKeyID(k, leaver) != "" {
 		r.T.Fatalf("after the admission and the removal, the holders are %+v", k.Holders)
 	}
-	p.Repair()
-	join.Wait()
-	must(r.T, errJoin)
 	r.revive(victim)
 	return joiner
 }
