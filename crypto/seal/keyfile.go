@@ -96,6 +96,15 @@ func formatKeyFile(comment string, key []byte) crypto.Secret {
 	return append(text, '\n')
 }
 
+// replaceKeyFile writes a key file atomically. It first removes the temporary files of interrupted writes, because a
+// key in such a file would outlast its replacement, and would still open the KEKs of its time.
+func replaceKeyFile(path string, text []byte) error {
+	if err := durable.RemoveTempFilesOf(path); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, text, 0o600)
+}
+
 // parseKeyFile parses the content of a root key file. On failure it returns the Problem and the Fix for a FileError.
 func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	const foreign = "not a root key file"

@@ -222,7 +222,7 @@ func (n *NodeKey) Commit() error {
 	text, err := next.fileText()
 	defer text.Wipe()
 	if err == nil {
-		err = durable.WriteFile(n.path, text, 0o600)
+		err = replaceKeyFile(n.path, text)
 	}
 	if err == nil {
 		err = os.RemoveAll(n.path + PendingSuffix)
@@ -320,7 +320,7 @@ func (n *NodeKey) write(ctx context.Context, path string, key *Key) (*loadedKey,
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}
 	if err == nil {
-		err = durable.WriteFile(path, text, 0o600)
+		err = replaceKeyFile(path, text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("node key %s: %w", n.path, err)

@@ -296,3 +296,27 @@ func TestNodeKeyCommitsTheProposedKeyWhateverItsFileHas(t *testing.T) {
 		}
 	}
 }
+
+// A crash in Commit leaves a temporary file with a key that the keyring lists. That copy must not outlast the key.
+func TestNodeKeyRemovesTheTemporaryFilesOfACrash(t *testing.T) {
+	n, _ := installed(t, nil)
+	dir, name := filepath.Split(n.Path())
+	const random = "1234567890123456789"
+	ofOtherNode := filepath.Join(dir, "."+name+"-2"+random)
+	leftovers := []string{filepath.Join(dir, "."+name+random), filepath.Join(dir, "."+name+PendingSuffix+random)}
+	for _, path := range append(leftovers, ofOtherNode) {
+		if err := os.WriteFile(path, []byte("a key"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := n.Prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	left, err := filepath.Glob(filepath.Join(dir, ".*"))
+	if err != nil || len(left) != 1 || left[0] != ofOtherNode {
+		t.Errorf("the temporary files are %q, want only %s: %v", left, ofOtherNode, err)
+	}
+}

@@ -63,9 +63,20 @@ var tempFileName = regexp.MustCompile(`^\..*[0-9]{15}$`)
 // RemoveTempFiles removes the temporary files that an interrupted WriteFile left in a directory: every regular file
 // whose name starts with a dot and ends in 15 digits. No write to that directory may be in progress.
 func RemoveTempFiles(dir string) error {
+	return removeMatching(dir, tempFileName)
+}
+
+// RemoveTempFilesOf is like RemoveTempFiles, but only for the writes of one file. Other files in its directory may be
+// written meanwhile.
+func RemoveTempFilesOf(path string) error {
+	name := regexp.MustCompile(`^\.` + regexp.QuoteMeta(filepath.Base(path)) + `[0-9]{15,19}$`)
+	return removeMatching(filepath.Dir(path), name)
+}
+
+func removeMatching(dir string, name *regexp.Regexp) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.Type().IsRegular() && tempFileName.MatchString(e.Name()) {
+		if e.Type().IsRegular() && name.MatchString(e.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
