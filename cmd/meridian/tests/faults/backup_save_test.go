@@ -52,7 +52,7 @@ func (r *run) killSender(n *node, save command) {
 	earlier, first := r.content(r.saved()), point{"write", ".region.backup.partial"}
 	host := r.launchBelow(save, append(first.strace(save.dir, "STOP:when=1"), "-o", os.DevNull)...)
 	r.until(func() error {
-		info, err := os.Stat(filepath.Join(save.dir, first.file))
+		info, err := os.Stat(filepath.Join(save.dir, first.File))
 		return same("the backup has begun", err == nil && info.Size() > 0, true)
 	})
 	r.region.kill(n)
@@ -129,7 +129,7 @@ func killScheduled(r *run) {
 	r.until(func() error { return same("lists", len(r.matching(n.backups(), "*.destroyed")), 1) })
 	for _, p := range r.drawn(points) {
 		r.Logf("kill at %v", p)
-		t := r.trace(n, p.calls, []string{filepath.Join(n.backups(), p.file)}, "-e", "inject="+p.calls+":signal=KILL")
+		t := r.trace(n, p.Calls, []string{filepath.Join(n.backups(), p.File)}, "-e", "inject="+p.Calls+":signal=KILL")
 		r.until(func() error { return same("the node is dead", n.proc.dead(), true) })
 		t.detach()
 		r.must(same("ending", n.proc.ending(), "signal: killed"))

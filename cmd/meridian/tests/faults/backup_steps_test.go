@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
 // command is a line that ends by itself, and changes files within one folder.
@@ -39,36 +40,12 @@ func (r *run) succeeds(c command, below ...string) {
 	r.ends("exit status 0", c, below...)
 }
 
-const changingCalls = "/^(open|mkdir|rename|link|unlink|write|pwrite|ftruncate|fallocate|fsync|fdatasync|fchmod|fchown)"
-
-var (
-	tracedCall = regexp.MustCompile(`^\d+ +(\w+)\(`)
-	idleCall   = regexp.MustCompile(`O_RDONLY|= -1 E(NOENT|EXIST)`)
-	chanceName = regexp.MustCompile(`\d{6}`) // a temporary or dated one, which the next run will not have
-)
-
 // stepsOf runs a command, and returns a point for the first call of each kind that changes each file.
 func (r *run) stepsOf(c command) (points []point) {
 	trace := r.file("command.strace", nil)
-	r.succeeds(c, "strace", "-f", "-y", "-s", "0", "-o", trace, "-e", "signal=none", "-e", "trace="+changingCalls)
-	within := regexp.MustCompile(`["<]` + regexp.QuoteMeta(c.dir) + `(/[^">]*)?[">]`)
-	seen := map[point]bool{}
-	for line := range strings.Lines(r.content(trace)) {
-		call := tracedCall.FindStringSubmatch(line)
-		if call == nil {
-			continue
-		}
-		wanted := !idleCall.MatchString(line)
-		for _, path := range within.FindAllStringSubmatch(line, -1) {
-			p := point{call[1], "." + path[1]}
-			if wanted && !seen[p] && !chanceName.MatchString(p.file) {
-				points, wanted = append(points, p), false
-			}
-			seen[p] = true
-		}
-	}
-	if !slices.ContainsFunc(points, func(p point) bool { return strings.HasPrefix(p.calls, "rename") }) {
-		r.Fatalf("no rename among the steps of %v: %v", c.line, points)
+	r.succeeds(c, harness.TraceChanges(trace)...)
+	for _, p := range harness.KillPoints(r, r.content(trace), c.dir) {
+		points = append(points, point(p))
 	}
 	return points
 }

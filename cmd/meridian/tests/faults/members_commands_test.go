@@ -7,20 +7,14 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"meridian/cmd/meridian/tests/harness"
 )
 
-// point is where a command is killed: as it enters the first of some system calls, on a file of its folder if one is named.
-// NEW and OLD stand for the ids of the host's nodes. A count of calls would not do, for strace keeps one for each thread.
-type point struct{ calls, file string }
+// point is where a command is killed. In its File, NEW and OLD stand for the ids of the host's nodes.
+type point harness.KillPoint
 
-// strace is what a command runs below to get a signal there.
-func (p point) strace(dir, signal string) []string {
-	line := []string{"strace", "-f", "-qq", "-e", "signal=none", "-e", "trace=" + p.calls, "-e", "inject=" + p.calls + ":signal=" + signal}
-	if p.file != "" {
-		line = append(line, "-P", filepath.Join(dir, p.file))
-	}
-	return line
-}
+func (p point) strace(dir, signal string) []string { return harness.KillPoint(p).Strace(dir, signal) }
 
 // naming are the points just before files get or lose their names.
 func naming(files ...string) (points []point) {
@@ -31,7 +25,7 @@ func naming(files ...string) (points []point) {
 }
 
 var (
-	request  = []point{{calls: "connect"}}
+	request  = []point{{Calls: "connect"}}
 	ownKeys  = naming("unfinished/node.key", "unfinished/api.key")
 	outfit   = naming("root.key", "root.secret", "NEW-node.key", "NEW-api.key", "NEW-node.crt", "nodes.crt", "NEW-api.crt", "ca.crt", "data/NEW/raft.db")
 	starting = slices.Concat(naming("NEW.yaml"), []point{{"fdatasync", "data/NEW/state.db"}}, naming("unfinished"))
@@ -111,7 +105,7 @@ func (r *run) killRejoin(n *node, points []point) {
 func (r *run) killAt(points []point, n *node, old string, line []string) {
 	r.Helper()
 	for _, p := range points {
-		p.file = strings.NewReplacer("NEW", n.member, "OLD", old).Replace(p.file)
+		p.File = strings.NewReplacer("NEW", n.member, "OLD", old).Replace(p.File)
 		r.launch(n, append(p.strace(filepath.Dir(n.config), "KILL"), line...))
 		if !eventually(patience, func() bool { return !n.proc.running() || n.finished() }) || n.proc.running() {
 			_ = syscall.Kill(-n.proc.pid, syscall.SIGKILL) // strace, and the command below it

@@ -118,10 +118,16 @@ func (h *Hosts) StartMember(n *devregion.Node) {
 
 // Run runs a subcommand on a node's host, and returns its standard output. The error includes its standard error.
 func (r *Regions) Run(on *devregion.Node, args ...string) (string, error) {
+	return r.RunBelow(nil, on, args...)
+}
+
+// RunBelow is like Run, but passes the subcommand to another program, such as strace.
+func (r *Regions) RunBelow(program []string, on *devregion.Node, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	ctx, cancel := context.WithTimeout(r.T.Context(), 5*clitest.Timeout)
 	defer cancel()
-	c := exec.CommandContext(ctx, Binary, args...)
+	line := slices.Concat(program, []string{Binary}, args)
+	c := exec.CommandContext(ctx, line[0], line[1:]...)
 	c.Env = append(os.Environ(), "MERIDIAN_DIR="+HostDir(on), "HOME="+HostDir(on))
 	c.Stderr = &stderr
 	out, err := c.Output()

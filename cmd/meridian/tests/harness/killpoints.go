@@ -1,0 +1,68 @@
+package harness
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// KillPoint is where strace interrupts a command: as the command enters the first of some system calls. If File is not
+// empty, only calls on that file count. A number of calls would not do, because strace counts them for each thread.
+type KillPoint struct {
+	Calls string // in the syntax of strace
+	File  string // relative to the command's directory
+}
+
+// Strace returns the command line below which a command gets a signal at the point.
+func (p KillPoint) Strace(dir, signal string) []string {
+	line := []string{
+		"strace", "-f", "-qq", "-e", "signal=none", "-e", "trace=" + p.Calls,
+		"-e", "inject=" + p.Calls + ":signal=" + signal,
+	}
+	if p.File != "" {
+		line = append(line, "-P", filepath.Join(dir, p.File))
+	}
+	return line
+}
+
+const changingCalls = "/^(open|mkdir|rename|link|unlink|write|pwrite|ftruncate|fallocate|fsync|fdatasync|fchmod|fchown)"
+
+// TraceChanges returns the command line below which a command leaves a trace for KillPoints in a file.
+func TraceChanges(file string) []string {
+	return []string{"strace", "-f", "-y", "-s", "0", "-o", file, "-e", "signal=none", "-e", "trace=" + changingCalls}
+}
+
+var (
+	tracedCall   = regexp.MustCompile(`^\d+ +(\w+)\(`)
+	idleCall     = regexp.MustCompile(`O_RDONLY|= -1 E(NOENT|EXIST)`)
+	changingName = regexp.MustCompile(`\d{6}`) // a temporary or dated name, which the next run will not use
+)
+
+// KillPoints returns a point for the first call of each kind that changes each file below dir. The trace must contain a
+// rename.
+func KillPoints(t testing.TB, trace, dir string) (points []KillPoint) {
+	t.Helper()
+	within := regexp.MustCompile(`["<]` + regexp.QuoteMeta(dir) + `(/[^">]*)?[">]`)
+	seen := map[KillPoint]bool{}
+	for line := range strings.Lines(trace) {
+		call := tracedCall.FindStringSubmatch(line)
+		if call == nil {
+			continue
+		}
+		wanted := !idleCall.MatchString(line)
+		for _, path := range within.FindAllStringSubmatch(line, -1) {
+			p := KillPoint{Calls: call[1], File: "." + path[1]}
+			if wanted && !seen[p] && !changingName.MatchString(p.File) {
+				points = append(points, p)
+				wanted = false
+			}
+			seen[p] = true
+		}
+	}
+	if !slices.ContainsFunc(points, func(p KillPoint) bool { return strings.HasPrefix(p.Calls, "rename") }) {
+		t.Fatalf("the command renames no file below %s: its steps are %v", dir, points)
+	}
+	return points
+}
