@@ -92,63 +92,6 @@ func TestNodeAwayForGenerations(t *testing.T) {
 	r.finish()
 }
 
-// The recovery key is replaced while a member is away, and then all hosts are lost. The new key restores the region.
-// An older backup needs the key of its day, which does not become a holder again.
-func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
-	r := startRegion(t)
-	oldCiphertext := r.encryptWithNewKey()
-	oldBackup := filepath.Join(t.TempDir(), "old.backup")
-	r.MustRun(r.Region.Nodes[0], "backup", "save", oldBackup)
-	away, _ := r.pick(follower)
-	r.kill(away)
-	r.load.waitForProgress(t)
-	r.load.stop()
-	oldKey := r.replaceRecoveryKey("next")
-	r.waitForBackup()
-	r.kill(r.Region.Nodes...)
-	for _, n := range r.Region.Nodes {
-		must(t, os.RemoveAll(harness.HostDir(n)))
-	}
-	list := filepath.Join(t.TempDir(), "list.destroyed")
-	must(t, os.Link(filepath.Join(r.backups, r.Region.ID+".destroyed"), list))
-	backups := r.scheduledBackups()
-	newest := backups[len(backups)-1]
-
-	n, flags := r.TakeSpare()
-	if _, err := r.Run(n, "backup", "check", newest, "--root-key", oldKey); err == nil {
-		t.Error("the removed key opens a backup from after its removal")
-	}
-	restore := []string{"backup", "restore", newest, "--destroyed", list, "--root-key", r.recoveryKey}
-	r.MustRun(n, append(restore, flags...)...)
-	r.startRestored(n)
-	r.load.verify(t, r.Region.Nodes)
-	r.kill(n)
-
-	n, flags = r.TakeSpare()
-	restore = append([]string{"backup", "restore", oldBackup, "--destroyed", list, "--root-key", oldKey}, flags...)
-	if _, err := r.Run(n, restore...); err == nil || !strings.Contains(err.Error(), "--recovery-key") {
-		t.Fatalf("a restore with only a removed key returns %v", err)
-	}
-	r.MustRun(n, append(restore, "--recovery-key", r.recoveryKey)...)
-	r.startRestored(n)
-	must(t, oldCiphertext.open(t.Context(), r.at(n)))
-	later := filepath.Join(t.TempDir(), "later.backup")
-	r.MustRun(n, "backup", "save", later)
-	r.checkBackups(r.recoveryKey, later)
-	if _, err := r.Run(n, "backup", "check", later, "--root-key", oldKey); err == nil {
-		t.Error("the removed key opens a backup of the restored region")
-	}
-}
-
-// startRestored starts a restored node, and restarts it after its first rotation.
-func (r *region) startRestored(n *node) {
-	r.T.Helper()
-	r.Region.Nodes = nil
-	r.StartMember(n)
-	r.waitForKeyring("the restored region has rotated", func(k protocol.Keyring) bool { return k.Rotation == nil })
-	r.restartAll()
-}
-
 // Each feature that keeps a wrapped secret, or derives a key from the keyring, is started before a rotation and
 // continued after the rotation and a restart.
 func TestFeaturesAcrossRotation(t *testing.T) {

@@ -1,0 +1,221 @@
+//go:build faults
+
+package keyring
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+)
+
+// The recovery key is replaced while a member is away, and then all hosts are lost. The new key restores the region.
+// An older backup needs the key of its day, which does not become a holder again. Each restore is killed at each
+// of its steps.
+func TestAllHostsLostAfterNewRecoveryKey(t *testing.T) {
+	r := startRegion(t)
+	r.load.waitForProgress(t)
+	inOldBackup := r.load.soFar()
+	oldBackup := filepath.Join(t.TempDir(), "old.backup")
+	r.MustRun(r.Region.Nodes[0], "backup", "save", oldBackup)
+	away, _ := r.pick(follower)
+	r.kill(away)
+	r.load.waitForProgress(t)
+	inNewBackup := r.load.soFar()
+	oldKey := r.replaceRecoveryKey("next")
+	r.waitForBackup()
+	r.load.waitForProgress(t)
+	r.kill(r.Region.Nodes...)
+	r.load.stop()
+	for _, n := range r.Region.Nodes {
+		must(t, os.RemoveAll(harness.HostDir(n)))
+	}
+	list := filepath.Join(t.TempDir(), "list.destroyed")
+	must(t, os.Link(filepath.Join(r.backups, r.Region.ID+".destroyed"), list))
+	backups := r.scheduledBackups()
+	newBackup := backups[len(backups)-1]
+
+	t.Run("new-backup", func(t *testing.T) {
+		n, flags := r.on(t).TakeSpare()
+		if _, err := r.Run(n, "backup", "check", newBackup, "--root-key", oldKey); err == nil {
+			t.Error("the removed key opens a backup from after its removal")
+		}
+		args := append([]string{"backup", "restore", newBackup, "--destroyed", list}, flags...)
+		args = append(args, "--root-key", r.recoveryKey)
+		restore{region: r, host: n, args: args, removedKey: oldKey, contents: inNewBackup}.killAtEachStep()
+	})
+	t.Run("old-backup", func(t *testing.T) {
+		n, flags := r.on(t).TakeSpare()
+		args := append([]string{"backup", "restore", oldBackup, "--destroyed", list, "--root-key", oldKey}, flags...)
+		if _, err := r.Run(n, args...); err == nil || !strings.Contains(err.Error(), "--recovery-key") {
+			t.Fatalf("a restore with only a removed key returns %v", err)
+		}
+		args = append(args, "--recovery-key", r.recoveryKey)
+		restore{region: r, host: n, args: args, removedKey: oldKey, contents: inOldBackup}.killAtEachStep()
+	})
+}
+
+// restore is a `backup restore` on an empty host.
+type restore struct {
+	*region
+	host       *node
+	args       []string
+	removedKey string // the path of the former recovery key
+	contents   *load  // the ciphertexts and access keys that the backup must bring back
+}
+
+// replacedTLSKey matches the copy that a restore keeps of each TLS key that it overwrites.
+var replacedTLSKey = regexp.MustCompile(`-(api|node)\.key\.before-`)
+
+// killAtEachStep kills the restore at each step that changes a file, and repeats it. The results differ only in the
+// files that the second run has taken over from the first, so the node is started once for each set of such files.
+func (r restore) killAtEachStep() {
+	points := r.trace()
+	uninterrupted := r.readFiles()
+	r.checkNode()
+	started := map[string]bool{"": true}
+	for _, p := range points {
+		r.emptyHost()
+		_, err := r.RunBelow(p.Strace(harness.HostDir(r.host), "KILL"), r.host, r.args...)
+		var exit *exec.ExitError
+		if !errors.As(err, &exit) || exit.String() != "signal: killed" {
+			r.T.Fatalf("the restore is not killed at %v: %v", p, err)
+		}
+		interrupted := r.readFiles()
+		if _, err := r.Run(r.host, r.args...); err != nil {
+			r.T.Fatalf("after a kill at %v: %v", p, err)
+		}
+		repeated := r.readFiles()
+		maps.DeleteFunc(repeated, func(name, _ string) bool { return replacedTLSKey.MatchString(name) })
+		if !slices.Equal(repeated.names(), uninterrupted.names()) {
+			r.T.Errorf("after a kill at %v, the host has %q, want %q", p, repeated.names(), uninterrupted.names())
+		}
+		takenOver := slices.DeleteFunc(repeated.names(), func(name string) bool {
+			return repeated[name] == uninterrupted[name] || !interrupted.hasContent(repeated[name])
+		})
+		state := strings.Join(takenOver, ", ")
+		if !started[state] {
+			started[state] = true
+			r.T.Logf("after a kill at %v, the restore takes over %s", p, state)
+			r.checkNode()
+		}
+	}
+	r.T.Logf("%d kills lead to %d states", len(points), len(started))
+}
+
+// trace runs the restore to its end, and returns its steps.
+func (r restore) trace() []harness.KillPoint {
+	r.emptyHost()
+	path := filepath.Join(r.T.TempDir(), "trace")
+	_, err := r.RunBelow(harness.TraceChanges(path), r.host, r.args...)
+	must(r.T, err)
+	trace, err := os.ReadFile(path)
+	must(r.T, err)
+	return harness.KillPoints(r.T, string(trace), harness.HostDir(r.host))
+}
+
+func (r restore) emptyHost() {
+	must(r.T, os.RemoveAll(harness.HostDir(r.host)))
+	must(r.T, os.Mkdir(harness.HostDir(r.host), 0o700))
+}
+
+// startRestored starts a restored node, and restarts it after its first rotation.
+func (r *region) startRestored(n *node) {
+	r.T.Helper()
+	r.Region.Nodes = nil
+	r.StartMember(n)
+	r.waitForKeyring("the restored region has rotated", func(k protocol.Keyring) bool { return k.Rotation == nil })
+	r.restartAll()
+}
+
+// checkNode starts the restored node, checks its data and its holders, and kills it.
+func (r restore) checkNode() {
+	r.startRestored(r.host)
+	r.contents.verify(r.T, r.Region.Nodes)
+	var holders []string
+	for _, h := range r.keyring().Holders {
+		holders = append(holders, h.Name)
+	}
+	slices.Sort(holders)
+	if want := []string{"next", "node/" + r.host.ID}; !slices.Equal(holders, want) {
+		r.T.Errorf("the holders are %q, want %q", holders, want)
+	}
+	later := filepath.Join(r.T.TempDir(), "later.backup")
+	r.MustRun(r.host, "backup", "save", later)
+	r.checkBackups(r.recoveryKey, later)
+	if _, err := r.Run(r.host, "backup", "check", later, "--root-key", r.removedKey); err == nil {
+		r.T.Error("the removed key opens a backup of the restored region")
+	}
+	r.kill(r.host)
+	r.readFiles()
+}
+
+// files holds the contents of a host's files by their relative paths.
+type files map[string]string
+
+func (f files) names() []string { return slices.Sorted(maps.Keys(f)) }
+
+func (f files) hasContent(text string) bool {
+	return slices.Contains(slices.Collect(maps.Values(f)), text)
+}
+
+// snapshotID matches the directory of a snapshot, whose name differs in each run.
+var snapshotID = regexp.MustCompile(`snapshots/[^/]+`)
+
+// readFiles returns the host's files. It fails the test if one of them contains a recovery key, or if the host's
+// provider has been given one to encrypt.
+func (r restore) readFiles() files {
+	found := files{}
+	host := os.DirFS(harness.HostDir(r.host))
+	must(r.T, fs.WalkDir(host, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		text, err := fs.ReadFile(host, path)
+		name := snapshotID.ReplaceAllString(path, "snapshots/ID")
+		if _, exists := found[name]; exists { // a second snapshot
+			name = path
+		}
+		found[name] = string(text)
+		return err
+	}))
+	for _, path := range []string{r.recoveryKey, r.removedKey} {
+		key := readRawKey(r.T, path)
+		if slices.ContainsFunc(r.Providers[r.host].Keys(), func(k []byte) bool { return bytes.Equal(k, key) }) {
+			r.T.Fatalf("the host has stored %s as a node key", path)
+		}
+		for _, form := range []string{string(key), hex.EncodeToString(key), base64.RawStdEncoding.EncodeToString(key)} {
+			for name, text := range found {
+				if strings.Contains(text, form) {
+					r.T.Fatalf("the host has the key of %s in %s", path, name)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// readRawKey returns the bytes of the key in a key file.
+func readRawKey(t testing.TB, path string) []byte {
+	text, err := os.ReadFile(path)
+	must(t, err)
+	_, encoded, _ := strings.Cut(string(text), "\nkey: ")
+	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(encoded))
+	if err != nil || len(key) != crypto.KeyBytes {
+		t.Fatalf("%s has a key of %d bytes: %v", path, len(key), err)
+	}
+	return key
+}
