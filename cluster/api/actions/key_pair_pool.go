@@ -3,7 +3,6 @@ package actions
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/fairshare"
@@ -11,21 +10,24 @@ import (
 	"meridian/crypto"
 )
 
-// poolFillInterval is how long the pool waits before it fills, unless a pair is taken. The delay gives other work
-// priority at startup.
-const poolFillInterval = 10 * time.Second
-
-// keyPairPool generates RSA key pairs, one request at a time, and keeps a few in advance. A pair takes 0.1 s on average
-// and sometimes seconds. The pool has its own queue, so that signatures never wait for it.
+// keyPairPool generates RSA key pairs, one request at a time, and keeps a few in advance of each size that a caller
+// has asked for. A pair takes 0.1 s on average and sometimes seconds. The pool has its own queue, so that signatures
+// never wait for it.
 type keyPairPool struct {
 	workQueue
 	generate func(crypto.Algorithm) (*crypto.PrivateKey, error)
-	ready    map[crypto.Algorithm]chan *crypto.PrivateKey
+	reserves map[crypto.Algorithm]*pairReserve
 	running  context.Context
 	// stop ends the filling and the waiting. A generation in progress cannot be interrupted, and is not waited for.
 	stop    context.CancelFunc
-	taken   chan struct{} // wakes fill when a pair was taken
+	served  chan struct{} // wakes fill when a request has ended
 	callers atomic.Int32  // the number of callers that found no pair ready
+}
+
+// pairReserve holds the pairs of one size that were generated in advance.
+type pairReserve struct {
+	ready     chan *crypto.PrivateKey
+	requested atomic.Bool // set by the first request for this size; until then, the reserve stays empty
 }
 
 // newKeyPairPool creates a pool and starts the goroutine that fills it until stop is called.
@@ -33,10 +35,10 @@ func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error))
 	s := &keyPairPool{
 		workQueue: workQueue{fairshare.Queue{Slots: 1, MaxWaiting: MaxQueuedPairs, MaxWait: MaxWait}, "requests for RSA keys"},
 		generate:  generate,
-		taken:     make(chan struct{}, 1),
-		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{
-			crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 4),
-			crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 2),
+		served:    make(chan struct{}, 1),
+		reserves: map[crypto.Algorithm]*pairReserve{
+			crypto.AlgorithmRSA2048: {ready: make(chan *crypto.PrivateKey, 4)},
+			crypto.AlgorithmRSA3072: {ready: make(chan *crypto.PrivateKey, 2)},
 		},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
@@ -44,20 +46,32 @@ func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error))
 	return s
 }
 
-// fill keeps the pool full until it is stopped. It takes no slot of the queue, because a caller could otherwise time
-// out behind a slow pair of another size. It pauses while callers generate their own pairs, and after an error, which
-// those callers will get too.
+// fill refills the requested reserves after each request, until the pool is stopped.
 func (s *keyPairPool) fill() {
-	for wait.Sleep(s.running, poolFillInterval, s.taken) == nil {
-		for a, ready := range s.ready {
-			for len(ready) < cap(ready) && s.callers.Load() == 0 && s.running.Err() == nil {
-				pair, err := s.generate(a)
-				if err != nil {
-					break
-				}
-				ready <- pair
+	for {
+		select {
+		case <-s.running.Done():
+			return
+		case <-s.served:
+		}
+		for a, reserve := range s.reserves {
+			if reserve.requested.Load() {
+				s.fillReserve(a, reserve.ready)
 			}
 		}
+	}
+}
+
+// fillReserve generates pairs until ready is full. It takes no slot of the queue, because a caller could otherwise time
+// out behind a slow pair of another size. It stops while callers generate their own pairs, and after an error, which
+// the next caller will get too.
+func (s *keyPairPool) fillReserve(a crypto.Algorithm, ready chan<- *crypto.PrivateKey) {
+	for len(ready) < cap(ready) && s.callers.Load() == 0 && s.running.Err() == nil {
+		pair, err := s.generate(a)
+		if err != nil {
+			return
+		}
+		ready <- pair
 	}
 }
 
@@ -65,12 +79,14 @@ func (s *keyPairPool) fill() {
 // the call queues to generate the RSA pair, and may fail because of throttling or Drain.
 func (c *Call) NewKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto.PrivateKey, err error) {
 	s := c.service.pairs
-	if s.ready[a] == nil {
+	reserve := s.reserves[a]
+	if reserve == nil {
 		return s.generate(a)
 	}
+	reserve.requested.Store(true)
+	defer wait.Signal(s.served)
 	select {
-	case pair = <-s.ready[a]:
-		wait.Signal(s.taken)
+	case pair = <-reserve.ready:
 		return pair, nil
 	default:
 	}

@@ -33,10 +33,22 @@ func (s *Service) askForPair(caller string) (*crypto.PrivateKey, time.Duration, 
 	return pair, time.Since(start), err
 }
 
-func TestPairsAreMadeAhead(t *testing.T) {
+func TestNoPairIsMadeUntilACallerAsks(t *testing.T) {
+	withStock(t, nil, func(t *testing.T, _ *Service, made *atomic.Int32) {
+		time.Sleep(time.Hour)
+		if made.Load() != 0 {
+			t.Errorf("%d pairs were made", made.Load())
+		}
+	})
+}
+
+func TestPairsOfARequestedSizeAreMadeAhead(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
+		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
+			t.Errorf("the first caller, after %v: %v", took, err)
+		}
 		parsed := map[*crypto.PrivateKey]bool{}
-		for _, want := range []int32{6, 10} {
+		for _, want := range []int32{5, 9} {
 			if time.Sleep(time.Hour); made.Load() != want {
 				t.Errorf("%d pairs were made, want %d", made.Load(), want)
 			}
@@ -53,12 +65,15 @@ func TestPairsAreMadeAhead(t *testing.T) {
 
 func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
-		time.Sleep(poolFillInterval + time.Millisecond)
+		if _, _, err := s.askForPair("a"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Millisecond) // the pool has begun a pair
 		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
 			t.Errorf("a caller, after %v: %v", took, err)
 		}
 		s.Drain()
-		if time.Sleep(time.Hour); made.Load() > 2 {
+		if time.Sleep(time.Hour); made.Load() > 4 {
 			t.Errorf("%d pairs were made, some while a caller waited or after the stop", made.Load())
 		}
 	})
@@ -93,8 +108,9 @@ func TestFloodOfPairs(t *testing.T) {
 func TestPairsThatCannotBeMade(t *testing.T) {
 	failure := errors.New("no randomness")
 	withStock(t, failure, func(t *testing.T, s *Service, made *atomic.Int32) {
-		time.Sleep(time.Minute)
-		if _, _, err := s.askForPair("a"); !errors.Is(err, failure) || made.Load() > 12 {
+		_, _, err := s.askForPair("a")
+		time.Sleep(time.Hour)
+		if !errors.Is(err, failure) || made.Load() != 2 {
 			t.Errorf("%v, after %d tries", err, made.Load())
 		}
 	})

@@ -62,7 +62,7 @@ type Service struct {
 	backups                     fairshare.Pool // one slot for each backup that is being sent
 }
 
-// NewService creates a Service and starts generating key pairs in the background. Drain stops that.
+// NewService creates a Service and starts the goroutine that generates key pairs in advance. Drain stops it.
 func NewService(cfg Config, peers Peers) *Service {
 	s := &Service{
 		cfg:        cfg,
