@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/loadgen"
 )
 
 // bareRaft is what a region's writes are measured against: three nodes of
@@ -161,9 +162,22 @@ func (m *bareMachine) Snapshot() (raft.FSMSnapshot, error) { return nil, fmt.Err
 
 func (m *bareMachine) Restore(io.ReadCloser) error { return fmt.Errorf("none is taken") }
 
-// load writes with a number of callers for a while and returns the writes a
-// second.
-func (r *bareRaft) load(b *testing.B, callers int, d time.Duration) float64 {
+// alone writes with one caller for a while, and measures the median latency.
+func (r *bareRaft) alone(b *testing.B, d time.Duration) measured {
+	b.Helper()
+	var all loadgen.Histogram
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		began := time.Now()
+		if err := r.write(); err != nil {
+			b.Fatal(err)
+		}
+		all.Record(time.Since(began))
+	}
+	return measured{p50: all.Quantile(0.5)}
+}
+
+// load writes with a number of callers for a while, and measures the rate.
+func (r *bareRaft) load(b *testing.B, callers int, d time.Duration) measured {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), d)
 	defer cancel()
@@ -186,5 +200,5 @@ func (r *bareRaft) load(b *testing.B, callers int, d time.Duration) float64 {
 		})
 	}
 	wg.Wait()
-	return float64(total) / time.Since(began).Seconds()
+	return measured{rate: float64(total) / time.Since(began).Seconds()}
 }

@@ -59,7 +59,7 @@ func BenchmarkReplicaCalls(b *testing.B) {
 			for offset := range params {
 				i := (n + offset) % len(params)
 				before := countAllocations(r, node)
-				result := loadAs(r, round, action, params[i], replica.Nodes)
+				result := loadAs(r, rootKey, round, loadgen.Call{Action: action, Params: params[i]}, replica.Nodes)
 				cpu[i] = append(cpu[i], float64(result.cpu.Nanoseconds())/1e3)
 				allocations[i] = append(allocations[i], (countAllocations(r, node)-before)/float64(result.calls))
 			}
