@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
-	"meridian/crypto/internal/contextjson"
+	"meridian/crypto/strictjson"
 )
 
 // MaxContextBytes is the maximum length of an encryption context's JSON text.
@@ -33,13 +33,13 @@ type Pair struct {
 const (
 	ReasonTooLong       = "longer than 8192 bytes"
 	ReasonNotUTF8       = "holds bytes that are not UTF-8"
-	ReasonNotObject     = contextjson.ReasonNotObject
-	ReasonSyntax        = contextjson.ReasonSyntax
-	ReasonNotString     = contextjson.ReasonNotString
-	ReasonLoneSurrogate = contextjson.ReasonLoneSurrogate
-	ReasonEmptyName     = contextjson.ReasonEmptyName
+	ReasonNotObject     = strictjson.ReasonNotObject
+	ReasonSyntax        = strictjson.ReasonSyntax
+	ReasonNotString     = strictjson.ReasonNotString
+	ReasonLoneSurrogate = strictjson.ReasonLoneSurrogate
+	ReasonEmptyName     = strictjson.ReasonEmptyName
 	ReasonDuplicate     = "a name is given twice"
-	ReasonTrailing      = contextjson.ReasonTrailing
+	ReasonTrailing      = strictjson.ReasonTrailing
 )
 
 // ContextError reports why an encryption context was rejected. It contains no part of the context.
@@ -68,8 +68,8 @@ func ParseContext(text []byte) (Context, error) {
 	if !utf8.Valid(text) {
 		return Context{}, &ContextError{ReasonNotUTF8, -1}
 	}
-	var buf [16]contextjson.Pair
-	pairs, err := contextjson.Parse(buf[:0], text)
+	var buf [16]strictjson.Pair
+	pairs, err := strictjson.ParsePairs(buf[:0], text)
 	if err != nil {
 		return Context{}, &ContextError{err.Reason, err.Offset}
 	}
@@ -86,7 +86,7 @@ func NewContext(pairs []Pair) (Context, error) {
 	if len(pairs) > 0 && size > MaxContextBytes {
 		return Context{}, &ContextError{ReasonTooLong, -1}
 	}
-	var buf [16]contextjson.Pair
+	var buf [16]strictjson.Pair
 	list := buf[:0]
 	for _, p := range pairs {
 		if p.Name == "" {
@@ -95,7 +95,7 @@ func NewContext(pairs []Pair) (Context, error) {
 		if !utf8.ValidString(p.Name) || !utf8.ValidString(p.Value) {
 			return Context{}, &ContextError{ReasonNotUTF8, -1}
 		}
-		list = append(list, contextjson.Pair{Name: []byte(p.Name), Value: []byte(p.Value)})
+		list = append(list, strictjson.Pair{Name: []byte(p.Name), Value: []byte(p.Value)})
 	}
 	return canonicalContext(list)
 }
@@ -210,12 +210,12 @@ func (c Context) appendTo(dst []byte) []byte {
 }
 
 // canonicalContext sorts the pairs by name in place, rejects duplicate names, and encodes the pairs as a Context.
-func canonicalContext(pairs []contextjson.Pair) (Context, error) {
+func canonicalContext(pairs []strictjson.Pair) (Context, error) {
 	if len(pairs) == 0 {
 		return Context{}, nil
 	}
 
-	slices.SortFunc(pairs, func(a, b contextjson.Pair) int { return bytes.Compare(a.Name, b.Name) })
+	slices.SortFunc(pairs, func(a, b strictjson.Pair) int { return bytes.Compare(a.Name, b.Name) })
 	size := 4
 	for i, p := range pairs {
 		if i > 0 && string(pairs[i-1].Name) == string(p.Name) {

@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
 )
 
 // exchange holds one request and its response. Exchanges are wiped and reused through a pool.
@@ -186,21 +187,32 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 	return out
 }
 
-// countUses updates the usage statistics of the key versions that a successful crypto call used. Each successful row of
-// a batch counts as a call.
+// countUses updates the usage statistics of the key versions that a successful crypto call used. Each successful row or
+// item of a batch counts as a call.
 func (x *exchange) countUses(out *requestResult) {
 	if out.code != codeOK || out.action.Kind != protocol.KindCrypto {
 		return
 	}
 	r := x.call.Record
 	now := x.server.cfg.Now()
-	for _, u := range r.Keys {
-		calls := 1
-		if r.Batch {
-			calls = u.Rows
-		}
+	count := func(u audit.KeyUse, calls int) {
 		if calls > 0 && !u.Version.IsZero() {
 			x.server.uses.Count(u.Key, u.Version, r.Who, calls, now)
+		}
+	}
+	for _, u := range r.Keys {
+		if r.Batch {
+			count(u, u.Rows)
+		} else {
+			count(u, 1)
+		}
+	}
+	for _, group := range r.Items {
+		x.server.metrics.items.WithLabelValues(out.action.Name, group.Outcome).Add(float64(group.Count))
+		if group.Outcome == codeOK {
+			for _, u := range group.Keys {
+				count(u, group.Count)
+			}
 		}
 	}
 }

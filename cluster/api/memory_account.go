@@ -77,8 +77,9 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 	a.headerMemory += a.headerWireBytes
 	var err error
 	a.owner, err = a.conn.BeginRequest(r)
-	if wire.Header(r, "Content-Type") == batch.ContentType {
-		a.owner += " with batches" // so that a migration does not evict other clients at its address
+	mayBeLarge := r.ContentLength > wire.MaxBodyBytes || r.ContentLength < 0
+	if mayBeLarge || wire.Header(r, "Content-Type") == batch.ContentType {
+		a.owner += " with batches" // so that large bodies do not evict other clients at the same address
 	}
 	a.overConnLimit = err != nil
 	if a.overConnLimit {

@@ -23,6 +23,7 @@ const (
 // requests.
 type metrics struct {
 	requests *prometheus.CounterVec
+	items    *prometheus.CounterVec
 	duration *prometheus.HistogramVec
 	inFlight prometheus.Gauge
 	panics   prometheus.Counter
@@ -43,6 +44,9 @@ func newMetrics(s *Server) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "meridian_api_requests_total", Help: "Completed requests, by action and error code (OK on success).",
+		}, []string{"action", "code"}),
+		items: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "meridian_api_batch_items_total", Help: "Items of batch actions, by action and error code (OK on success).",
 		}, []string{"action", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:                            "meridian_api_request_duration_seconds",
@@ -72,7 +76,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	}
 	var problems []error
 	for _, c := range []prometheus.Collector{
-		m.requests, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport},
+		m.requests, m.items, m.duration, m.inFlight, m.panics, replicationCollector{s.replicationReport},
 		gauge("meridian_api_nonces", "Nonces that this node keeps for replay protection.", func() int {
 			return s.nonces.Live(s.cfg.Now())
 		}),

@@ -33,12 +33,15 @@ type PendingRecord struct {
 	Alias              string
 	CreatedAccessKeyID string // id of the access key that the request created
 	Keys               []KeyUse
-	Batch              bool // the request is a batch, so Keys have row counts
+	Batch              bool // the request is a batch of a migration, so Keys have row counts
 	OutcomeUnknown     bool // it is not known whether the write was applied
 	IsChange           bool // on success, log the request as a change even if it has no command
 	Minor              bool // the request failed or needs no permission; such requests are sampled
 
 	Context, SourceContext crypto.Context
+
+	Items     []ItemGroup // of a batch action; if the request succeeds, their records replace its own
+	itemIndex itemIndex
 
 	params    auditlog.Fields
 	grant     auditlog.Fields // further parameters, from the last command that granted anything

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"strings"
 	"time"
 
 	"meridian/cluster/audit/auditlog"
@@ -18,6 +19,9 @@ func (r *Recorder) Encode(record *PendingRecord) {
 		event = auditsearch.EventEnded
 	}
 	record.encode(event, r.digestKey())
+	if len(record.Items) > 0 { // Finish encodes their records
+		record.Reason = strings.Clone(record.Reason)
+	}
 }
 
 // Finish adds the outcome to an encoded record and writes it. If Finish returns an error, the response must not be
@@ -35,16 +39,18 @@ func (r *Recorder) Finish(record *PendingRecord, outcome string, elapsed time.Du
 			r.trackInDoubt(record)
 		}
 		return r.log.WriteOrQueue(auditlog.Changes, record.appendOutcome(outcome, elapsed))
+	case len(record.Items) > 0 && outcome == auditsearch.OutcomeOK:
+		return r.writeItems(record, elapsed)
 	case record.IsChange && outcome == auditsearch.OutcomeOK:
 		return r.log.Write(auditlog.Changes, record.appendOutcome(outcome, elapsed))
 	case record.Who == "":
 		// An unauthenticated request is rejected anyway, so a failure to write its record does not change the response.
 		if !r.sampler.allow("", r.now()) || r.log.Write(auditlog.Uses, record.appendOutcome(outcome, elapsed)) != nil {
-			r.sampler.count("", outcome)
+			r.sampler.count("", outcome, 1)
 		}
 		return nil
 	case record.Minor && !r.sampler.allow(record.Who, r.now()):
-		r.sampler.count(record.Who, outcome)
+		r.sampler.count(record.Who, outcome, 1)
 		return nil
 	}
 	return r.log.Write(auditlog.Uses, record.appendOutcome(outcome, elapsed))

@@ -55,14 +55,14 @@ func (s *sampler) allow(who string, now time.Time) bool {
 	return s.users[who].AllowN(now, 1)
 }
 
-// count counts a request that got no record.
-func (s *sampler) count(who, outcome string) {
+// count counts n requests, or items of a batch, that got no record.
+func (s *sampler) count(who, outcome string, n uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counts[who] == nil {
 		s.counts[who] = map[string]uint64{}
 	}
-	s.counts[who][outcome]++
+	s.counts[who][outcome] += n
 }
 
 // takeCounts returns the counts since the last call, and forgets the limiters that have refilled.

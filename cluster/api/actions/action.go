@@ -35,6 +35,7 @@ type Action struct {
 	Permissions []protocol.Permission
 
 	// NewTable derives these fields from the others.
+	Single                *Action  // the action that a batch action runs for each item; see BatchOf
 	xmlRoot               string   // root element of an XML response; empty if the response holds rows
 	hasOnlyKeyPermissions bool     // all permissions are on keys, so the handler checks all of them
 	auditedParams         []string // parameters whose values go into the audit record

@@ -23,7 +23,7 @@ var auditedParamNames = []string{
 	"Origin", "Level", "Digest", "Verifier", "Scope", "Lost", "GiveUpDamaged",
 }
 
-// auditedParamsOf returns the audited parameters of an action. Crypto actions other than batches have none, which keeps
+// auditedParamsOf returns the audited parameters of an action. Crypto actions without rows have none, which keeps
 // lookups off the hot path.
 func auditedParamsOf(a *Action) (names []string) {
 	for _, p := range a.Params {

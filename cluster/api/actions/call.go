@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/fairshare"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -31,6 +32,7 @@ type Call struct {
 	Crypto *CryptoCall // the state of an action that uses key material
 
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
+	batchView     *store.View      // if the call is an item of a batch: the view that all items share
 	hasProposed   bool             // Proposer has used the request's nonce
 	service       *Service
 	scratch       []byte
@@ -47,8 +49,8 @@ func (s *Service) NewCall(response *wire.Response) *Call {
 // Owner returns the user or access key to which the call's use of the node's resources is charged.
 func (c *Call) Owner() fairshare.Owner { return c.Identity.Owner }
 
-// Size returns the capacity of the scratch space in bytes.
-func (c *Call) Size() int { return cap(c.scratch) }
+// Size returns the memory of the scratch space and of a batch's audit records, in bytes.
+func (c *Call) Size() int { return cap(c.scratch) + c.Record.ItemBytes() }
 
 // Wipe zeroes the scratch space and resets the call for reuse. It leaves the response and the audit record alone.
 func (c *Call) Wipe() {

@@ -19,7 +19,7 @@ func (c *Call) rateClass() (kind string, perSecond uint32) {
 	a := c.Action
 	rates := c.Identity.Rates
 	switch {
-	case rates == nil:
+	case rates == nil, a.Single != nil: // a batch is counted by its items
 	case a.Name == protocol.ActionCreateKey, a.Name == protocol.ActionCreateKeyVersion,
 		a.Name == protocol.ActionGetParametersForImport:
 		return "key-making", rates.KeyMaking

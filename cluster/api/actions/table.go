@@ -37,6 +37,12 @@ func NewTable(groups ...[]Action) *Table {
 		}
 		t.byVersion[a.Version][a.Name] = a
 	}
+	for _, declared := range protocol.Actions() {
+		byName := t.byVersion[declared.Version]
+		if batch := byName[declared.Name]; batch != nil {
+			batch.Single = byName[declared.BatchOf]
+		}
+	}
 	return t
 }
 

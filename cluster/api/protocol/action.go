@@ -21,6 +21,8 @@ type Action struct {
 	Permissions []Permission
 	// HasContext is set if a request can carry an encryption context, which a policy condition can test.
 	HasContext bool
+	// BatchOf names the action that this one runs for each entry of the parameter Items. It is empty for other actions.
+	BatchOf string
 }
 
 // Kind says whether an action changes the region's state. That decides whether a client may retry the action, and
@@ -95,4 +97,12 @@ func LookupAction(version, name string) (action Action, found bool) {
 func IsWrite(name string) bool {
 	i := slices.IndexFunc(allActions, func(action Action) bool { return action.Name == name })
 	return i < 0 || allActions[i].Kind == KindWrite
+}
+
+// ParamItems is the parameter that holds the items of a batch action, as a JSON array of objects.
+const ParamItems = "Items"
+
+// IsBatch reports whether the named action takes the parameter Items.
+func IsBatch(name string) bool {
+	return slices.ContainsFunc(kmsActions, func(action Action) bool { return action.Name == name && action.BatchOf != "" })
 }

@@ -63,6 +63,22 @@ var kmsActions = []Action{
 		Permissions: []Permission{{"kms:ReEncryptFrom", ResourceKey}, {"kms:ReEncryptTo", ResourceKey}},
 	},
 	{
+		Name: ActionBatchEncrypt, BatchOf: ActionEncrypt, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:Encrypt", ResourceKey}},
+	},
+	{
+		Name: ActionBatchDecrypt, BatchOf: ActionDecrypt, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:Decrypt", ResourceKey}},
+	},
+	{
+		Name: ActionBatchGenerateDataKey, BatchOf: ActionGenerateDataKey, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:GenerateDataKey", ResourceKey}},
+	},
+	{
+		Name: ActionBatchReEncrypt, BatchOf: ActionReEncrypt, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:ReEncryptFrom", ResourceKey}, {"kms:ReEncryptTo", ResourceKey}},
+	},
+	{
 		Name: ActionExportDataKey, Kind: KindCrypto, HasContext: true,
 		Permissions: []Permission{{"kms:ExportDataKey", ResourceKey}},
 	},

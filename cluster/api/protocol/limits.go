@@ -11,6 +11,14 @@ const (
 	MaxPlaintextBytes = 6144
 )
 
+// Limits of BatchEncrypt and the other batch actions.
+const (
+	// MaxBatchItems limits the entries of the parameter Items.
+	MaxBatchItems = 1000
+	// MaxBatchBytes limits the request's body, which is percent-encoded.
+	MaxBatchBytes = 1 << 20
+)
+
 // Defaults of a region's quotas. The limits section of the server's configuration overrides them.
 const (
 	// DefaultMaxKeys limits the number of keys in a region.

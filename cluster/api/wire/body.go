@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"net/http"
 	"strconv"
 	"strings"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 )
 
 const (
-	// MaxBodyBytes limits the size of a form body.
+	// MaxBodyBytes limits the size of a form body, except that of a batch action (protocol.MaxBatchBytes).
 	MaxBodyBytes = 64 << 10
 	// FormType is the media type of a form body.
 	FormType = "application/x-www-form-urlencoded"
@@ -19,18 +21,15 @@ const (
 	initialBodyBytes = 4 << 10
 )
 
-// readBody reads the request body into x.Body and sets x.Rows. The body must be a form of at most MaxBodyBytes or, in a
-// V3 request, the rows of a batch action. An empty body may have any content type.
+// readBody reads the request body into x.Body and sets x.Rows. The body must be a form or, in a V3 request, the rows of
+// a migration. An empty body may have any content type.
 func (x *Request) readBody(reserve ReserveFunc) *Error {
 	r := x.HTTP
-	limit := MaxBodyBytes
 	if len(r.Header["Content-Encoding"]) > 0 {
 		return Malformed("Content-Encoding is not supported")
 	}
 	x.Rows = !x.BodyComplete && x.V3 && Header(r, "Content-Type") == batch.ContentType
-	if x.Rows {
-		limit = batch.MaxBytes
-	}
+	limit := x.bodyLimit()
 	if err := reserve(x.Size()); err != nil {
 		return err
 	}
@@ -49,11 +48,58 @@ func (x *Request) readBody(reserve ReserveFunc) *Error {
 	}
 	switch types := r.Header["Content-Type"]; {
 	case !fits():
-		return errTooLarge("the body is over " + strconv.Itoa(limit>>10) + " KiB")
+		return errBodyOver(limit)
 	case len(x.Body) > 0 && !x.Rows && (len(types) != 1 || !isForm(types[0])):
 		return Malformed("the body must be of type " + FormType)
 	}
 	return nil
+}
+
+// bodyLimit returns the maximum size of the body, as far as the headers and the query show it. A V1 request may name its
+// action only in the body. It then gets the limit of a batch, until checkFormSize can see the action.
+func (x *Request) bodyLimit() int {
+	declared := x.HTTP.ContentLength
+	switch {
+	case x.Rows:
+		return batch.MaxBytes
+	case 0 <= declared && declared <= MaxBodyBytes:
+		return MaxBodyBytes
+	case x.V3:
+		return formLimit(Header(x.HTTP, "X-Acs-Action"))
+	}
+	for pair := range strings.SplitSeq(x.HTTP.URL.RawQuery, "&") {
+		if action, found := strings.CutPrefix(pair, "Action="); found {
+			return formLimit(action)
+		}
+	}
+	return protocol.MaxBatchBytes
+}
+
+// formLimit returns the maximum size of an action's form body.
+func formLimit(action string) int {
+	if protocol.IsBatch(action) {
+		return protocol.MaxBatchBytes
+	}
+	return MaxBodyBytes
+}
+
+// checkFormSize rejects the body of a V1 request that is too large for the action in its parameters.
+func (x *Request) checkFormSize() *Error {
+	if !x.V3 && len(x.Body) > MaxBodyBytes && !protocol.IsBatch(x.Params.Value("Action")) {
+		return errBodyOver(MaxBodyBytes)
+	}
+	return nil
+}
+
+// errBodyOver returns the error for a body that exceeds limit.
+func errBodyOver(limit int) *Error {
+	reason := "the body is over " + strconv.Itoa(limit>>10) + " KiB"
+	if limit == protocol.MaxBatchBytes {
+		reason += ", the limit of a batch action; other actions allow " + strconv.Itoa(MaxBodyBytes>>10) + " KiB"
+	}
+	e := Malformed(reason)
+	e.Status = http.StatusRequestEntityTooLarge
+	return e
 }
 
 // growBody enlarges the body buffer if it is full, and wipes the old one. The buffer doubles as bytes arrive, so a

@@ -81,13 +81,6 @@ func Malformed(reason string) *Error {
 	return NewError(protocol.CodeParseRequestParameterException, reason)
 }
 
-// errTooLarge returns the error, with status 413, for a body that exceeds its limit.
-func errTooLarge(reason string) *Error {
-	e := Malformed(reason)
-	e.Status = http.StatusRequestEntityTooLarge
-	return e
-}
-
 // Unavailable returns a 503 error that says why this node cannot serve the request and when to retry. If after is not
 // positive, the response has no Retry-After.
 func Unavailable(reason string, after time.Duration) *Error {

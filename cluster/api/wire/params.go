@@ -18,6 +18,17 @@ type Param struct {
 // neither may hold, and the methods can miss a parameter.
 type Params []Param
 
+// Sort sorts the parameters by name, and returns a name that occurs twice, if there is one.
+func (p Params) Sort() (duplicate string, found bool) {
+	slices.SortFunc(p, func(a, b Param) int { return strings.Compare(a.Name, b.Name) })
+	for i := 1; i < len(p); i++ {
+		if p[i].Name == p[i-1].Name {
+			return p[i].Name, true
+		}
+	}
+	return "", false
+}
+
 // Get returns the value of a parameter, and whether it was sent.
 func (p Params) Get(name string) (string, bool) {
 	i, found := slices.BinarySearchFunc(p, name, compareParamName)

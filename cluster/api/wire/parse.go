@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
-	"slices"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -124,11 +122,8 @@ var unhex = func() (t [256]byte) {
 
 // sortParams sorts the parameters by name and rejects duplicate names.
 func (x *Request) sortParams() *Error {
-	slices.SortFunc(x.Params, func(a, b Param) int { return strings.Compare(a.Name, b.Name) })
-	for i := 1; i < len(x.Params); i++ {
-		if x.Params[i].Name == x.Params[i-1].Name {
-			return Malformed("parameter " + Truncate(x.Params[i].Name) + " is given twice")
-		}
+	if name, found := x.Params.Sort(); found {
+		return Malformed("parameter " + Truncate(name) + " is given twice")
 	}
 	return nil
 }

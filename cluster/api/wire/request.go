@@ -88,7 +88,7 @@ func (x *Request) readParams(reserve ReserveFunc) *Error {
 	if err := x.decodeParams(form, true); err != nil {
 		return err
 	}
-	return x.sortParams()
+	return cmp.Or(x.sortParams(), x.checkFormSize())
 }
 
 // readFormat returns the requested response format, which is always JSON for V3. It searches linearly, because the

@@ -36,9 +36,7 @@ func (r *Response) Reset() {
 // r must be new or wiped.
 func (r *Response) Begin(x *Request, xmlRoot string) {
 	// Allocate enough for any plaintext up front, because a buffer that append outgrows is never wiped.
-	if cap(r.buf) < MaxPooledBuffer {
-		r.buf = make([]byte, 0, MaxPooledBuffer)
-	}
+	r.reserve(MaxPooledBuffer - len(r.buf))
 	r.rows = xmlRoot == ""
 	if !r.rows {
 		r.beginDocument(x.Format == XML, xmlRoot)

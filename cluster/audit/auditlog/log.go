@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"os"
 	"sync"
@@ -134,6 +135,20 @@ func (l *Log) writer(kind Kind) *writer {
 // synced yet. After an error, the caller must not perform or respond to the request that the record describes. If the
 // error wraps [ErrQueued], the record will still be written once the disk recovers.
 func (l *Log) Write(kind Kind, body Fields) error { return l.writer(kind).write(body, modeReject) }
+
+// WriteAll is like Write for several records, which share system calls. It copies each body before it takes the next.
+func (l *Log) WriteAll(kind Kind, bodies iter.Seq[Fields]) error {
+	w := l.writer(kind)
+	var last uint64
+	for body := range bodies {
+		ticket, err := w.add(body, modeReject)
+		if err != nil {
+			return err
+		}
+		last = ticket
+	}
+	return w.await(last)
+}
 
 // WriteOrQueue is like Write, but for an event that has already happened. While the disk is failing, it still returns
 // an error, but queues the record in memory unless the queue is full.

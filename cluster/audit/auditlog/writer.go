@@ -111,16 +111,25 @@ const (
 	modeQueueCheckpoint
 )
 
-// write enqueues a record and returns when it has been written. If the pending group is full, write first flushes that
-// group. If the disk is failing, mode decides whether the record is rejected or queued.
+// write enqueues a record and returns when it has been written.
 func (w *writer) write(body Fields, mode writeMode) error {
+	ticket, err := w.add(body, mode)
+	if err != nil {
+		return err
+	}
+	return w.await(ticket)
+}
+
+// add enqueues a record and returns its ticket. If the pending group is full, add first flushes that group. If the disk
+// is failing, mode decides whether the record is rejected or queued.
+func (w *writer) add(body Fields, mode writeMode) (ticket uint64, err error) {
 	w.mu.Lock()
 	for {
 		full := len(w.pending.text) >= maxGroupBytes
 		if f := w.failure.Load(); f != nil && (mode == modeReject || full || f.error == ErrClosed) {
 			w.mu.Unlock()
 			f.rejected.Add(1)
-			return f
+			return 0, f
 		}
 		if !full {
 			break
@@ -130,10 +139,14 @@ func (w *writer) write(body Fields, mode writeMode) error {
 		_ = w.flushThrough(last) // the next iteration sees a failure
 		w.mu.Lock()
 	}
-	ticket := w.enqueue(body, mode)
+	ticket = w.enqueue(body, mode)
 	w.mu.Unlock()
-	err := w.flushThrough(ticket)
-	if err != nil {
+	return ticket, nil
+}
+
+// await returns when the record with the given ticket has been written. After an error, the record stays queued.
+func (w *writer) await(ticket uint64) error {
+	if err := w.flushThrough(ticket); err != nil {
 		return fmt.Errorf("%w; %w", err, ErrQueued)
 	}
 	return nil

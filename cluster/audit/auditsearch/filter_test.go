@@ -8,8 +8,8 @@ import (
 
 func TestAuditFiltersTranslateOrReject(t *testing.T) {
 	for list, want := range map[string]string{
-		"decrypt":                    "[Decrypt] <nil>",
-		"kms:ReEncryptFrom":          "[ReEncrypt] <nil>",
+		"decrypt":                    "[BatchDecrypt Decrypt] <nil>",
+		"kms:ReEncryptFrom":          "[BatchReEncrypt ReEncrypt] <nil>",
 		"ram:CreateUser, DisableKey": "[CreateUser DisableKey] <nil>",
 		"DestroyKeys RestoreBackup":  "[DestroyKeys RestoreBackup] <nil>",
 		"Decrpyt":                    `[] unknown action "Decrpyt" (the closest match is Decrypt)`,

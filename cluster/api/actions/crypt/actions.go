@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 )
 
 // Actions returns the table entries of this package, for [actions.NewTable].
@@ -25,6 +26,10 @@ func Actions() []actions.Action {
 		getRandomPasswordAction,
 		getPublicKeyAction,
 		reEncryptAction,
+		actions.BatchOf(protocol.ActionBatchEncrypt, encryptAction),
+		actions.BatchOf(protocol.ActionBatchDecrypt, decryptAction),
+		actions.BatchOf(protocol.ActionBatchGenerateDataKey, generateDataKeyAction),
+		actions.BatchOf(protocol.ActionBatchReEncrypt, reEncryptAction),
 	}
 }
 

@@ -2,7 +2,6 @@ package crypt
 
 import (
 	"context"
-	"net/http"
 	"slices"
 
 	"meridian/cluster/api/actions"
@@ -96,8 +95,8 @@ func runBatchOnView(ctx context.Context, c *actions.Call, work func(*batchCall) 
 
 // rowError returns err as the row's error or, if the node failed or is overloaded, as the call's error.
 func (b *batchCall) rowError(err error) (*wire.Error, error) {
-	e := actions.ToAPIError(b.Call, err)
-	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
+	e, err := b.ItemError(err)
+	if err != nil {
 		return nil, err
 	}
 	// a row has no Recommend field and no request ID of its own

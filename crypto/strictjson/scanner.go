@@ -1,17 +1,17 @@
-// Package contextjson parses the JSON form of an encryption context: an object whose values are all strings (RFC 8259).
+// Package strictjson parses the JSON (RFC 8259) of requests: encryption contexts, and parameters that may hold secrets.
 //
 // It is stricter than encoding/json, which would keep only the last of two equal names, turn null into an empty string,
-// and replace every lone surrogate with U+FFFD. Each of these would map different contexts to the same value.
-package contextjson
+// and replace every lone surrogate with U+FFFD. Each of these would map different contexts to the same value. It also
+// copies a string only if the string has escapes, and then into memory that the caller can wipe.
+package strictjson
 
 import (
-	"bytes"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
 )
 
-// The reasons for which Parse rejects its input. Package crypto exports them under the same names.
+// The reasons for which input is rejected. Package crypto exports those of ParsePairs under the same names.
 const (
 	ReasonNotObject     = "not a JSON object"
 	ReasonSyntax        = "not valid JSON"
@@ -19,6 +19,9 @@ const (
 	ReasonLoneSurrogate = "half of a surrogate pair in an escape"
 	ReasonEmptyName     = "an empty name"
 	ReasonTrailing      = "text after the object"
+	ReasonNotArray      = "not a JSON array"
+	ReasonTooMany       = "too many entries"
+	ReasonTooDeep       = "nested too deeply"
 )
 
 // Error describes why the input was rejected. It contains no part of the input.
@@ -27,19 +30,7 @@ type Error struct {
 	Offset int    // byte offset in the input
 }
 
-// Pair is a field of the object, with its escapes decoded.
-type Pair struct {
-	Name, Value []byte
-}
-
-// Parse appends the fields of the JSON object in text to dst, in input order and including duplicates. text must be
-// valid UTF-8. The pairs may refer to its memory.
-func Parse(dst []Pair, text []byte) ([]Pair, *Error) {
-	s := scanner{text: text}
-	return s.scanObject(dst)
-}
-
-// A scanner reads one JSON object from valid UTF-8.
+// A scanner reads one JSON value from valid UTF-8.
 type scanner struct {
 	text []byte
 	pos  int
@@ -69,65 +60,6 @@ func (s *scanner) consume(c byte) bool {
 		return true
 	}
 	return false
-}
-
-// scanObject reads the whole input as one object and appends its fields to pairs, in input order.
-func (s *scanner) scanObject(pairs []Pair) ([]Pair, *Error) {
-	s.skipWhitespace()
-	if !s.consume('{') {
-		return nil, s.fail(ReasonNotObject)
-	}
-	s.skipWhitespace()
-	if !s.consume('}') {
-		for {
-			p, err := s.scanField()
-			if err != nil {
-				return nil, err
-			}
-			pairs = append(pairs, p)
-			s.skipWhitespace()
-			if s.consume('}') {
-				break
-			}
-			if !s.consume(',') {
-				return nil, s.fail(ReasonSyntax)
-			}
-			s.skipWhitespace()
-		}
-	}
-	s.skipWhitespace()
-	if s.pos < len(s.text) {
-		return nil, s.fail(ReasonTrailing)
-	}
-	return pairs, nil
-}
-
-// scanField reads a name, a colon and a string value.
-func (s *scanner) scanField() (p Pair, err *Error) {
-	if !s.consume('"') {
-		return p, s.fail(ReasonSyntax)
-	}
-	start := s.pos
-	p.Name, err = s.scanString()
-	if err != nil {
-		return p, err
-	}
-	if len(p.Name) == 0 {
-		return p, &Error{ReasonEmptyName, start}
-	}
-	s.skipWhitespace()
-	if !s.consume(':') {
-		return p, s.fail(ReasonSyntax)
-	}
-	s.skipWhitespace()
-	if !s.consume('"') {
-		if s.pos < len(s.text) && bytes.IndexByte([]byte("{[tfn-0123456789"), s.text[s.pos]) >= 0 {
-			return p, s.fail(ReasonNotString)
-		}
-		return p, s.fail(ReasonSyntax)
-	}
-	p.Value, err = s.scanString()
-	return p, err
 }
 
 // scanString reads a string whose opening quote is already consumed. If the string has no escapes, the result is a

@@ -1,0 +1,193 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit/auditsearch"
+	"meridian/crypto/strictjson"
+	"meridian/store"
+)
+
+// BatchOf returns the action that runs single once for each entry of the parameter Items. Every item is a [Call] of its
+// own, so the handler of single validates, authorizes and audits it exactly like a single request.
+func BatchOf(name string, single Action) Action {
+	batch := Action{
+		Version: single.Version,
+		Name:    name,
+		Summary: "Runs " + single.Name + " for each item. The other parameters are defaults for all items. An item " +
+			"that fails does not fail the call.",
+		Params: []ParamSpec{{
+			Name:     protocol.ParamItems,
+			Type:     TypeJSON,
+			Required: true,
+			Note:     "array of 1 to " + Decimal(protocol.MaxBatchItems) + " objects with the parameters of " + single.Name,
+		}},
+		ResponseFields: []ResponseField{
+			{Path: itemPath + "Code", Type: "string", Note: "only if the item failed: an error code of " + single.Name},
+			{Path: itemPath + "Message", Type: "string", Note: "only if the item failed"},
+		},
+		Errors: []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation},
+		Handle: handleBatch,
+	}
+	for _, spec := range single.Params {
+		if spec.Name == paramDryRun {
+			spec.Note = "run all checks without performing the action; every item gets an error"
+		}
+		batch.Params = append(batch.Params, Optional(spec))
+	}
+	for _, field := range single.ResponseFields {
+		field.Path = itemPath + field.Path
+		batch.ResponseFields = append(batch.ResponseFields, field)
+	}
+	return batch
+}
+
+// itemPath is the start of the [ResponseField.Path] of an item's fields.
+const itemPath = "Items.Item[]."
+
+// errNeedsQueue stops a batch that runs on one view, because an item needs a private key operation.
+var errNeedsQueue = errors.New("an item of the batch has to wait in a queue")
+
+// batchRun is the state of a batch action.
+type batchRun struct {
+	*Call
+	item     *Call // runs one item after another
+	items    []strictjson.Field
+	params   itemParams
+	verdicts []*wire.Error // of the rate limit, for the items that it has counted; kept when the batch is repeated
+}
+
+// handleBatch runs all items on one view, in a slot of the asymmetric queue, which shares the processors fairly among
+// callers. Private key operations would hold the view and the slot for seconds. In a batch that has one, each item
+// therefore takes its own view and its own slot, like a single request.
+func handleBatch(ctx context.Context, c *Call) error {
+	items, err := c.splitItems()
+	if err != nil {
+		return err
+	}
+	b := &batchRun{Call: c, item: c.service.NewCall(new(wire.Response)), items: items}
+	defer b.wipeItem()
+	err = c.RunLargeRead(ctx, func() error {
+		return c.Crypto.RunOnView(ctx, func(_ *CryptoCall, v *store.View) error {
+			if err := c.RefreshCaller(v); err != nil {
+				return err
+			}
+			return b.runItems(ctx, v)
+		})
+	})
+	if errors.Is(err, errNeedsQueue) {
+		return b.runItems(ctx, nil)
+	}
+	return err
+}
+
+// runItems writes the whole response, and replaces the results of an earlier attempt. v may be nil.
+func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
+	b.Response.Reset()
+	b.Record.ResetItems()
+	b.Denial = nil
+	b.Response.List("Items", "Item")
+	item := b.item
+	for i := range b.items {
+		b.wipeItem()
+		item.Caller = b.Caller
+		item.RequestID = b.RequestID
+		item.Action = b.Action.Single
+		item.ReadOptions = b.ReadOptions
+		item.batchView = v
+		item.Response.BeginItem(b.Response)
+		failure, err := b.runItem(ctx, i)
+		if err != nil {
+			return err
+		}
+		b.finishItem(failure)
+	}
+	b.Response.EndList()
+	return nil
+}
+
+// runItem validates and handles item i. The first result fails only this item, and the second the whole call.
+func (b *batchRun) runItem(ctx context.Context, i int) (failure *wire.Error, err error) {
+	item := b.item
+	item.Params, failure = b.params.merge(item, b.items[i].Value, b.Params)
+	if failure == nil {
+		failure = CheckParams(item.Action, item.Params)
+	}
+	if i == len(b.verdicts) {
+		b.verdicts = append(b.verdicts, item.checkRate())
+	}
+	switch {
+	case failure != nil:
+		return failure, nil
+	case b.verdicts[i] != nil:
+		return b.verdicts[i], nil
+	}
+	err = item.Action.Handle(ctx, item)
+	item.recordContexts()
+	if err == nil {
+		return nil, nil
+	}
+	failure, err = item.ItemError(err)
+	if err != nil {
+		return nil, err
+	}
+	return AsDryRunError(item.Action, item.Params, failure), nil
+}
+
+// finishItem adds the current item to the response and to the audit record. failure is nil if the item succeeded.
+func (b *batchRun) finishItem(failure *wire.Error) {
+	item := b.item
+	outcome := auditsearch.OutcomeOK
+	if failure != nil {
+		outcome = failure.Code
+		item.Response.FailItem(failure)
+	}
+	b.Response.AppendItem(item.Response)
+	item.Record.Minor = item.IsMinor(failure)
+	b.Record.AddItem(item.Record, outcome)
+	b.Index = max(b.Index, item.Index)
+	if b.Denial == nil {
+		b.Denial = item.Denial
+	}
+}
+
+func (b *batchRun) wipeItem() {
+	b.item.Response.Wipe()
+	b.item.Record.Reset()
+	b.item.Wipe()
+}
+
+// splitItems returns the objects in the parameter Items, whose syntax it checks.
+func (c *Call) splitItems() ([]strictjson.Field, error) {
+	parser := strictjson.Parser{Limit: protocol.MaxBatchItems, Buffer: c.Scratch}
+	items, err := parser.Array(nil, wire.UnsafeBytes(c.Params.Value(protocol.ParamItems)))
+	reason := ""
+	switch {
+	case err != nil && err.Reason == strictjson.ReasonTooMany:
+		reason = "it has more than " + Decimal(protocol.MaxBatchItems) + " items"
+	case err != nil:
+		reason = "it must be a JSON array of objects (" + err.Reason + ", at byte " + Decimal(int64(err.Offset)) + ")"
+	case len(items) == 0:
+		reason = "it has no items"
+	case slices.ContainsFunc(items, func(item strictjson.Field) bool { return item.Kind != strictjson.Object }):
+		reason = "every item must be a JSON object"
+	default:
+		return items, nil
+	}
+	return nil, wire.Invalid(protocol.ParamItems, reason)
+}
+
+// ItemError sorts an error that occurred in one item or row of a batch. A problem with the item is the first result. If
+// the node failed or is overloaded, err is the second result, and fails the whole call.
+func (c *Call) ItemError(err error) (*wire.Error, error) {
+	e := ToAPIError(c, err)
+	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
+		return nil, err
+	}
+	return e, nil
+}

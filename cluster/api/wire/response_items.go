@@ -1,0 +1,41 @@
+package wire
+
+// BeginItem prepares r for the fields of one item of the response parent, which [Response.AppendItem] adds to parent.
+func (r *Response) BeginItem(parent *Response) {
+	r.reserve(MaxPooledBuffer - len(r.buf))
+	r.beginDocument(parent.xml, parent.root)
+}
+
+// FailItem replaces the fields of an item with an error. The item has no field Recommend, so the advice is appended to
+// the message.
+func (r *Response) FailItem(e *Error) {
+	r.Reset()
+	r.Text("Code", e.Code)
+	message := e.Message
+	if e.Recommend != "" {
+		message += " " + e.Recommend
+	}
+	r.Text("Message", message)
+	r.writeErrorDetails(e.Details)
+}
+
+// AppendItem adds the fields of item as the next item of the current list.
+func (r *Response) AppendItem(item *Response) {
+	const punctuationAndEnd = 256 // enough for the item's tags, and for closing the list and the document
+	fields := item.buf[item.prefixLen:]
+	r.reserve(len(fields) + punctuationAndEnd)
+	r.Item()
+	r.buf = append(r.buf, fields...)
+	r.EndItem()
+}
+
+// reserve makes sure that n more bytes fit into the buffer. Unlike append, it wipes a buffer that it replaces.
+func (r *Response) reserve(n int) {
+	if cap(r.buf)-len(r.buf) >= n {
+		return
+	}
+	larger := append(make([]byte, 0, max(2*cap(r.buf), len(r.buf)+n)), r.buf...)
+	clear(r.buf[:cap(r.buf)])
+	r.buf = larger
+	r.highWater = 0
+}
