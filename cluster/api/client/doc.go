@@ -6,6 +6,9 @@
 // [Client.GenerateDataKey] and [Client.CreateKey]. [Client.Call] and [Client.CallVersion] call any action by name.
 // Package protocol has the action names, error codes and limits.
 //
+// [Client.BatchEncrypt], [Client.BatchDecrypt], [Client.BatchGenerateDataKey] and [Client.BatchReEncrypt] process many
+// items in one request, and return a result or an error for each. Only Meridian has these actions.
+//
 // An error response is an [*Error]; branch on its Code and Details. If no response arrives, the error is a
 // [*TransportError]. The client never repeats a write that may have been applied: see [ErrOutcomeUnknown].
 //

@@ -158,3 +158,47 @@ func ExampleError() {
 	}
 	// Output: 409 Rejected.Disabled true
 }
+
+// A batch encrypts or decrypts many items in one request. Each item succeeds or fails on its own.
+func ExampleClient_BatchEncrypt() {
+	c := connect()
+	defer c.Close()
+	ctx := context.Background()
+
+	encrypted, err := c.BatchEncrypt(ctx, client.BatchEncryptRequest{
+		KeyID: createKey(c),
+		Items: []client.EncryptRequest{
+			{Plaintext: []byte("alice@example.com"), EncryptionContext: map[string]string{"row": "1"}},
+			{Plaintext: []byte("bob@example.com"), EncryptionContext: map[string]string{"row": "2"}},
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	var request client.BatchDecryptRequest
+	for _, item := range encrypted.Items {
+		if item.Err != nil {
+			log.Fatal(item.Err)
+		}
+		request.Items = append(request.Items, client.DecryptRequest{
+			CiphertextBlob:    item.Response.CiphertextBlob,
+			EncryptionContext: map[string]string{"row": "1"}, // wrong for the second item
+		})
+	}
+
+	decrypted, err := c.BatchDecrypt(ctx, request)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, item := range decrypted.Items {
+		if item.Err != nil {
+			fmt.Println(item.Err.Code)
+			continue
+		}
+		fmt.Printf("%s\n", item.Response.Plaintext)
+		clear(item.Response.Plaintext)
+	}
+	// Output:
+	// alice@example.com
+	// InvalidParameter
+}

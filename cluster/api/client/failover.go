@@ -38,7 +38,8 @@ func (e *FailoverError) Unwrap() error { return e.Second }
 // worksInReplica reports whether the call has the same result in every region that holds its key.
 func (call *apiCall) worksInReplica() bool {
 	switch call.action {
-	case protocol.ActionDecrypt, protocol.ActionAsymmetricDecrypt, protocol.ActionAsymmetricVerify:
+	case protocol.ActionDecrypt, protocol.ActionBatchDecrypt,
+		protocol.ActionAsymmetricDecrypt, protocol.ActionAsymmetricVerify:
 		return call.version == protocol.KMSVersion
 	}
 	return false

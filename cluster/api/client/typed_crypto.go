@@ -163,10 +163,7 @@ type GenerateDataKeyResponse struct {
 // GenerateDataKey returns a new random data key for envelope encryption, both in plaintext and encrypted under a key.
 func (c *Client) GenerateDataKey(ctx context.Context, req GenerateDataKeyRequest) (*GenerateDataKeyResponse, error) {
 	params := parameters{"KeyId": req.KeyID}
-	params.setOptional("KeySpec", req.KeySpec)
-	if req.NumberOfBytes != 0 {
-		params["NumberOfBytes"] = strconv.Itoa(req.NumberOfBytes)
-	}
+	params.setDataKeySize(req.KeySpec, req.NumberOfBytes)
 	if err := params.setContext("EncryptionContext", req.EncryptionContext); err != nil {
 		return nil, err
 	}
@@ -187,6 +184,14 @@ func (c *Client) GenerateDataKey(ctx context.Context, req GenerateDataKeyRequest
 		Plaintext:        dataKey,
 		CiphertextBlob:   body.CiphertextBlob,
 	}, nil
+}
+
+// setDataKeySize sets those of KeySpec and NumberOfBytes that are not zero.
+func (p parameters) setDataKeySize(keySpec string, numberOfBytes int) {
+	p.setOptional("KeySpec", keySpec)
+	if numberOfBytes != 0 {
+		p["NumberOfBytes"] = strconv.Itoa(numberOfBytes)
+	}
 }
 
 // ReEncryptRequest is the input of [Client.ReEncrypt].
