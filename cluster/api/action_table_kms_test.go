@@ -20,6 +20,11 @@ type documents struct {
 	Actions []documentedAction
 	States  []map[string]any `json:"state_matrix"`
 	Limits  map[string]any
+	// Extensions lists the actions that Alibaba Cloud does not have.
+	Extensions []struct {
+		Name    string
+		BatchOf string `json:"batch_of"`
+	}
 }
 
 type documentedAction struct {
@@ -79,8 +84,13 @@ func readDocumentsOf(tb testing.TB, name string) documents {
 
 func TestTableAgreesWithDocuments(t *testing.T) {
 	d := readDocuments(t)
-	if len(d.Actions) != len(kmsActions) {
-		t.Errorf("the table has %d actions, the documents %d", len(kmsActions), len(d.Actions))
+	if documented := len(d.Actions) + len(d.Extensions); documented != len(kmsActions) {
+		t.Errorf("the table has %d actions, the documents %d", len(kmsActions), documented)
+	}
+	for _, doc := range d.Extensions {
+		if a := findKMSAction(doc.Name); a == nil || a.Single != findKMSAction(doc.BatchOf) {
+			t.Errorf("%s is not the batch form of %s", doc.Name, doc.BatchOf)
+		}
 	}
 	for _, doc := range d.Actions {
 		t.Run(doc.Name, func(t *testing.T) {

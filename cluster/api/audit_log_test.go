@@ -2,9 +2,11 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -48,6 +50,7 @@ type auditRecord struct {
 	SourceContext                      map[string]string `json:"source_context"`
 	Context, Params                    map[string]string
 	Keys                               []auditRecordKey
+	Items                              int
 }
 
 type auditRecordKey struct {
@@ -177,6 +180,10 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 		tb.Errorf("the trail has no line of %.200s", r.raw)
 		return
 	}
+	if items := r.items(); len(items) > 0 {
+		checkItemRecords(tb, items, lines)
+		return
+	}
 	want, last := auditRecord{Event: auditsearch.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
 	for _, l := range lines[:len(lines)-1] {
 		if want.Event, want.File = auditsearch.EventEnded, auditlog.Changes; l.Event != auditsearch.EventBegun || l.File != auditlog.Changes || l.Command == "" {
@@ -190,5 +197,21 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 	}
 	if last.Event != want.Event || last.Outcome != want.Outcome || last.File != want.File && r.code != "" {
 		tb.Errorf("%s has %s for the answer %.200s", last.File, last.Raw, r.raw)
+	}
+}
+
+// checkItemRecords requires that the records of a batch count each outcome as often as the response has it.
+func checkItemRecords(tb testing.TB, items []reply, lines []auditRecord) {
+	tb.Helper()
+	responded := map[string]int{}
+	recorded := map[string]int{}
+	for _, item := range items {
+		responded[cmp.Or(item.code, auditsearch.OutcomeOK)]++
+	}
+	for _, l := range lines {
+		recorded[l.Outcome] += l.Items
+	}
+	if !maps.Equal(recorded, responded) {
+		tb.Errorf("the audit log counts %v, but the response has %v", recorded, responded)
 	}
 }

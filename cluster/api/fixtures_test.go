@@ -154,17 +154,6 @@ var fixtures = map[string]fixture{
 	},
 }
 
-// The fixture of a batch action has one item, and takes all of its parameters from the defaults.
-func init() {
-	for _, a := range kmsActions {
-		if a.Single != nil {
-			fixtures[a.Name] = func(tb testing.TB, h *harness) params {
-				return with(fixtures[a.Single.Name](tb, h), "Items", "[{}]")
-			}
-		}
-	}
-}
-
 // alwaysRejected are the actions that have no answer but an error.
 var alwaysRejected = map[string]string{
 	"OpenKmsService": protocol.CodeForbiddenOpened, "DeleteLoginProfile": protocol.CodeEntityNotExistUserLoginProfile, "UnbindMFADevice": protocol.CodeEntityNotExistUserMFADevice,

@@ -41,7 +41,7 @@ func (s formFixture) responses(t *testing.T, action string, p params, context st
 	t.Helper()
 	r := s.ok(t, action, p)
 	var held []string
-	if !strings.HasPrefix(action, "Generate") {
+	if !strings.Contains(action, "Generate") {
 		held = append(held, b64("hello"))
 	}
 	if text := r.text("Plaintext"); text != "" {
@@ -98,10 +98,11 @@ func TestFormsOfContextsByAction(t *testing.T) {
 		s := newFormFixture(t, h, key, form.means)
 		for _, entry := range kmsActions {
 			action := entry.Name
+			call := s.calls[strings.TrimPrefix(action, "Batch")]
 			for _, spec := range entry.Params {
 				if strings.HasSuffix(spec.Name, "EncryptionContext") {
 					t.Run(name+"/"+action+"/"+spec.Name, func(t *testing.T) {
-						s.responses(t, action, spelledOut(s.calls[action], spec.Name, form.parts), form.means)
+						s.responses(t, action, spelledOut(call, spec.Name, form.parts), form.means)
 					})
 				}
 			}

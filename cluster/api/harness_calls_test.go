@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 )
 
 // requestStyle selects a request's HTTP method, signature version and response format.
@@ -103,6 +104,11 @@ func (h *harness) call(tb testing.TB, action string, p params) reply {
 
 func (h *harness) callWithStyle(tb testing.TB, w requestStyle, action string, p params) reply {
 	tb.Helper()
+	if _, hasItems := p["Items"]; !hasItems && protocol.IsBatch(action) {
+		r := h.callAsItem(tb, w, action, p)
+		checkCode(tb, entry(action).Single.Name, r.code)
+		return r
+	}
 	r := h.send(tb, h.server, w, h.request(w, action, p))
 	// On a busy machine a key pair may take longer than a caller waits.
 	end := time.Now().Add(time.Minute)

@@ -38,7 +38,7 @@ var xmlLists = map[string]string{
 	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag",
 	"TagResources": "TagResource", "Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy",
 	"PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
-	"ExportedTo": "RegionId", "SilentNodes": "NodeId",
+	"ExportedTo": "RegionId", "SilentNodes": "NodeId", "Items": "Item",
 }
 
 // readElement reads up to the end of an element: a text, or a map of its children.

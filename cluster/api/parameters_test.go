@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/base64"
 	"maps"
 	"strings"
@@ -19,7 +20,7 @@ func TestParameters(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for i := range kmsActions {
 		a := &kmsActions[i]
-		for _, spec := range a.Params {
+		for _, spec := range cmp.Or(a.Single, a).Params {
 			t.Run(a.Name+" "+spec.Name, func(t *testing.T) { walkParameter(t, h, a, spec) })
 		}
 	}

@@ -40,7 +40,7 @@ func TestStates(t *testing.T) {
 func checkStateRule(t *testing.T, h *harness, action, state, code string) {
 	p := fixtures[action](t, h)
 	key := ""
-	opens := action == "Decrypt" || action == "ReEncrypt" || action == "ExportDataKey"
+	_, opens := openingActions[strings.TrimPrefix(action, "Batch")]
 	switch {
 	case strings.HasPrefix(action, "Asymmetric") || action == "GetPublicKey":
 		key = p["KeyId"]

@@ -29,14 +29,16 @@ func BatchOf(name string, single Action) Action {
 		}},
 		ResponseFields: []ResponseField{
 			{Path: itemPath + "Code", Type: "string", Note: "only if the item failed: an error code of " + single.Name},
-			{Path: itemPath + "Message", Type: "string", Note: "only if the item failed"},
+			{Path: itemPath + "Message", Type: "string", Note: "only if the item failed; Recommend and Details may follow"},
 		},
-		Errors: []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation},
 		Handle: handleBatch,
 	}
 	for _, spec := range single.Params {
 		if spec.Name == paramDryRun {
 			spec.Note = "run all checks without performing the action; every item gets an error"
+		}
+		if spec.UnsupportedReason != "" {
+			batch.Errors = []string{protocol.CodeUnsupportedOperation}
 		}
 		batch.Params = append(batch.Params, Optional(spec))
 	}

@@ -6,16 +6,14 @@ func (r *Response) BeginItem(parent *Response) {
 	r.beginDocument(parent.xml, parent.root)
 }
 
-// FailItem replaces the fields of an item with an error. The item has no field Recommend, so the advice is appended to
-// the message.
+// FailItem replaces the fields of an item with an error.
 func (r *Response) FailItem(e *Error) {
 	r.Reset()
 	r.Text("Code", e.Code)
-	message := e.Message
+	r.Text("Message", e.Message)
 	if e.Recommend != "" {
-		message += " " + e.Recommend
+		r.Text("Recommend", e.Recommend)
 	}
-	r.Text("Message", message)
 	r.writeErrorDetails(e.Details)
 }
 

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"encoding/json"
+	"maps"
+	"testing"
+)
+
+// A batch action shares the fixture of its single action; see callAsItem.
+func init() {
+	for _, a := range kmsActions {
+		if a.Single != nil {
+			fixtures[a.Name] = fixtures[a.Single.Name]
+		}
+	}
+}
+
+// callAsItem sends p as the only item of a batch, and returns the item's result as if it were the whole response. The
+// tests that are driven by the action table thereby hold each batch action to the behavior of its single action.
+func (h *harness) callAsItem(tb testing.TB, w requestStyle, action string, p params) reply {
+	tb.Helper()
+	outer := params{"Items": jsonArray(tb, with(p, "Reason", "-"))}
+	if p["Reason"] != "" {
+		outer["Reason"] = p["Reason"]
+	}
+	r := h.send(tb, h.server, w, h.request(w, action, outer))
+	if r.code != "" {
+		return r
+	}
+	item := r.items()[0]
+	item.body["RequestId"] = r.text("RequestId")
+	return item
+}
+
+// items returns the items of a batch's response, each like the response to a single call.
+func (r reply) items() (all []reply) {
+	object, _ := r.body["Items"].(map[string]any)
+	list, _ := object["Item"].([]any)
+	for _, fields := range list {
+		item := r
+		item.body = maps.Clone(fields.(map[string]any))
+		item.code = item.text("Code")
+		all = append(all, item)
+	}
+	return all
+}
+
+func jsonArray(tb testing.TB, items ...params) string {
+	tb.Helper()
+	text, err := json.Marshal(items)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return string(text)
+}

@@ -1,0 +1,32 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/json"
+	"testing"
+)
+
+func TestItemsLeaveNoCopyInOutgrownBuffers(t *testing.T) {
+	var response, item Response
+	response.Begin(&Request{}, "KMS")
+	response.List("Items", "Item")
+	var buffers [][]byte
+	for range 100 {
+		item.BeginItem(&response)
+		item.Base64("Plaintext", bytes.Repeat([]byte{1}, 1024))
+		response.AppendItem(&item)
+		buffers = append(buffers, response.Bytes(), item.Bytes())
+	}
+	response.EndList()
+	response.Finish("id")
+	if !json.Valid(response.Bytes()) || len(response.Bytes()) < 4*MaxPooledBuffer {
+		t.Fatalf("a response of %d bytes: %.200s", len(response.Bytes()), response.Bytes())
+	}
+	response.Wipe()
+	item.Wipe()
+	for _, buffer := range buffers {
+		if len(bytes.Trim(buffer, "\x00")) > 0 {
+			t.Fatalf("a buffer of %d bytes was not wiped", cap(buffer))
+		}
+	}
+}
