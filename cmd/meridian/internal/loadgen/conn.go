@@ -22,7 +22,7 @@ type Endpoint struct {
 const (
 	dialTimeout    = 3 * time.Second
 	readBufferSize = 16 << 10
-	maxBody        = 1 << 20
+	maxBody        = 16 << 20 // enough for the response to any batch
 )
 
 // Conn is a minimal HTTP/1.1 client on one keep-alive connection. It is not safe for concurrent use.

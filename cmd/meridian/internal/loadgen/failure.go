@@ -26,16 +26,22 @@ func (w *worker) recordFailure(i int, err error) {
 		w.results[i].Errors = map[string]int64{}
 	}
 	w.results[i].Errors[failureKind(err)]++
+	if partial, ok := errors.AsType[*ItemError](err); ok {
+		w.results[i].PartialItems += int64(partial.Succeeded)
+	}
 }
 
-// failureKind classifies an error for the report: by its API error code, or as one of a few kinds of connection
-// failure.
+// failureKind classifies an error for the report: by its API error code, by the error of Case.Check, or as one of a few
+// kinds of connection failure.
 func failureKind(err error) string {
 	var apiErr *apiError
+	var checkErr *checkError
 	var timeout net.Error
 	switch {
 	case errors.As(err, &apiErr):
 		return apiErr.code
+	case errors.As(err, &checkErr):
+		return checkErr.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded),

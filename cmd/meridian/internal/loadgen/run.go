@@ -14,7 +14,11 @@ import (
 // Case is one kind of call in the workload. It has one signer per endpoint, in the order of Config.Endpoints.
 type Case struct {
 	Signers []*Signer
-	Weight  int // the case's relative share of the calls
+	Request []byte // if set, it is sent unchanged and Signers is not used
+	Weight  int    // the case's relative share of the calls
+	// Check, if set, examines the body of each response with status 200. An error makes the call count as failed. Check
+	// is called concurrently.
+	Check func(body []byte) error
 }
 
 // Config describes a load run.
@@ -39,6 +43,8 @@ type Config struct {
 type CaseResult struct {
 	Latency Histogram        // of successful calls, measured from their scheduled start
 	Errors  map[string]int64 // counts by API error code or kind of connection failure
+	// PartialItems counts the items that succeeded in batches that failed because of their other items.
+	PartialItems int64
 }
 
 // Failed returns the number of failed calls.
@@ -116,6 +122,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 
 func (r *CaseResult) merge(other *CaseResult) {
 	r.Latency.Merge(&other.Latency)
+	r.PartialItems += other.PartialItems
 	for code, n := range other.Errors {
 		if r.Errors == nil {
 			r.Errors = map[string]int64{}
@@ -267,6 +274,11 @@ type apiError struct{ code string }
 
 func (e *apiError) Error() string { return e.code }
 
+// checkError is a response that Case.Check rejected.
+type checkError struct{ error }
+
+func (e *checkError) Unwrap() error { return e.error }
+
 // call makes one call of case i, and first reconnects if necessary. After a failed dial it pauses for redialDelay
 // before it returns the error.
 func (w *worker) call(ctx context.Context, i int) error {
@@ -281,8 +293,13 @@ func (w *worker) call(ctx context.Context, i int) error {
 		}
 		w.conn = conn
 	}
-	w.request = w.cfg.Cases[i].Signers[w.endpoint].Append(w.request[:0], time.Now())
-	status, body, err := w.conn.Do(w.request, w.cfg.Timeout)
+	c := &w.cfg.Cases[i]
+	request := c.Request
+	if request == nil {
+		w.request = c.Signers[w.endpoint].Append(w.request[:0], time.Now())
+		request = w.request
+	}
+	status, body, err := w.conn.Do(request, w.cfg.Timeout)
 	if err != nil {
 		_ = w.conn.Close() // the error of the call says more
 		w.conn = nil
@@ -292,6 +309,11 @@ func (w *worker) call(ctx context.Context, i int) error {
 	}
 	if status != 200 {
 		return &apiError{errorCode(status, body)}
+	}
+	if c.Check != nil {
+		if err := c.Check(body); err != nil {
+			return &checkError{err}
+		}
 	}
 	return nil
 }

@@ -111,6 +111,19 @@ func (s *Signer) Append(dst []byte, now time.Time) []byte {
 	return t.appendRequest(dst, &sn)
 }
 
+// MaxBodyBytes returns the size of the longest body that a request can have. A V1 body contains the signature, whose
+// length varies with its escaping.
+func (s *Signer) MaxBodyBytes() int {
+	t := s.template.Load()
+	if t.v3 {
+		return len(t.body)
+	}
+	return len(t.body) + nonceChars + len(signatureParam) + len("%00")*base64.StdEncoding.EncodedLen(t.mac.Size())
+}
+
+// signatureParam starts the last parameter of a V1 body.
+const signatureParam = "&Signature="
+
 // newTemplate builds a template with the timestamp now and presigns n requests.
 func (s *Signer) newTemplate(now time.Time, n int) *requestTemplate {
 	var t *requestTemplate
@@ -239,12 +252,11 @@ func (t *requestTemplate) appendRequest(dst []byte, sn *signedNonce) []byte {
 		dst = append(dst, "\r\n\r\n"...)
 		return append(dst, t.body...)
 	}
-	const name = "&Signature="
-	length := len(t.body) + nonceChars + len(name) + escapedLen(signature)
+	length := len(t.body) + nonceChars + len(signatureParam) + escapedLen(signature)
 	dst = strconv.AppendInt(dst, int64(length), 10)
 	dst = append(dst, t.tail...)
 	dst = append(dst, t.body...)
 	dst = append(dst, sn.nonce[:]...)
-	dst = append(dst, name...)
+	dst = append(dst, signatureParam...)
 	return appendEscaped(dst, signature)
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/fips140"
 	"errors"
@@ -34,6 +35,9 @@ type benchFlags struct {
 	rounds      int
 	pids        []int
 	tls         bool
+	batch       int // items per call; zero for single calls
+
+	batchPassed, roundsPassed bool
 }
 
 // NewCommand returns the `meridian bench` command.
@@ -56,12 +60,19 @@ parses the request, verifies one HMAC-SHA1, encrypts and responds. The result is
 the ratio of their CPU times per call, as the median of all rounds. This ratio
 hardly depends on the machine.
 
+--batch N calls BatchEncrypt, BatchDecrypt, BatchGenerateDataKey or
+BatchReEncrypt with N items each. It adds items per second and, for the dev
+instance or with --pid, the server's CPU time per item over all actions.
+--count, --rate and latencies still refer to calls. A call fails if any of its
+items fails.
+
 The dev instance is called over plain HTTP unless you pass --tls. The default
 signature for this command is v1, or v3 if FIPS 140 mode forbids SHA-1. Without
 --key, the command creates a key and schedules its deletion at the end; on the
 dev instance it uses alias/demo.`,
 		Example: `  meridian bench --actions Encrypt=3,Decrypt --connections 64 --duration 30s
   meridian bench --rate 2000 --size 4096
+  meridian bench --batch 250 --actions Decrypt
   meridian dev -- meridian bench --ceiling --size 32 --size 4096 --output json`,
 		Args: cli.NoArgs,
 	}
@@ -82,6 +93,7 @@ dev instance it uses alias/demo.`,
 		"10s, or 2s per round)")
 	fl.Int64VarP(&f.count, "count", "n", 0, "number of calls to make, instead of a duration")
 	fl.Float64Var(&f.rate, "rate", 0, "calls to start per second, across all connections (default: closed loop)")
+	fl.IntVar(&f.batch, "batch", 0, fmt.Sprintf("send batches of `N` items, 1 to %d", protocol.MaxBatchItems))
 	fl.StringVar(&f.key, "key", "", "`KEY` to use: alias, id or ARN")
 	fl.BoolVar(&f.baseline, "ceiling", false,
 		"alternate with a minimal baseline server and compare CPU time")
@@ -92,7 +104,11 @@ dev instance it uses alias/demo.`,
 	cli.CompleteFlag(c, "actions", benchActionNames())
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // it fails only for an unknown flag
 	c.AddCommand(newBaselineServerCommand(), newBaselineRSACommand())
-	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return f.run(ctx, v, s) })
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		f.batchPassed = fl.Changed("batch")
+		f.roundsPassed = fl.Changed("rounds")
+		return f.run(ctx, v, s)
+	})
 	return c
 }
 
@@ -126,21 +142,30 @@ func (f *benchFlags) check() error {
 
 // run prepares the key, generates the load, prints the report and cleans up.
 func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session) (err error) {
-	if err := f.check(); err != nil {
+	if err := cmp.Or(f.checkBatch(), f.check()); err != nil {
 		return err
 	}
 	cases, err := parseCases(f.actions, f.sizes, func(text string) { s.Hint("%s", text) })
 	if err != nil {
 		return err
 	}
+	if f.batch > 0 {
+		if err := useBatchActions(cases); err != nil {
+			return err
+		}
+	}
 	b := &benchRun{benchFlags: f, Session: s, cases: cases}
 	if err := b.resolveEndpoints(v); err != nil {
 		return err
 	}
-	if f.baseline {
-		if err := b.findProcesses(); err != nil {
-			return err
-		}
+	switch {
+	case f.baseline:
+		err = b.findProcesses()
+	case f.batch > 0:
+		err = b.findBatchProcesses()
+	}
+	if err != nil {
+		return err
 	}
 	cleanUp, err := b.prepare(ctx)
 	if cleanUp != nil {
@@ -169,6 +194,9 @@ func (f *benchFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session)
 		return clierr.Fail(
 			clierr.ExitInterrupted, errors.New("interrupted; the results cover only the calls made so far"),
 		)
+	case report.Failed > 0 && f.batch > 0:
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d items failed, in %d of %d calls",
+			report.Items.Failed, report.Items.Count, report.Failed, report.Calls))
 	case report.Failed > 0:
 		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%d of %d calls failed", report.Failed, report.Calls))
 	case report.Unsent > 0:

@@ -77,6 +77,24 @@ func TestBenchReportArithmetic(t *testing.T) {
 	}
 }
 
+func TestBatchReportCountsItems(t *testing.T) {
+	r := &benchReport{Batch: 10, Cases: []caseReport{{Errors: map[string]int64{}}}}
+	result := &loadgen.CaseResult{Errors: map[string]int64{"timeout": 1, "Rejected.Disabled": 1}, PartialItems: 6}
+	for range 3 {
+		result.Latency.Record(time.Millisecond)
+	}
+	r.addCase(0, result, 2*time.Second)
+	r.finish()
+	r.finishItems(100 * time.Microsecond)
+	want := itemReport{Count: 50, Failed: 14, Rate: 18}
+	if *r.Items != want || *r.Cases[0].Items != want || r.CPUPerItem != 2 {
+		t.Errorf("items: %+v, of the case: %+v, %v µs each", *r.Items, *r.Cases[0].Items, r.CPUPerItem)
+	}
+	if r.Calls != 5 || r.Failed != 2 || r.Rate != 1.5 {
+		t.Errorf("%d calls, %d failed, %v/s", r.Calls, r.Failed, r.Rate)
+	}
+}
+
 func TestPerCall(t *testing.T) {
 	r := &loadgen.Result{Cases: []loadgen.CaseResult{{Errors: map[string]int64{"x": 3}}}}
 	r.Cases[0].Latency.Record(1)

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,7 +21,12 @@ type benchCase struct {
 	size   int // bytes of plaintext; zero if the action has none
 	weight int
 	params map[string]string
+
+	batchAction string // with --batch, the action that is called instead
 }
+
+// actionName returns the name of the action that the case calls.
+func (c *benchCase) actionName() string { return cmp.Or(c.batchAction, c.action.name) }
 
 // benchAction describes how to call an API action.
 type benchAction struct {

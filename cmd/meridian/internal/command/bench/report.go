@@ -27,6 +27,11 @@ type benchReport struct {
 	Unsent      int64        `json:"unsent"`
 	Rate        float64      `json:"rate"` // calls a second that succeeded
 	Cases       []caseReport `json:"cases"`
+
+	// The remaining fields are set only with --batch.
+	Batch      int         `json:"batch,omitempty"` // items per call
+	Items      *itemReport `json:"items,omitempty"`
+	CPUPerItem float64     `json:"server_cpu_us_per_item,omitempty"` // absent if the server cannot be measured
 }
 
 // caseReport holds the results of one action at one size.
@@ -42,9 +47,11 @@ type caseReport struct {
 	P999     float64          `json:"p999_us"`
 	Max      float64          `json:"max_us"`
 	Baseline *baselineReport  `json:"ceiling,omitempty"`
+	Items    *itemReport      `json:"items,omitempty"`
 
-	seconds float64
-	latency loadgen.Histogram
+	partialItems int64 // items that succeeded in failed calls
+	seconds      float64
+	latency      loadgen.Histogram
 }
 
 // baselineReport compares the server's CPU time per call with the baseline's. Server, Baseline and Ratio are medians
@@ -74,9 +81,10 @@ func (b *benchRun) newReport() *benchReport {
 		Connections: b.connections,
 		Signature:   signatureName(b.Target.Signature),
 		RateWanted:  b.rate,
+		Batch:       b.batch,
 	}
 	for _, c := range b.cases {
-		r.Cases = append(r.Cases, caseReport{Action: c.action.name, Size: c.size, Errors: map[string]int64{}})
+		r.Cases = append(r.Cases, caseReport{Action: c.actionName(), Size: c.size, Errors: map[string]int64{}})
 	}
 	return r
 }
@@ -112,6 +120,7 @@ func (c *caseReport) add(result *loadgen.CaseResult, elapsed time.Duration) {
 	for code, n := range result.Errors {
 		c.Errors[code] += n
 	}
+	c.partialItems += result.PartialItems
 	c.seconds += elapsed.Seconds()
 }
 
@@ -194,6 +203,9 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 		if compared {
 			header = append(header, "CPU µs", "CEILING µs", "RATIO", "RANGE")
 		}
+		if r.Batch > 0 {
+			header = append(header, "ITEMS/s", "FAILED ITEMS")
+		}
 		var cells [][]string
 		var failures []string
 		for _, c := range r.Cases {
@@ -205,6 +217,9 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 			if x := c.Baseline; x != nil {
 				row = append(row, fmt.Sprintf("%.1f", x.Server), fmt.Sprintf("%.1f", x.Baseline),
 					fmt.Sprintf("%.2f", x.Ratio), fmt.Sprintf("%.2f–%.2f", x.RatioMin, x.RatioMax))
+			}
+			if c.Items != nil {
+				row = append(row, cliout.FormatNumber(uint64(c.Items.Rate+0.5)), strconv.FormatInt(c.Items.Failed, 10))
 			}
 			cells = append(cells, row)
 			for _, code := range slices.Sorted(maps.Keys(c.Errors)) {
@@ -221,6 +236,13 @@ func (r *benchReport) tableWriter(s *cli.Session) func(io.Writer) {
 			fmt.Fprintf(w, ", target rate %g/s, latency from the scheduled start", r.RateWanted)
 		}
 		fmt.Fprintln(w)
+		if r.Items != nil {
+			fmt.Fprintf(w, "batches of %d: %s items/s", r.Batch, cliout.FormatNumber(uint64(r.Items.Rate+0.5)))
+			if r.CPUPerItem > 0 {
+				fmt.Fprintf(w, ", %.2f µs of server CPU per item", r.CPUPerItem)
+			}
+			fmt.Fprintln(w)
+		}
 		for _, text := range failures {
 			fmt.Fprintln(w, "! "+cliout.Printable(text))
 		}

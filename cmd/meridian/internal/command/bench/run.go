@@ -32,10 +32,18 @@ func (b *benchRun) runOnce(ctx context.Context, report *benchReport) error {
 		Timeout:     b.Target.Timeout,
 	}
 	for i := range b.cases {
-		cfg.Cases = append(cfg.Cases, loadgen.Case{Signers: b.signers(&b.cases[i]), Weight: b.cases[i].weight})
+		c := loadgen.Case{Signers: b.signers(&b.cases[i]), Weight: b.cases[i].weight}
+		if b.batch > 0 {
+			c.Check = func(body []byte) error { return loadgen.CheckBatch(body, b.batch) }
+		}
+		cfg.Cases = append(cfg.Cases, c)
 	}
 	if err := warmUpAndPresign(ctx, cfg); err != nil && ctx.Err() == nil {
 		return b.loadError(err)
+	}
+	cpuBefore, err := sumCPU(b.serverPIDs)
+	if err != nil {
+		return err
 	}
 	var done atomic.Int64
 	cfg.Done = &done
@@ -50,6 +58,15 @@ func (b *benchRun) runOnce(ctx context.Context, report *benchReport) error {
 	}
 	report.add(result)
 	report.finish()
+	if b.batch == 0 {
+		return nil
+	}
+	cpuAfter, err := sumCPU(b.serverPIDs)
+	if err != nil { // the other results are still valid
+		b.Hint("CPU per item is not reported: %v", err)
+		cpuAfter = cpuBefore
+	}
+	report.finishItems(cpuAfter - cpuBefore)
 	return nil
 }
 

@@ -118,6 +118,14 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 				"from the one that was encrypted"))
 		}
 	}
+	if b.batch == 0 {
+		return cleanUp, nil
+	}
+	for i := range b.cases {
+		if err := b.prepareBatch(ctx, &b.cases[i]); err != nil {
+			return cleanUp, err
+		}
+	}
 	return cleanUp, nil
 }
 
@@ -167,7 +175,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 // explainCases prints the request of each case. Call it only under --explain-api, because it would otherwise send one.
 func (b *benchRun) explainCases() error {
 	for _, c := range b.cases {
-		if _, err := b.Call(context.Background(), c.action.name, c.params, nil); !errors.Is(err, cli.ErrExplained) {
+		if _, err := b.Call(context.Background(), c.actionName(), c.params, nil); !errors.Is(err, cli.ErrExplained) {
 			return err
 		}
 	}
@@ -179,7 +187,7 @@ func (b *benchRun) signers(c *benchCase) []*loadgen.Signer {
 	key := loadgen.Key{ID: b.Target.AccessKeyID, Secret: b.Target.Secret, Signature: b.Target.Signature}
 	var all []*loadgen.Signer
 	for _, host := range b.hosts {
-		all = append(all, loadgen.NewSigner(host, key, loadgen.Call{Action: c.action.name, Params: c.params}))
+		all = append(all, loadgen.NewSigner(host, key, loadgen.Call{Action: c.actionName(), Params: c.params}))
 	}
 	return all
 }

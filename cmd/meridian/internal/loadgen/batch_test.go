@@ -1,0 +1,66 @@
+package loadgen
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+)
+
+// batchResponses are responses to a batch of three items. Only the first is a success.
+var batchResponses = []string{
+	`{"Items":{"Item":[{"KeyVersionId":"v"},{"KeyVersionId":"v"},{"KeyVersionId":"v"}]}}`,
+	`{"Items":{"Item":[{"KeyVersionId":"v"},{"Code":"Rejected.Disabled"},{"Code":"InvalidParameter"}]}}`,
+	`{"Items":{"Item":[{"KeyVersionId":"v"},{"KeyVersionId":"v"}]}}`,
+	`{"Items":{"Item":[{},{},{}]}}`,
+	`<html>`,
+}
+
+func TestFailedItemFailsItsCall(t *testing.T) {
+	var calls atomic.Int64
+	endpoint, c := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if _, err := io.WriteString(w, batchResponses[calls.Add(1)-1]); err != nil {
+			t.Error(err)
+		}
+	})
+	c.Check = func(body []byte) error { return CheckBatch(body, 3) }
+	cfg := Config{Endpoints: []Endpoint{endpoint}, Cases: []Case{c}, Connections: 2, Count: int64(len(batchResponses))}
+	got := run(t, cfg).Cases[0]
+	want := map[string]int64{"Rejected.Disabled": 1, errIncompleteBatch.Error(): 3}
+	if got.Latency.Count() != 1 || got.PartialItems != 1 || !maps.Equal(got.Errors, want) {
+		t.Errorf("%d calls and %d further items succeeded; errors: %v", got.Latency.Count(), got.PartialItems, got.Errors)
+	}
+}
+
+func TestMaxBodyBytesCoversEveryRequest(t *testing.T) {
+	for signature, slack := range map[client.Signature]int{client.V1: 56, client.V1SHA256: 88, client.V3: 0} {
+		key := testKey
+		key.Signature = signature
+		signer := NewSigner("host", key, testCall)
+		for range 20 {
+			_, body, _ := bytes.Cut(signer.Append(nil, time.Now()), []byte("\r\n\r\n"))
+			limit := signer.MaxBodyBytes()
+			if len(body) > limit || len(body) < limit-slack {
+				t.Fatalf("%v: the body has %d bytes, and MaxBodyBytes is %d", signature, len(body), limit)
+			}
+		}
+	}
+}
+
+func FuzzCheckBatch(f *testing.F) {
+	for _, response := range batchResponses {
+		f.Add([]byte(response))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		failure, ok := errors.AsType[*ItemError](CheckBatch(body, 3))
+		if ok && (failure.Code == "" || failure.Succeeded >= 3) {
+			t.Errorf("a failure without a failed item: %+v", *failure)
+		}
+	})
+}
