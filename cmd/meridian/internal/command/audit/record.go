@@ -37,6 +37,7 @@ type auditRecord struct {
 	Reason        string            `json:"reason,omitempty"`
 	Command       string            `json:"command,omitempty"`
 	Change        string            `json:"change,omitempty"`
+	Items         uint64            `json:"items,omitempty"` // how many items of a batch action the record stands for
 	Outcome       string            `json:"outcome,omitempty"`
 	Micros        uint64            `json:"micros,omitempty"`
 
@@ -119,10 +120,13 @@ func (l *auditRecord) keyText() string {
 	return cmp.Or(l.Alias, l.Key, "-")
 }
 
-// detailsText returns the DETAILS column: row counts, parameters, the created resource, the names in the encryption
-// context, and the reason.
+// detailsText returns the DETAILS column: item and row counts, parameters, the created resource, the names in the
+// encryption context, and the reason.
 func (l *auditRecord) detailsText() string {
 	var parts []string
+	if l.Items > 0 {
+		parts = append(parts, fmt.Sprintf("items=%d", l.Items))
+	}
 	var rows, rejected uint64
 	for _, use := range l.Keys {
 		rows += use.Rows

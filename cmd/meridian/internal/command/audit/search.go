@@ -42,8 +42,9 @@ func newSearchCommand() *cobra.Command {
 		Long: `Searches the audit logs of all members and shows the requests that match every
 filter, oldest first. The table has one row per request. The json, yaml and jsonl
 formats contain the records with all their fields, and two records per write:
-begun and ended. The values of --context are sent to one node, which searches for
-their digests.
+begun and ended. A batch action has one row and record for each group of items
+with the same keys, contexts and outcome; "items" is the size of the group. The
+values of --context are sent to one node, which searches for their digests.
 
 Requires meridian:SearchAuditTrail, which the policy MeridianAuditAccess grants.
 Results are printed even if a node did not respond (exit code 5) or records are
