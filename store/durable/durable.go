@@ -2,6 +2,7 @@ package durable
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -26,24 +27,37 @@ func SyncDir(dir string) error {
 // WriteFile writes a file atomically and durably, except that it does not sync a directory that it may not read. A new
 // file gets mode, regardless of the umask. If WriteFile replaces a file, the new file keeps the old file's mode.
 func WriteFile(path string, content []byte, mode os.FileMode) error {
-	return replace(path, content, renameio.WithPermissions(mode), renameio.WithExistingPermissions())
+	return replace(path, writing(content), renameio.WithPermissions(mode), renameio.WithExistingPermissions())
 }
 
 // WriteSecret is WriteFile for a file that only its owner may read, whatever the mode of the file that it replaces.
 func WriteSecret(path string, content []byte) error {
-	return replace(path, content, renameio.WithPermissions(0o600))
+	return StreamSecret(path, writing(content))
 }
 
-// replace writes content to a temporary file beside path, renames that file over path, and syncs the directory if it
+// StreamSecret is WriteSecret for content that write produces. If write fails, the file at path stays as it was.
+func StreamSecret(path string, write func(io.Writer) error) error {
+	return replace(path, write, renameio.WithPermissions(0o600))
+}
+
+// writing returns a function that writes content.
+func writing(content []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	}
+}
+
+// replace lets write fill a temporary file beside path, renames that file over path, and syncs the directory if it
 // has permission to. The umask is ignored.
-func replace(path string, content []byte, mode ...renameio.Option) error {
+func replace(path string, write func(io.Writer) error, mode ...renameio.Option) error {
 	dir := filepath.Dir(path)
 	file, err := renameio.NewPendingFile(path, append(mode, renameio.WithTempDir(dir), renameio.IgnoreUmask())...)
 	if err != nil {
 		return err
 	}
 	defer file.Cleanup() // It does nothing after a successful rename.
-	if _, err := file.Write(content); err != nil {
+	if err := write(file); err != nil {
 		return err
 	}
 	if err := file.CloseAtomicallyReplace(); err != nil {

@@ -75,6 +75,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	harness.Must[harness.KeyResponse](t, c, "DisableKey", map[string]string{"KeyId": id})
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": plant("a plaintext for a disabled key", randomBytes(40))})
 	harness.Must[harness.KeyResponse](t, c, "EnableKey", map[string]string{"KeyId": id})
+	said.WriteString(batchesSay(t, r, id, plant))
 	said.WriteString(strangers(t, region, plant))
 	misplace(t, c, region, id, plant)
 	secrets = append(secrets, newSecret("a ciphertext", []byte(blob)), newSecret("a user's secret", userSecret(t, c)))
@@ -103,7 +104,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		}
 	}
 	r.Stop(region.Nodes...)
-	wantInTrail(t, region, `"action":"Encrypt"`, `"context":{"app":"`, `"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
+	wantInTrail(t, region, `"action":"Encrypt"`, `"action":"BatchDecrypt"`, `"context":{"app":"`, `"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
 	said.WriteString(strings.Join(supervisor.told(), "\n"))
 
 	secrets = append(secrets, regionKeys(t, region)...)

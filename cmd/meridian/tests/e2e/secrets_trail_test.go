@@ -83,16 +83,21 @@ func packTrail(t *testing.T, c *client.Client, region *devregion.Region, key str
 // auditSays returns what a verb prints of the trails, which has to have an Encrypt.
 func auditSays(t *testing.T, r *harness.Regions, args ...string) string {
 	t.Helper()
-	c := exec.Command(harness.Binary, append([]string{"audit"}, args...)...)
-	c.Env = []string{
-		"HOME=" + t.TempDir(), "MERIDIAN_ENDPOINT=" + r.Layout.Regions[0].Nodes[0].HTTPEndpoint(),
-		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + devregion.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + devregion.AccessKeySecret,
-	}
-	out, err := c.CombinedOutput()
+	out, err := commandAsRoot(t, r, append([]string{"audit"}, args...)...).CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte(`"action":"Encrypt"`)) {
 		t.Errorf("audit %s: %v: %.500s", args[0], err, out)
 	}
 	return string(out)
+}
+
+// commandAsRoot returns a command that calls the first node of the first region.
+func commandAsRoot(t *testing.T, r *harness.Regions, args ...string) *exec.Cmd {
+	c := exec.Command(harness.Binary, args...)
+	c.Env = []string{
+		"HOME=" + t.TempDir(), "MERIDIAN_ENDPOINT=" + r.Layout.Regions[0].Nodes[0].HTTPEndpoint(),
+		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + devregion.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + devregion.AccessKeySecret,
+	}
+	return c
 }
 
 // wantInTrail shows that what is searched has the lines of the calls.

@@ -54,7 +54,7 @@ func NewEncryptCommand() *cobra.Command {
 	var data dataFlags
 	var asymmetric asymmetricFlags
 	var contexts []string
-	var raw, dryRun bool
+	var raw, dryRun, batch bool
 	c := &cobra.Command{
 		Use:   "encrypt KEY [PLAINTEXT]",
 		Short: "Encrypt a short plaintext under a key",
@@ -68,15 +68,27 @@ history, so pass real secrets on stdin or in a file.
 
 With an asymmetric key, the output is a plain RSA or SM2 ciphertext that does
 not identify the key. Decrypt it with "meridian decrypt --key KEY". An RSA_2048
-key encrypts at most 190 bytes.`,
-			protocol.DefaultMaxPlaintextBytes, protocol.MaxPlaintextBytes),
+key encrypts at most 190 bytes.
+
+With --batch, each line of the input is a JSON object, whose "plaintext" in
+Base64 is replaced by "ciphertext". "key_id" and "context" override KEY and
+--context:
+
+  {"id":"42","plaintext":"aGVsbG8=","context":{"app":"pay"}}
+
+%s`,
+			protocol.DefaultMaxPlaintextBytes, protocol.MaxPlaintextBytes, batchHelp),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments < password.txt > password.enc
-  meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
+  meridian encrypt alias/payments --in card.json --out card.enc --context app=pay
+  meridian encrypt alias/payments --batch < cards.jsonl > cards.enc.jsonl`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		if batch {
+			return data.encryptBatch(ctx, c, s, args, contexts)
+		}
 		params := map[string]string{}
 		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
 			return err
@@ -121,6 +133,7 @@ key encrypts at most 190 bytes.`,
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	addRawFlag(c, &raw)
+	addBatchFlag(c, &batch)
 	asymmetric.addTo(c, v, "the newest")
 	cli.AddDryRun(c, &dryRun)
 	return c
@@ -133,7 +146,7 @@ func NewDecryptCommand() *cobra.Command {
 	var asymmetric asymmetricFlags
 	var contexts []string
 	var failoverID string
-	var yes, dryRun bool
+	var yes, dryRun, batch bool
 	c := &cobra.Command{
 		Use:   "decrypt [CIPHERTEXT]",
 		Short: "Decrypt a ciphertext",
@@ -155,15 +168,24 @@ on this host with "meridian region trust". Its endpoints, CA and access key come
 from there, except that a user's access key is never replaced by the root access
 key that "region trust" has stored: copy the user to the second region. An unknown
 region is an error even while the first one is up. With --dry-run, the command
-succeeds only if the second region would decrypt too.`,
+succeeds only if the second region would decrypt too.
+
+With --batch, each line of the input is a JSON object, whose "ciphertext" is
+replaced by "plaintext" in Base64. "context" overrides --context.
+
+` + batchHelp,
 		Example: `  meridian decrypt < card.enc > card.json
   meridian decrypt --in card.enc --out card.json --context app=pay
   meridian decrypt --key alias/transport --in wrapped.bin --out key.bin
-  meridian decrypt --in card.enc --out card.json --failover cn-local-2`,
+  meridian decrypt --in card.enc --out card.json --failover cn-local-2
+  meridian decrypt --batch < cards.enc.jsonl > cards.jsonl`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		if batch {
+			return data.decryptBatch(ctx, c, s, args, contexts, yes)
+		}
 		params := map[string]string{}
 		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
 			return err
@@ -207,6 +229,7 @@ succeeds only if the second region would decrypt too.`,
 	v.AddTo(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
+	addBatchFlag(c, &batch)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
 	c.Flags().Var((*cli.OnceFlag)(&failoverID), "failover", "`REGION` that decrypts if the first region is unreachable")

@@ -24,6 +24,7 @@ type reencryptFlags struct {
 	source      asymmetricFlags // set if the ciphertext is from an asymmetric key
 	toRegion    string
 	raw, dryRun bool
+	batch       bool
 }
 
 // NewReencryptCommand returns `meridian reencrypt`.
@@ -43,16 +44,26 @@ export", does not identify the key, so pass --from-key.
 With --to-region, the ciphertext is decrypted in its source region and encrypted
 under KEY in the destination region. The plaintext passes through this process
 but is never written to disk. The available regions are this host's region and
-the regions it trusts, or those in --regions FILE or the running dev instance.`,
+the regions it trusts, or those in --regions FILE or the running dev instance.
+
+With --batch, each line of the input is a JSON object, whose "ciphertext" and
+"context" are replaced. "context", "to" and "context_to" override --context, KEY
+and --to-context.
+
+` + batchHelp,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay
   meridian reencrypt alias/pay --from-key alias/transport --in key.sh --out key.enc
-  meridian reencrypt alias/pay --to-region sh-prod < hz.enc > sh.enc`,
+  meridian reencrypt alias/pay --to-region sh-prod < hz.enc > sh.enc
+  meridian reencrypt alias/new --batch < old.jsonl > new.jsonl`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if f.dropContext && len(f.toContexts) > 0 {
 			return clierr.UsageError("--to-context and --drop-context cannot be used together")
+		}
+		if f.batch {
+			return f.reencryptBatch(ctx, c, s, args)
 		}
 		if err := f.checkSourceFlags(); err != nil {
 			return err
@@ -70,6 +81,7 @@ the regions it trusts, or those in --regions FILE or the running dev instance.`,
 	f.data.addTo(c)
 	addContextFlag(c, &f.contexts)
 	addRawFlag(c, &f.raw)
+	addBatchFlag(c, &f.batch)
 	cli.AddDryRun(c, &f.dryRun)
 	fl := c.Flags()
 	fl.StringArrayVar(&f.toContexts, "to-context", nil,

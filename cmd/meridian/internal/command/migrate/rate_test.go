@@ -59,7 +59,7 @@ func TestPlainProgress(t *testing.T) {
 			input.read.Add(10)
 			cfg.Progress(journal.Checkpoint{Rows: input.read.Load() * 2, Counts: journal.Counts{Failed: 3}})
 		}
-		bar.stop()
+		bar.Stop()
 		lines := strings.Split(strings.TrimSpace(said.String()), "\n")
 		if len(lines) != 2 || lines[1] != "rows 400, 20 % of the input, 20/s, 1m20s left, failed 3, throttled 0" {
 			t.Errorf("%q", lines)

@@ -234,11 +234,11 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	bar := startProgressBar(p, input, &cfg)
 	metrics, err := f.metrics.start(p, &cfg)
 	if err != nil {
-		bar.stop()
+		bar.Stop()
 		return err
 	}
 	last, err := migrate.Run(ctx, cfg)
-	bar.stop()
+	bar.Stop()
 	metrics.finish(last)
 	warnUntrackedIDs(p, f.read)
 	return f.report(p, transfer.name, last, tableError(err))

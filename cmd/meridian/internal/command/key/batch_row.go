@@ -1,0 +1,300 @@
+package key
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/crypto"
+	"meridian/crypto/blobtext"
+)
+
+// The fields of a row that --batch interprets. Those that `meridian migrate` also has mean the same there.
+const (
+	fieldID         = "id"
+	fieldPlaintext  = "plaintext"
+	fieldCiphertext = "ciphertext"
+	fieldContext    = "context"
+	fieldKeyID      = "key_id"
+	fieldTo         = "to"
+	fieldContextTo  = "context_to"
+	fieldError      = "batch_error"
+)
+
+// Error codes of rows, in addition to those of the API and of package rowfile.
+const (
+	codePlaintext     = "Plaintext"     // the plaintext is missing or invalid
+	codeFailedEarlier = "FailedEarlier" // the row has an error instead of the input field
+)
+
+// maxKeyRefBytes is longer than any key id, alias or ARN. It keeps one row from making a request too large.
+const maxKeyRefBytes = 1024
+
+// rowFormat reads and writes the rows of one command.
+type rowFormat struct {
+	input, output string // the field that is consumed, and the field that takes its place
+	keyField      string // empty for decrypt
+
+	key       string          // the default of keyField
+	context   crypto.Context  // the default of fieldContext
+	toContext *crypto.Context // the default of fieldContextTo; nil keeps the row's context
+
+	blobs blobtext.Column
+}
+
+func (f *rowFormat) isReencrypt() bool { return f.input == f.output }
+
+// batchRow is one row on its way from the input to the output.
+type batchRow struct {
+	*rowfile.Object // Err is set if the row has failed
+
+	data       []byte         // the plaintext or ciphertext to send
+	form       *blobtext.Form // the encoding of the input's ciphertext
+	key        string
+	context    crypto.Context
+	toContext  crypto.Context // of the output's ciphertext
+	setContext bool           // the output needs another context field than the input has
+	result     []byte         // the plaintext or ciphertext in the response
+
+	failedEarlier bool // the row is the failed output of another command, and keeps that error
+}
+
+// isDone reports whether the row can be written.
+func (r *batchRow) isDone() bool { return r.Err != nil || r.result != nil }
+
+func (r *batchRow) wipe() {
+	r.Object.Wipe()
+	clear(r.data)
+	clear(r.result)
+}
+
+// hasName reports whether a field has this name, ignoring letter case and surrounding spaces.
+func hasName(field rowfile.Field, name string) bool {
+	return strings.EqualFold(strings.TrimSpace(field.Name), name)
+}
+
+// field returns the first field with this name. A missing field is returned as a null.
+func (r *batchRow) field(name string) (field rowfile.Field, found bool) {
+	for _, field := range r.Fields {
+		if hasName(field, name) {
+			return field, true
+		}
+	}
+	return rowfile.Field{Value: []byte("null")}, false
+}
+
+// text returns the value of a field that must be a string. It is empty if the field is missing or null.
+func (r *batchRow) text(name string) ([]byte, *rowfile.RowError) {
+	field, _ := r.field(name)
+	text, isString := field.Unquote()
+	if !isString && !field.IsNull() {
+		return nil, rowfile.RowErrorf(rowfile.CodeSyntax, "%q is not a string", name)
+	}
+	return text, nil
+}
+
+// id returns the row's id for messages, or "" if it has none.
+func (r *batchRow) id() string {
+	field, _ := r.field(fieldID)
+	text, isString := field.Unquote()
+	if isString || field.IsNull() {
+		return string(text)
+	}
+	return string(field.Value)
+}
+
+// decode interprets a line. The row's Err is set if it cannot be sent.
+func (f *rowFormat) decode(object *rowfile.Object) *batchRow {
+	r := &batchRow{Object: object}
+	_, hasInput := r.field(f.input)
+	_, hasError := r.field(fieldError)
+	r.failedEarlier = hasError && !hasInput
+	if r.failedEarlier {
+		r.Err = rowfile.RowErrorf(codeFailedEarlier, "an earlier command failed for this row; see its %q", fieldError)
+	} else if r.Err == nil {
+		r.Err = cmp.Or(f.checkNames(r), f.decodeData(r), f.decodeKey(r), f.decodeContexts(r))
+	}
+	return r
+}
+
+// checkNames rejects a row whose fields are ambiguous, or that would lose a value to the output field.
+func (f *rowFormat) checkNames(r *batchRow) *rowfile.RowError {
+	names := []string{f.input, f.output, fieldContext}
+	if f.keyField != "" {
+		names = append(names, f.keyField)
+	}
+	if f.isReencrypt() {
+		names = append(names, fieldContextTo)
+	}
+	for _, name := range names {
+		matches := func(field rowfile.Field) bool { return hasName(field, name) }
+		first := slices.IndexFunc(r.Fields, matches)
+		if slices.ContainsFunc(r.Fields[first+1:], matches) {
+			return rowfile.RowErrorf(rowfile.CodeSyntax, "field %q appears twice, differing only in letter case", name)
+		}
+	}
+	if existing, _ := r.field(f.output); !f.isReencrypt() && !existing.IsNull() {
+		return rowfile.RowErrorf(rowfile.CodeSyntax, "the row already has a %q", f.output)
+	}
+	return nil
+}
+
+// decodeData sets the row's plaintext or ciphertext. Its errors never quote the value.
+func (f *rowFormat) decodeData(r *batchRow) *rowfile.RowError {
+	code := rowfile.CodeNoBlob
+	limit := crypto.MaxBlobBytes
+	if f.input == fieldPlaintext {
+		code = codePlaintext
+		limit = protocol.MaxPlaintextBytes
+	}
+	text, failure := r.text(f.input)
+	if failure != nil {
+		return failure
+	}
+	if len(text) == 0 {
+		return rowfile.RowErrorf(code, "the row has no %q", f.input)
+	}
+	var err error
+	if f.input == fieldPlaintext {
+		r.data, err = decodeExactBase64(text)
+	} else {
+		r.data, r.form, err = blobtext.Parse(text, make([]byte, blobtext.MaxDecodedLen(len(text))))
+	}
+	switch {
+	case err != nil:
+		return rowfile.RowErrorf(code, "%q is not valid Base64", f.input)
+	case len(r.data) > limit:
+		return rowfile.RowErrorf(code, "%q is longer than the %d bytes that any region accepts", f.input, limit)
+	case f.isReencrypt():
+		f.blobs.Learn(text, r.form)
+	}
+	return nil
+}
+
+// decodeExactBase64 accepts only the text that decrypt would write again.
+func decodeExactBase64(text []byte) ([]byte, error) {
+	if bytes.ContainsAny(text, "\r\n") {
+		return nil, errors.New("the text has a line break")
+	}
+	return base64.StdEncoding.Strict().AppendDecode(nil, text)
+}
+
+func (f *rowFormat) decodeKey(r *batchRow) *rowfile.RowError {
+	if f.keyField == "" {
+		return nil
+	}
+	text, failure := r.text(f.keyField)
+	r.key = cmp.Or(string(text), f.key)
+	if len(r.key) > maxKeyRefBytes {
+		return rowfile.RowErrorf(rowfile.CodeSyntax, "the name of the key is longer than %d bytes", maxKeyRefBytes)
+	}
+	return failure
+}
+
+func (f *rowFormat) decodeContexts(r *batchRow) *rowfile.RowError {
+	own, failure := r.parseContext(fieldContext)
+	if failure != nil {
+		return failure
+	}
+	r.context = *cmp.Or(own, &f.context)
+	r.toContext = r.context
+	if f.isReencrypt() {
+		target, failure := r.parseContext(fieldContextTo)
+		if failure != nil {
+			return failure
+		}
+		r.toContext = *cmp.Or(target, f.toContext, &r.context)
+	}
+	usesDefault := own == nil && !r.context.Empty()
+	r.setContext = f.output == fieldCiphertext && (usesDefault || !r.toContext.Equal(r.context))
+	return nil
+}
+
+// parseContext returns the encryption context in a field, or nil if the field is missing, null or an empty string. The
+// object may be quoted, as databases export it.
+func (r *batchRow) parseContext(name string) (*crypto.Context, *rowfile.RowError) {
+	field, _ := r.field(name)
+	text := field.Value
+	if unquoted, isString := field.Unquote(); isString && utf8.Valid(text) { // Unquote would repair invalid UTF-8
+		text = unquoted
+	}
+	if len(text) == 0 || string(text) == "null" {
+		return nil, nil
+	}
+	context, err := crypto.ParseContext(text)
+	if invalid, ok := errors.AsType[*crypto.ContextError](err); ok { // ParseContext returns no other type
+		return nil, rowfile.RowErrorf(rowfile.CodeContext, "%q: %s", name, invalid.Reason)
+	}
+	return &context, nil
+}
+
+// rowFailure is the value of fieldError.
+type rowFailure struct {
+	Line    int64  `json:"line"`
+	Code    string `json:"code"`
+	Message string `json:"message"`
+}
+
+// appendRow appends the output line of a row that is done.
+func (f *rowFormat) appendRow(line []byte, r *batchRow) ([]byte, error) {
+	appendFields := f.appendResultFields
+	if r.Err != nil {
+		appendFields = f.appendFailureFields
+	}
+	line, err := appendFields(append(line, '{'), r)
+	return append(bytes.TrimSuffix(line, []byte(",")), "}\n"...), err
+}
+
+// appendResultFields appends the fields of a row that succeeded, each followed by a comma.
+func (f *rowFormat) appendResultFields(line []byte, r *batchRow) (_ []byte, err error) {
+	for _, field := range r.Fields {
+		switch {
+		case hasName(field, f.input) && f.output == fieldPlaintext:
+			encoded := client.PlaintextOf(r.result)
+			line = append(append(append(line, `"`+fieldPlaintext+`":"`...), encoded...), `",`...)
+			encoded.Wipe()
+		case hasName(field, f.input):
+			line, err = appendField(line, fieldCiphertext, string(f.blobs.Form(r.form).Append(nil, r.result)))
+		case hasName(field, f.output), hasName(field, fieldError), hasName(field, fieldContext) && r.setContext:
+		default:
+			line = append(append(line, field.Text...), ',')
+		}
+	}
+	if r.setContext {
+		line = append(line, `"`+fieldContext+`":`+rowfile.ContextJSON(r.toContext)+","...)
+	}
+	return line, err
+}
+
+// appendFailureFields appends the fields of a row that failed, each followed by a comma. The output of encrypt must
+// have no plaintext. If a row lacks that field, any other one may hold the plaintext, so only the id is kept.
+func (f *rowFormat) appendFailureFields(line []byte, r *batchRow) ([]byte, error) {
+	_, hasInput := r.field(f.input)
+	for _, field := range r.Fields {
+		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !hasName(field, fieldID)
+		switch {
+		case f.input == fieldPlaintext && mayBePlaintext:
+		case hasName(field, fieldError) && !r.failedEarlier:
+		default:
+			line = append(append(line, field.Text...), ',')
+		}
+	}
+	if r.failedEarlier {
+		return line, nil
+	}
+	return appendField(line, fieldError, rowFailure{Line: r.Line, Code: r.Err.Code, Message: r.Err.Reason})
+}
+
+// appendField appends a field and a comma. The name must need no escaping.
+func appendField[T string | rowFailure](line []byte, name string, value T) ([]byte, error) {
+	text, err := json.Marshal(value)
+	return append(append(append(line, `"`+name+`":`...), text...), ','), err
+}

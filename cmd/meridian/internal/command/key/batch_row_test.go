@@ -1,0 +1,151 @@
+package key
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/crypto"
+)
+
+func encryptFormat() *rowFormat {
+	return &rowFormat{input: fieldPlaintext, output: fieldCiphertext, keyField: fieldKeyID, key: "alias/default"}
+}
+
+func decryptFormat() *rowFormat { return &rowFormat{input: fieldCiphertext, output: fieldPlaintext} }
+
+func reencryptFormat() *rowFormat {
+	return &rowFormat{input: fieldCiphertext, output: fieldCiphertext, keyField: fieldTo, key: "alias/default"}
+}
+
+// contextWith returns an encryption context in which the name "a" has this value.
+func contextWith(t *testing.T, value string) crypto.Context {
+	t.Helper()
+	context, err := crypto.NewContext([]crypto.Pair{{Name: "a", Value: value}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return context
+}
+
+// convertLine decodes the first line of text, gives a valid row the result "new", and returns the row and its output.
+// The row is nil if there is no line.
+func convertLine(t *testing.T, f *rowFormat, text string) (*batchRow, string) {
+	t.Helper()
+	object, err := rowfile.NewObjectReader(strings.NewReader(text)).Next()
+	if err == io.EOF {
+		return nil, ""
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	r := f.decode(object)
+	r.result = []byte("new")
+	line, err := f.appendRow(nil, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r, strings.TrimSuffix(string(line), "\n")
+}
+
+func TestRowOutput(t *testing.T) {
+	withDefaults := reencryptFormat()
+	withDefaults.context = contextWith(t, "flag")
+	for _, test := range []struct {
+		format   *rowFormat
+		in, want string
+	}{
+		{encryptFormat(), `{ "\u0061" : 1e3 , " Plaintext":"AA==" }`, `{"\u0061" : 1e3,"ciphertext":"bmV3"}`},
+		{encryptFormat(), `{"ciphertext":null,"plaintext":"AA==","to":7}`, `{"ciphertext":"bmV3","to":7}`},
+		{decryptFormat(), `{"ciphertext":"AAAA","batch_error":{},"key_id":1}`, `{"plaintext":"bmV3","key_id":1}`},
+		{reencryptFormat(), `{"ciphertext":"\\x00ff"}`, `{"ciphertext":"\\x6e6577"}`},
+		{withDefaults, `{"context":null,"ciphertext":"AAAA"}`, `{"ciphertext":"bmV3","context":{"a":"flag"}}`},
+		{withDefaults, `{"context":{},"ciphertext":"AAAA"}`, `{"context":{},"ciphertext":"bmV3"}`},
+		{
+			withDefaults, `{"ciphertext":"AAAA","context_to":{}}`,
+			`{"ciphertext":"bmV3","context_to":{},"context":{}}`,
+		},
+		{encryptFormat(), `{"ciphertext":"AAAA","batch_error":1}`, `{"ciphertext":"AAAA","batch_error":1}`},
+	} {
+		if _, got := convertLine(t, test.format, test.in); got != test.want {
+			t.Errorf("%s: got %s, want %s", test.in, got, test.want)
+		}
+	}
+}
+
+func TestBadRowsOfEncryptFailWithoutTheirPlaintext(t *testing.T) {
+	for line, want := range map[string]string{
+		`c2VjcmV0`:                                                        "not valid JSON",
+		`"c2VjcmV0"`:                                                      "not a JSON object",
+		`{"id":1,"data":"c2VjcmV0"}`:                                      `has no "plaintext"`,
+		`{"plaintext":"c2VjcmV0!"}`:                                       "not valid Base64",
+		`{"plaintext":"c2VjcmV0\n"}`:                                      "not valid Base64",
+		`{"plaintext":"c2VjcmV0AB=="}`:                                    "not valid Base64",
+		`{"plaintext":["c2VjcmV0"]}`:                                      "not a string",
+		`{"plaintext":"c2VjcmV0","plaintext":"AA=="}`:                     "duplicate",
+		`{"plaintext":"AA==","PLAINTEXT":"c2VjcmV0"}`:                     "appears twice",
+		`{"plaintext":"c2VjcmV0","ciphertext":"AAAA"}`:                    `already has a "ciphertext"`,
+		`{"plaintext":"c2VjcmV0","key_id":1}`:                             "not a string",
+		`{"plaintext":"c2VjcmV0","context":{"a":1}}`:                      `"context"`,
+		`{"plaintext":"c2VjcmV0","context":"{\"a\":\"` + "\xff" + `\"}"}`: `"context"`,
+	} {
+		r, output := convertLine(t, encryptFormat(), line)
+		if r.Err == nil || !strings.Contains(r.Err.Reason, want) {
+			t.Errorf("%s: got %v, want %q", line, r.Err, want)
+		}
+		if strings.Contains(output, "c2VjcmV0") || !strings.Contains(output, `"batch_error":{"line":1,`) {
+			t.Errorf("%s: the output is %s", line, output)
+		}
+	}
+}
+
+func TestLimitsOfARow(t *testing.T) {
+	ofSize := func(n int) string { return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0xff}, n)) }
+	for excess := range 2 {
+		const padded = `{"plaintext":"AA==","pad":""}`
+		for line, format := range map[string]*rowFormat{
+			`{"plaintext":"` + ofSize(protocol.MaxPlaintextBytes+excess) + `"}`:                  encryptFormat(),
+			`{"ciphertext":"` + ofSize(crypto.MaxBlobBytes+excess) + `"}`:                        decryptFormat(),
+			`{"plaintext":"AA==","key_id":"` + strings.Repeat("a", maxKeyRefBytes+excess) + `"}`: encryptFormat(),
+			`{"plaintext":"AA==","pad":"` + strings.Repeat("a", 1<<20-len(padded)+excess) + `"}`: encryptFormat(),
+		} {
+			if r, _ := convertLine(t, format, line); (r.Err != nil) != (excess > 0) {
+				t.Errorf("%.40s, %d bytes over the limit: got %v", line, excess, r.Err)
+			}
+		}
+	}
+}
+
+// Every line becomes one JSON object, and the output of encrypt has no field with a plaintext.
+func FuzzBatchRow(f *testing.F) {
+	f.Add(`{"id":1,"plaintext":"aGVsbG8=","context":{"a":"b"},"key_id":"alias/a"}`)
+	f.Add("\ufeff" + `{"Ciphertext":"AAAA","context":"{}","context_to":{"a":"\u2028"},"to":null}` + "\r\n")
+	f.Add(`{"batch_error":{"line":1},"pl\u0061intext":[1,{"a":"}"}]}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, format := range []*rowFormat{encryptFormat(), decryptFormat(), reencryptFormat()} {
+			r, output := convertLine(t, format, text)
+			if r == nil {
+				return
+			}
+			var fields map[string]json.RawMessage
+			if err := json.Unmarshal([]byte(output), &fields); err != nil || strings.Contains(output, "\n") {
+				t.Fatalf("the output %q is not one JSON object: %v", output, err)
+			}
+			hasError := false
+			for name, value := range fields {
+				field := rowfile.Field{Name: name}
+				hasError = hasError || hasName(field, fieldError)
+				if format.input == fieldPlaintext && hasName(field, fieldPlaintext) {
+					t.Errorf("the output of encrypt has the plaintext %s", value)
+				}
+			}
+			if hasError != (r.Err != nil) || r.Err == nil && !bytes.Contains(fields[format.output], []byte(`"`)) {
+				t.Errorf("the row has the error %v, but the output is %s", r.Err, output)
+			}
+		}
+	})
+}

@@ -1,0 +1,219 @@
+package key
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+)
+
+// maxShownFailures is the number of failed rows that are listed on stderr. The output has the errors of all.
+const maxShownFailures = 20
+
+// batchRun streams rows through a batch action. It sends one request at a time, and holds only the rows that fit into
+// the read buffer, so its memory does not depend on the size of the input.
+type batchRun struct {
+	*cli.Session
+	format     *rowFormat
+	call       batchCall
+	onProgress func() // called after each request
+
+	maxItems, maxBytes int // of the next request
+	pause              *backoff.ExponentialBackOff
+
+	rows, failed, throttled uint64
+	lastLine                int64 // of the last row that was written
+}
+
+func newBatchRun(s *cli.Session, format *rowFormat, call batchCall) *batchRun {
+	pause := backoff.NewExponentialBackOff()
+	pause.InitialInterval = 100 * time.Millisecond
+	pause.MaxInterval = 600 * time.Millisecond // with jitter, below the one second after which a rate limit is full
+	return &batchRun{
+		Session:    s,
+		format:     format,
+		call:       call,
+		onProgress: func() {},
+		maxItems:   protocol.MaxBatchItems,
+		maxBytes:   firstRequestBytes,
+		pause:      pause,
+	}
+}
+
+// stream writes one line to out for each row of in. Failed rows are counted, and are not an error.
+func (b *batchRun) stream(ctx context.Context, in io.Reader, out io.Writer) error {
+	objects := rowfile.NewObjectReader(in)
+	if err := objects.Check(); err != nil {
+		return clierr.UsageError("%w", err)
+	}
+	for {
+		rows, readErr := b.readAvailable(objects)
+		if err := b.process(ctx, rows, out); err != nil {
+			return err
+		}
+		if errors.Is(readErr, io.EOF) {
+			return nil
+		}
+		if readErr != nil {
+			return readErr
+		}
+	}
+}
+
+// readAvailable waits for one row, and returns it with the rows that can be read without waiting. A slow producer thus
+// gets each row back at once. The rows are valid even if there is an error.
+func (b *batchRun) readAvailable(objects *rowfile.ObjectReader) (rows []*batchRow, err error) {
+	for len(rows) == 0 || len(rows) < protocol.MaxBatchItems && objects.Ready() {
+		object, err := objects.Next()
+		if err != nil {
+			return rows, err
+		}
+		rows = append(rows, b.format.decode(object))
+	}
+	return rows, nil
+}
+
+// process sends rows until all are done, and writes each as soon as those before it are written.
+func (b *batchRun) process(ctx context.Context, rows []*batchRow, out io.Writer) error {
+	defer func(all []*batchRow) {
+		for _, r := range all {
+			r.wipe()
+		}
+	}(rows)
+	for len(rows) > 0 {
+		wasThrottled, err := b.send(ctx, b.nextRequest(rows))
+		if err != nil {
+			return err
+		}
+		done := slices.IndexFunc(rows, func(r *batchRow) bool { return !r.isDone() })
+		if done < 0 {
+			done = len(rows)
+		}
+		if err := b.write(rows[:done], out); err != nil {
+			return err
+		}
+		rows = rows[done:]
+		b.onProgress()
+		if !wasThrottled {
+			b.pause.Reset()
+			continue
+		}
+		select {
+		case <-time.After(b.pause.NextBackOff()):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// nextRequest returns the first rows that are not done, as many as fit into a request.
+func (b *batchRun) nextRequest(rows []*batchRow) (request []*batchRow) {
+	size := requestOverheadBytes
+	for _, r := range rows {
+		if r.isDone() {
+			continue
+		}
+		size += b.format.requestBytes(r)
+		if len(request) == b.maxItems || len(request) > 0 && size > b.maxBytes {
+			break
+		}
+		request = append(request, r)
+	}
+	return request
+}
+
+// send makes one request, unless there are no rows, and stores the results in the rows. Throttled rows are left to be
+// sent again. The next request is then only twice as large as the part that was accepted.
+func (b *batchRun) send(ctx context.Context, rows []*batchRow) (wasThrottled bool, err error) {
+	if len(rows) == 0 {
+		return false, nil
+	}
+	results, err := b.call(ctx, b.Client, rows)
+	if err != nil && !isThrottled(err) {
+		return false, b.CallError(explainMissingBatches(err), "")
+	}
+	accepted := 0
+	for i, result := range results {
+		switch {
+		case result.err == nil:
+			rows[i].result = result.data
+		case result.err.Code == protocol.CodeRejectedThrottling:
+			continue
+		default:
+			rows[i].Err = rowfile.RowErrorf(result.err.Code, "%s (request %s)",
+				cli.PlainMessage(result.err), result.err.RequestID)
+		}
+		accepted++
+	}
+	b.maxBytes = protocol.MaxBatchBytes
+	if accepted == len(rows) {
+		b.maxItems = min(2*b.maxItems, protocol.MaxBatchItems)
+		return false, nil
+	}
+	b.throttled++
+	b.maxItems = min(2*accepted+1, protocol.MaxBatchItems)
+	return true, nil
+}
+
+// write writes rows that are done, in one piece, and lists the first failures on stderr.
+func (b *batchRun) write(rows []*batchRow, out io.Writer) (err error) {
+	if len(rows) == 0 {
+		return nil
+	}
+	var text []byte
+	defer func() { clear(text) }()
+	for _, r := range rows {
+		text, err = b.format.appendRow(text, r)
+		if err != nil {
+			return err
+		}
+		b.rows++
+		if r.Err != nil {
+			b.reportFailure(r)
+		}
+	}
+	if _, err := out.Write(text); err != nil {
+		return err
+	}
+	b.lastLine = rows[len(rows)-1].Line
+	return nil
+}
+
+// reportFailure counts a failed row, and prints its position and error.
+func (b *batchRun) reportFailure(r *batchRow) {
+	b.failed++
+	if b.failed > maxShownFailures {
+		return
+	}
+	position := fmt.Sprintf("line %d", r.Line)
+	if id := r.id(); id != "" {
+		position += fmt.Sprintf(" (id %.100s)", id)
+	}
+	b.Warn("%s: %s", position, r.Err)
+}
+
+// progressText returns the counts that follow the progress bar.
+func (b *batchRun) progressText() string {
+	return fmt.Sprintf("%s, failed %s, throttled %s",
+		cliout.FormatNumber(b.rows), cliout.FormatNumber(b.failed), cliout.FormatNumber(b.throttled))
+}
+
+// failedRowsError returns the error of a complete run, which is nil if no row failed.
+func (b *batchRun) failedRowsError() error {
+	if b.failed == 0 {
+		return nil
+	}
+	return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("%s of %s failed; see the field %q in the output",
+		cliout.FormatNumber(b.failed), cliout.FormatCount(b.rows, "row", "rows"), fieldError))
+}

@@ -1,0 +1,207 @@
+package key
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/time/rate"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/crypto"
+)
+
+// echoRows is a batchCall that returns each row's own data.
+func echoRows(_ context.Context, _ *client.Client, rows []*batchRow) (results []itemResult, _ error) {
+	for _, r := range rows {
+		results = append(results, itemResult{data: bytes.Clone(r.data)})
+	}
+	return results, nil
+}
+
+// newTestRun returns a run of encrypt whose messages go to stderr.
+func newTestRun(call batchCall, stderr io.Writer) *batchRun {
+	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &cli.Target{}}
+	return newBatchRun(s, encryptFormat(), call)
+}
+
+// connectRun makes a run call a server with this handler, under the signature with the larger body.
+func connectRun(t *testing.T, b *batchRun, handler http.HandlerFunc) {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	c, err := client.New(client.Config{
+		Endpoints: []string{server.URL}, AccessKeyID: "id", Secret: []byte("secret"), Signature: client.V1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	b.Client = c
+}
+
+// numberedRows returns n rows that have a value in this field.
+func numberedRows(n int, field string) string {
+	var text strings.Builder
+	for i := range n {
+		fmt.Fprintf(&text, `{"id":%d,%q:"AAAA"}`+"\n", i, field)
+	}
+	return text.String()
+}
+
+func TestBatchReadsFilesAsPeopleSaveThem(t *testing.T) {
+	rows := numberedRows(2, fieldPlaintext)
+	windows := "\ufeff\r\n" + strings.ReplaceAll(rows, "\n", "\r\n \t\r\n")
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(windows)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"no final newline":           strings.TrimSpace(rows),
+		"BOM, CRLF and blank lines":  windows,
+		"UTF-16":                     utf16,
+		"concatenated, each its BOM": "\ufeff" + strings.ReplaceAll(rows, "\n", "\n\ufeff"),
+	} {
+		var out strings.Builder
+		in := rowfile.Decompress(strings.NewReader(text), "")
+		err := newTestRun(echoRows, io.Discard).stream(t.Context(), in, &out)
+		if err != nil || out.String() != numberedRows(2, fieldCiphertext) {
+			t.Errorf("%s: got %q, %v", name, &out, err)
+		}
+	}
+}
+
+// synctest fails the test if the command and the producer wait for each other.
+func TestSlowProducerGetsEachRowBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, producer := io.Pipe()
+		results, out := io.Pipe()
+		done := make(chan error)
+		go func() { done <- newTestRun(echoRows, io.Discard).stream(t.Context(), rowfile.Decompress(in, ""), out) }()
+		lines := bufio.NewScanner(results)
+		for _, piece := range []string{
+			`{"plaintext":"AAAA"}` + "\n\n \r\n", "bad\n" + `{"plain`, `text":"AAAA"}` + "\n",
+		} {
+			if _, err := io.WriteString(producer, piece); err != nil || !lines.Scan() {
+				t.Fatalf("no row came back for %q: %v", piece, err)
+			}
+		}
+		producer.Close()
+		if err := <-done; err != nil || lines.Text() != `{"ciphertext":"AAAA"}` {
+			t.Errorf("the last row is %s, and the error %v", lines.Text(), err)
+		}
+	})
+}
+
+func TestThrottledRowsAreSentAgainInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rows, perSecond = 1500, 10
+		limiter := rate.NewLimiter(perSecond, perSecond)
+		sent := 0
+		requests := 0
+		call := func(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error) {
+			requests++
+			if requests == 2 {
+				return nil, &client.Error{Status: http.StatusTooManyRequests}
+			}
+			sent += len(rows)
+			results, err := echoRows(ctx, c, rows)
+			for i := len(results) - 1; i >= 0; i-- { // later rows overtake earlier ones
+				if !limiter.Allow() {
+					results[i] = itemResult{err: &client.Error{Code: protocol.CodeRejectedThrottling}}
+				}
+			}
+			return results, err
+		}
+		var out strings.Builder
+		start := time.Now()
+		in := strings.NewReader(numberedRows(rows, fieldPlaintext))
+		err := newTestRun(call, io.Discard).stream(t.Context(), in, &out)
+		if err != nil || out.String() != numberedRows(rows, fieldCiphertext) {
+			t.Fatalf("got %v and the output %.200s", err, &out)
+		}
+		if elapsed := time.Since(start); sent > 5*rows || elapsed > (rows/perSecond+5)*time.Second {
+			t.Errorf("%d rows took %d items and %s", rows, sent, elapsed)
+		}
+	})
+}
+
+func TestRequestsStayWithinTheLimits(t *testing.T) {
+	context := strings.Repeat("<", crypto.MaxContextBytes-len(`{"a":""}`))
+	large := fmt.Sprintf(`{"plaintext":%q,"key_id":%q}`+"\n",
+		base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0xff}, 4096)), strings.Repeat(`"`, maxKeyRefBytes))
+	for name, test := range map[string]struct {
+		rows, context string
+		count         int
+	}{
+		"small rows":              {rows: numberedRows(2500, fieldPlaintext), count: 2500},
+		"a large default context": {rows: numberedRows(100, fieldPlaintext), context: context, count: 100},
+		"large rows":              {rows: strings.Repeat(large, 40), context: context, count: 40},
+	} {
+		b := newTestRun(encryptRows, io.Discard)
+		if test.context != "" {
+			b.format.context = contextWith(t, test.context)
+		}
+		limit := int64(firstRequestBytes)
+		connectRun(t, b, func(w http.ResponseWriter, r *http.Request) {
+			items := strings.Count(r.PostFormValue(protocol.ParamItems), `"Plaintext"`)
+			if items > protocol.MaxBatchItems || r.ContentLength > limit {
+				t.Errorf("%s: a request has %d items and %d bytes", name, items, r.ContentLength)
+			}
+			limit = protocol.MaxBatchBytes
+			const item = `{"CiphertextBlob":"AAAA"}`
+			fmt.Fprintf(w, `{"Items":{"Item":[%s%s]}}`, strings.Repeat(item+",", items-1), item)
+		})
+		err := b.stream(t.Context(), strings.NewReader(test.rows), io.Discard)
+		if err != nil || b.rows != uint64(test.count) || b.failed > 0 {
+			t.Errorf("%s: got %v after %d rows, of which %d failed", name, err, b.rows, b.failed)
+		}
+	}
+}
+
+func TestRegionWithoutBatchesMustBeUpgraded(t *testing.T) {
+	for status, code := range map[int]string{
+		http.StatusNotFound:              protocol.CodeInvalidActionNotFound,
+		http.StatusRequestEntityTooLarge: protocol.CodeParseRequestParameterException,
+	} {
+		b := newTestRun(encryptRows, io.Discard)
+		connectRun(t, b, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			fmt.Fprintf(w, `{"Code":%q}`, code)
+		})
+		var out strings.Builder
+		err := b.stream(t.Context(), strings.NewReader(numberedRows(1, fieldPlaintext)), &out)
+		if err == nil || !strings.Contains(err.Error(), "the region must be upgraded") || out.Len() > 0 {
+			t.Errorf("%s: got %v and the output %q", code, err, &out)
+		}
+	}
+}
+
+func TestOnlyTheFirstFailuresAreListed(t *testing.T) {
+	var out, stderr strings.Builder
+	b := newTestRun(echoRows, &stderr)
+	if err := b.stream(t.Context(), strings.NewReader(numberedRows(maxShownFailures+1, "other")), &out); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Count(stderr.String(), "\n") != maxShownFailures ||
+		strings.Count(out.String(), fieldError) != maxShownFailures+1 {
+		t.Errorf("got the messages\n%s\nand the output\n%s", &stderr, &out)
+	}
+	if err := b.failedRowsError(); clierr.ExitCode(err) != clierr.ExitFailedRows {
+		t.Errorf("got %v, want exit code 7", err)
+	}
+}
