@@ -26,6 +26,7 @@ type exchange struct {
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s}
 	x.call = s.service.NewCall(&x.response)
+	x.call.ReserveMemory = x.account.reserveForHandler
 	x.account.init(s)
 	return x
 }

@@ -36,7 +36,9 @@ type memoryAccount struct {
 	headerWireBytes int // size of the request line and headers as received
 	headerMemory    int // their size in memory, plus the request's base cost
 	keptBytes       int // size of the buffers kept from earlier requests
+	callerBytes     int // the amount that chargeCaller reserved
 	authenticated   bool
+	multiplexed     bool        // the request is an HTTP/2 stream
 	overConnLimit   bool        // the connection rejected the request, and is closed after the response
 	rejection       *wire.Error // set once the request has been rejected
 }
@@ -54,6 +56,9 @@ func (a *memoryAccount) init(s *Server) {
 			a.interrupted.Store(true)
 			_ = control.SetReadDeadline(time.Unix(1, 0)) // fails only if the client is gone
 		}
+		if !a.multiplexed { // an HTTP/2 request does not read from the connection itself
+			a.conn.InterruptRead()
+		}
 	}
 }
 
@@ -64,6 +69,7 @@ func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) 
 	a.conn = conns.FromRequest(r)
 	a.keptBytes = kept
 	a.authenticated = false
+	a.multiplexed = r.ProtoMajor > 1
 	a.rejection = nil
 	a.interrupted.Store(false)
 	a.headerWireBytes = len(r.Method) + len(r.RequestURI) + len(r.Host)
@@ -113,7 +119,13 @@ func (a *memoryAccount) chargeCaller(caller fairshare.Owner, x *wire.Request) *w
 	a.authenticated = true
 	a.headerMemory -= x.HTTP.ProtoMajor / 2 * streamBytes
 	a.conn.MarkAuthenticated(caller)
-	return a.reserve(max(a.keptBytes, wire.MaxPooledBuffer)+x.Size()+a.headerWireBytes+len(x.Body), nil)
+	a.callerBytes = max(a.keptBytes, wire.MaxPooledBuffer) + x.Size() + a.headerWireBytes + len(x.Body)
+	return a.reserve(a.callerBytes, nil)
+}
+
+// reserveForHandler reserves bytes in addition to the amount of chargeCaller, in place of those of an earlier call.
+func (a *memoryAccount) reserveForHandler(bytes int) *wire.Error {
+	return a.reserve(a.callerBytes+bytes, nil)
 }
 
 // reportRequestSize tells the connection how many bytes the request had, and whether it was authenticated.

@@ -1,14 +1,18 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"slices"
+	"time"
+	"unsafe"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cluster/fairshare"
 	"meridian/crypto/strictjson"
 	"meridian/store"
 )
@@ -62,6 +66,7 @@ type batchRun struct {
 	items    []strictjson.Field
 	params   itemParams
 	verdicts []*wire.Error // of the rate limit, for the items that it has counted; kept when the batch is repeated
+	reserved int           // the memory that the caller has been charged for, in bytes
 }
 
 // handleBatch runs all items on one view, in a slot of the asymmetric queue, which shares the processors fairly among
@@ -74,6 +79,10 @@ func handleBatch(ctx context.Context, c *Call) error {
 	}
 	b := &batchRun{Call: c, item: c.service.NewCall(new(wire.Response)), items: items}
 	defer b.wipeItem()
+	b.params.setDefaults(c.Action.Single, c.Params)
+	if err := b.reserveMemory(); err != nil {
+		return err
+	}
 	err = c.RunLargeRead(ctx, func() error {
 		return c.Crypto.RunOnView(ctx, func(_ *CryptoCall, v *store.View) error {
 			if err := c.RefreshCaller(v); err != nil {
@@ -83,9 +92,39 @@ func handleBatch(ctx context.Context, c *Call) error {
 		})
 	})
 	if errors.Is(err, errNeedsQueue) {
-		return b.runItems(ctx, nil)
+		err = b.runQueuedItems(ctx)
+	}
+	if err != nil { // the response will have no items, and a rejected request is not charged for their records
+		b.Record.ResetItems()
 	}
 	return err
+}
+
+// runQueuedItems runs a batch with private key operations. The items of a user's batches take turns, so without a limit
+// on these batches none of them might finish before its client gives up.
+func (b *batchRun) runQueuedItems(ctx context.Context) error {
+	var slot fairshare.Claim
+	slots := &b.service.slowBatches
+	if !slots.Acquire(&slot, b.Owner(), 1, nil) {
+		return wire.Throttled(string(b.Owner())+" is already running "+Decimal(int64(slots.MaxPerOwner))+
+			" batches with private key operations on this node", time.Second)
+	}
+	defer slots.Release(&slot)
+	return b.runItems(ctx, nil)
+}
+
+// reserveMemory charges the caller for the memory that the batch holds. A small request can have a response of
+// megabytes, so a batch that does not fit has to stop before it has built one.
+func (b *batchRun) reserveMemory() error {
+	size := cap(b.items)*int(unsafe.Sizeof(strictjson.Field{})) + b.Size() + cap(b.Response.Bytes())
+	if size <= b.reserved {
+		return nil
+	}
+	b.reserved = size
+	if rejection := b.ReserveMemory(size); rejection != nil {
+		return rejection
+	}
+	return nil
 }
 
 // runItems writes the whole response, and replaces the results of an earlier attempt. v may be nil.
@@ -108,6 +147,12 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 			return err
 		}
 		b.finishItem(failure)
+		if i == 0 { // items usually have similar results, and this saves copying and wiping them as the buffer grows
+			b.Response.Grow(len(b.Response.Bytes()) * (len(b.items) - 1))
+		}
+		if err := cmp.Or(b.reserveMemory(), context.Cause(ctx)); err != nil {
+			return err
+		}
 	}
 	b.Response.EndList()
 	return nil
@@ -116,7 +161,7 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 // runItem validates and handles item i. The first result fails only this item, and the second the whole call.
 func (b *batchRun) runItem(ctx context.Context, i int) (failure *wire.Error, err error) {
 	item := b.item
-	item.Params, failure = b.params.merge(item, b.items[i].Value, b.Params)
+	item.Params, failure = b.params.merge(item, b.items[i].Value)
 	if failure == nil {
 		failure = CheckParams(item.Action, item.Params)
 	}

@@ -11,26 +11,39 @@ import (
 
 // itemParams builds the parameters of the items of one batch, and reuses its memory from item to item.
 type itemParams struct {
-	fields []strictjson.Field
-	params wire.Params
-	own    []*ParamSpec // the parameters that the current item sets
+	defaults []defaultParam
+	fields   []strictjson.Field
+	params   wire.Params
+	own      []*ParamSpec // the parameters that the current item sets
+}
+
+// defaultParam is a parameter of the request that applies to all items.
+type defaultParam struct {
+	wire.Param
+	spec *ParamSpec
+}
+
+// setDefaults takes the parameters of the single action from those of the request.
+func (p *itemParams) setDefaults(single *Action, request wire.Params) {
+	for i := range single.Params {
+		spec := &single.Params[i]
+		for _, param := range request.Prefix(spec.Name) {
+			if spec.covers(param.Name) {
+				p.defaults = append(p.defaults, defaultParam{param, spec})
+			}
+		}
+	}
 }
 
 // merge returns the parameters of an item: the fields of the JSON object, and the defaults that those do not override.
 // The result is valid until the next call, or until item is wiped.
-func (p *itemParams) merge(item *Call, object []byte, defaults wire.Params) (wire.Params, *wire.Error) {
+func (p *itemParams) merge(item *Call, object []byte) (wire.Params, *wire.Error) {
 	if failure := p.parse(item, object); failure != nil {
 		return nil, failure
 	}
-	for i := range item.Action.Params {
-		spec := &item.Action.Params[i]
-		if p.overrides(spec) {
-			continue
-		}
-		for _, param := range defaults.Prefix(spec.Name) {
-			if spec.covers(param.Name) {
-				p.params = append(p.params, param)
-			}
+	for _, param := range p.defaults {
+		if !p.overrides(param.spec) {
+			p.params = append(p.params, param.Param)
 		}
 	}
 	if name, found := p.params.Sort(); found {

@@ -31,6 +31,10 @@ type Call struct {
 
 	Crypto *CryptoCall // the state of an action that uses key material
 
+	// ReserveMemory charges the caller for the total memory that a handler holds beyond the request and a small response.
+	// A handler whose response can be far larger than its request calls it as the response grows.
+	ReserveMemory wire.ReserveFunc
+
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
 	batchView     *store.View      // if the call is an item of a batch: the view that all items share
 	hasProposed   bool             // Proposer has used the request's nonce
@@ -59,7 +63,10 @@ func (c *Call) Wipe() {
 		clear(b)
 	}
 	*c.Crypto = CryptoCall{Call: c, onView: c.Crypto.onView}
-	*c = Call{Response: c.Response, Record: c.Record, Crypto: c.Crypto, service: c.service, scratch: c.scratch}
+	*c = Call{
+		Response: c.Response, Record: c.Record, Crypto: c.Crypto, ReserveMemory: c.ReserveMemory,
+		service: c.service, scratch: c.scratch,
+	}
 }
 
 // Scratch returns an empty slice with capacity n that no other part of the request uses. It is wiped when the action

@@ -19,6 +19,9 @@ const (
 	MaxConcurrentWrites   = 128 // a follower loses its lease if applying them takes longer than a renewal
 	MaxQueuedSearches     = 64
 	MaxConcurrentSearches = 4 // each search holds the responses of all members in memory
+	// SlowBatchesPerSlot is how many batches with private key operations a user may run for each slot of the asymmetric
+	// queue.
+	SlowBatchesPerSlot = 4
 	// MaxWait bounds the wait in a queue. It is short enough that a write which waits, and is then delayed by an
 	// election, gets its response before clients time out after 15 to 30 s.
 	MaxWait = 6 * time.Second

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,6 +61,7 @@ type Service struct {
 	permissions                 map[protocol.Resource][]string
 	pairs                       *keyPairPool
 	backups                     fairshare.Pool // one slot for each backup that is being sent
+	slowBatches                 fairshare.Pool // one slot for each running batch that has private key operations
 }
 
 // NewService creates a Service and starts the goroutine that generates key pairs in advance. Drain stops it.
@@ -72,6 +74,8 @@ func NewService(cfg Config, peers Peers) *Service {
 		pairs:      newKeyPairPool(cfg.GenerateKey),
 		backups:    fairshare.Pool{Size: MaxConcurrentBackups},
 	}
+	s.slowBatches.Size = math.MaxInt32 // their memory limits the total
+	s.slowBatches.MaxPerOwner = SlowBatchesPerSlot * s.asymmetric.Slots
 	s.searches = newSearchQueue()
 	s.permissions = permissionsByForm()
 	s.SetPeers(peers)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -24,7 +25,8 @@ const (
 )
 
 // Conn is a connection that counts against the limits of a Guard. While it has no request in flight, it can be evicted
-// in favor of another connection. BeginRequest, MarkAuthenticated, RequestRead and Abort do nothing on a nil *Conn.
+// in favor of another connection. BeginRequest, MarkAuthenticated, RequestRead, InterruptRead and Abort do nothing on
+// a nil *Conn.
 type Conn struct {
 	net.Conn
 	guard         *Guard
@@ -40,7 +42,8 @@ type Conn struct {
 	cpuSlot       atomic.Pointer[chan struct{}] // set while the connection holds a CPU slot; close it to release
 	lastReadFull  bool                          // the last read filled its buffer, so more data is probably waiting
 	readDeadline  lockedDeadline
-	ctx           context.Context // canceled when the connection is aborted or closed
+	stopWaiting   atomic.Pointer[context.CancelCauseFunc] // ends the latest wait for a CPU slot
+	ctx           context.Context                         // canceled when the connection is aborted or closed
 	cancel        context.CancelFunc
 
 	mu                      sync.Mutex
@@ -137,11 +140,18 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.reader.Read(b)
 	c.unattributed.Add(int64(n))
 	c.lastReadFull = n == len(b)
-	if n > 0 && c.acquireCPU() != nil {
-		c.Abort()
-		return 0, net.ErrClosed
+	if n == 0 {
+		return 0, err
 	}
-	return n, err
+	waitErr := c.acquireCPU()
+	switch {
+	case waitErr == nil:
+		return n, err
+	case errors.Is(waitErr, os.ErrDeadlineExceeded): // the connection stays open for the response
+		return n, waitErr
+	}
+	c.Abort()
+	return 0, net.ErrClosed
 }
 
 // Write writes to the connection. The server's first write of a TLS handshake also resets the charge for the

@@ -1,6 +1,8 @@
 package conns
 
 import (
+	"context"
+	"os"
 	"runtime"
 	"sync"
 	"time"
@@ -20,10 +22,13 @@ func (c *Conn) acquireCPU() error {
 		return nil
 	}
 	defer c.extendDeadline(time.Now())
+	waiting, stopWaiting := context.WithCancelCause(c.ctx)
+	defer stopWaiting(nil)
+	c.stopWaiting.Store(&stopWaiting)
 	started := make(chan error, 2)
 	release := make(chan struct{})
 	go func() {
-		started <- c.guard.unauthenticated.Do(c.ctx, c.owner, func() {
+		started <- c.guard.unauthenticated.Do(waiting, c.owner, func() {
 			c.cpuSlot.Store(&release)
 			started <- nil
 			select {
@@ -36,6 +41,17 @@ func (c *Conn) acquireCPU() error {
 		})
 	}()
 	return <-started
+}
+
+// InterruptRead makes a Read that is waiting for a CPU slot return os.ErrDeadlineExceeded. A deadline cannot do that,
+// so an evicted request would keep its buffers until its turn, which under a flood is seconds away.
+func (c *Conn) InterruptRead() {
+	if c == nil {
+		return
+	}
+	if stop := c.stopWaiting.Load(); stop != nil {
+		(*stop)(os.ErrDeadlineExceeded)
+	}
 }
 
 // extendDeadline postpones the read deadline, if there is one, by the time spent waiting for a CPU slot. That wait is

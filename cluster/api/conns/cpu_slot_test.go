@@ -49,3 +49,31 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptEndsTheWaitForACPUSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGuard(8, 8, &fairshare.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
+		for range g.unauthenticated.Slots {
+			go g.unauthenticated.Do(t.Context(), "others", func() { time.Sleep(HeaderTimeout) })
+		}
+		synctest.Wait()
+		ours, theirs := net.Pipe()
+		c := &Conn{Conn: ours, guard: g, remoteAddr: ours.RemoteAddr()}
+		c.ctx, c.cancel = context.WithCancel(t.Context())
+		c.abort = c.Abort
+		defer c.Close()
+		go io.Copy(io.Discard, theirs)
+		go theirs.Write([]byte("hello"))
+
+		began := time.Now()
+		time.AfterFunc(time.Second, c.InterruptRead)
+		n, err := c.Read(make([]byte, 16))
+		if n != len("hello") || !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != time.Second {
+			t.Errorf("read %d bytes after %v: %v", n, time.Since(began), err)
+		}
+		if _, err := c.Write([]byte("429")); err != nil {
+			t.Errorf("the response cannot be written: %v", err)
+		}
+		time.Sleep(HeaderTimeout) // the others end
+	})
+}

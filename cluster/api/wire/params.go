@@ -31,11 +31,12 @@ func (p Params) Sort() (duplicate string, found bool) {
 
 // Get returns the value of a parameter, and whether it was sent.
 func (p Params) Get(name string) (string, bool) {
-	i, found := slices.BinarySearchFunc(p, name, compareParamName)
-	if !found {
-		return "", false
+	for i := range p { // faster than a binary search, because few names even have the right length
+		if p[i].Name == name {
+			return p[i].Value, true
+		}
 	}
-	return p[i].Value, true
+	return "", false
 }
 
 func compareParamName(p Param, name string) int { return strings.Compare(p.Name, name) }

@@ -27,6 +27,9 @@ func (r *Response) AppendItem(item *Response) {
 	r.EndItem()
 }
 
+// Grow makes room for n more bytes.
+func (r *Response) Grow(n int) { r.reserve(n) }
+
 // reserve makes sure that n more bytes fit into the buffer. Unlike append, it wipes a buffer that it replaces.
 func (r *Response) reserve(n int) {
 	if cap(r.buf)-len(r.buf) >= n {
