@@ -53,6 +53,7 @@ type question struct {
 	action string
 	params map[string]string
 	rows   []byte
+	items  int // of a batch action; all must succeed
 }
 
 func (f *flooded) encryption(bytes int) question {
@@ -126,6 +127,9 @@ func (h *honest) ask(q question) error {
 	if err == nil && (answer.StatusCode != http.StatusOK || h.HTTP2 != (answer.ProtoMajor == 2)) {
 		return fmt.Errorf("%s %+v: %s %s %s", q.action, h.habit, answer.Proto, answer.Status, body)
 	}
+	if err == nil && q.items > 0 {
+		return loadgen.CheckBatch(body, q.items)
+	}
 	return err
 }
 
@@ -150,6 +154,17 @@ func (t *tally) add(err error) {
 	}
 }
 
+// total returns the number of calls that have ended.
+func (t *tally) total() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.done + t.throttled
+	for _, count := range t.failed {
+		n += count
+	}
+	return n
+}
+
 func newTally() *tally { return &tally{failed: map[string]int{}} }
 
 func (t *tally) String() string {
@@ -160,12 +175,21 @@ func (t *tally) String() string {
 func (f *flooded) standBy(flood func(), questions ...question) {
 	calls := newTally()
 	var stops []func()
-	for _, h := range []habit{{UsualAddress: true}, {Reconnects: true, Query: true, UsualAddress: true}, {HTTP2: true, Query: true, UsualAddress: true}, {HTTP2: true, Reconnects: true}} {
+	habits := []habit{
+		{UsualAddress: true},
+		{Reconnects: true, Query: true, UsualAddress: true},
+		{HTTP2: true, Query: true, UsualAddress: true},
+		{HTTP2: true, Reconnects: true},
+	}
+	slowest := make([]time.Duration, len(habits))
+	for i, h := range habits {
 		caller := f.honest(h)
 		f.check(caller.ask(f.encryption(32)))
 		round := func(context.Context) {
 			for _, q := range append([]question{f.encryption(4096)}, questions...) {
+				began := time.Now()
 				calls.add(caller.ask(q))
+				slowest[i] = max(slowest[i], time.Since(began).Round(time.Millisecond))
 			}
 		}
 		stops = append(stops, crowd(f.T, 1, 20*time.Millisecond, round))
@@ -177,6 +201,7 @@ func (f *flooded) standBy(flood func(), questions ...question) {
 		stopping.Go(stop)
 	}
 	stopping.Wait()
+	f.T.Log("the slowest call of each habit:", slowest)
 	if f.T.Log("the other's calls:", calls); len(calls.failed) > 0 {
 		f.T.Fail()
 	}

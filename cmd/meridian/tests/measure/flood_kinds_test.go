@@ -176,16 +176,22 @@ func (f *flooded) labour(name string) (flood, other question) {
 
 var newRSAKey = question{action: "CreateKey", params: map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "SIGN/VERIFY"}}
 
-func (f *flooded) signing() question {
+// createPair creates an asymmetric key, and returns its id and that of its version.
+func (f *flooded) createPair(params map[string]string) (keyID, versionID string) {
 	c := f.Client(f.region)
-	key := harness.Must[harness.KeyResponse](f.T, c, newRSAKey.action, newRSAKey.params).KeyMetadata
+	key := harness.Must[harness.KeyResponse](f.T, c, "CreateKey", params).KeyMetadata
 	versions := harness.Must[struct {
 		KeyVersions struct {
 			KeyVersion []struct{ KeyVersionId string }
 		}
 	}](f.T, c, "ListKeyVersions", map[string]string{"KeyId": key.KeyId}).KeyVersions.KeyVersion
+	return key.KeyId, versions[0].KeyVersionId
+}
+
+func (f *flooded) signing() question {
+	key, version := f.createPair(newRSAKey.params)
 	return question{action: "AsymmetricSign", params: map[string]string{
-		"KeyId": key.KeyId, "KeyVersionId": versions[0].KeyVersionId, "Algorithm": "RSA_PSS_SHA_256", "Digest": loadgen.RandomBase64(32),
+		"KeyId": key, "KeyVersionId": version, "Algorithm": "RSA_PSS_SHA_256", "Digest": loadgen.RandomBase64(32),
 	}}
 }
 
