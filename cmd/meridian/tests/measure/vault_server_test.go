@@ -1,0 +1,182 @@
+//go:build measure
+
+package measure
+
+import (
+	"bufio"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+var vaultGOGC = flag.String("vault.gogc", "400", "GOGC of Vault, whose own default of 100 costs it more CPU")
+
+// vaultGODEBUG keeps Go's monitor thread from polling, which saves any moderately loaded server some CPU.
+const vaultGODEBUG = "schedtrace=2147483647"
+
+// vaultConfig takes the storage stanza and the address. It switches off everything that collects or reports figures.
+const vaultConfig = `
+%s
+listener "tcp" {
+  address     = %q
+  tls_disable = true
+}
+disable_mlock = true
+telemetry {
+  prometheus_retention_time = "0s"
+  usage_gauge_period        = "none"
+}
+reporting {
+  license { enabled = false }
+}
+`
+
+const vaultPolicy = `
+path "transit/encrypt/application" { capabilities = ["update"] }
+path "transit/decrypt/application" { capabilities = ["update"] }
+`
+
+// vaultServer is a running Vault with a transit key and a file audit device.
+type vaultServer struct {
+	t        testing.TB
+	address  string
+	pid      int
+	token    string // after startVault, a token that has only vaultPolicy
+	version  string
+	auditLog string
+}
+
+// startVault runs the program vault from PATH until the test ends. storage is "file", or "inmem" as in dev mode.
+func startVault(t testing.TB, storage string) *vaultServer {
+	t.Helper()
+	dir := t.TempDir()
+	v := &vaultServer{t: t, auditLog: filepath.Join(dir, "audit.log")}
+	v.launch(dir, storage)
+	var secrets struct {
+		Keys      []string
+		RootToken string `json:"root_token"`
+	}
+	v.call("sys/init", map[string]int{"secret_shares": 1, "secret_threshold": 1}, &secrets)
+	var status struct{ Version string }
+	v.call("sys/unseal", map[string]string{"key": secrets.Keys[0]}, &status)
+	v.version = status.Version
+	v.token = secrets.RootToken
+	v.call("sys/mounts/transit", map[string]string{"type": "transit"}, nil)
+	v.call("transit/keys/application", map[string]string{"type": "aes256-gcm96"}, nil)
+	v.call("sys/policies/acl/application", map[string]string{"policy": vaultPolicy}, nil)
+	v.call("sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": v.auditLog}}, nil)
+	var created struct {
+		Auth struct {
+			ClientToken string `json:"client_token"`
+		}
+	}
+	v.call("auth/token/create", map[string]any{"policies": []string{"application"}, "no_default_policy": true}, &created)
+	v.token = created.Auth.ClientToken
+	return v
+}
+
+// launch starts the process, and returns when Vault reports that it listens.
+func (v *vaultServer) launch(dir, storage string) {
+	v.t.Helper()
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	v.check(err)
+	v.address = free.Addr().String()
+	v.check(free.Close())
+	configFile := filepath.Join(dir, "vault.hcl")
+	stanza := fmt.Sprintf("storage %q { path = %q }", storage, filepath.Join(dir, "data"))
+	v.check(os.WriteFile(configFile, fmt.Appendf(nil, vaultConfig, stanza, v.address), 0o600))
+	log, err := os.Create(filepath.Join(dir, "vault.log"))
+	v.check(err)
+	defer log.Close()
+
+	cmd := exec.CommandContext(v.t.Context(), "vault", "server", "-config", configFile)
+	// Vault inherits none of the user's settings or credentials, and does not check for updates.
+	cmd.Env = []string{"HOME=" + dir, "CHECKPOINT_DISABLE=1", "GODEBUG=" + vaultGODEBUG, "GOGC=" + *vaultGOGC}
+	cmd.Stdout = log
+	cmd.Stderr = log
+	v.check(cmd.Start())
+	v.pid = cmd.Process.Pid
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // the end of the test kills Vault, and an earlier exit fails the calls
+	}()
+	v.t.Cleanup(func() { <-exited })
+
+	output := func() string {
+		text, err := os.ReadFile(log.Name())
+		v.check(err)
+		return string(text)
+	}
+	started := func() bool { return strings.Contains(output(), "Vault server started") }
+	clitest.Eventually(func() bool {
+		select {
+		case <-exited:
+			return true
+		default:
+			return started()
+		}
+	})
+	if !started() {
+		v.t.Fatalf("Vault did not start:\n%s", output())
+	}
+}
+
+// request returns the wire bytes of a request with a JSON body.
+func (v *vaultServer) request(path string, body any) []byte {
+	v.t.Helper()
+	text, err := json.Marshal(body)
+	v.check(err)
+	return fmt.Appendf(nil, "POST /v1/%s HTTP/1.1\r\nHost: %s\r\nX-Vault-Token: %s\r\n"+
+		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", path, v.address, v.token, len(text), text)
+}
+
+// call sends a request that must succeed, and decodes the response into result unless that is nil.
+func (v *vaultServer) call(path string, body, result any) {
+	v.t.Helper()
+	conn, err := net.Dial("tcp", v.address)
+	v.check(err)
+	defer conn.Close()
+	v.check(conn.SetDeadline(time.Now().Add(clitest.Timeout)))
+	_, err = conn.Write(v.request(path, body))
+	v.check(err)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	v.check(err)
+	text, err := io.ReadAll(response.Body)
+	v.check(err)
+	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusNoContent {
+		v.t.Fatalf("Vault: %s: %s: %s", path, response.Status, text)
+	}
+	if result != nil {
+		v.check(json.Unmarshal(text, result))
+	}
+}
+
+func (v *vaultServer) check(err error) {
+	v.t.Helper()
+	if err != nil {
+		v.t.Fatal("Vault: ", err)
+	}
+}
+
+// emptyAuditLog checks that Vault has audited the calls so far, and frees the disk space of their records.
+func (v *vaultServer) emptyAuditLog() {
+	v.t.Helper()
+	info, err := os.Stat(v.auditLog)
+	v.check(err)
+	if info.Size() == 0 {
+		v.t.Fatal("Vault wrote no audit records")
+	}
+	v.check(os.Truncate(v.auditLog, 0))
+}

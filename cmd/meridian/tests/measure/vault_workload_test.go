@@ -1,0 +1,201 @@
+//go:build measure
+
+package measure
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/loadgen"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// vaultBatchSize is the number of items in the batches that are compared.
+const vaultBatchSize = 250
+
+// workload is a kind of call that both products serve.
+type workload struct {
+	decrypt     bool
+	items       int  // 1 means a single call
+	ownContexts bool // every item has its own encryption context, or associated data
+}
+
+func (w workload) operation() string {
+	if w.decrypt {
+		return protocol.ActionDecrypt
+	}
+	return protocol.ActionEncrypt
+}
+
+func (w workload) shape() string {
+	switch {
+	case w.items == 1:
+		return "single calls"
+	case w.ownContexts:
+		return fmt.Sprintf("batches of %d, a context per item", w.items)
+	}
+	return fmt.Sprintf("batches of %d", w.items)
+}
+
+// plaintexts returns a random plaintext for each item, in Base64.
+func (w workload) plaintexts() []string {
+	all := make([]string, w.items)
+	for i := range all {
+		all[i] = loadgen.RandomBase64(smallSize)
+	}
+	return all
+}
+
+// rowContext returns the encryption context of item i.
+func rowContext(i int) string { return fmt.Sprintf(`{"row":"%d"}`, 100_000+i) }
+
+// itemResult is the result of one item, from either product.
+type itemResult struct{ plaintext, ciphertext string }
+
+// checker returns a check of responses, which decode turns into results. Decrypt must return the plaintexts in order,
+// and Encrypt a ciphertext for each.
+func (w workload) checker(plaintexts []string, decode func(body []byte) ([]itemResult, error)) func([]byte) error {
+	return func(body []byte) error {
+		results, err := decode(body)
+		if err != nil {
+			return err
+		}
+		if len(results) != len(plaintexts) {
+			return fmt.Errorf("%d results for %d items", len(results), len(plaintexts))
+		}
+		for i, result := range results {
+			if w.decrypt && result.plaintext != plaintexts[i] || !w.decrypt && result.ciphertext == "" {
+				return errors.New("an item failed or has a wrong result")
+			}
+		}
+		return nil
+	}
+}
+
+// meridianItem holds the fields of a single call's response, or of one item.
+type meridianItem struct{ Plaintext, CiphertextBlob string }
+
+type meridianResponse struct {
+	meridianItem
+	Items struct{ Item []meridianItem }
+}
+
+func (r *meridianResponse) results() (all []itemResult) {
+	items := r.Items.Item
+	if items == nil {
+		items = []meridianItem{r.meridianItem}
+	}
+	for _, item := range items {
+		all = append(all, itemResult{item.Plaintext, item.CiphertextBlob})
+	}
+	return all
+}
+
+// meridianCase returns the workload as calls of a user, signed with V3 like those of the Go client.
+func (w workload) meridianCase(u *user) loadgen.Case {
+	build := func(action, param string, values []string, defaults map[string]string) loadgen.Call {
+		if w.items == 1 {
+			defaults[param] = values[0]
+			return loadgen.Call{Action: action, Params: defaults}
+		}
+		items := make([]map[string]string, w.items)
+		for i := range items {
+			items[i] = map[string]string{param: values[i]}
+			if w.ownContexts {
+				items[i]["EncryptionContext"] = rowContext(i)
+			}
+		}
+		return loadgen.Call{Action: "Batch" + action, Params: loadgen.BatchParams(defaults, items)}
+	}
+	plaintexts := w.plaintexts()
+	call := build(protocol.ActionEncrypt, "Plaintext", plaintexts, map[string]string{"KeyId": u.keyID})
+	if w.decrypt {
+		encrypted := harness.Must[meridianResponse](u.regions.T, u.regions.Client(u.region), call.Action, call.Params)
+		call = build(protocol.ActionDecrypt, "CiphertextBlob", ciphertexts(encrypted.results()), map[string]string{})
+	}
+	key := u.accessKey
+	key.Signature = client.V3
+	return loadgen.Case{
+		Signers: []*loadgen.Signer{loadgen.NewSigner(u.region.Nodes[0].HTTP, key, call)},
+		Check: w.checker(plaintexts, func(body []byte) ([]itemResult, error) {
+			var response meridianResponse
+			err := json.Unmarshal(body, &response)
+			return response.results(), err
+		}),
+	}
+}
+
+// vaultItem holds the fields of a single call, or of one item, in a request or a response.
+type vaultItem struct {
+	Plaintext      string `json:"plaintext,omitempty"`
+	Ciphertext     string `json:"ciphertext,omitempty"`
+	AssociatedData []byte `json:"associated_data,omitempty"`
+}
+
+type vaultRequest struct {
+	vaultItem
+	Items []vaultItem `json:"batch_input,omitempty"`
+}
+
+type vaultResponse struct {
+	Data struct {
+		vaultItem
+		Items []vaultItem `json:"batch_results"`
+	}
+}
+
+func (r *vaultResponse) results() (all []itemResult) {
+	items := r.Data.Items
+	if items == nil {
+		items = []vaultItem{r.Data.vaultItem}
+	}
+	for _, item := range items {
+		all = append(all, itemResult{item.Plaintext, item.Ciphertext})
+	}
+	return all
+}
+
+// vaultCase returns the workload as calls to the transit engine.
+func (w workload) vaultCase(v *vaultServer) loadgen.Case {
+	plaintexts := w.plaintexts()
+	items := make([]vaultItem, w.items)
+	for i := range items {
+		items[i].Plaintext = plaintexts[i]
+		if w.ownContexts {
+			items[i].AssociatedData = []byte(rowContext(i))
+		}
+	}
+	body := func() vaultRequest {
+		if w.items == 1 {
+			return vaultRequest{vaultItem: items[0]}
+		}
+		return vaultRequest{Items: items}
+	}
+	if w.decrypt {
+		var encrypted vaultResponse
+		v.call("transit/encrypt/application", body(), &encrypted)
+		for i, ciphertext := range ciphertexts(encrypted.results()) {
+			items[i].Plaintext = ""
+			items[i].Ciphertext = ciphertext
+		}
+	}
+	return loadgen.Case{
+		Request: v.request("transit/"+strings.ToLower(w.operation())+"/application", body()),
+		Check: w.checker(plaintexts, func(body []byte) ([]itemResult, error) {
+			var response vaultResponse
+			err := json.Unmarshal(body, &response)
+			return response.results(), err
+		}),
+	}
+}
+
+func ciphertexts(results []itemResult) (all []string) {
+	for _, result := range results {
+		all = append(all, result.ciphertext)
+	}
+	return all
+}
