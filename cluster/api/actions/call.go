@@ -31,8 +31,8 @@ type Call struct {
 
 	Crypto *CryptoCall // the state of an action that uses key material
 
-	// ReserveMemory charges the caller for the total memory that a handler holds beyond the request and a small response.
-	// A handler whose response can be far larger than its request calls it as the response grows.
+	// ReserveMemory charges the caller for the total memory that a handler holds beyond the request and a small
+	// response. A handler whose response can be far larger than its request calls it as the response grows.
 	ReserveMemory wire.ReserveFunc
 
 	preconditions *storepb.Grounds // the state under which a user's write was authorized

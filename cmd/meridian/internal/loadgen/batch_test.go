@@ -34,7 +34,7 @@ func TestFailedItemFailsItsCall(t *testing.T) {
 	got := run(t, cfg).Cases[0]
 	want := map[string]int64{"Rejected.Disabled": 1, errIncompleteBatch.Error(): 3}
 	if got.Latency.Count() != 1 || got.PartialItems != 1 || !maps.Equal(got.Errors, want) {
-		t.Errorf("%d calls and %d further items succeeded; errors: %v", got.Latency.Count(), got.PartialItems, got.Errors)
+		t.Errorf("%d calls and %d more items succeeded; errors %v", got.Latency.Count(), got.PartialItems, got.Errors)
 	}
 }
 

@@ -180,7 +180,8 @@ func (f *flooded) fullBody() loadgen.Call {
 }
 
 func (f *flooded) largeDataKeys() loadgen.Call {
-	return fullBatch(protocol.ActionBatchGenerateDataKey, map[string]string{"KeyId": f.key, "NumberOfBytes": "1024"}, nil)
+	defaults := map[string]string{"KeyId": f.key, "NumberOfBytes": "1024"}
+	return fullBatch(protocol.ActionBatchGenerateDataKey, defaults, nil)
 }
 
 func (f *flooded) largeDefaultPlaintext() loadgen.Call {

@@ -56,7 +56,8 @@ func BenchmarkVault(b *testing.B) {
 		}
 	}
 	vaultName := "Vault " + vaults[0].version
-	fmt.Printf("\nItems per second of server CPU, medians of %d rounds:\n\n%s\n", *roundCount, vaultTable(vaultName, rows))
+	fmt.Printf("\nItems per second of server CPU, medians of %d rounds:\n\n", *roundCount)
+	fmt.Println(vaultTable(vaultName, rows))
 	b.ReportMetric(0, "ns/op")
 	if *vaultChart != "" {
 		if err := os.WriteFile(*vaultChart, drawChart(vaultName, rows), 0o644); err != nil {
