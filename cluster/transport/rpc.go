@@ -19,6 +19,10 @@ import (
 // batch of forwarded commands, each of up to about 100 KiB with all its tags and policies.
 const MaxMessage = 1 << 20
 
+// flowWindow is the size of HTTP/2's flow control windows, in bytes. Without a fixed size, gRPC estimates the bandwidth
+// with a ping after nearly every message, which doubles the packets of a small RPC.
+const flowWindow = 4 * MaxMessage
+
 func newServer(t *Transport) *grpc.Server {
 	return grpc.NewServer(
 		grpc.Creds(&preAuthenticated{}),
@@ -26,6 +30,8 @@ func newServer(t *Transport) *grpc.Server {
 		grpc.StreamInterceptor(t.interceptStream),
 		grpc.MaxRecvMsgSize(MaxMessage),
 		grpc.MaxConcurrentStreams(4096),
+		grpc.StaticStreamWindowSize(flowWindow),
+		grpc.StaticConnWindowSize(flowWindow),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
@@ -79,6 +85,8 @@ func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
 			PermitWithoutStream: true,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage)),
+		grpc.WithStaticStreamWindowSize(flowWindow),
+		grpc.WithStaticConnWindowSize(flowWindow),
 		grpc.WithStatsHandler(sendWatcher{}),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
