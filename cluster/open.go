@@ -233,7 +233,7 @@ func (n *Node) startRaft() error {
 	cfg.ElectionTimeout = t.Heartbeat
 	cfg.LeaderLeaseTimeout = t.LeaderLease
 	cfg.CommitTimeout = t.Commit
-	cfg.MaxAppendEntries = 64 // also the largest batch for ApplyBatch
+	cfg.MaxAppendEntries = maxAppendEntries
 	cfg.BatchApplyCh = true
 	cfg.TrailingLogs = t.TrailingLogs
 	cfg.SnapshotInterval = t.SnapshotInterval

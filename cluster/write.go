@@ -22,6 +22,9 @@ import (
 // maxPendingWrites limits the number of writes in flight at the leader.
 const maxPendingWrites = 4096
 
+// maxAppendEntries is the largest number of entries that Raft replicates in one message, and applies in one batch.
+const maxAppendEntries = 64
+
 // Propose replicates a command and returns its result once the leader has applied it and no node can serve a read from
 // before it. The result may be a rejection by the store, so the caller must check its Code. Propose writes into c: it
 // sets the origin's node, and fills in the id, version and origin if they are empty.
@@ -78,6 +81,7 @@ type writer struct {
 	node             *Node
 	clock            *clockguard.Clock
 	queue            writeQueue
+	forecast         batchForecast // used only by dispatch
 	disks            diskspace.Reports
 	pending          atomic.Int64 // writes in flight at this leader
 	forwardsInFlight atomic.Int64 // Propose RPCs in flight to another node
@@ -91,11 +95,15 @@ func newWriter(n *Node) *writer {
 
 // dispatch sends off the batch at the head of the queue. to is the leader for that batch, or nil if this node leads.
 func (w *writer) dispatch(to *raftnode.Leader) {
-	if to == nil {
-		w.commit(w.queue.takeBatch(maxPendingWrites, math.MaxInt))
-	} else {
+	if to != nil {
 		w.forward(to)
+		return
 	}
+	w.queue.gather(w.node.life.Ctx, w.forecast)
+	start := time.Now()
+	batch := w.queue.takeBatch(maxPendingWrites, math.MaxInt)
+	w.commit(batch)
+	w.forecast = forecastBatch(len(batch)+w.queue.length(), start, time.Now())
 }
 
 // proposeWithRetry proposes a command until its outcome is definite or ctx is done. Once an attempt has an unknown

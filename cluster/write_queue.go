@@ -19,9 +19,10 @@ import (
 type writeQueue struct {
 	dispatch func(to *raftnode.Leader) // takes one batch, and returns when the next may start
 
-	mu      sync.Mutex
-	waiting []*proposal
-	running bool
+	mu        sync.Mutex
+	waiting   []*proposal
+	running   bool
+	gathering gathering
 }
 
 // proposal is one attempt at a write, from entering the queue until its outcome is known.
@@ -63,6 +64,10 @@ func (q *writeQueue) add(p *proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, p)
+	if len(q.waiting) == q.gathering.count {
+		close(q.gathering.done)
+		q.gathering = gathering{}
+	}
 	if !q.running {
 		q.running = true
 		// Shutdown does not wait for this goroutine, because Raft may never resolve a future (see raftnode.InFlight).
