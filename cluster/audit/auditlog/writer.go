@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,8 @@ const (
 	// maxFileAge is how long a file receives records. Retention removes whole files, so a file must not span a long
 	// time.
 	maxFileAge = 24 * time.Hour
+	// busyInterval is the time between two records below which more records are likely to follow at once.
+	busyInterval = 250 * time.Microsecond
 )
 
 // ErrClosed is returned for a write to a closed log.
@@ -30,7 +33,8 @@ var ErrClosed = errors.New("the audit log is closed")
 var ErrQueued = errors.New("the audit record is queued")
 
 // writer appends the records of one kind, with group commit. A caller that finds the writer idle writes immediately.
-// Records that arrive during that write form the next group, which the first of their callers writes for all.
+// Records that arrive during that write, or while their callers yield to each other under load, form the next group,
+// which the first of their callers writes for all.
 //
 // After a disk error the writer rejects records until repair succeeds. The lock order is syncMu, writeMu, mu.
 type writer struct {
@@ -51,7 +55,9 @@ type writer struct {
 	lastNumber      uint64     // number of the last enqueued record
 	lastSubstantive uint64     // see Checkpoint.LastSubstantive
 	enqueued        uint64     // records enqueued by this process; the count is a record's ticket
+	lastEnqueuedAt  time.Time
 
+	busy      atomic.Bool                  // the last two records were less than busyInterval apart
 	written   atomic.Uint64                // ticket of the last written record
 	failure   atomic.Pointer[writeFailure] // nil while writes succeed
 	diskBytes atomic.Int64                 // size of this kind's files in all chains
@@ -117,6 +123,11 @@ func (w *writer) write(body Fields, mode writeMode) error {
 	if err != nil {
 		return err
 	}
+	if w.busy.Load() {
+		// A write to the page cache does not block, so groups would rarely form on their own. Yielding lets the other
+		// requests that are ready to run add their records, which then share one system call and one hash.
+		runtime.Gosched()
+	}
 	return w.await(ticket)
 }
 
@@ -156,6 +167,8 @@ func (w *writer) await(ticket uint64) error {
 func (w *writer) enqueue(body Fields, mode writeMode) (ticket uint64) {
 	g := &w.pending
 	now := w.log.cfg.Now()
+	w.busy.Store(now.Sub(w.lastEnqueuedAt) < busyInterval)
+	w.lastEnqueuedAt = now
 	if len(g.text) == 0 {
 		g.start = now
 	} else {
