@@ -24,6 +24,8 @@ x-node: &node
 # These settings apply to every node at each start.
 x-settings: &settings
   MERIDIAN_LISTEN__NAMES: localhost
+  # This saves CPU: see docs/reference/performance.md.
+  GODEBUG: schedtrace=2147483647
 
 services:
   # This service creates the join secret on first use, and keeps it afterwards. The volume is mounted at /data, because

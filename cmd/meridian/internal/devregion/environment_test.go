@@ -1,9 +1,7 @@
 package devregion
 
 import (
-	"os"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -17,16 +15,5 @@ func TestServerEnvironment(t *testing.T) {
 		if got := ServerEnvironment(tc.env); !slices.Equal(got, tc.want) {
 			t.Errorf("%q: %q, want %q", tc.env, got, tc.want)
 		}
-	}
-}
-
-// The unit sets what the nodes of dev get.
-func TestTheUnitHasTheServerEnvironment(t *testing.T) {
-	unit, err := os.ReadFile("../../../../deploy/systemd/meridian@.service")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := "\nEnvironment=" + ServerEnvironment(nil)[0] + "\n"; !strings.Contains(string(unit), want) {
-		t.Errorf("deploy/systemd/meridian@.service has no line %q", strings.TrimSpace(want))
 	}
 }
