@@ -3,6 +3,7 @@
 package measure
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -67,6 +68,27 @@ func loadBaseline(b *testing.B, baseline *loadgen.Baseline, size int) measured {
 	signer.Presign(int(cfg.Duration.Milliseconds()) * presignedPerMillisecond)
 	serverCPU := func() time.Duration { return cpuOf(b, baseline.PID()) }
 	return runRound(b, cfg, loadgen.Case{Signers: []*loadgen.Signer{signer}}, serverCPU)
+}
+
+// BenchmarkGODEBUG compares the CPU of an Encrypt call to a node that has the recommended GODEBUG setting with that of
+// a call to a node without it, at a moderate rate and at full load.
+func BenchmarkGODEBUG(b *testing.B) {
+	plain := harness.PrepareRegions(b, 1, 1)
+	plain.Launcher.Env = append(os.Environ(), "GODEBUG=schedtrace=0")
+	plain.Start(plain.Layout.Nodes()...)
+	plain.WaitReady(plain.Layout.Nodes()...)
+	without := newUser(plain)
+	with := newUser(harness.StartRegions(b, 1, 1))
+	settle(with.regions)
+	moderate := callRound
+	moderate.Rate = 2000
+	for name, cfg := range map[string]loadgen.Config{"moderate": moderate, "full": callRound} {
+		results := alternate(
+			func() measured { return with.load(cfg, with.encrypt(smallSize)) },
+			func() measured { return without.load(cfg, without.encrypt(smallSize)) },
+		)
+		reportRatio(b, name+"-with/without", cpuMicroseconds, results[0], results[1])
+	}
 }
 
 // BenchmarkRegionReads compares the CPU of an Encrypt call to three nodes with that of a call to a region of one node.
