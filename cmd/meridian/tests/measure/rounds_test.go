@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-var roundCount = flag.Int("rounds", 31, "number of alternating rounds in the benchmarks of calls, reads and writes")
+var roundCount = flag.Int("rounds", 21, "number of alternating rounds in the benchmarks of calls, reads and writes")
 
 // series holds the results of one load, round by round.
 type series []measured
