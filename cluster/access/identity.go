@@ -51,7 +51,8 @@ type Identity struct {
 	// Previous is the identity with the access key's previous secret while a rotation accepts both. Otherwise it is
 	// nil.
 	Previous *Identity
-	macs     [macKinds]sync.Pool // reusable *MAC values, which save the key setup on each request
+	macs     [macKinds]sync.Pool       // reusable *MAC values, which save the key setup on each request
+	scoped   atomic.Pointer[scopedKey] // the last signing key that ScopedMAC derived
 }
 
 // LinkIdentity returns the identity with which a linked region calls SyncKeys.

@@ -6,6 +6,8 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"hash"
+	"slices"
+	"strings"
 	"sync"
 )
 
@@ -49,6 +51,33 @@ func (id *Identity) MAC(kind MACKind) *MAC {
 		m.Hash = hmac.New(sha256.New, id.Secret)
 	}
 	return m
+}
+
+// scopedKey is a signing key of AWS Signature Version 4, with its reusable *MAC values.
+type scopedKey struct {
+	scope string
+	key   []byte
+	macs  sync.Pool
+}
+
+// ScopedMAC is like MAC for AWS Signature Version 4, whose key is derived from the secret and the request's scope:
+// DATE/REGION/SERVICE/aws4_request. A client's scope rarely changes, so the last key is cached.
+func (id *Identity) ScopedMAC(scope string) *MAC {
+	k := id.scoped.Load()
+	if k == nil || k.scope != scope {
+		k = &scopedKey{scope: strings.Clone(scope), key: slices.Concat([]byte("AWS4"), id.Secret)}
+		for part := range strings.SplitSeq(scope, "/") {
+			mac := hmac.New(sha256.New, k.key)
+			mac.Write([]byte(part))
+			clear(k.key)
+			k.key = mac.Sum(nil)
+		}
+		id.scoped.Store(k)
+	}
+	if m, ok := k.macs.Get().(*MAC); ok {
+		return m
+	}
+	return &MAC{Hash: hmac.New(sha256.New, k.key), pool: &k.macs}
 }
 
 // Release resets the hash and returns it to its pool. The caller must not use it afterwards.

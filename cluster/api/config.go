@@ -55,6 +55,7 @@ type Config struct {
 	Identities *access.RootIdentities // the root user's access keys
 	Limits     Limits
 	Audit      *audit.Recorder // nil disables the audit log
+	AWS        bool            // also serve the AWS KMS API, over TLS
 	// Hosts lists the names and addresses, without ports, that clients may use for this node. An IPv6 address may be in
 	// brackets. The local address of a connection is always accepted.
 	Hosts []string

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/aws"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
@@ -21,12 +22,17 @@ type exchange struct {
 	call     *actions.Call
 	response wire.Response
 	account  memoryAccount
+	aws      *aws.Exchange // translates the request and its response if isAWS is set
+	isAWS    bool
+	status   int // of a response that is not an error of the action
 }
 
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s}
 	x.call = s.service.NewCall(&x.response)
 	x.call.ReserveMemory = x.account.reserveForHandler
+	awsConfig := aws.Config{Enabled: s.cfg.AWS, Region: s.cfg.RegionID, Account: s.cfg.Account}
+	x.aws = aws.NewExchange(awsConfig, &x.request, x.call)
 	x.account.init(s)
 	return x
 }
@@ -67,7 +73,8 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 			failure = c.Recovered(p)
 		}
 	}()
-	failure = cmp.Or(x.account.rejection, x.request.Parse(r, x.account.reserveBody))
+	x.status = http.StatusOK
+	failure = cmp.Or(x.account.rejection, x.parse(r))
 	if failure != nil {
 		return failure
 	}
@@ -78,20 +85,40 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		c.RecordCaller(&x.request, false)
 		return c.Failure(err)
 	}
+	var untranslatable *wire.Error
+	if x.isAWS {
+		untranslatable = x.aws.Translate()
+	}
 	// Call.Run reports an unknown action.
 	c.Action, _ = actionTable.Lookup(x.request.Claim.Version, x.request.Claim.Action)
-	failure = s.nonces.Use(c.Caller, now, x.isWrite())
+	// Equal AWS requests within one second have the same signature, so only their writes can be limited to one use.
+	if !x.isAWS || x.isWrite() && untranslatable == nil {
+		failure = s.nonces.Use(c.Caller, now, x.isWrite())
+	}
 	c.RecordCaller(&x.request, failure == nil || failure.Code != protocol.CodeSignatureNonceUsed)
 	if failure != nil {
 		return failure
 	}
 	// Count the use only after the nonce check, because an attacker can replay a signed request.
 	s.activity.RecordUse(c.Identity.AccessKeyID, now)
-	failure = x.account.chargeCaller(c.Owner(), &x.request)
+	failure = cmp.Or(x.account.chargeCaller(c.Owner(), &x.request), untranslatable)
 	if failure != nil {
 		return failure
 	}
-	return c.Run(&x.request)
+	failure = c.Run(&x.request)
+	if failure == nil && x.isAWS {
+		x.status, failure = x.aws.Respond()
+	}
+	return failure
+}
+
+// parse reads the request in the wire format that its headers show.
+func (x *exchange) parse(r *http.Request) *wire.Error {
+	x.isAWS = aws.IsRequest(r)
+	if x.isAWS {
+		return x.aws.Parse(r, x.account.reserveBody)
+	}
+	return x.request.Parse(r, x.account.reserveBody)
 }
 
 func (x *exchange) isWrite() bool {
@@ -145,15 +172,19 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		requestID: c.RequestID,
 		code:      codeOK,
 		action:    c.Action,
-		status:    http.StatusOK,
+		status:    x.status,
 		index:     c.Index,
 		stream:    c.Stream,
 		unread:    !x.request.BodyComplete,
 	}
 	fail := func(e *wire.Error) {
 		out.code = e.Code
-		out.status = e.Status
 		out.retryAfter = e.RetryAfter
+		if x.isAWS {
+			out.status = x.aws.Fail(e, out.requestID)
+			return
+		}
+		out.status = e.Status
 		x.response.Fail(format, e, out.requestID, r.Host)
 	}
 	if failure != nil {
@@ -245,6 +276,9 @@ func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *requestRes
 	values := []string{out.requestID, numbers[:len(index)], numbers[len(index):]}
 	h["X-Acs-Request-Id"] = values[0:1:1]
 	h["Content-Length"] = values[2:3:3]
+	if x.isAWS {
+		x.aws.SetHeaders(h, values[0:1:1])
+	}
 	if out.index > 0 {
 		h["X-Meridian-Index"] = values[1:2:2]
 	}

@@ -122,6 +122,7 @@ var moreFixtures = map[string]fixture{
 	"ListReplicatedKeys":   emptyFixture,
 	"DescribeKeys":         emptyFixture,
 	"DescribeFeatureLevel": emptyFixture,
+	"GenerateRandom":       func(testing.TB, *harness) params { return params{"NumberOfBytes": "16"} },
 	"ListTrustedRegions":   emptyFixture,
 	"DescribeCluster":      emptyFixture,
 	"DescribeKeyring":      emptyFixture,

@@ -65,7 +65,7 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 	cfg := Config{
 		Backend: h.testRegion, RegionID: h.id, Account: h.account, NodeID: "hz-1", Peers: h.peers,
 		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
-		Audit: h.newRecorder(tb),
+		Audit: h.newRecorder(tb), AWS: true,
 	}
 	for _, change := range changes {
 		change(&cfg)

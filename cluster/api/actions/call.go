@@ -24,6 +24,7 @@ type Call struct {
 	Body        []byte              // the rows of a batch action (see package batch), otherwise nil
 	Index       uint64              // log index for X-Meridian-Index; zero means the node's applied index
 	ReadOptions cluster.ReadOptions // the consistency that the request's headers ask for
+	Conventions Conventions         // set by another wire format
 	Response    *wire.Response
 	Stream      io.ReadCloser        // if set, replaces Response; the sender closes it
 	Denial      *access.Denial       // the permission that was denied, if any
@@ -37,7 +38,10 @@ type Call struct {
 
 	preconditions *storepb.Grounds // the state under which a user's write was authorized
 	batchView     *store.View      // if the call is an item of a batch: the view that all items share
-	hasProposed   bool             // Proposer has used the request's nonce
+	firstKey      *store.Key       // see FirstKey and LastKey
+	lastKey       *store.Key
+	lastResult    *storepb.Result
+	hasProposed   bool // Proposer has used the request's nonce
 	service       *Service
 	scratch       []byte
 	retired       [][]byte // outgrown scratch buffers that still have to be wiped

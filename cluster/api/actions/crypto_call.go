@@ -29,6 +29,7 @@ func newCryptoCall(c *Call) *CryptoCall {
 		cc.Response.Reset()
 		cc.Index = v.Index()
 		cc.Denial = nil
+		cc.firstKey = nil
 		cc.Record.Keys = cc.Record.Keys[:0]
 		return cc.work(cc, v)
 	}

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"regexp"
@@ -147,6 +148,8 @@ func (c *Call) LoadKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
 	if errors.Is(err, store.ErrKeyNotFound) {
 		return nil, c.ErrKeyNotFound(id.String())
 	}
+	c.firstKey = cmp.Or(c.firstKey, k)
+	c.lastKey = k
 	return k, err
 }
 
@@ -262,6 +265,21 @@ func (c *Call) ErrKeyNotFound(id string) *wire.Error {
 
 func (c *Call) errAliasNotFound(alias string) *wire.Error {
 	return wire.NewError(protocol.CodeForbiddenAliasNotFound, alias, c.Config().RegionID)
+}
+
+// FindPairVersion is like FindVersion for a key pair, and follows Conventions.FirstPairVersion.
+func (c *Call) FindPairVersion(v *store.View, k *store.Key, param string) (*store.Version, error) {
+	if !c.Conventions.FirstPairVersion {
+		return c.FindVersion(v, k.ID, param)
+	}
+	newestFirst, err := v.VersionList(k)
+	if err != nil {
+		return nil, err
+	}
+	if len(newestFirst) == 0 {
+		return nil, errVersionNotFound(k.ID, FirstVersionPlaceholder)
+	}
+	return v.Version(k.ID, newestFirst[len(newestFirst)-1].ID)
 }
 
 // FindVersion finds the key version whose ID is in the given parameter.

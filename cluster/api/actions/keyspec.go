@@ -12,7 +12,7 @@ const (
 	SpecRSA2048 = "RSA_2048"
 	SpecRSA3072 = "RSA_3072"
 	SpecECP256  = "EC_P256"
-	specECP256K = "EC_P256K"
+	SpecECP256K = "EC_P256K"
 	SpecSM2     = "EC_SM2"
 )
 
@@ -29,7 +29,7 @@ var KeySpecs = []keySpec{
 	{SpecRSA2048, crypto.AlgorithmRSA2048},
 	{SpecRSA3072, crypto.AlgorithmRSA3072},
 	{SpecECP256, crypto.AlgorithmECP256},
-	{specECP256K, crypto.AlgorithmECP256K},
+	{SpecECP256K, crypto.AlgorithmECP256K},
 	{SpecSM2, crypto.AlgorithmSM2},
 }
 

@@ -79,6 +79,7 @@ func (c *Call) ProposeWithoutNonce(
 		return nil, err
 	}
 	c.Index = result.CommandIndex
+	c.lastResult = result
 	return result, nil
 }
 

@@ -121,6 +121,9 @@ func CheckUsable(id *access.Identity, accessKeyID string, now time.Time) error {
 // checkTime parses the request's timestamp and checks that it is within NonceWindow of now. It returns a timestamp that
 // is outside the window together with the error.
 func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
+	if x.V4 {
+		return checkTimeV4(x.Claim.Timestamp, now)
+	}
 	name := "Timestamp"
 	if x.V3 {
 		name = "x-acs-date"

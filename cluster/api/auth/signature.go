@@ -37,6 +37,8 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 		return e.errSignature(x)
 	case x.V3 && !bodyMatchesHash(x):
 		return e.errBodyMismatch(x)
+	case id.Active && id.MinSignature == protocol.SignatureV3 && x.V4:
+		return errV4NotAllowed(id.AccessKeyID)
 	case id.Active && id.MinSignature == protocol.SignatureV3 && !x.V3:
 		return wire.NewError(protocol.CodeInvalidSignatureMethod,
 			"V1 with access key "+id.AccessKeyID, "V3")
@@ -46,16 +48,20 @@ func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time
 
 // verify reports whether the request's signature equals its MAC under the secret of id.
 func (e *signer) verify(x *wire.Request, id *access.Identity) bool {
-	kind := access.V1SHA256
+	var mac *access.MAC
 	equal := equalBase64
 	switch {
+	case x.V4:
+		mac = id.ScopedMAC(x.Claim.Scope)
+		equal = equalLowerHex
 	case x.V3:
-		kind = access.V3SHA256
+		mac = id.MAC(access.V3SHA256)
 		equal = equalHex
 	case x.Claim.SHA1:
-		kind = access.V1SHA1
+		mac = id.MAC(access.V1SHA1)
+	default:
+		mac = id.MAC(access.V1SHA256)
 	}
-	mac := id.MAC(kind)
 	defer mac.Release()
 	e.writeStringToSign(x, mac)
 	return equal(mac.Sum(e.sum[:0]), x.Claim.Signature)
@@ -63,21 +69,33 @@ func (e *signer) verify(x *wire.Request, id *access.Identity) bool {
 
 // writeStringToSign writes the request's string to sign to h, or collects it in e.text if h is nil.
 func (e *signer) writeStringToSign(x *wire.Request, h hash.Hash) {
-	if !x.V3 {
+	switch {
+	case x.V4:
+		e.digest.Reset()
+		e.begin(e.digest)
+		e.writeCanonicalV4(x)
+		e.begin(h)
+		e.writeV4(&x.Claim)
+	case x.V3:
+		e.digest.Reset()
+		e.begin(e.digest)
+		e.writeCanonical(x)
+		e.begin(h)
+		e.writeV3()
+	default:
 		e.begin(h)
 		e.writeV1(x)
-		return
 	}
-	e.digest.Reset()
-	e.begin(e.digest)
-	e.writeCanonical(x)
-	e.begin(h)
-	e.writeV3()
 }
 
 // errSignature returns SignatureDoesNotMatch with the string that verify has just signed. That string may contain a
 // plaintext, so the error must go only to the client.
 func (e *signer) errSignature(x *wire.Request) *wire.Error {
+	if x.V4 {
+		return errWithoutStringToSign(
+			"The signature does not match the request.",
+			"Check the secret access key, and that no proxy changes the Host header or the body.")
+	}
 	if e.written > MaxEchoedStringToSign {
 		return errWithoutStringToSign(
 			"The signature does not match the request. The string to sign is over 32 KiB and is not shown.",

@@ -50,13 +50,9 @@ func (e *signer) writeCanonical(x *wire.Request) {
 // writeV3 writes the string to sign of V3: the algorithm and the hash of the canonical request. The canonical request
 // must already have been written to e.digest.
 func (e *signer) writeV3() {
-	sum := e.digest.Sum(e.sum[:0])
 	e.writeRaw(wire.V3Algorithm)
 	e.writeRaw("\n")
-	if e.n+2*len(sum) > len(e.buf) {
-		e.flush()
-	}
-	e.n += hex.Encode(e.buf[e.n:], sum)
+	e.writeHex(e.digest.Sum(e.sum[:0]))
 	e.flush()
 }
 

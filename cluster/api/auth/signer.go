@@ -1,6 +1,9 @@
 package auth
 
-import "hash"
+import (
+	"encoding/hex"
+	"hash"
+)
 
 // unreserved is true for the bytes that percent-encoding leaves unchanged: A-Z a-z 0-9 - _ . ~ (RFC 3986 §2.3).
 var unreserved = func() (t [256]bool) {
@@ -65,6 +68,14 @@ func (e *signer) writeRaw(s string) {
 		e.n += n
 		s = s[n:]
 	}
+}
+
+// writeHex writes b in lower-case hex. b must be at most half as long as the buffer.
+func (e *signer) writeHex(b []byte) {
+	if e.n+2*len(b) > len(e.buf) {
+		e.flush()
+	}
+	e.n += hex.Encode(e.buf[e.n:], b)
 }
 
 // writeEscaped writes s percent-encoded, with upper-case hex digits.

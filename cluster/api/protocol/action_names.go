@@ -134,5 +134,6 @@ const (
 	ActionDescribeKeyUse       = "DescribeKeyUse"
 	ActionSearchAuditTrail     = "SearchAuditTrail"
 	ActionGetAuditCheckpoints  = "GetAuditCheckpoints"
+	ActionGenerateRandom       = "GenerateRandom"
 	ActionRecordReport         = "RecordReport"
 )

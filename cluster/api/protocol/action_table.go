@@ -298,5 +298,7 @@ var meridianActions = []Action{
 		Name: ActionGetAuditCheckpoints, Kind: KindRead,
 		Permissions: []Permission{{"meridian:GetAuditCheckpoints", ResourceAll}},
 	},
+	// It shares an existing permission, so that policies which cover random values cover this action too.
+	{Name: ActionGenerateRandom, Kind: KindCrypto, Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}}},
 	{Name: ActionRecordReport, Kind: KindWrite, Permissions: []Permission{{"kms:RecordReport", ResourceAll}}},
 }

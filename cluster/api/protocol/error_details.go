@@ -21,6 +21,10 @@ const (
 	ReasonInvalidCiphertext Reason = "InvalidCiphertext"
 	// ReasonInvalidAsymmetricCiphertext means that an asymmetric key could not decrypt CiphertextBlob.
 	ReasonInvalidAsymmetricCiphertext Reason = "InvalidAsymmetricCiphertext"
+	// ReasonIncorrectKey means that the request names another key than the one that encrypted CiphertextBlob.
+	ReasonIncorrectKey Reason = "IncorrectKey"
+	// ReasonWrongKeyType means that the key's spec or usage does not fit the action or its algorithm.
+	ReasonWrongKeyType Reason = "WrongKeyType"
 	// ReasonFeatureLevelTooLow means that the request needs a higher feature level than the region has.
 	ReasonFeatureLevelTooLow Reason = "FeatureLevelTooLow"
 	// ReasonVersionTooRecent means that a key cannot be rotated yet, because its newest version is too recent.

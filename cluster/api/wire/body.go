@@ -21,15 +21,25 @@ const (
 	initialBodyBytes = 4 << 10
 )
 
-// readBody reads the request body into x.Body and sets x.Rows. The body must be a form or, in a V3 request, the rows of
-// a migration. An empty body may have any content type.
-func (x *Request) readBody(reserve ReserveFunc) *Error {
+// readFormOrRows reads the request body into x.Body and sets x.Rows. The body must be a form or, in a V3 request, the
+// rows of a migration. An empty body may have any content type.
+func (x *Request) readFormOrRows(reserve ReserveFunc) *Error {
+	x.Rows = !x.BodyComplete && x.V3 && Header(x.HTTP, "Content-Type") == batch.ContentType
+	if err := x.ReadBody(x.bodyLimit(), reserve); err != nil {
+		return err
+	}
+	if len(x.Body) > 0 && !x.Rows && !HasContentType(x.HTTP, FormType) {
+		return Malformed("the body must be of type " + FormType)
+	}
+	return nil
+}
+
+// ReadBody reads a body of at most limit bytes into x.Body.
+func (x *Request) ReadBody(limit int, reserve ReserveFunc) *Error {
 	r := x.HTTP
 	if len(r.Header["Content-Encoding"]) > 0 {
 		return Malformed("Content-Encoding is not supported")
 	}
-	x.Rows = !x.BodyComplete && x.V3 && Header(r, "Content-Type") == batch.ContentType
-	limit := x.bodyLimit()
 	if err := reserve(x.Size()); err != nil {
 		return err
 	}
@@ -46,11 +56,8 @@ func (x *Request) readBody(reserve ReserveFunc) *Error {
 			return cmp.Or(reserve(x.Size()), Malformed("the body is incomplete"))
 		}
 	}
-	switch types := r.Header["Content-Type"]; {
-	case !fits():
+	if !fits() {
 		return errBodyOver(limit)
-	case len(x.Body) > 0 && !x.Rows && (len(types) != 1 || !isForm(types[0])):
-		return Malformed("the body must be of type " + FormType)
 	}
 	return nil
 }
@@ -123,8 +130,12 @@ func (x *Request) growBody(limit int, reserve ReserveFunc) *Error {
 	return nil
 }
 
-// isForm reports whether a Content-Type is FormType, ignoring case and media type parameters.
-func isForm(contentType string) bool {
-	media, _, _ := strings.Cut(contentType, ";")
-	return strings.EqualFold(strings.Trim(media, " \t"), FormType)
+// HasContentType reports whether r has exactly this Content-Type, ignoring case and media type parameters.
+func HasContentType(r *http.Request, mediaType string) bool {
+	types := r.Header["Content-Type"]
+	if len(types) != 1 {
+		return false
+	}
+	media, _, _ := strings.Cut(types[0], ";")
+	return strings.EqualFold(strings.Trim(media, " \t"), mediaType)
 }

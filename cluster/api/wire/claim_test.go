@@ -19,7 +19,7 @@ func TestParseAuthorization(t *testing.T) {
 		"ACS3-HMAC-SHA256 Credential=a,,SignedHeaders=b": "not Credential",
 	} {
 		var c Claim
-		algorithm, reason := c.parseAuthorization(header)
+		algorithm, reason := c.ParseAuthorization(header)
 		if algorithm != V3Algorithm || (reason == "") != (want == "") || !strings.Contains(reason, want) {
 			t.Errorf("%q: %q %q, want %q", header, algorithm, reason, want)
 		}

@@ -40,7 +40,7 @@ func (x *Request) readClaimV3(r *http.Request) *Error {
 				"parameter "+name+" is for V1 signatures, but the Authorization header is for V3")
 		}
 	}
-	algorithm, reason := c.parseAuthorization(r.Header["Authorization"][0])
+	algorithm, reason := c.ParseAuthorization(r.Header["Authorization"][0])
 	if reason == "" {
 		reason = x.checkSignedHeaders(r)
 	}
@@ -63,9 +63,9 @@ func Header(r *http.Request, key string) string {
 	return ""
 }
 
-// parseAuthorization parses "ALGORITHM Credential=ID,SignedHeaders=a;b,Signature=HEX" into c. It returns the algorithm
+// ParseAuthorization parses "ALGORITHM Credential=ID,SignedHeaders=a;b,Signature=HEX" into c. It returns the algorithm
 // and, if the rest is malformed, the reason.
-func (c *Claim) parseAuthorization(header string) (algorithm, reason string) {
+func (c *Claim) ParseAuthorization(header string) (algorithm, reason string) {
 	algorithm, rest, _ := strings.Cut(header, " ")
 	for rest != "" {
 		var part string
@@ -172,6 +172,16 @@ func HeaderKey(name string) (string, bool) {
 		return "X-Acs-Credentials-Provider", true
 	case "content-type":
 		return "Content-Type", true
+	case "x-amz-date":
+		return "X-Amz-Date", true
+	case "x-amz-target":
+		return "X-Amz-Target", true
+	case "content-length":
+		return "Content-Length", true
+	case "amz-sdk-invocation-id":
+		return "Amz-Sdk-Invocation-Id", true
+	case "amz-sdk-request":
+		return "Amz-Sdk-Request", true
 	}
 	for _, c := range []byte(name) {
 		switch {

@@ -14,6 +14,7 @@ import (
 type Request struct {
 	HTTP         *http.Request
 	V3           bool // the signature scheme is V3 rather than V1
+	V4           bool // the request is for the AWS API, and has AWS Signature Version 4
 	Format       Format
 	Claim        Claim
 	Params       Params
@@ -39,20 +40,29 @@ type Claim struct {
 	AccessKeyID, Signature, Nonce, Timestamp, Action, Version string
 
 	SHA1          bool   // V1: the HMAC uses SHA-1 rather than SHA-256
-	SignedHeaders string // V3: lower-case header names joined by semicolons, as sent
+	SignedHeaders string // V3 and V4: lower-case header names joined by semicolons, as sent
 	BodyHash      string // V3: x-acs-content-sha256
+	Scope         string // V4: DATE/REGION/SERVICE/aws4_request
 }
+
+// V4Algorithm is the only supported algorithm of AWS Signature Version 4.
+const V4Algorithm = "AWS4-HMAC-SHA256"
 
 // ReserveFunc reserves memory before a request's buffers grow to the given total size. An error rejects the request.
 type ReserveFunc func(bytes int) *Error
+
+// Begin attaches x, which must be new or wiped, to r. Only another wire format calls it, in place of Parse.
+func (x *Request) Begin(r *http.Request) {
+	x.HTTP = r
+	x.BodyComplete = r.ContentLength == 0
+}
 
 // Parse reads the parameters, the body and the claim of r. It does not verify the signature. It sets x.Format even on
 // failure, where possible, so that the error can be sent in the requested format. x must be new or wiped, and reserve
 // must not be nil.
 func (x *Request) Parse(r *http.Request, reserve ReserveFunc) *Error {
-	x.HTTP = r
+	x.Begin(r)
 	x.V3 = strings.HasPrefix(Header(r, "Authorization"), v3Prefix)
-	x.BodyComplete = r.ContentLength == 0
 	if r.Method != http.MethodGet && r.Method != http.MethodPost {
 		return NewError(protocol.CodeUnsupportedHTTPMethod, Truncate(r.Method))
 	}
@@ -75,7 +85,7 @@ func (x *Request) Parse(r *http.Request, reserve ReserveFunc) *Error {
 // readParams decodes the query and the form into sorted parameters. It decodes the query even if the body is rejected,
 // because the query may specify the format of the error.
 func (x *Request) readParams(reserve ReserveFunc) *Error {
-	bodyErr := x.readBody(reserve)
+	bodyErr := x.readFormOrRows(reserve)
 	query := x.HTTP.URL.RawQuery
 	form := x.Body
 	if x.Rows || bodyErr != nil {

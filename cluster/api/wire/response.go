@@ -39,16 +39,16 @@ func (r *Response) Begin(x *Request, xmlRoot string) {
 	r.reserve(MaxPooledBuffer - len(r.buf))
 	r.rows = xmlRoot == ""
 	if !r.rows {
-		r.beginDocument(x.Format == XML, xmlRoot)
+		r.BeginDocument(x.Format, xmlRoot)
 	}
 }
 
-// beginDocument wipes the buffer and writes the opening of an XML or JSON document.
-func (r *Response) beginDocument(xml bool, root string) {
+// BeginDocument wipes the buffer and writes the opening of an XML or JSON document. Only XML has a root element.
+func (r *Response) BeginDocument(format Format, root string) {
 	r.Wipe()
-	r.xml = xml
+	r.xml = format == XML
 	r.root = root
-	if xml {
+	if r.xml {
 		r.buf = append(r.buf, xmlProlog...)
 		r.buf = appendXMLOpen(r.buf, root)
 	}
@@ -60,14 +60,14 @@ func (r *Response) beginDocument(xml bool, root string) {
 func (r *Response) Finish(requestID string) {
 	if !r.rows {
 		r.Text("RequestId", requestID)
-		r.endDocument()
+		r.EndDocument()
 	}
 }
 
 // Fail replaces everything written so far with a complete error response.
 func (r *Response) Fail(format Format, e *Error, requestID, host string) {
 	const maxHost = 253 + len(".:65535")
-	r.beginDocument(format == XML, "Error")
+	r.BeginDocument(format, "Error")
 	r.Text("RequestId", requestID)
 	r.Text("HostId", host[:min(len(host), maxHost)])
 	r.Text("Code", e.Code)
@@ -77,7 +77,7 @@ func (r *Response) Fail(format Format, e *Error, requestID, host string) {
 		r.Number("HttpStatus", int64(e.Status))
 	}
 	r.writeErrorDetails(e.Details)
-	r.endDocument()
+	r.EndDocument()
 }
 
 // writeErrorDetails adds the object Details with the fields that are set, or nothing if none is.
@@ -102,7 +102,8 @@ func (r *Response) writeErrorDetails(d protocol.ErrorDetails) {
 	r.End()
 }
 
-func (r *Response) endDocument() {
+// EndDocument closes the document.
+func (r *Response) EndDocument() {
 	r.writeJSONToken("}")
 	r.endField(r.root)
 }
@@ -196,11 +197,22 @@ func (r *Response) End() {
 // each item. Write object items with Item and EndItem, and string items with ItemText. EndList closes the list.
 func (r *Response) List(outer, inner string) {
 	r.Object(outer)
+	r.Array(inner)
+}
+
+// Array opens a list without an enclosing object: {"name":[...]} in JSON. EndArray closes it.
+func (r *Response) Array(name string) {
 	if !r.xml {
-		r.beginField(inner)
+		r.beginField(name)
 		r.writeJSONToken("[")
 	}
-	r.openElements = append(r.openElements, inner)
+	r.openElements = append(r.openElements, name)
+}
+
+// EndArray closes the list that Array opened.
+func (r *Response) EndArray() {
+	r.pop()
+	r.writeJSONToken("]")
 }
 
 // Item opens an object as the next item of the current list. EndItem closes it.
@@ -224,8 +236,7 @@ func (r *Response) ItemText(value string) {
 
 // EndList closes the current list.
 func (r *Response) EndList() {
-	r.pop()
-	r.writeJSONToken("]")
+	r.EndArray()
 	r.End()
 }
 

@@ -3,7 +3,11 @@ package wire
 // BeginItem prepares r for the fields of one item of the response parent, which [Response.AppendItem] adds to parent.
 func (r *Response) BeginItem(parent *Response) {
 	r.reserve(MaxPooledBuffer - len(r.buf))
-	r.beginDocument(parent.xml, parent.root)
+	format := JSON
+	if parent.xml {
+		format = XML
+	}
+	r.BeginDocument(format, parent.root)
 }
 
 // FailItem replaces the fields of an item with an error.

@@ -102,7 +102,7 @@ func TestGoldenAnswers(t *testing.T) {
 		for _, form := range []string{"json", "xml"} {
 			t.Run(name+"."+form, func(t *testing.T) {
 				var a Response
-				a.beginDocument(form == "xml", "KMS")
+				a.BeginDocument(map[string]Format{"xml": XML}[form], "KMS")
 				write(&a)
 				got := finished(&a, "475f1620-b9d3-4d35-b5c6-3fbdd941423d")
 				golden(t, name+"."+form, got)
@@ -122,7 +122,7 @@ func TestGoldenAnswers(t *testing.T) {
 func TestGoldenErrors(t *testing.T) {
 	for _, form := range []string{"json", "xml"} {
 		var a Response
-		a.beginDocument(form == "xml", "KMS")
+		a.BeginDocument(map[string]Format{"xml": XML}[form], "KMS")
 		a.Text("Half", "an answer")
 		a.Fail(map[string]Format{"xml": XML}[form], NewError(protocol.CodeRejectedDisabled, "08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73"), "475f1620-b9d3-4d35-b5c6-3fbdd941423d", "kms.example.test:7101")
 		golden(t, "error."+form, a.buf)
@@ -136,7 +136,7 @@ func FuzzText(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		a := Response{}
-		a.beginDocument(false, "")
+		a.BeginDocument(JSON, "")
 		a.Text("T", text)
 		var fromJSON struct{ T string }
 		if err := json.Unmarshal(finished(&a, "id"), &fromJSON); err != nil {
@@ -145,7 +145,7 @@ func FuzzText(f *testing.F) {
 		if want := strings.ToValidUTF8(text, "\ufffd"); fromJSON.T != want && utf8.ValidString(text) {
 			t.Fatalf("JSON: %q came back as %q", text, fromJSON.T)
 		}
-		a.beginDocument(true, "R")
+		a.BeginDocument(XML, "R")
 		a.Text("T", text)
 		var fromXML struct{ T string }
 		if err := xml.Unmarshal(finished(&a, "id"), &fromXML); err != nil {

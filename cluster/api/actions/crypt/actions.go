@@ -24,6 +24,7 @@ func Actions() []actions.Action {
 		exportDataKeyAction,
 		generateAndExportDataKeyAction,
 		getRandomPasswordAction,
+		generateRandomAction,
 		getPublicKeyAction,
 		reEncryptAction,
 		actions.BatchOf(protocol.ActionBatchEncrypt, encryptAction),

@@ -63,8 +63,7 @@ func runWithPair(
 			return err
 		}
 		if usage != "" && p.key.Usage != usage {
-			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name,
-				"key "+p.key.ID.String()+" has usage "+p.key.Usage)
+			return errWrongKeyType(c, "key "+p.key.ID.String()+" has usage "+p.key.Usage)
 		}
 		return check(p)
 	})
@@ -118,12 +117,12 @@ func findPair(
 	}
 	algorithm := actions.AlgorithmOf(k.Spec)
 	if algorithm.Symmetric() {
-		return nil, errUnsupported(c, "key "+k.ID.String()+" has spec "+k.Spec)
+		return nil, errWrongKeyType(c, "key "+k.ID.String()+" has spec "+k.Spec)
 	}
 	if algorithm.Available() != nil {
 		return nil, errUnsupported(c, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
 	}
-	version, err := c.FindVersion(v, k.ID, versionParam)
+	version, err := c.FindPairVersion(v, k, versionParam)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +139,7 @@ func findPair(
 
 // errUnsupported rejects an operation that the key does not support. It uses the code that the action lists for this
 // case, or else InvalidParameter.
-func errUnsupported(c *actions.Call, reason string) error {
+func errUnsupported(c *actions.Call, reason string) *wire.Error {
 	for _, code := range []string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation} {
 		if slices.Contains(c.Action.Errors, code) {
 			return wire.NewError(code, c.Action.Name, reason)
@@ -151,6 +150,13 @@ func errUnsupported(c *actions.Call, reason string) error {
 		named = paramBlob
 	}
 	return wire.Invalid(named, reason)
+}
+
+// errWrongKeyType is like errUnsupported for a key whose spec or usage does not fit the action.
+func errWrongKeyType(c *actions.Call, reason string) *wire.Error {
+	e := errUnsupported(c, reason)
+	e.Details.Reason = protocol.ReasonWrongKeyType
+	return e
 }
 
 // schemeNames converts schemes to their names in the API.
@@ -168,7 +174,9 @@ func checkScheme[S interface {
 }](param string, chosen S, possible []S) error {
 	switch {
 	case !slices.Contains(possible, chosen):
-		return wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
+		e := wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
+		e.Details.Reason = protocol.ReasonWrongKeyType
+		return e
 	case chosen.Available() != nil:
 		return wire.Invalid(param, string(chosen)+" is not supported in FIPS-only mode")
 	}

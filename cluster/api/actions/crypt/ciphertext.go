@@ -114,6 +114,26 @@ func findDecryptionKey(
 	return k, cipher, err
 }
 
+// checkNamedKey checks that a parameter, if it was sent, names the key in the blob's header. It first checks the
+// permission on the key that the parameter names.
+func checkNamedKey(
+	cc *actions.CryptoCall, v *store.View, param string, blobKey *store.Key, permission protocol.Permission,
+) error {
+	if cc.Params.Value(param) == "" {
+		return nil
+	}
+	named, err := cc.FindKey(v, param, permission)
+	if err != nil {
+		return err
+	}
+	if named.ID != blobKey.ID {
+		e := wire.Invalid(param, "the ciphertext was encrypted under a different key")
+		e.Details.Reason = protocol.ReasonIncorrectKey
+		return e
+	}
+	return nil
+}
+
 // decryptBlob decrypts cc.Blob into scratch space. If that fails and the context has a legacy form, it tries that form
 // too.
 func decryptBlob(cc *actions.CryptoCall, cipher crypto.Cipher, context actions.RequestContext) ([]byte, error) {

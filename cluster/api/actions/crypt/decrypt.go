@@ -41,6 +41,11 @@ func handleDecrypt(ctx context.Context, c *actions.Call) (err error) {
 		if err != nil {
 			return err
 		}
+		if cc.Conventions.DecryptChecksKey {
+			if err := checkNamedKey(cc, v, actions.ParamKeyID, k, cc.Action.Permissions[0]); err != nil {
+				return err
+			}
+		}
 		if cc.IsDryRun() {
 			return actions.ErrDryRun()
 		}

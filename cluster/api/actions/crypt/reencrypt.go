@@ -83,7 +83,7 @@ func reEncrypt(cc *actions.CryptoCall, v *store.View) error {
 	if err != nil {
 		return err
 	}
-	if err := checkSource(cc, v, source, from); err != nil {
+	if err := checkNamedKey(cc, v, paramSourceKey, source, from); err != nil {
 		return err
 	}
 	destination, err := findSymmetricKey(cc, v, "DestinationKeyId", to)
@@ -99,22 +99,6 @@ func reEncrypt(cc *actions.CryptoCall, v *store.View) error {
 		cc.IsText = cc.Blob.Text
 	}
 	return encryptAndRespond(cc, v, destination)
-}
-
-// checkSource checks that SourceKeyId, if it was sent, names the key in the blob's header. It first checks the
-// permission on the key that SourceKeyId names.
-func checkSource(cc *actions.CryptoCall, v *store.View, source *store.Key, permission protocol.Permission) error {
-	if cc.Params.Value(paramSourceKey) == "" {
-		return nil
-	}
-	named, err := cc.FindKey(v, paramSourceKey, permission)
-	if err != nil {
-		return err
-	}
-	if named.ID != source.ID {
-		return wire.Invalid(paramSourceKey, "the ciphertext was encrypted under a different key")
-	}
-	return nil
 }
 
 // reEncryptFromPair re-encrypts a ciphertext that was encrypted with the public half of one of this region's keys.
@@ -176,7 +160,7 @@ func findSourcePair(
 			return err
 		}
 		if p.key.Usage != actions.UsageEncrypt {
-			return errUnsupported(cc.Call, "key "+p.key.ID.String()+" has usage "+p.key.Usage)
+			return errWrongKeyType(cc.Call, "key "+p.key.ID.String()+" has usage "+p.key.Usage)
 		}
 		if err := p.checkCiphertext(actions.ParamSourceAlgorithm, scheme, ciphertext); err != nil {
 			return err

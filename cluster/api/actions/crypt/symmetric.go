@@ -15,7 +15,7 @@ func checkSymmetricKey(cc *actions.CryptoCall, k *store.Key) error {
 	}
 	switch {
 	case !actions.IsSymmetric(k):
-		return errUnsupported(cc.Call, "key "+k.ID.String()+" has spec "+k.Spec)
+		return errWrongKeyType(cc.Call, "key "+k.ID.String()+" has spec "+k.Spec)
 	case k.Spec == actions.SpecSM4 && crypto.AlgorithmXSM4GCM.Available() != nil:
 		return errUnsupported(cc.Call, "keys of spec "+k.Spec+" are not supported in FIPS-only mode")
 	}

@@ -172,6 +172,10 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 		if k.Origin != actions.OriginKMS {
 			return errOrigin(c, k)
 		}
+		if c.Conventions.FirstPairVersion && !actions.IsSymmetric(k) {
+			return wire.NewError(
+				protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "this API uses only the first version of a key pair")
+		}
 		found = *k
 		region := c.Config().RegionID
 		rejection := replica.CheckPrimary(k.Replication, region)

@@ -38,6 +38,7 @@ type Config struct {
 	Bootstrap Bootstrap `key:"bootstrap"`
 	Cluster   Cluster   `key:"cluster"`
 	Access    Access    `key:"access"`
+	AWS       AWS       `key:"aws"`
 	Seal      Seal      `key:"seal"`
 	Limits    Limits    `key:"limits"`
 	Export    Export    `key:"export"`
@@ -61,6 +62,11 @@ type Node struct {
 type Region struct {
 	ID      string `key:"id" help:"name of the region, as in ARNs"`
 	Account string `key:"account" help:"number of the account that owns every key, as in ARNs"`
+}
+
+// AWS configures the AWS KMS API.
+type AWS struct {
+	Enabled bool `key:"enabled" help:"also serve the AWS KMS API at listen.api.address; its reads and cryptographic requests can be replayed for five minutes"`
 }
 
 // Listen holds the addresses that the server listens on.

@@ -69,6 +69,7 @@ func (s *server) openAPI() (err error) {
 		Peers:      peerRegions(cfg),
 		Identities: s.identities,
 		Audit:      s.audit,
+		AWS:        cfg.AWS.Enabled,
 		Limits: api.Limits{
 			Keys:                  cfg.Limits.Keys,
 			Aliases:               cfg.Limits.Aliases,

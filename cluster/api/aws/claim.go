@@ -1,0 +1,101 @@
+package aws
+
+import (
+	"net/http"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+// readClaim fills in the request's claim from its Signature Version 4 headers, and checks that the claim is complete.
+func (x *Exchange) readClaim(r *http.Request) *wire.Error {
+	c := &x.request.Claim
+	x.request.V4 = true
+	if len(r.Header["Authorization"]) == 0 {
+		return wire.Missing("Authorization")
+	}
+	algorithm, reason := c.ParseAuthorization(wire.Header(r, "Authorization"))
+	if algorithm != wire.V4Algorithm {
+		return wire.NewError(protocol.CodeIncompleteSignature, "the only supported algorithm is "+wire.V4Algorithm)
+	}
+	c.Timestamp = wire.Header(r, "X-Amz-Date")
+	c.Nonce = c.Signature // a write is applied once for each signature
+	if reason == "" {
+		reason = x.readScope()
+	}
+	if reason == "" {
+		reason = x.checkSignedHeaders(r)
+	}
+	switch {
+	case reason != "":
+		return wire.NewError(protocol.CodeIncompleteSignature, reason)
+	case len(r.Header["X-Amz-Security-Token"]) > 0:
+		failure := wire.NewError(protocol.CodeInvalidSecurityToken)
+		failure.Recommend = "Unset AWS_SESSION_TOKEN."
+		return failure
+	}
+	return nil
+}
+
+// readScope splits the credential, ACCESSKEY/DATE/REGION/SERVICE/aws4_request, and returns its problem or "".
+func (x *Exchange) readScope() string {
+	c := &x.request.Claim
+	c.AccessKeyID, c.Scope, _ = strings.Cut(c.AccessKeyID, "/")
+	date, rest, _ := strings.Cut(c.Scope, "/")
+	region, ending, _ := strings.Cut(rest, "/")
+	wantEnding := "kms/aws4_request"
+	if x.isSTS {
+		wantEnding = "sts/aws4_request"
+	}
+	switch {
+	case ending != wantEnding || region == "" || len(c.Scope) > maxScopeBytes:
+		return "Credential must have the form ACCESSKEY/DATE/REGION/" + wantEnding
+	case len(date) != len("20060102") || !strings.HasPrefix(c.Timestamp, date):
+		return "Credential must have the date of the header X-Amz-Date"
+	}
+	return ""
+}
+
+// maxScopeBytes is more than the scope of any region needs.
+const maxScopeBytes = 128
+
+// checkSignedHeaders returns the problem with the list of signed headers, or "". The names must be sorted and unique,
+// and must include the headers that decide what a request does.
+func (x *Exchange) checkSignedHeaders(r *http.Request) string {
+	missing := 3 // host, x-amz-date and x-amz-target
+	if x.isSTS {
+		missing = 2
+	}
+	previous := ""
+	for name := range strings.SplitSeq(x.request.Claim.SignedHeaders, ";") {
+		key, ok := wire.HeaderKey(name)
+		if !ok || name <= previous {
+			return "SignedHeaders must list lower-case header names in sorted order"
+		}
+		previous = name
+		if name == "host" || (key == "X-Amz-Date" || key == headerTarget) && len(r.Header[key]) == 1 {
+			missing--
+		}
+	}
+	if missing > 0 {
+		return "the headers host, x-amz-date and, for KMS, x-amz-target must each be sent once and signed"
+	}
+	return ""
+}
+
+// checkScopeRegion requires that the request was signed for this region. Clients take the region from a key's ARN, so a
+// request that names a replicated key by its ARN in another region may be signed for that region. A write may not,
+// because each region would apply it once.
+func (x *Exchange) checkScopeRegion() {
+	_, rest, _ := strings.Cut(x.request.Claim.Scope, "/")
+	region, _, _ := strings.Cut(rest, "/")
+	isKeysRegion := region == x.keyRegion || region == x.sourceRegion
+	if region == x.cfg.Region || isKeysRegion && !protocol.IsWrite(x.request.Claim.Action) {
+		return
+	}
+	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)
+	failure.Message = "The request is signed for the region " + wire.Truncate(region) + ", but this is " + x.cfg.Region + "."
+	failure.Recommend = "Set AWS_REGION=" + x.cfg.Region + "."
+	x.reject(failure)
+}

@@ -1,0 +1,123 @@
+package aws
+
+import (
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto/strictjson"
+)
+
+const (
+	fieldKeyID      = "KeyId"
+	fieldPlaintext  = "Plaintext"
+	fieldCiphertext = "CiphertextBlob"
+	fieldContext    = "EncryptionContext"
+	fieldAlgorithm  = "EncryptionAlgorithm"
+	fieldDryRun     = "DryRun"
+)
+
+// takeEncryptionAlgorithm returns the algorithm in a field by its AWS name and by Meridian's.
+func (x *Exchange) takeEncryptionAlgorithm(field string) (aws, native string) {
+	aws = x.takeOr(field, strictjson.String, symmetricDefault)
+	return aws, x.nativeName(encryptionAlgorithms, field, aws)
+}
+
+// translateCipher handles the fields that Encrypt and Decrypt share. The algorithm decides whether the request runs as
+// asymmetricAction instead.
+func (x *Exchange) translateCipher(asymmetricAction string) {
+	var scheme string
+	x.algorithm, scheme = x.takeEncryptionAlgorithm(fieldAlgorithm)
+	x.pass(fieldDryRun, strictjson.Boolean)
+	if x.algorithm == symmetricDefault {
+		x.pass(fieldContext, strictjson.Object)
+		return
+	}
+	x.runAs(protocol.KMSVersion, asymmetricAction)
+	x.set("Algorithm", scheme)
+	x.set(actions.ParamKeyVersionID, actions.FirstVersionPlaceholder)
+	context := x.takeOr(fieldContext, strictjson.Object, "{}")
+	if !isEmpty(strictjson.Field{Kind: strictjson.Object, Value: wire.UnsafeBytes(context)}) {
+		x.reject(wire.Invalid(fieldContext, "an asymmetric key cannot bind an encryption context"))
+	}
+}
+
+func translateEncrypt(x *Exchange) {
+	x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID)
+	x.passBlob(fieldPlaintext, fieldPlaintext)
+	x.translateCipher(protocol.ActionAsymmetricEncrypt)
+}
+
+func respondEncrypt(x *Exchange, native object, out *wire.Response) {
+	respondKeyID(x, native, out)
+	out.Text(fieldCiphertext, native.text(fieldCiphertext))
+	out.Text(fieldAlgorithm, x.algorithm)
+}
+
+func translateDecrypt(x *Exchange) {
+	x.keyRegion, _ = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
+	x.passBlob(fieldCiphertext, fieldCiphertext)
+	x.translateCipher(protocol.ActionAsymmetricDecrypt)
+}
+
+func respondDecrypt(x *Exchange, native object, out *wire.Response) {
+	respondKeyID(x, native, out)
+	plaintext := native.text(fieldPlaintext)
+	if x.call.Crypto.Blob.Text { // the other API returns a text as it was sent, and not as Base64
+		out.Base64(fieldPlaintext, wire.UnsafeBytes(plaintext))
+	} else {
+		out.Text(fieldPlaintext, plaintext)
+	}
+	out.Text(fieldAlgorithm, x.algorithm)
+}
+
+func translateReEncrypt(x *Exchange) {
+	x.keyRegion = x.passKey("DestinationKeyId", "DestinationKeyId")
+	x.sourceRegion, _ = x.passOptionalKey("SourceKeyId", "SourceKeyId")
+	x.passBlob(fieldCiphertext, fieldCiphertext)
+	x.pass("SourceEncryptionContext", strictjson.Object)
+	x.pass("DestinationEncryptionContext", strictjson.Object)
+	x.pass(fieldDryRun, strictjson.Boolean)
+	var scheme string
+	x.source, scheme = x.takeEncryptionAlgorithm(actions.ParamSourceAlgorithm)
+	if x.source != symmetricDefault {
+		x.set(actions.ParamSourceAlgorithm, scheme)
+		x.set("SourceKeyVersionId", actions.FirstVersionPlaceholder)
+	}
+	const destinationField = "DestinationEncryptionAlgorithm"
+	if algorithm := x.takeOr(destinationField, strictjson.String, symmetricDefault); algorithm != symmetricDefault {
+		x.reject(errUnsupported(destinationField+" "+wire.Truncate(algorithm), "the destination key must be symmetric"))
+	}
+}
+
+func respondReEncrypt(x *Exchange, native object, out *wire.Response) {
+	respondKeyID(x, native, out)
+	out.Text("SourceKeyId", x.keyARN(x.sourceRegion, x.call.FirstKey().ID))
+	out.Text(fieldCiphertext, native.text(fieldCiphertext))
+	out.Text(actions.ParamSourceAlgorithm, x.source)
+	out.Text("DestinationEncryptionAlgorithm", symmetricDefault)
+}
+
+func translateDataKey(x *Exchange) {
+	x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID)
+	x.pass(fieldContext, strictjson.Object)
+	x.pass(fieldDryRun, strictjson.Boolean)
+	hasSpec := x.pass("KeySpec", strictjson.String)
+	hasLength := x.pass("NumberOfBytes", strictjson.Number)
+	if hasSpec == hasLength {
+		x.reject(wire.Invalid("KeySpec", "the request must have either KeySpec or NumberOfBytes"))
+	}
+}
+
+func respondDataKey(x *Exchange, native object, out *wire.Response) {
+	respondKeyID(x, native, out)
+	out.Text(fieldCiphertext, native.text(fieldCiphertext))
+	if plaintext := native.text(fieldPlaintext); plaintext != "" {
+		out.Text(fieldPlaintext, plaintext)
+	}
+}
+
+func translateRandom(x *Exchange) { x.pass("NumberOfBytes", strictjson.Number) }
+
+func respondRandom(_ *Exchange, native object, out *wire.Response) {
+	out.Text(fieldPlaintext, native.text(fieldPlaintext))
+}

@@ -1,0 +1,175 @@
+package aws
+
+import (
+	"net/http"
+	"strings"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto/strictjson"
+)
+
+const (
+	headerTarget = "X-Amz-Target"
+	targetPrefix = "TrentService."
+	jsonType     = "application/x-amz-json-1.1"
+)
+
+// Values of the Content-Type header. All responses share them, so they must not be modified.
+var (
+	contentTypeJSON = []string{jsonType}
+	contentTypeXML  = []string{"text/xml"}
+)
+
+// Config describes the region that serves the API.
+type Config struct {
+	Enabled bool // otherwise every request gets an error that says so
+	Region  string
+	Account string // as in Meridian's own ARNs
+}
+
+// IsRequest reports whether a request is meant for the AWS API.
+func IsRequest(r *http.Request) bool {
+	return len(r.Header[headerTarget]) > 0 || strings.HasPrefix(wire.Header(r, "Authorization"), "AWS4-")
+}
+
+// Exchange translates one request and its response at a time. Call Parse, Translate and Respond in this order, or Fail
+// after any of them.
+type Exchange struct {
+	cfg     Config
+	account string // the account as AWS clients know it
+	request *wire.Request
+	call    *actions.Call
+	fields  []strictjson.Field // memory that is reused for the fields of requests and responses
+
+	state
+}
+
+// state is the part of an Exchange that belongs to one request.
+type state struct {
+	isSTS     bool
+	operation *operation
+	input     object
+	problem   *wire.Error // the first problem with the input or the action's response
+
+	keyRegion    string // the region in the ARN of the request's key, if that is not this region
+	sourceRegion string // the same for the source key of ReEncrypt
+	algorithm    string // the encryption or signing algorithm of the key
+	source       string // the encryption algorithm of the source key of ReEncrypt
+	offset       int    // of the first entry that a list operation returns
+	limit        int    // the maximum number of entries
+	skip         int    // entries of the action's page that precede offset
+
+	errorType string // set if the response is an error
+}
+
+// NewExchange returns an Exchange that works on request and call, which its owner wipes after each use.
+func NewExchange(cfg Config, request *wire.Request, call *actions.Call) *Exchange {
+	return &Exchange{cfg: cfg, account: protocol.AWSAccount(cfg.Account), request: request, call: call}
+}
+
+// Parse reads the body and the unverified claim of r.
+func (x *Exchange) Parse(r *http.Request, reserve wire.ReserveFunc) *wire.Error {
+	x.state = state{isSTS: len(r.Header[headerTarget]) == 0}
+	x.request.Begin(r)
+	if failure := x.checkEnvelope(r); failure != nil {
+		return failure
+	}
+	if failure := x.request.ReadBody(wire.MaxBodyBytes, reserve); failure != nil {
+		return failure
+	}
+	// An unknown operation is reported only to an authenticated caller, by Translate.
+	if x.isSTS {
+		x.operation = stsOperation(x.request.Body)
+	} else if name, ok := strings.CutPrefix(wire.Header(r, headerTarget), targetPrefix); ok {
+		x.operation = operations[name]
+	}
+	if x.operation != nil {
+		x.runAs(x.operation.version, x.operation.action)
+	}
+	return x.readClaim(r)
+}
+
+// checkEnvelope checks everything about a request that does not depend on its body or its signature.
+func (x *Exchange) checkEnvelope(r *http.Request) *wire.Error {
+	mediaType := jsonType
+	if x.isSTS {
+		mediaType = wire.FormType
+	}
+	switch {
+	case !x.cfg.Enabled:
+		return errUnsupported("The AWS API", "this node does not have the setting aws.enabled")
+	case r.TLS == nil:
+		return errUnsupported("The AWS API", "it is served only over TLS, because its requests can be replayed")
+	case r.Method != http.MethodPost || r.URL.Path != "/" && r.URL.Path != "" || r.URL.RawQuery != "":
+		return wire.Malformed("the AWS API takes only POST on the path /, without a query")
+	case !wire.HasContentType(r, mediaType):
+		return wire.Malformed("the body must be of type " + mediaType)
+	}
+	return nil
+}
+
+// runAs selects the action that serves the request.
+func (x *Exchange) runAs(version, action string) {
+	x.request.Claim.Version = version
+	x.request.Claim.Action = action
+}
+
+// Translate converts an authenticated request into an action and its parameters.
+func (x *Exchange) Translate() *wire.Error {
+	if x.operation == nil {
+		return x.errUnknownOperation()
+	}
+	x.call.Conventions = actions.Conventions{FirstPairVersion: true, DecryptChecksKey: true}
+	if !x.isSTS {
+		x.input = x.parseInput()
+		x.operation.translate(x)
+		x.rejectUnusedFields()
+		x.request.Params.Sort()
+	}
+	x.checkScopeRegion()
+	return x.problem
+}
+
+// Respond replaces the action's response with that of the AWS operation, and returns its HTTP status. The error is an
+// internal one.
+func (x *Exchange) Respond() (status int, _ *wire.Error) {
+	out := x.call.Response
+	// The copy is in scratch space, which is wiped like the response itself.
+	native := x.parseNative(append(x.call.Scratch(len(out.Bytes())), out.Bytes()...))
+	if x.isSTS {
+		out.BeginDocument(wire.XML, "GetCallerIdentityResponse")
+	} else {
+		out.BeginDocument(wire.JSON, "")
+	}
+	if x.operation.respond != nil {
+		x.operation.respond(x, native, out)
+	}
+	switch {
+	case x.problem != nil:
+		return 0, x.problem
+	case x.errorType != "":
+		return http.StatusBadRequest, nil
+	}
+	out.EndDocument()
+	return http.StatusOK, nil
+}
+
+// SetHeaders adds the headers of the AWS protocol to a response.
+func (x *Exchange) SetHeaders(h http.Header, requestID []string) {
+	h["X-Amzn-Requestid"] = requestID
+	h["Content-Type"] = contentTypeJSON
+	if x.isSTS {
+		h["Content-Type"] = contentTypeXML
+	} else if x.errorType != "" {
+		h["X-Amzn-Errortype"] = []string{x.errorType}
+	}
+}
+
+// reject records a problem with the request, unless an earlier one is already recorded.
+func (x *Exchange) reject(problem *wire.Error) {
+	if x.problem == nil {
+		x.problem = problem
+	}
+}

@@ -1,0 +1,175 @@
+package aws
+
+import (
+	"bytes"
+	"slices"
+	"unicode/utf8"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/crypto/strictjson"
+)
+
+// maxFields limits the fields of a request, and the fields or entries of any object or list in an action's response.
+const maxFields = 128
+
+// object holds the fields of a JSON object. They refer to buffers that are wiped after the request.
+type object []strictjson.Field
+
+// index returns the position of a field, or -1.
+func (o object) index(name string) int {
+	return slices.IndexFunc(o, func(f strictjson.Field) bool { return string(f.Name) == name })
+}
+
+// text returns the value of a field as described at [strictjson.Field], or "" if there is no such field.
+func (o object) text(name string) string {
+	if at := o.index(name); at >= 0 {
+		return wire.UnsafeString(o[at].Value)
+	}
+	return ""
+}
+
+func (x *Exchange) parser() strictjson.Parser {
+	return strictjson.Parser{Limit: maxFields, Buffer: x.call.Scratch}
+}
+
+// parseInput parses the body of a request. An empty body is an empty object.
+func (x *Exchange) parseInput() object {
+	body := x.request.Body
+	if len(body) == 0 {
+		return nil
+	}
+	if !utf8.Valid(body) {
+		x.reject(wire.Malformed("the body is not UTF-8"))
+		return nil
+	}
+	fields, err := x.parser().Object(x.fields[:0], body)
+	if err != nil {
+		x.reject(wire.Malformed("the body must be a JSON object (" + err.Reason + ", at byte " +
+			actions.Decimal(int64(err.Offset)) + ")"))
+		return nil
+	}
+	x.fields = fields
+	for i, field := range fields {
+		if name := wire.UnsafeString(field.Name); object(fields).index(name) < i {
+			x.reject(wire.Malformed("the field " + wire.Truncate(name) + " is given twice"))
+		}
+	}
+	return fields
+}
+
+var kindNames = map[strictjson.Kind]string{
+	strictjson.Boolean: "a boolean",
+	strictjson.Number:  "a number",
+	strictjson.String:  "a string",
+	strictjson.Object:  "an object",
+	strictjson.Array:   "a list",
+}
+
+// take removes a field from the input and returns its value, which is JSON text unless it is a string. found is false
+// if the field is absent, null or of the wrong kind.
+func (x *Exchange) take(name string, kind strictjson.Kind) (value string, found bool) {
+	at := x.input.index(name)
+	if at < 0 {
+		return "", false
+	}
+	field := x.input[at]
+	x.input = slices.Delete(x.input, at, at+1)
+	if field.Kind != kind {
+		if field.Kind != strictjson.Null {
+			x.reject(wire.Malformed(name + " must be " + kindNames[kind]))
+		}
+		return "", false
+	}
+	return wire.UnsafeString(field.Value), true
+}
+
+// takeOr is like take, and returns fallback for an absent field.
+func (x *Exchange) takeOr(name string, kind strictjson.Kind, fallback string) string {
+	if value, found := x.take(name, kind); found {
+		return value
+	}
+	return fallback
+}
+
+// takeRequired is like take for a field that must be present and not empty.
+func (x *Exchange) takeRequired(name string, kind strictjson.Kind) string {
+	value, _ := x.take(name, kind)
+	if value == "" {
+		x.reject(wire.Missing(name))
+	}
+	return value
+}
+
+// set adds a parameter of the action.
+func (x *Exchange) set(param, value string) {
+	x.request.Params = append(x.request.Params, wire.Param{Name: param, Value: value})
+}
+
+// pass makes a field, if it is present, the action's parameter of the same name. The action validates it.
+func (x *Exchange) pass(name string, kind strictjson.Kind) (found bool) {
+	value, found := x.take(name, kind)
+	if found {
+		x.set(name, value)
+	}
+	return found
+}
+
+// takeBlob takes a required field that holds bytes, and returns both its Base64 text and the bytes.
+func (x *Exchange) takeBlob(name string) (text string, decoded []byte) {
+	text = x.takeRequired(name, strictjson.String)
+	decoded, ok := actions.DecodeBase64(x.call.Scratch(len(text)/4*3), text)
+	if !ok {
+		x.reject(wire.Malformed(name + " is not Base64"))
+	}
+	return text, decoded
+}
+
+// passBlob makes a required field that holds bytes a parameter of the action. It checks the encoding, because Encrypt
+// would take invalid Base64 as a text.
+func (x *Exchange) passBlob(name, param string) {
+	text, _ := x.takeBlob(name)
+	x.set(param, text)
+}
+
+// unsupportedFields gives the reasons for which fields of the AWS API are rejected.
+var unsupportedFields = map[string]string{
+	"GrantTokens":                    reasonGrants,
+	"Policy":                         reasonPolicies,
+	"BypassPolicyLockoutSafetyCheck": reasonPolicies,
+	"MultiRegion":                    reasonReplicas,
+	"CustomKeyStoreId":               reasonKeyStores,
+	"XksKeyId":                       reasonKeyStores,
+	"Recipient":                      "attestation is not supported, and a plaintext response would defeat its purpose",
+}
+
+// rejectUnusedFields rejects the fields that the operation has not translated. A field may remain only if it is null,
+// or if it is a known option that is switched off: false or an empty list, as some SDKs send by default.
+func (x *Exchange) rejectUnusedFields() {
+	for _, field := range x.input {
+		name := wire.UnsafeString(field.Name)
+		reason, isKnown := unsupportedFields[name]
+		isOff := field.Kind == strictjson.Boolean && string(field.Value) == "false" || isEmpty(field)
+		switch {
+		case field.Kind == strictjson.Null, isKnown && isOff:
+		case isKnown:
+			x.reject(errUnsupported(name, reason))
+		default:
+			x.reject(wire.Invalid(wire.Truncate(name), "this request does not take such a field"))
+		}
+	}
+}
+
+// isEmpty reports whether a field is an empty list or object.
+func isEmpty(field strictjson.Field) bool {
+	isContainer := field.Kind == strictjson.Array || field.Kind == strictjson.Object
+	return isContainer && len(bytes.TrimSpace(field.Value[1:len(field.Value)-1])) == 0
+}
+
+// errUnsupported rejects a feature of the AWS API by its name.
+func errUnsupported(name, reason string) *wire.Error {
+	failure := wire.NewError(protocol.CodeUnsupportedOperation)
+	failure.Message = name + " is not supported: " + reason + "."
+	return failure
+}

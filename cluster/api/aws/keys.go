@@ -1,0 +1,192 @@
+package aws
+
+import (
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
+	"meridian/crypto/strictjson"
+	"meridian/store"
+)
+
+// The defaults of AWS, in days.
+const (
+	defaultPendingWindow  = "30"
+	defaultRotationPeriod = "365"
+)
+
+func translateKeyOnly(x *Exchange) { x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID) }
+
+// respondKeyID writes the ARN of the key that the action used. The Encryption SDK cannot decrypt if this is a bare id.
+func respondKeyID(x *Exchange, _ object, out *wire.Response) {
+	out.Text(fieldKeyID, x.keyARN(x.keyRegion, x.call.LastKey().ID))
+}
+
+func translateCreateKey(x *Exchange) {
+	x.pass("Description", strictjson.String)
+	x.pass("Tags", strictjson.Array)
+	oldSpec, hasOldSpec := x.take("CustomerMasterKeySpec", strictjson.String)
+	spec, hasSpec := x.take("KeySpec", strictjson.String)
+	switch {
+	case hasSpec && hasOldSpec && spec != oldSpec:
+		x.reject(wire.Invalid("CustomerMasterKeySpec", "it differs from KeySpec"))
+	case hasSpec:
+		x.set("KeySpec", x.nativeName(creatableSpecs, "KeySpec", spec))
+	case hasOldSpec:
+		x.set("KeySpec", x.nativeName(creatableSpecs, "CustomerMasterKeySpec", oldSpec))
+	}
+	if usage, found := x.take("KeyUsage", strictjson.String); found {
+		x.set("KeyUsage", x.nativeName(usages, "KeyUsage", usage))
+	}
+	switch origin := x.takeOr("Origin", strictjson.String, "AWS_KMS"); origin {
+	case "AWS_KMS":
+	case "EXTERNAL":
+		x.reject(errUnsupported("Origin EXTERNAL", reasonImport))
+	default:
+		x.reject(errUnsupported("Origin "+wire.Truncate(origin), reasonKeyStores))
+	}
+}
+
+func respondKeyMetadata(x *Exchange, _ object, out *wire.Response) {
+	k := x.call.LastKey()
+	state := x.call.KeyState(k)
+	out.Object("KeyMetadata")
+	out.Text("AWSAccountId", x.account)
+	out.Text(fieldKeyID, k.ID.String())
+	out.Text("Arn", x.keyARN(x.keyRegion, k.ID))
+	out.Text("Description", k.Description)
+	out.Text("KeyState", state.String())
+	out.Bool("Enabled", state == store.Enabled)
+	out.Text("KeyManager", "CUSTOMER")
+	out.Text("Origin", origins.awsName(k.Origin))
+	writeTime(out, "CreationDate", k.Created)
+	writeTime(out, "DeletionDate", k.DeleteAt)
+	writeTime(out, "ValidTo", k.MaterialExpires)
+	writeKeyType(k, out)
+	x.writeReplicas(k, out)
+	out.End()
+}
+
+// writeKeyType writes a key's spec and usage, and the algorithms with which this API can use the key.
+func writeKeyType(k *store.Key, out *wire.Response) {
+	out.Text("KeySpec", allSpecs.awsName(k.Spec))
+	out.Text("CustomerMasterKeySpec", allSpecs.awsName(k.Spec))
+	out.Text("KeyUsage", usages.awsName(k.Usage))
+	algorithm := actions.AlgorithmOf(k.Spec)
+	switch {
+	case k.Usage == actions.UsageSign:
+		writeAlgorithms(out, "SigningAlgorithms", signingAlgorithms, algorithm.SignatureSchemes())
+	case algorithm.Symmetric():
+		writeAlgorithms(out, "EncryptionAlgorithms", encryptionAlgorithms, []string{symmetricDefault})
+	default:
+		writeAlgorithms(out, "EncryptionAlgorithms", encryptionAlgorithms, algorithm.EncryptionSchemes())
+	}
+}
+
+func writeAlgorithms[Scheme ~string](out *wire.Response, field string, names nameTable, schemes []Scheme) {
+	out.Array(field)
+	for _, scheme := range schemes {
+		if name := names.awsName(string(scheme)); name != "" {
+			out.ItemText(name)
+		}
+	}
+	out.EndArray()
+}
+
+// writeReplicas writes whether a key has replicas, and where.
+func (x *Exchange) writeReplicas(k *store.Key, out *wire.Response) {
+	out.Bool("MultiRegion", k.Replication != nil)
+	if k.Replication == nil {
+		return
+	}
+	writeRegion := func(region string) {
+		out.Text("Arn", x.keyARN(region, k.ID))
+		out.Text("Region", region)
+	}
+	primary := k.Replication.PrimaryRegion
+	keyType := "REPLICA"
+	if primary == x.cfg.Region {
+		keyType = "PRIMARY"
+	}
+	out.Object("MultiRegionConfiguration")
+	out.Text("MultiRegionKeyType", keyType)
+	if primary != "" {
+		out.Object("PrimaryKey")
+		writeRegion(primary)
+		out.End()
+	}
+	out.Array("ReplicaKeys")
+	for _, region := range k.Replication.Regions {
+		if region != primary {
+			out.Item()
+			writeRegion(region)
+			out.EndItem()
+		}
+	}
+	out.EndArray()
+	out.End()
+}
+
+// writeTime writes a time as seconds since 1970, unless it is zero.
+func writeTime(out *wire.Response, field string, t time.Time) {
+	if !t.IsZero() {
+		out.Number(field, t.Unix())
+	}
+}
+
+func translateDeletion(x *Exchange) {
+	translateKeyOnly(x)
+	x.set("PendingWindowInDays", x.takeOr("PendingWindowInDays", strictjson.Number, defaultPendingWindow))
+}
+
+func respondDeletion(x *Exchange, native object, out *wire.Response) {
+	k := x.call.LastKey()
+	respondKeyID(x, native, out)
+	out.Text("KeyState", k.State.String())
+	writeTime(out, "DeletionDate", k.DeleteAt)
+	out.Number("PendingWindowInDays", x.call.IntParam("PendingWindowInDays"))
+}
+
+func translateDescription(x *Exchange) {
+	translateKeyOnly(x)
+	x.pass("Description", strictjson.String)
+}
+
+func translateEnableRotation(x *Exchange) {
+	translateKeyOnly(x)
+	x.set("EnableAutomaticRotation", "true")
+	x.set("RotationInterval", x.takeOr("RotationPeriodInDays", strictjson.Number, defaultRotationPeriod)+"d")
+}
+
+func translateDisableRotation(x *Exchange) {
+	translateKeyOnly(x)
+	x.set("EnableAutomaticRotation", "false")
+}
+
+func respondRotationStatus(x *Exchange, native object, out *wire.Response) {
+	const day = 24 * time.Hour
+	k := x.call.LastKey()
+	respondKeyID(x, native, out)
+	out.Bool("KeyRotationEnabled", k.RotationInterval > 0)
+	if k.RotationInterval > 0 {
+		out.Number("RotationPeriodInDays", int64(k.RotationInterval.Round(day)/day))
+		writeTime(out, "NextRotationDate", k.NextRotation)
+	}
+}
+
+func translateTag(x *Exchange) {
+	translateKeyOnly(x)
+	x.pass("Tags", strictjson.Array)
+}
+
+func translateUntag(x *Exchange) {
+	translateKeyOnly(x)
+	x.pass("TagKeys", strictjson.Array)
+}
+
+func translateSetAlias(x *Exchange) {
+	x.keyRegion = x.passKey("TargetKeyId", actions.ParamKeyID)
+	x.pass("AliasName", strictjson.String)
+}
+
+func translateDeleteAlias(x *Exchange) { x.pass("AliasName", strictjson.String) }

@@ -1,0 +1,105 @@
+package aws
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+// operation describes an operation of the AWS API.
+type operation struct {
+	version, action string // the action that serves it, unless translate selects another
+	// translate takes the operation's fields from the input, and sets the action's parameters.
+	translate func(x *Exchange)
+	// respond writes the operation's fields, given those of the action's response. It is nil if there are none.
+	respond func(x *Exchange, native object, out *wire.Response)
+}
+
+func kms(action string, translate func(*Exchange), respond func(*Exchange, object, *wire.Response)) *operation {
+	return &operation{protocol.KMSVersion, action, translate, respond}
+}
+
+// operations holds the operations of KMS, by name.
+var operations = map[string]*operation{
+	"Encrypt":         kms(protocol.ActionEncrypt, translateEncrypt, respondEncrypt),
+	"Decrypt":         kms(protocol.ActionDecrypt, translateDecrypt, respondDecrypt),
+	"ReEncrypt":       kms(protocol.ActionReEncrypt, translateReEncrypt, respondReEncrypt),
+	"GenerateDataKey": kms(protocol.ActionGenerateDataKey, translateDataKey, respondDataKey),
+	"GenerateDataKeyWithoutPlaintext": kms(
+		protocol.ActionGenerateDataKeyWithoutPlaintext, translateDataKey, respondDataKey),
+	"GenerateRandom": {protocol.MeridianVersion, protocol.ActionGenerateRandom, translateRandom, respondRandom},
+
+	"GetPublicKey": kms(protocol.ActionGetPublicKey, translatePublicKey, respondPublicKey),
+	"Sign":         kms(protocol.ActionAsymmetricSign, translateSign, respondSign),
+	"Verify":       kms(protocol.ActionAsymmetricVerify, translateVerify, respondVerify),
+
+	"CreateKey":            kms(protocol.ActionCreateKey, translateCreateKey, respondKeyMetadata),
+	"DescribeKey":          kms(protocol.ActionDescribeKey, translateKeyOnly, respondKeyMetadata),
+	"EnableKey":            kms(protocol.ActionEnableKey, translateKeyOnly, nil),
+	"DisableKey":           kms(protocol.ActionDisableKey, translateKeyOnly, nil),
+	"ScheduleKeyDeletion":  kms(protocol.ActionScheduleKeyDeletion, translateDeletion, respondDeletion),
+	"CancelKeyDeletion":    kms(protocol.ActionCancelKeyDeletion, translateKeyOnly, respondKeyID),
+	"UpdateKeyDescription": kms(protocol.ActionUpdateKeyDescription, translateDescription, nil),
+	"EnableKeyRotation":    kms(protocol.ActionUpdateRotationPolicy, translateEnableRotation, nil),
+	"DisableKeyRotation":   kms(protocol.ActionUpdateRotationPolicy, translateDisableRotation, nil),
+	"GetKeyRotationStatus": kms(protocol.ActionDescribeKey, translateKeyOnly, respondRotationStatus),
+	"RotateKeyOnDemand":    kms(protocol.ActionCreateKeyVersion, translateKeyOnly, respondKeyID),
+	"TagResource":          kms(protocol.ActionTagResource, translateTag, nil),
+	"UntagResource":        kms(protocol.ActionUntagResource, translateUntag, nil),
+
+	"CreateAlias": kms(protocol.ActionCreateAlias, translateSetAlias, nil),
+	"UpdateAlias": kms(protocol.ActionUpdateAlias, translateSetAlias, nil),
+	"DeleteAlias": kms(protocol.ActionDeleteAlias, translateDeleteAlias, nil),
+
+	"ListKeys":         kms(protocol.ActionListKeys, translateListKeys, respondListKeys),
+	"ListAliases":      kms(protocol.ActionListAliases, translateListAliases, respondListAliases),
+	"ListResourceTags": kms(protocol.ActionListResourceTags, translateListTags, respondListTags),
+}
+
+// Operations returns the sorted names of the KMS operations that are served.
+func Operations() []string { return slices.Sorted(maps.Keys(operations)) }
+
+// The reasons for which groups of operations and fields are not supported.
+const (
+	reasonGrants    = "Meridian has no grants; allow the action with meridian user grant or a key policy"
+	reasonPolicies  = "AWS policy documents cannot be used; manage the key's policy with meridian key policy"
+	reasonReplicas  = "replicate keys with meridian key replica add; this API can then use them"
+	reasonImport    = "import key material with meridian key import; this API can then use the key"
+	reasonKeyStores = "Meridian has no custom key stores"
+	reasonHMAC      = "Meridian has no HMAC keys"
+)
+
+// unsupportedOperations lists the other operations of AWS KMS, by the reason for which they are rejected.
+var unsupportedOperations = map[string]string{
+	reasonGrants:   "CreateGrant ListGrants ListRetirableGrants RetireGrant RevokeGrant",
+	reasonPolicies: "GetKeyPolicy ListKeyPolicies PutKeyPolicy",
+	reasonReplicas: "ReplicateKey UpdatePrimaryRegion",
+	reasonImport:   "DeleteImportedKeyMaterial GetParametersForImport ImportKeyMaterial",
+	reasonHMAC:     "GenerateMac VerifyMac",
+	reasonKeyStores: "ConnectCustomKeyStore CreateCustomKeyStore DeleteCustomKeyStore DescribeCustomKeyStores " +
+		"DisconnectCustomKeyStore UpdateCustomKeyStore",
+	"Meridian has no key agreement":                    "DeriveSharedSecret",
+	"Meridian does not generate data key pairs":        "GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext",
+	"list a key's versions with meridian key versions": "ListKeyRotations",
+}
+
+// errUnknownOperation rejects a request whose operation is not served.
+func (x *Exchange) errUnknownOperation() *wire.Error {
+	failure := wire.NewError(protocol.CodeInvalidActionNotFound)
+	if x.isSTS {
+		failure.Message = "Only GetCallerIdentity of STS version " + stsVersion + " is supported, without parameters."
+		return failure
+	}
+	target := wire.Header(x.request.HTTP, headerTarget)
+	name, isKMS := strings.CutPrefix(target, targetPrefix)
+	for reason, names := range unsupportedOperations {
+		if isKMS && slices.Contains(strings.Fields(names), name) {
+			return errUnsupported(name, reason)
+		}
+	}
+	failure.Message = "There is no operation " + wire.Truncate(target) + "."
+	return failure
+}

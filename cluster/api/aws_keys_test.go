@@ -1,0 +1,224 @@
+package api
+
+import (
+	"crypto/ecdsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestCiphertextsOpenThroughEitherAPI(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.raise(t)
+	key := h.newKey(t)
+	arn := awsARN(h.id, "key/"+key)
+	context := fields{"b": "<é>", "a": "1"}
+	encrypted := h.okAWS(t, "Encrypt", fields{"KeyId": key, "Plaintext": b64("one"), "EncryptionContext": context})
+	encrypted.has(t, params{"KeyId": arn, "EncryptionAlgorithm": "SYMMETRIC_DEFAULT"})
+	blob := encrypted.text("CiphertextBlob")
+	h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext.a": "1", "EncryptionContext.b": "<é>"}).
+		has(t, params{"Plaintext": b64("one")})
+	h.failsAWS(t, "InvalidCiphertextException", "Decrypt", fields{"CiphertextBlob": blob})
+
+	h.okAWS(t, "Decrypt", fields{"CiphertextBlob": h.encrypt(t, key, "two"), "EncryptionContext": fields{}}).
+		has(t, params{"KeyId": arn, "Plaintext": b64("two")})
+	const text = "a \"password\"\t\u2028"
+	blob = h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": text}).text("CiphertextBlob")
+	h.okAWS(t, "Decrypt", fields{"CiphertextBlob": blob}).has(t, params{"Plaintext": b64(text)})
+
+	other := h.newKey(t)
+	h.okAWS(t, "ReEncrypt", fields{"CiphertextBlob": blob, "DestinationKeyId": other, "SourceKeyId": arn}).
+		has(t, params{"SourceKeyId": arn, "KeyId": awsARN(h.id, "key/"+other)})
+}
+
+func TestAWSDecryptChecksTheNamedKey(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	other := h.newKey(t)
+	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+	blob := h.encrypt(t, key, "hello")
+	for ref, want := range map[string]string{
+		key:                       "",
+		"alias/pay":               "",
+		awsARN(h.id, "key/"+key):  "",
+		awsARN(h.id, "alias/pay"): "",
+		"arn:aws:kms:" + h.id + ":" + testAccount + ":key/" + key: "",
+		"arn:aws:kms:" + h.id + ":000000000001:key/" + key:        "NotFoundException",
+		awsARN("us-east-1", "key/"+key):                           "NotFoundException",
+		awsARN(h.id, "key/alias/pay"):                             "NotFoundException",
+		"health-check-dummy-key":                                  "NotFoundException",
+		other:                                                     "IncorrectKeyException",
+		"":                                                        "ValidationException",
+	} {
+		h.failsAWS(t, want, "Decrypt", fields{"CiphertextBlob": blob, "KeyId": ref})
+	}
+	// The other API has always ignored this parameter.
+	h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "KeyId": other})
+}
+
+func TestAWSKeyPairKeepsItsFirstVersion(t *testing.T) {
+	h := newHarness(t, Limits{})
+	created := h.okAWS(t, "CreateKey", fields{"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"})
+	key := created.text("KeyMetadata.KeyId")
+	before := h.okAWS(t, "GetPublicKey", fields{"KeyId": key})
+	if !strings.Contains(before.raw, `"KeySpec":"ECC_NIST_P256"`) || !strings.Contains(before.raw, `["ECDSA_SHA_256"]`) {
+		t.Error(before.raw)
+	}
+	public, err := x509.ParsePKIXPublicKey(unb64(t, before.text("PublicKey")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.failsAWS(t, "UnsupportedOperationException", "RotateKeyOnDemand", fields{"KeyId": key})
+	for range 3 {
+		h.clock.advance(time.Second)
+		h.ok(t, "CreateKeyVersion", params{"KeyId": key})
+	}
+	h.okAWS(t, "GetPublicKey", fields{"KeyId": key}).has(t, params{"PublicKey": before.text("PublicKey")})
+
+	message := strings.Repeat("m", 4096)
+	digest := sha256.Sum256([]byte(message))
+	request := fields{"KeyId": key, "SigningAlgorithm": "ECDSA_SHA_256", "Message": b64(message)}
+	signature := h.okAWS(t, "Sign", request).text("Signature")
+	if !ecdsa.VerifyASN1(public.(*ecdsa.PublicKey), digest[:], unb64(t, signature)) {
+		t.Error("the first public key does not verify the signature")
+	}
+	request["Message"] = b64(message + "m")
+	h.failsAWS(t, "ValidationException", "Sign", request)
+	request["Signature"] = signature
+	request["Message"] = b64(string(digest[:]))
+	h.failsAWS(t, "KMSInvalidSignatureException", "Verify", request)
+	request["MessageType"] = "DIGEST"
+	h.okAWS(t, "Verify", request)
+}
+
+func TestAWSUsesReplicasByTheirOtherARNs(t *testing.T) {
+	a, b := linkedPair(t, Limits{})
+	key := a.newKey(t)
+	a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+	a.ok(t, "ReplicateKey", params{"KeyId": key, "Region": b.id})
+	arn := strings.Replace(b.okAWS(t, "DescribeKey", fields{"KeyId": key}).text("KeyMetadata.Arn"), b.id, a.id, 1)
+	blob := a.okAWS(t, "Encrypt", fields{"KeyId": key, "Plaintext": b64("one")}).text("CiphertextBlob")
+	signedFor := func(region, operation string, f fields) reply {
+		return b.sendAWS(t, b.signV4(b.newAWSRequest(operation, f.json(t)), f.json(t), region, "kms"))
+	}
+	check := func() {
+		t.Helper()
+		// Clients such as SOPS sign for the region in the ARN, and expect that ARN back.
+		for _, region := range []string{a.id, b.id} {
+			signedFor(region, "Decrypt", fields{"KeyId": arn, "CiphertextBlob": blob}).
+				has(t, params{"KeyId": arn, "Plaintext": b64("one")})
+		}
+		signedFor(a.id, "DescribeKey", fields{"KeyId": strings.Replace(arn, "key/"+key, "alias/pay", 1)}).
+			has(t, params{"KeyMetadata.Arn": arn})
+	}
+	check()
+	b.okAWS(t, "DescribeKey", fields{"KeyId": key}).has(t, params{
+		"KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType": "REPLICA",
+		"KeyMetadata.MultiRegionConfiguration.PrimaryKey.Arn":     arn,
+	})
+	for operation, f := range map[string]fields{
+		"DisableKey": {"KeyId": arn},
+		"Decrypt":    {"CiphertextBlob": blob},
+		"Encrypt":    {"KeyId": strings.Replace(arn, key, b.newKey(t), 1), "Plaintext": "AA=="},
+	} {
+		if r := signedFor(a.id, operation, f); r.code != "InvalidSignatureException" {
+			t.Errorf("%s signed for another region: %s", operation, r.raw)
+		}
+	}
+	b.failsAWS(t, "InvalidCiphertextException", "Decrypt", fields{"CiphertextBlob": a.encrypt(t, a.newKey(t), "x")})
+	a.down.Store(true)
+	b.ok(t, "UpdatePrimaryRegion", params{"KeyId": key, "Region": b.id, "Lost": a.id})
+	check()
+}
+
+func TestAWSListsFollowTheirMarkers(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	var want []string
+	for i := range 103 {
+		want = append(want, fmt.Sprintf("alias/a%03d", i))
+		h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": want[i]})
+	}
+	for _, limits := range [][]int{{1000}, {100}, {7, 50}, {103}} {
+		var got []string
+		request := fields{}
+		for page := 0; ; page++ {
+			limit := limits[page%len(limits)]
+			request["Limit"] = limit
+			r := h.okAWS(t, "ListAliases", request)
+			aliases := r.body["Aliases"].([]any)
+			if len(aliases) == 0 || len(aliases) > limit {
+				t.Fatalf("%d aliases for the limit %d", len(aliases), limit)
+			}
+			for _, alias := range aliases {
+				got = append(got, alias.(map[string]any)["AliasName"].(string))
+			}
+			if r.body["Truncated"] != true {
+				break
+			}
+			request["Marker"] = r.text("NextMarker")
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("limits %v: %v", limits, got)
+		}
+	}
+	h.failsAWS(t, "ValidationException", "ListKeys", fields{"Limit": 1001})
+	h.failsAWS(t, "ValidationException", "ListKeys", fields{"Limit": 0})
+	h.failsAWS(t, "InvalidMarkerException", "ListKeys", fields{"Marker": "-1"})
+	if r := h.okAWS(t, "ListKeys", fields{"Marker": "2147483647"}); r.raw != `{"Keys":[],"Truncated":false}` {
+		t.Error(r.raw)
+	}
+}
+
+func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
+	const unsupported, invalid, malformed = "UnsupportedOperationException", "ValidationException", "SerializationException"
+	h := newHarness(t, Limits{})
+	h.raise(t)
+	keys := strings.NewReplacer("KEY", h.newKey(t), "PAIR", h.sharedKey(t, "RSA_2048", usageEncrypt))
+	for _, tc := range []struct{ operation, body, errorType, named string }{
+		{"CreateGrant", `{}`, unsupported, "CreateGrant"},
+		{"Encrypt2", `{}`, "UnknownOperationException", "Encrypt2"},
+		{"CreateKey", `{"Policy":"{}"}`, unsupported, "Policy"},
+		{"CreateKey", `{"MultiRegion":true}`, unsupported, "MultiRegion"},
+		{"CreateKey", `{"Origin":"EXTERNAL"}`, unsupported, "EXTERNAL"},
+		{"CreateKey", `{"KeySpec":"HMAC_256"}`, unsupported, "HMAC_256"},
+		{"CreateKey", `{"KeySpec":"RSA_2048","CustomerMasterKeySpec":"RSA_3072"}`, invalid, "CustomerMasterKeySpec"},
+		{"CreateKey", `{"MultiRegion":false,"BypassPolicyLockoutSafetyCheck":false,"Policy":null}`, "", "KeyMetadata"},
+		{"CreateKey", `{"Descripton":"a"}`, invalid, "Descripton"},
+		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":[ ]}`, "", "KeyMetadata"},
+		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":["a"]}`, unsupported, "GrantTokens"},
+		{"DescribeKey", `{"KeyId":"KEY","KeyId":"PAIR"}`, malformed, "twice"},
+		{"DescribeKey", `{"KeyId":7}`, malformed, "KeyId"},
+		{"DescribeKey", `{"KeyId":"` + "\xff" + `"}`, malformed, "UTF-8"},
+		{"DescribeKey", `{"KeyId":`, malformed, "JSON"},
+		{"DescribeKey", ``, invalid, "KeyId"},
+		{"DisableKey", `{"KeyId":"KEY","Scope":"all"}`, invalid, "Scope"},
+		{"DisableKey", `{"KeyId":"alias/a"}`, "InvalidArnException", "alias"},
+		{"CreateAlias", `{"AliasName":"a","TargetKeyId":"KEY"}`, "InvalidAliasNameException", "AliasName"},
+		{"EnableKeyRotation", `{"KeyId":"KEY","RotationPeriodInDays":731}`, invalid, "730"},
+		{"GenerateDataKey", `{"KeyId":"KEY","KeySpec":"AES_256","Recipient":{"a":"b"}}`, unsupported, "Recipient"},
+		{"GenerateDataKey", `{"KeyId":"KEY","KeySpec":"AES_256","NumberOfBytes":8}`, invalid, "either"},
+		{"Encrypt", `{"KeyId":"KEY","Plaintext":"not Base64"}`, malformed, "Plaintext"},
+		{"Encrypt", `{"KeyId":"KEY","Plaintext":"` + b64(strings.Repeat("x", 4096)) + `"}`, "", "CiphertextBlob"},
+		{"Encrypt", `{"KeyId":"KEY","Plaintext":"` + b64(strings.Repeat("x", 4097)) + `"}`, invalid, "4096"},
+		{"Encrypt", `{"KeyId":"KEY","Plaintext":"AA==","DryRun":true}`, "DryRunOperationException", ""},
+		{"Encrypt", `{"KeyId":"PAIR","Plaintext":"AA=="}`, "InvalidKeyUsageException", "RSA_2048"},
+		{"Encrypt", `{"KeyId":"KEY","Plaintext":"AA==","EncryptionAlgorithm":"RSAES_OAEP_SHA_1"}`,
+			"InvalidKeyUsageException", "spec"},
+		{"Encrypt", `{"KeyId":"PAIR","Plaintext":"AA==","EncryptionAlgorithm":"RSAES_OAEP_SHA_1",` + awsContext + `}`,
+			invalid, "EncryptionContext"},
+		{"Sign", `{"KeyId":"PAIR","Message":"AA==","SigningAlgorithm":"ECDSA_SHA_384"}`, unsupported, "ECDSA_SHA_384"},
+		{"Sign", `{"KeyId":"PAIR","Message":"AA==","SigningAlgorithm":"RSASSA_PSS_SHA_256"}`, "InvalidKeyUsageException", "usage"},
+		{"ListKeys", "{" + strings.Repeat(" ", 64<<10-2) + "}", "", "Keys"},
+		{"ListKeys", "{" + strings.Repeat(" ", 64<<10-1) + "}", invalid, "64 KiB"},
+	} {
+		r := h.sendAWS(t, h.signedAWSRequest(tc.operation, keys.Replace(tc.body)))
+		if r.code != tc.errorType || !strings.Contains(r.raw, tc.named) {
+			t.Errorf("%s %.80s: %s, want %q and a mention of %s", tc.operation, tc.body, r.raw, tc.errorType, tc.named)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/aws"
+	"meridian/cluster/api/protocol"
+)
+
+// parityCase is one request in both APIs. In both forms, KEY, VERSION, ALIAS, BLOB and SIGNATURE stand for the values
+// of a key that is created for each call.
+type parityCase struct {
+	operation, body string
+	action, params  string // the parameters are separated by spaces
+	key             string // the kind of key: see newParityKey
+}
+
+const (
+	awsContext    = `"EncryptionContext":{"app":"pay"}`
+	nativeContext = ` EncryptionContext={"app":"pay"}`
+	awsSigning    = `"KeyId":"KEY","Message":"aGVsbG8=","SigningAlgorithm":"ECDSA_SHA_256"`
+	nativeSigning = "KeyId=KEY KeyVersionId=VERSION Algorithm=ECDSA_SHA_256 Digest=" + testDigest
+	awsOAEP       = `"KeyId":"KEY","EncryptionAlgorithm":"RSAES_OAEP_SHA_256"`
+	nativeOAEP    = "KeyId=KEY KeyVersionId=VERSION Algorithm=RSAES_OAEP_SHA_256"
+	parityTags    = `[{"TagKey":"a","TagValue":"b"}]`
+)
+
+var parityCases = []parityCase{
+	{"Encrypt", `"KeyId":"ALIAS","Plaintext":"AA==",` + awsContext, "Encrypt", "KeyId=ALIAS Plaintext=AA==" + nativeContext, ""},
+	{"Encrypt", `"KeyId":"` + awsARN(testRegionID, "key/KEY") + `","Plaintext":"AA==","DryRun":true`,
+		"Encrypt", "KeyId=" + kmsARN + "key/KEY Plaintext=AA== DryRun=true", ""},
+	{"Encrypt", `"KeyId":"KEY","Plaintext":"AA=="`, "Encrypt", "KeyId=KEY Plaintext=AA==", "Disabled"},
+	{"Encrypt", awsOAEP + `,"Plaintext":"AA=="`, "AsymmetricEncrypt", nativeOAEP + " Plaintext=AA==", "RSA"},
+	{"Decrypt", `"KeyId":"KEY","CiphertextBlob":"BLOB",` + awsContext, "Decrypt", "CiphertextBlob=BLOB" + nativeContext, ""},
+	{"Decrypt", awsOAEP + `,"CiphertextBlob":"BLOB"`, "AsymmetricDecrypt", nativeOAEP + " CiphertextBlob=BLOB", "RSA"},
+	{"ReEncrypt", `"CiphertextBlob":"BLOB","DestinationKeyId":"KEY","Source` + awsContext[1:],
+		"ReEncrypt", "CiphertextBlob=BLOB DestinationKeyId=KEY Source" + nativeContext[1:], ""},
+	{"GenerateDataKey", `"KeyId":"KEY","KeySpec":"AES_256",` + awsContext, "GenerateDataKey", "KeyId=KEY" + nativeContext, ""},
+	{"GenerateDataKeyWithoutPlaintext", `"KeyId":"KEY","NumberOfBytes":8,` + awsContext,
+		"GenerateDataKeyWithoutPlaintext", "KeyId=KEY NumberOfBytes=8" + nativeContext, ""},
+	{"GenerateRandom", `"NumberOfBytes":8`, "GenerateRandom", "NumberOfBytes=8", ""},
+	{"GetPublicKey", `"KeyId":"KEY"`, "GetPublicKey", "KeyId=KEY KeyVersionId=VERSION", "EC"},
+	{"Sign", awsSigning, "AsymmetricSign", nativeSigning, "EC"},
+	{"Verify", awsSigning + `,"Signature":"SIGNATURE"`, "AsymmetricVerify", nativeSigning + " Value=SIGNATURE", "EC"},
+	{"CreateKey", `"KeySpec":"ECC_NIST_P256","Tags":` + parityTags, "CreateKey", "KeySpec=EC_P256 Tags=" + parityTags, ""},
+	{"DescribeKey", `"KeyId":"ALIAS"`, "DescribeKey", "KeyId=ALIAS", ""},
+	{"EnableKey", `"KeyId":"KEY"`, "EnableKey", "KeyId=KEY", "Disabled"},
+	{"DisableKey", `"KeyId":"KEY"`, "DisableKey", "KeyId=KEY", ""},
+	{"ScheduleKeyDeletion", `"KeyId":"KEY"`, "ScheduleKeyDeletion", "KeyId=KEY PendingWindowInDays=30", ""},
+	{"CancelKeyDeletion", `"KeyId":"KEY"`, "CancelKeyDeletion", "KeyId=KEY", "PendingDeletion"},
+	{"UpdateKeyDescription", `"KeyId":"KEY","Description":"a"`, "UpdateKeyDescription", "KeyId=KEY Description=a", ""},
+	{"EnableKeyRotation", `"KeyId":"KEY","RotationPeriodInDays":90`,
+		"UpdateRotationPolicy", "KeyId=KEY EnableAutomaticRotation=true RotationInterval=90d", ""},
+	{"DisableKeyRotation", `"KeyId":"KEY"`, "UpdateRotationPolicy", "KeyId=KEY EnableAutomaticRotation=false", ""},
+	{"GetKeyRotationStatus", `"KeyId":"KEY"`, "DescribeKey", "KeyId=KEY", ""},
+	{"RotateKeyOnDemand", `"KeyId":"KEY"`, "CreateKeyVersion", "KeyId=KEY", ""},
+	{"TagResource", `"KeyId":"KEY","Tags":` + parityTags, "TagResource", "KeyId=KEY Tags=" + parityTags, ""},
+	{"UntagResource", `"KeyId":"KEY","TagKeys":["a"]`, "UntagResource", `KeyId=KEY TagKeys=["a"]`, ""},
+	{"ListResourceTags", `"KeyId":"KEY"`, "ListResourceTags", "KeyId=KEY", ""},
+	{"CreateAlias", `"TargetKeyId":"KEY","AliasName":"ALIAS-2"`, "CreateAlias", "KeyId=KEY AliasName=ALIAS-2", ""},
+	{"UpdateAlias", `"TargetKeyId":"KEY","AliasName":"ALIAS"`, "UpdateAlias", "KeyId=KEY AliasName=ALIAS", ""},
+	{"DeleteAlias", `"AliasName":"ALIAS"`, "DeleteAlias", "AliasName=ALIAS", ""},
+	{"ListKeys", ``, "ListKeys", "", ""},
+	{"ListAliases", ``, "ListAliases", "", ""},
+	{"ListAliases", `"KeyId":"KEY"`, "ListAliasesByKeyId", "KeyId=KEY", ""},
+}
+
+// newParityKey creates a key with an alias, and returns the placeholders of parityCase, each followed by its value. kind
+// is RSA, EC, the state of a symmetric key, or empty for an enabled one.
+func (h *harness) newParityKey(t *testing.T, kind string) []string {
+	var key, blob, signature string
+	switch kind {
+	case "RSA":
+		p := h.pair(t, "RSA_2048", usageEncrypt, "RSAES_OAEP_SHA_256")
+		key = p["KeyId"]
+		blob = h.ok(t, "AsymmetricEncrypt", with(p, "Plaintext", "AA==")).text("CiphertextBlob")
+	case "EC":
+		p := h.pair(t, "EC_P256", usageSign, "ECDSA_SHA_256")
+		key = p["KeyId"]
+		signature = h.ok(t, "AsymmetricSign", with(p, "Digest", testDigest)).text("Value")
+	default:
+		key = h.newKey(t)
+		blob = h.encrypt(t, key, "hello", "EncryptionContext", `{"app":"pay"}`)
+	}
+	alias := freshAlias()
+	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": alias})
+	h.moveTo(t, key, kind)
+	return []string{"KEY", key, "ALIAS", alias, "VERSION", h.newestVersion(t, key), "BLOB", blob, "SIGNATURE", signature}
+}
+
+var variableParts = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|alias/conformance-\d+`)
+
+// comparableRecords returns the audit records of a request, without the parts that differ between any two requests.
+func (h *harness) comparableRecords(t *testing.T, r reply, key string) string {
+	var records []auditRecord
+	for _, record := range auditRecordsOf(t, h.server, r) {
+		record.Raw = ""
+		record.Command = ""
+		records = append(records, record)
+	}
+	text, err := json.Marshal(records)
+	if err != nil || len(records) == 0 {
+		t.Fatalf("%d records of %s: %v", len(records), r.raw, err)
+	}
+	return variableParts.ReplaceAllString(strings.ReplaceAll(string(text), key, "KEY"), "*")
+}
+
+func TestBothAPIsDecideAndAuditAlike(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t, deny("kms:*", "*"))
+	untested := aws.Operations()
+	for _, tc := range parityCases {
+		untested = slices.DeleteFunc(untested, func(name string) bool { return name == tc.operation })
+		t.Run(tc.operation+" as "+tc.action, func(t *testing.T) {
+			var permissions []string
+			for _, permission := range entry(tc.action).Permissions {
+				permissions = append(permissions, permission.Action)
+			}
+			needed := strings.Join(permissions, " ")
+			all := allow("kms:*", "*")
+			u.may(t, all)
+			if tc.compare(t, h, u) {
+				t.Error("the call is denied although everything is allowed")
+			}
+			u.may(t, all, deny(needed, "*"))
+			if !tc.compare(t, h, u) {
+				t.Errorf("a Deny of %s is avoided", needed)
+			}
+			for _, policy := range [][]string{
+				{allow(needed, "*")},
+				{all, deny("kms:*", kmsARN+"key/*")},
+				{all, deny("kms:*", "*", when("StringEquals", "kms:EncryptionContext:app", "pay"))},
+			} {
+				u.may(t, policy...)
+				tc.compare(t, h, u)
+			}
+		})
+	}
+	if len(untested) > 0 {
+		t.Errorf("no case for %v", untested)
+	}
+}
+
+// compare sends the request through both APIs as the user u, requires the same decision and audit records, and reports
+// whether it was denied.
+func (tc parityCase) compare(t *testing.T, root, u *harness) (denied bool) {
+	t.Helper()
+	values := root.newParityKey(t, tc.key)
+	p := params{}
+	for pair := range strings.FieldsSeq(strings.NewReplacer(values...).Replace(tc.params)) {
+		name, value, _ := strings.Cut(pair, "=")
+		p[name] = value
+	}
+	native := u.call(t, tc.action, p)
+	want := root.comparableRecords(t, native, values[1])
+
+	values = root.newParityKey(t, tc.key)
+	body := strings.NewReplacer(values...).Replace(fmt.Sprintf("{%s}", tc.body))
+	translated := u.sendAWS(t, u.signedAWSRequest(tc.operation, body))
+	if got := root.comparableRecords(t, translated, values[1]); got != want {
+		t.Errorf("audit records through the AWS API:\n%s\nwant:\n%s", got, want)
+	}
+	denied = native.code == protocol.CodeForbiddenNoPermission || native.code == protocol.CodeAccessDeniedError
+	if denied != (translated.code == "AccessDeniedException") || (native.code == "") != (translated.code == "") {
+		t.Errorf("the AWS API responds with %s, and the other with %s", translated.raw, native.raw)
+	}
+	return denied
+}

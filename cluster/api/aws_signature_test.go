@@ -1,0 +1,171 @@
+package api
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAWSAuthentication(t *testing.T) {
+	const invalid, incomplete = "InvalidSignatureException", "IncompleteSignatureException"
+	h := newHarness(t, Limits{})
+	header := func(name, value string) func(*http.Request) {
+		return func(r *http.Request) { r.Header.Set(name, value) }
+	}
+	dated := func(d time.Duration) func(*http.Request) {
+		return header("X-Amz-Date", h.clock.now().Add(d).Format("20060102T150405Z"))
+	}
+	replace := func(old, new string) func(*http.Request) {
+		return func(r *http.Request) {
+			r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), old, new, 1))
+		}
+	}
+	for name, tc := range map[string]struct {
+		beforeSigning, afterSigning func(*http.Request)
+		want                        string
+	}{
+		"spaces in a header": {beforeSigning: header("X-Amz-User-Agent", "a   b  c")},
+		"five minutes early": {beforeSigning: dated(5 * time.Minute)},
+		"five minutes late":  {beforeSigning: dated(-5 * time.Minute)},
+		"too early":          {beforeSigning: dated(5*time.Minute + time.Second), want: invalid},
+		"too late":           {beforeSigning: dated(-5*time.Minute - time.Second), want: invalid},
+		"malformed date":     {beforeSigning: header("X-Amz-Date", "20261124T08"), want: incomplete},
+		"session token":      {beforeSigning: header("X-Amz-Security-Token", "a"), want: "UnrecognizedClientException"},
+		"another host":       {beforeSigning: func(r *http.Request) { r.Host = "other.test" }, want: "ValidationException"},
+		"changed operation":  {afterSigning: header("X-Amz-Target", "TrentService.ListAliases"), want: invalid},
+		"changed date":       {afterSigning: dated(time.Second), want: invalid},
+		"changed body":       {afterSigning: func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("{ }")) }, want: invalid},
+		"unsigned operation": {afterSigning: replace(";x-amz-target", ""), want: incomplete},
+		"unsigned host":      {afterSigning: replace(";host", ""), want: incomplete},
+		"another service":    {afterSigning: replace("/kms/", "/sts/"), want: incomplete},
+		"another algorithm":  {afterSigning: replace("HMAC", "ECDSA-P256"), want: incomplete},
+		"unknown access key": {afterSigning: replace(testAccessKey, "nobody"), want: "UnrecognizedClientException"},
+		"no signature":       {afterSigning: func(r *http.Request) { r.Header.Del("Authorization") }, want: "MissingAuthenticationTokenException"},
+		"without TLS":        {afterSigning: func(r *http.Request) { r.TLS = nil }, want: "UnsupportedOperationException"},
+		"with a query":       {afterSigning: func(r *http.Request) { r.URL.RawQuery = "a=b" }, want: "SerializationException"},
+		"another media type": {beforeSigning: header("Content-Type", "text/plain"), want: "SerializationException"},
+	} {
+		request := h.newAWSRequest("ListKeys", "{}")
+		if tc.beforeSigning != nil {
+			tc.beforeSigning(request)
+		}
+		h.signV4(request, "{}", h.id, "kms")
+		if tc.afterSigning != nil {
+			tc.afterSigning(request)
+		}
+		if r := h.sendAWS(t, request); r.code != tc.want {
+			t.Errorf("%s: %s, want %q", name, r.raw, tc.want)
+		}
+	}
+	if r := h.sendAWS(t, h.signV4(h.newAWSRequest("ListKeys", ""), "", "us-east-1", "kms")); r.code != invalid {
+		t.Errorf("signed for another region: %s", r.raw)
+	}
+}
+
+func TestAWSAPIIsClosedToSomeNodesAndUsers(t *testing.T) {
+	h := newHarness(t, Limits{})
+	off := h.onNewNode(t, func(c *Config) { c.AWS = false })
+	if r := off.failsAWS(t, "UnsupportedOperationException", "ListKeys", fields{}); !strings.Contains(r.raw, "aws.enabled") {
+		t.Error(r.raw)
+	}
+	u := h.newUser(t, allow("kms:*", "*"))
+	u.newAccessKey(t, "MinSignature", "v3").failsAWS(t, "AccessDeniedException", "ListKeys", fields{})
+	encrypt := fields{"KeyId": h.newKey(t), "Plaintext": "AA=="}
+	h.ok(t, "RestrictUser", u.named("SymmetricRate", "1"))
+	u.okAWS(t, "Encrypt", encrypt)
+	u.failsAWS(t, "ThrottlingException", "Encrypt", encrypt)
+	h.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
+	u.failsAWS(t, "UnrecognizedClientException", "ListKeys", fields{})
+}
+
+func TestAWSWriteIsAppliedOnceAndReadIsRepeated(t *testing.T) {
+	h := newHarness(t, Limits{})
+	read := h.signedAWSRequest("ListKeys", "{}")
+	for range 2 {
+		if r := h.sendAWS(t, cloneRequest(t, read)); r.code != "" {
+			t.Errorf("a repeated read: %s", r.raw)
+		}
+	}
+	write := h.signedAWSRequest("CreateKey", "{}")
+	if r := h.sendAWS(t, cloneRequest(t, write)); r.code != "" {
+		t.Fatal(r.raw)
+	}
+	for _, node := range []*harness{h, h.onNewNode(t)} {
+		if r := node.sendAWS(t, cloneRequest(t, write)); r.code != "ThrottlingException" {
+			t.Errorf("a replayed write: %s", r.raw)
+		}
+	}
+	start, signature, _ := strings.Cut(write.Header.Get("Authorization"), "Signature=")
+	write.Header.Set("Authorization", start+"Signature="+strings.ToUpper(signature))
+	if r := h.sendAWS(t, write); r.code != "InvalidSignatureException" {
+		t.Errorf("a replayed write with its signature in upper case: %s", r.raw)
+	}
+	if total := h.ok(t, "ListKeys", nil).number("TotalCount"); total != 1 {
+		t.Errorf("%d keys", total)
+	}
+}
+
+func TestSTSReturnsTheCaller(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t)
+	stranger := *u
+	stranger.secret = "anotherSecretThanTheUserHas00001"
+	const identity = "Action=GetCallerIdentity&Version=2011-06-15"
+	for _, tc := range []struct {
+		caller     *harness
+		form, want string
+	}{
+		{h, identity, "<Arn>arn:aws:iam::" + awsAccount + ":root</Arn>"},
+		{u, identity, "<Arn>arn:aws:iam::" + awsAccount + ":user/" + u.user + "</Arn>"},
+		{&stranger, identity, "<ErrorResponse><Error><Type>Sender</Type><Code>SignatureDoesNotMatch</Code>"},
+		{u, "Action=AssumeRole&Version=2011-06-15", "<Code>InvalidAction</Code>"},
+	} {
+		request := h.newAWSRequest("", tc.form)
+		request.Header.Del("X-Amz-Target")
+		request.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
+		recorder := httptest.NewRecorder()
+		h.server.ServeHTTP(recorder, tc.caller.signV4(request, tc.form, h.id, "sts"))
+		if _, err := readXML(recorder.Body.String()); err != nil || !strings.Contains(recorder.Body.String(), tc.want) {
+			t.Errorf("%s (%v), want %s", recorder.Body, err, tc.want)
+		}
+	}
+}
+
+// FuzzAWSSignature requires that no headers authenticate a request without the secret.
+func FuzzAWSSignature(f *testing.F) {
+	h := newHarness(f, Limits{}).onNewNode(f, func(c *Config) { c.Audit = nil })
+	stranger := *h
+	stranger.secret = "anotherSecretThanTheRootHas00001"
+	seed := stranger.signedAWSRequest("ListKeys", "{}").Header
+	f.Add(seed.Get("Authorization"), seed.Get("X-Amz-Date"), "a  b")
+	f.Add("AWS4-HMAC-SHA256 Credential=////,SignedHeaders=;,Signature=", "", "")
+	f.Fuzz(func(t *testing.T, authorization, date, other string) {
+		request := h.newAWSRequest("ListKeys", "{}")
+		request.Header.Set("Authorization", authorization)
+		request.Header.Set("X-Amz-Date", date)
+		request.Header.Set("Amz-Sdk-Invocation-Id", other)
+		if r := h.sendAWS(t, request); r.status != http.StatusBadRequest {
+			t.Fatalf("status %d: %s", r.status, r.raw)
+		}
+	})
+}
+
+// FuzzAWSRequest requires that every signed body gets a well-formed response that is not an internal error.
+func FuzzAWSRequest(f *testing.F) {
+	h := newHarness(f, Limits{}).onNewNode(f, func(c *Config) { c.Audit = nil })
+	key := h.newKey(f)
+	values := strings.NewReplacer("KEY", key, "ALIAS", "alias/a", "BLOB", h.encrypt(f, key, "hello"))
+	for _, tc := range parityCases {
+		f.Add(tc.operation, "{"+tc.body+"}")
+	}
+	f.Add("Sign", `{"KeyId":"\ud800","a":[[{}]]}`)
+	f.Fuzz(func(t *testing.T, operation, body string) {
+		r := h.sendAWS(t, h.signedAWSRequest(operation, values.Replace(body)))
+		if r.status >= http.StatusInternalServerError {
+			t.Fatal(r.raw)
+		}
+	})
+}
