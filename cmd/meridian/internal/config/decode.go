@@ -217,6 +217,11 @@ func (r *layer) parseScalar(f *field, text string) (any, error) {
 			return nil, fmt.Errorf("%q is not a whole number", text)
 		}
 		return n, nil
+	case kindBool:
+		if text != "true" && text != "false" {
+			return nil, fmt.Errorf("%q is neither true nor false", text)
+		}
+		return text == "true", nil
 	case kindDuration:
 		return parseDuration(text)
 	case kindSize:

@@ -30,6 +30,7 @@ const (
 	kindStringList
 	kindStringMap // the user chooses the keys
 	kindInt
+	kindBool
 	kindDuration
 	kindSize
 	kindSecret
@@ -72,6 +73,8 @@ func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 			f.kind = kindStringMap
 		case sf.Type.Kind() == reflect.Int:
 			f.kind = kindInt
+		case sf.Type.Kind() == reflect.Bool:
+			f.kind = kindBool
 		default:
 			f.kind = kindString
 		}

@@ -69,6 +69,8 @@ func flowNode(v reflect.Value, k fieldKind) *yaml.Node {
 	switch k {
 	case kindInt:
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.FormatInt(v.Int(), 10)}
+	case kindBool:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.FormatBool(v.Bool())}
 	case kindDuration:
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: durationText(time.Duration(v.Int()))}
 	case kindSize:

@@ -1,0 +1,45 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestBooleanSettingIsReadWrittenAndShared(t *testing.T) {
+	good := readGood(t)
+	const enabled = "aws:\n  enabled: true\n"
+	for name, tc := range map[string]struct {
+		text    string
+		options Options
+		want    bool
+	}{
+		"default":    {},
+		"file":       {text: enabled, want: true},
+		"variable":   {options: Options{Environ: []string{"MERIDIAN_AWS__ENABLED=true"}}, want: true},
+		"flag":       {options: Options{Set: []string{"aws.enabled=true"}}, want: true},
+		"overridden": {text: enabled, options: Options{Set: []string{"aws.enabled=false"}}},
+	} {
+		l, err := loadText(t, good+tc.text, tc.options)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		var written strings.Builder
+		if err := l.WriteExplicit(&written); err != nil {
+			t.Fatal(err)
+		}
+		shared, err := l.Config.SharedSettings()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if l.Config.AWS.Enabled != tc.want || strings.Contains(written.String(), enabled) != tc.want ||
+			slices.Contains(shared, "aws.enabled=true") != tc.want {
+			t.Errorf("%s: got %v, want %v; shared as %q, written as\n%s",
+				name, l.Config.AWS.Enabled, tc.want, shared, &written)
+		}
+	}
+	_, err := loadText(t, good+"aws: {enabled: yes}\n", Options{})
+	if err == nil || !strings.Contains(err.Error(), `aws.enabled: "yes" is neither true nor false`) {
+		t.Errorf("an invalid value: %v", err)
+	}
+}
