@@ -39,12 +39,7 @@ func Environ(r *ReadyRegion) []string {
 		"ALICLOUD_SECRET_KEY=" + r.AccessKeySecret,
 		"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ","),
 	}
-	switch {
-	case r.CA != "" && len(r.CA) <= maxCAVariableBytes:
-		environ = append(environ, caVariable+"="+base64.StdEncoding.EncodeToString([]byte(r.CA)))
-	case r.CAFile != "":
-		environ = append(environ, "MERIDIAN_CA_FILE="+r.CAFile)
-	}
+	environ = append(environ, CAEnviron(r)...)
 	if r.CAFile == "" {
 		return environ
 	}
@@ -54,6 +49,17 @@ func Environ(r *ReadyRegion) []string {
 		environ = append(environ, "SSL_CERT_FILE="+trust)
 	}
 	return environ
+}
+
+// CAEnviron returns the variable that carries a region's CA, or else names its file. It returns nil without a CA.
+func CAEnviron(r *ReadyRegion) []string {
+	switch {
+	case r.CA != "" && len(r.CA) <= maxCAVariableBytes:
+		return []string{caVariable + "=" + base64.StdEncoding.EncodeToString([]byte(r.CA))}
+	case r.CAFile != "":
+		return []string{"MERIDIAN_CA_FILE=" + r.CAFile}
+	}
+	return nil
 }
 
 // readCAVariable trusts the CA in caVariable, if that is set.

@@ -23,6 +23,7 @@ type KeyMetadata struct {
 type Key struct {
 	ID                 string      `json:"key_id"`
 	ARN                string      `json:"arn"`
+	AWSARN             string      `json:"aws_arn,omitempty"` // set only by key describe
 	State              string      `json:"state"`
 	Spec               string      `json:"spec"`
 	Usage              string      `json:"usage"`
@@ -88,6 +89,7 @@ func (k Key) Write(w io.Writer) {
 	fields := []string{
 		"key", k.ID,
 		"arn", k.ARN,
+		"aws arn", k.AWSARN,
 		"aliases", strings.Join(k.Aliases, ", "),
 		"state", k.State,
 		"to be deleted", k.DeleteAt,

@@ -176,7 +176,7 @@ func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
 		// A single node has no competitor, so it can elect itself quickly.
 		raft["heartbeat_timeout"] = "100ms"
 	}
-	text, err := yaml.Marshal(object{
+	settings := object{
 		"node":   object{"id": n.ID, "data": filepath.Join("data", n.ID)},
 		"region": object{"id": r.ID, "account": Account},
 		"listen": object{
@@ -197,7 +197,11 @@ func (n *Node) renderConfig(r *Region, l *Layout) ([]byte, error) {
 		"export":   object{"allow": "any", "keys": "on"},
 		"raft":     raft,
 		"shutdown": object{"grace": "2s"},
-	})
+	}
+	if l.aws {
+		settings["aws"] = object{"enabled": true}
+	}
+	text, err := yaml.Marshal(settings)
 	if err != nil {
 		return nil, fmt.Errorf("configuration of %s: %w", n.ID, err)
 	}

@@ -44,6 +44,8 @@ type Options struct {
 	Port    int // the first of consecutive ports, four per node; 0 picks free ports
 	// Hosts are names under which other hosts reach the API. If there are any, the API listens on all addresses.
 	Hosts []string
+	// AWS sets aws.enabled. Otherwise the configurations omit the setting, which older binaries reject.
+	AWS bool
 }
 
 // Layout describes the regions in a directory. It is stored there as layout.json.
@@ -53,6 +55,7 @@ type Layout struct {
 	Regions []*Region `json:"regions"`
 
 	hosts    []string // Options.Hosts of this run
+	aws      bool     // Options.AWS of this run
 	reserved reservations
 	lock     *disk.LockedFile // the locked directory
 }
@@ -157,6 +160,7 @@ func Prepare(o Options) (l *Layout, err error) {
 	}
 	l.Dir = dir
 	l.hosts = o.Hosts
+	l.aws = o.AWS
 	l.lock = lockFile
 	l.setPaths()
 	for _, r := range l.Regions {

@@ -34,6 +34,7 @@ func NewCommand() *cobra.Command {
 a key named alias/demo. Ctrl-C stops them all. With -- COMMAND, it runs COMMAND
 with the endpoint and access key in its environment, and exits with its exit code.
 Several regions are linked, so that "meridian key replica add" works between them.
+The servers also serve the AWS KMS API: see "meridian dev env --aws".
 
 Data is stored in a temporary directory and deleted on exit, unless you pass
 --persist. Do not use this in production: the access key is public.

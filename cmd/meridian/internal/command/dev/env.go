@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store/bounded"
 )
 
 // commandEnviron returns the client environment plus REQUESTS_CA_BUNDLE, for a program that exits before the region
@@ -23,17 +24,28 @@ func commandEnviron(r *cli.ReadyRegion) []string {
 
 func newDevEnvCommand() *cobra.Command {
 	var region string
+	var aws bool
 	c := &cobra.Command{
-		Use:     "env",
-		Short:   "Print shell variables for the running dev instance",
-		Example: `  eval "$(meridian dev env)"`,
-		Args:    cli.NoArgs,
+		Use:   "env",
+		Short: "Print shell variables for the running dev instance",
+		Example: `  eval "$(meridian dev env)"
+  eval "$(meridian dev env --aws)"`,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := runningDevRegion(region)
 			if err != nil {
 				return err
 			}
-			for _, pair := range cli.Environ(r) {
+			environ := cli.Environ(r)
+			if aws {
+				ca, err := bounded.ReadFile(r.CAFile, bounded.MaxConfigBytes)
+				if err != nil {
+					return err
+				}
+				cli.WarnWithoutAWS(c.Context(), c.ErrOrStderr(), r.Endpoints[0], ca)
+				environ = cli.AWSEnviron(r)
+			}
+			for _, pair := range environ {
 				name, value, _ := strings.Cut(pair, "=")
 				fmt.Fprintf(c.OutOrStdout(), "export %s=%s\n", name, cliout.ShellQuote(value))
 			}
@@ -41,6 +53,7 @@ func newDevEnvCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&region, "region", "", "region to use (default: the first)")
+	c.Flags().BoolVar(&aws, "aws", false, "print the variables for programs that use the AWS KMS API instead")
 	return c
 }
 

@@ -74,10 +74,11 @@ func (d *devRun) prepare(dir string) error {
 	for _, s := range d.o.set {
 		args = append(args, "--set", s)
 	}
+	options := devregion.Options{
+		Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port, Hosts: d.o.hosts, AWS: true,
+	}
 	var err error
-	d.servers, err = prepareServers(
-		devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port, Hosts: d.o.hosts}, args...,
-	)
+	d.servers, err = prepareServers(options, args...)
 	if err != nil {
 		return err
 	}

@@ -158,6 +158,7 @@ func newKeyDescribeCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		k.AWSARN = cli.AWSKeyARN(k.ARN)
 		k.Aliases, err = s.KeyAliases(ctx, k.ID)
 		if err != nil {
 			return err

@@ -85,7 +85,7 @@ func newAccessKeyCreateCommand(v *cli.APICommand) *cobra.Command {
 	f.addTo(c)
 	cli.AddDryRun(c, &dryRun)
 	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
-		if _, err := f.params(); err != nil {
+		if err := f.check(ctx, s); err != nil {
 			return err
 		}
 		if skipsWrite(s, dryRun) {

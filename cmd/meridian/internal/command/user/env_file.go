@@ -24,8 +24,11 @@ const envFileHelp = `The secret is shown only once. The output also contains the
 and CA, and works as an environment file for a shell (set -a; . ./app.env),
 systemd's EnvironmentFile and docker's --env-file.`
 
-// accessKeyFlags hold the options of a new access key: --for and --min-signature.
-type accessKeyFlags struct{ lifetime, minSignature string }
+// accessKeyFlags hold the options of a new access key: --for, --min-signature and --aws.
+type accessKeyFlags struct {
+	lifetime, minSignature string
+	aws                    bool
+}
 
 func (f *accessKeyFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.lifetime, "for", "",
@@ -33,6 +36,26 @@ func (f *accessKeyFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.minSignature, "min-signature", "v1",
 		"weakest signature `SCHEME` allowed for the access key: v1, or v3, which also signs the host and headers")
 	cli.CompleteFlag(c, "min-signature", []string{"v1", "v3"})
+	c.Flags().BoolVar(&f.aws, "aws", false, "print the variables for programs that use the AWS KMS API instead")
+}
+
+// check validates the flags before anything is created. With --aws, it warns if the region does not serve that API.
+func (f *accessKeyFlags) check(ctx context.Context, s *cli.Session) error {
+	if _, err := f.params(); err != nil || !f.aws {
+		return err
+	}
+	if f.minSignature == "v3" {
+		return clierr.UsageError("--aws cannot be combined with --min-signature v3: such a key cannot use the AWS API")
+	}
+	for _, endpoint := range s.Target.Endpoints {
+		if !strings.HasPrefix(endpoint, "https://") {
+			return clierr.UsageError("--aws needs an https endpoint: the AWS API is served only over TLS")
+		}
+	}
+	if !s.Explain {
+		cli.WarnWithoutAWS(ctx, s.Err, s.Target.Endpoints[0], s.Target.CA)
+	}
+	return nil
 }
 
 // params validates the flags and returns the parameters of CreateAccessKey, without the user name.
@@ -69,9 +92,11 @@ type issuedAccessKey struct {
 	Expires   string   `json:"ends,omitempty"`
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"` // PEM
+	// AWSEnviron holds the variables of --aws by name.
+	AWSEnviron map[string]string `json:"aws_environment,omitempty"`
 	cli.ResponseInfo
 
-	region cli.ReadyRegion
+	region cli.ReadyRegion // with the new access key
 }
 
 // issue calls CreateAccessKey for a user, or for the caller if user is empty. region supplies the endpoints and the CA
@@ -91,7 +116,7 @@ func (f *accessKeyFlags) issue(
 	}
 	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, userParams(user, params), &body)
 	k := body.AccessKey
-	return &issuedAccessKey{
+	issued := &issuedAccessKey{
 		User:         user,
 		ID:           k.AccessKeyId,
 		Secret:       k.AccessKeySecret,
@@ -100,7 +125,17 @@ func (f *accessKeyFlags) issue(
 		CA:           region.CA,
 		ResponseInfo: cli.NewResponseInfo(resp),
 		region:       *region,
-	}, err
+	}
+	issued.region.AccessKeyID = k.AccessKeyId
+	issued.region.AccessKeySecret = k.AccessKeySecret
+	if f.aws {
+		issued.AWSEnviron = map[string]string{}
+		for _, pair := range cli.AWSEnviron(&issued.region) {
+			name, value, _ := strings.Cut(pair, "=")
+			issued.AWSEnviron[name] = value
+		}
+	}
+	return issued, err
 }
 
 // write prints the access key with its secret. If it fails, the secret is lost and the caller must delete the key.
@@ -140,10 +175,15 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 		about += ", until " + k.Expires
 	}
 	fmt.Fprintf(w, "# %s. Keep this file secret.\n", cliout.Printable(about))
-	region := k.region
-	region.AccessKeyID = k.ID
-	region.AccessKeySecret = k.Secret
-	for _, pair := range cli.Environ(&region) {
+	environ := cli.Environ(&k.region)
+	caHint := "# SDKs read the CA from a file on their own host, named by SSL_CERT_FILE (Go), " +
+		"REQUESTS_CA_BUNDLE (Python)\n# or NODE_EXTRA_CA_CERTS."
+	if k.AWSEnviron != nil {
+		environ = append(cli.AWSEnviron(&k.region), cli.CAEnviron(&k.region)...)
+		caHint = "# AWS clients read the CA from a file on their own host, named by AWS_CA_BUNDLE, or by\n" +
+			"# NODE_EXTRA_CA_CERTS in Node.js."
+	}
+	for _, pair := range environ {
 		if name, value, _ := strings.Cut(pair, "="); unquotedValuePattern.MatchString(value) {
 			fmt.Fprintln(w, pair)
 		} else {
@@ -154,11 +194,7 @@ func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 		}
 	}
 	if k.CA != "" {
-		fmt.Fprintln(w,
-			"# SDKs read the CA from a file on their own host, named by SSL_CERT_FILE (Go), "+
-				"REQUESTS_CA_BUNDLE (Python)",
-		)
-		fmt.Fprintln(w, "# or NODE_EXTRA_CA_CERTS. To create that file: printenv MERIDIAN_CA | base64 -d > ca.crt")
+		fmt.Fprintln(w, caHint, "To create that file: printenv MERIDIAN_CA | base64 -d > ca.crt")
 	}
 }
 

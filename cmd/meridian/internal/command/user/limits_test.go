@@ -26,7 +26,7 @@ func TestLifeOfAnAccessKey(t *testing.T) {
 		"1s": "1", "1h": "3600", "90d": "7776000", "2160h": "7776000",
 		"999ms": "", "0d": "", "-1h": "", "2160h1s": "", "91d": "", "213504d": "", "1": "", "d": "",
 	} {
-		params, err := (&accessKeyFlags{lasts, "v1"}).params()
+		params, err := (&accessKeyFlags{lifetime: lasts, minSignature: "v1"}).params()
 		if got := params["DurationSeconds"]; got != want || (err != nil) != (want == "") {
 			t.Errorf("--for %s: %q seconds, %v; want %q", lasts, got, err, want)
 		}

@@ -54,6 +54,7 @@ does not follow the alias if it is retargeted.
 		Example: `  umask 077
   meridian user create payments-app --key alias/payments --allow encrypt,decrypt > app.env
   meridian user create refunds --key alias/payments --allow decrypt --context app=refunds > refunds.env
+  meridian user create sops --key alias/payments --allow encrypt,decrypt --aws > sops.env
   meridian user create auditor --policy AliyunKMSReadOnlyAccess > auditor.env`,
 	}
 	uc.grant.addTo(c, v)
@@ -118,7 +119,7 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	if !userNamePattern.MatchString(uc.name) {
 		return clierr.UsageError("%q is not a valid user name: use 1 to 64 letters, digits, and . _ -", uc.name)
 	}
-	if _, err := uc.accessKey.params(); err != nil {
+	if err := uc.accessKey.check(ctx, s); err != nil {
 		return err
 	}
 	uc.document, err = uc.grant.buildDocument(ctx, s)
