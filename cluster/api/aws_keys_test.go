@@ -181,6 +181,8 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 	keys := strings.NewReplacer("KEY", h.newKey(t), "PAIR", h.sharedKey(t, "RSA_2048", usageEncrypt))
 	for _, tc := range []struct{ operation, body, errorType, named string }{
 		{"CreateGrant", `{}`, unsupported, "CreateGrant"},
+		{"Encapsulate", `{}`, unsupported, "Encapsulate"},
+		{"GetKeyLastUsage", `{}`, unsupported, "GetKeyLastUsage"},
 		{"Encrypt2", `{}`, "UnknownOperationException", "Encrypt2"},
 		{"CreateKey", `{"Policy":"{}"}`, unsupported, "Policy"},
 		{"CreateKey", `{"MultiRegion":true}`, unsupported, "MultiRegion"},

@@ -81,6 +81,8 @@ var unsupportedOperations = map[string]string{
 	reasonHMAC:     "GenerateMac VerifyMac",
 	reasonKeyStores: "ConnectCustomKeyStore CreateCustomKeyStore DeleteCustomKeyStore DescribeCustomKeyStores " +
 		"DisconnectCustomKeyStore UpdateCustomKeyStore",
+	"Meridian has no key encapsulation":                "Decapsulate Encapsulate",
+	"meridian key describe shows a key's last use":     "GetKeyLastUsage",
 	"Meridian has no key agreement":                    "DeriveSharedSecret",
 	"Meridian does not generate data key pairs":        "GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext",
 	"list a key's versions with meridian key versions": "ListKeyRotations",
