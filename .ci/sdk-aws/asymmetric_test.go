@@ -1,0 +1,113 @@
+package sdkaws
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+)
+
+const (
+	pkcs1     = types.SigningAlgorithmSpecRsassaPkcs1V15Sha256
+	pss       = types.SigningAlgorithmSpecRsassaPssSha256
+	ecdsaSHA2 = types.SigningAlgorithmSpecEcdsaSha256
+)
+
+func TestSignatures(t *testing.T) {
+	root := rootOf(t, west)
+	for spec, algorithms := range map[types.KeySpec][]types.SigningAlgorithmSpec{
+		types.KeySpecRsa2048:       {pss, pkcs1},
+		types.KeySpecEccNistP256:   {ecdsaSHA2},
+		types.KeySpecEccSecgP256k1: {ecdsaSHA2},
+	} {
+		k := root.newKey(t, spec, types.KeyUsageTypeSignVerify)
+		_, publisher := newUser(t, k, "public-key")
+		_, signer := newUser(t, k, "sign")
+		_, verifier := newUser(t, k, "verify")
+		public := must(publisher.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: k.id}))(t)
+		same(t, public, &kms.GetPublicKeyOutput{
+			KeyId: k.arn, PublicKey: public.PublicKey, KeySpec: spec, KeyUsage: types.KeyUsageTypeSignVerify,
+			CustomerMasterKeySpec: types.CustomerMasterKeySpec(spec), SigningAlgorithms: algorithms,
+		})
+		same(t, signer.describe(t, k.id).SigningAlgorithms, algorithms)
+
+		digest := sha256.Sum256(plaintext)
+		messages := map[types.MessageType][]byte{"": plaintext, "RAW": plaintext, "DIGEST": digest[:]}
+		for _, algorithm := range algorithms {
+			for messageType, message := range messages {
+				signed := must(signer.Sign(t.Context(), &kms.SignInput{
+					KeyId: k.id, Message: message, MessageType: messageType, SigningAlgorithm: algorithm,
+				}))(t)
+				same(t, signed, &kms.SignOutput{KeyId: k.arn, Signature: signed.Signature, SigningAlgorithm: algorithm})
+				// The standard library lacks the curve secp256k1.
+				if spec != types.KeySpecEccSecgP256k1 && !verifies(t, public.PublicKey, signed, digest[:]) {
+					t.Errorf("%s, %s, message type %q: the signature is invalid", spec, algorithm, messageType)
+				}
+				verify := &kms.VerifyInput{
+					KeyId: k.arn, Message: plaintext, Signature: signed.Signature, SigningAlgorithm: algorithm,
+				}
+				same(t, must(verifier.Verify(t.Context(), verify))(t),
+					&kms.VerifyOutput{KeyId: k.arn, SignatureValid: true, SigningAlgorithm: algorithm})
+				verify.Message = []byte("another message")
+				failsAs[*types.KMSInvalidSignatureException](t, errorOf(verifier.Verify(t.Context(), verify)))
+			}
+		}
+	}
+}
+
+// verifies checks a signature with the standard library.
+func verifies(t *testing.T, publicKey []byte, signed *kms.SignOutput, digest []byte) bool {
+	t.Helper()
+	public := must(x509.ParsePKIXPublicKey(publicKey))(t)
+	switch signed.SigningAlgorithm {
+	case pkcs1:
+		return rsa.VerifyPKCS1v15(public.(*rsa.PublicKey), crypto.SHA256, digest, signed.Signature) == nil
+	case pss:
+		options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}
+		return rsa.VerifyPSS(public.(*rsa.PublicKey), crypto.SHA256, digest, signed.Signature, options) == nil
+	}
+	return ecdsa.VerifyASN1(public.(*ecdsa.PublicKey), digest, signed.Signature)
+}
+
+func TestRSAEncryption(t *testing.T) {
+	const sha1OAEP, sha256OAEP = types.EncryptionAlgorithmSpecRsaesOaepSha1, types.EncryptionAlgorithmSpecRsaesOaepSha256
+	root := rootOf(t, west)
+	k := root.newKey(t, types.KeySpecRsa3072, types.KeyUsageTypeEncryptDecrypt)
+	destination := root.newSymmetricKey(t)
+	_, user := newUser(t, k, "encrypt,decrypt,public-key")
+	got := must(user.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: k.arn}))(t)
+	same(t, got, &kms.GetPublicKeyOutput{
+		KeyId: k.arn, PublicKey: got.PublicKey, KeySpec: "RSA_3072", CustomerMasterKeySpec: "RSA_3072",
+		KeyUsage: "ENCRYPT_DECRYPT", EncryptionAlgorithms: []types.EncryptionAlgorithmSpec{sha256OAEP, sha1OAEP},
+	})
+	public := must(x509.ParsePKIXPublicKey(got.PublicKey))(t).(*rsa.PublicKey)
+	same(t, public.N.BitLen(), 3072)
+
+	for algorithm, hash := range map[types.EncryptionAlgorithmSpec]crypto.Hash{
+		sha1OAEP: crypto.SHA1, sha256OAEP: crypto.SHA256,
+	} {
+		local := must(rsa.EncryptOAEP(hash.New(), rand.Reader, public, plaintext, nil))(t)
+		remote := must(user.Encrypt(t.Context(),
+			&kms.EncryptInput{KeyId: k.id, Plaintext: plaintext, EncryptionAlgorithm: algorithm}))(t)
+		same(t, remote,
+			&kms.EncryptOutput{KeyId: k.arn, CiphertextBlob: remote.CiphertextBlob, EncryptionAlgorithm: algorithm})
+		for _, blob := range [][]byte{local, remote.CiphertextBlob} {
+			in := &kms.DecryptInput{KeyId: k.id, CiphertextBlob: blob, EncryptionAlgorithm: algorithm}
+			same(t, must(user.Decrypt(t.Context(), in))(t),
+				&kms.DecryptOutput{KeyId: k.arn, Plaintext: plaintext, EncryptionAlgorithm: algorithm})
+		}
+		moved := must(root.ReEncrypt(t.Context(), &kms.ReEncryptInput{
+			CiphertextBlob: local, SourceKeyId: k.id, SourceEncryptionAlgorithm: algorithm,
+			DestinationKeyId: destination.id,
+		}))(t)
+		same(t, moved.SourceKeyId, k.arn)
+		same(t, moved.SourceEncryptionAlgorithm, algorithm)
+		root.opens(t, moved.CiphertextBlob, nil, destination.arn, plaintext)
+	}
+}

@@ -1,0 +1,195 @@
+package sdkaws
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+)
+
+func TestLifeOfAKey(t *testing.T) {
+	ctx := t.Context()
+	root := rootOf(t, west)
+	created := must(root.CreateKey(ctx, &kms.CreateKeyInput{Description: new("first")}))(t).KeyMetadata
+	id := created.KeyId
+	want := &types.KeyMetadata{
+		KeyId: id, Arn: arnOf(west, "key/"+*id), AWSAccountId: new(account), Description: new("first"),
+		CreationDate: inDays(t, created.CreationDate, 0), Enabled: true, KeyState: "Enabled",
+		KeySpec: "SYMMETRIC_DEFAULT", CustomerMasterKeySpec: "SYMMETRIC_DEFAULT", KeyUsage: "ENCRYPT_DECRYPT",
+		EncryptionAlgorithms: []types.EncryptionAlgorithmSpec{symmetric},
+		KeyManager:           "CUSTOMER", Origin: "AWS_KMS", MultiRegion: new(false),
+	}
+	same(t, created, want)
+	hasState := func(state types.KeyState) {
+		t.Helper()
+		want.KeyState = state
+		want.Enabled = state == "Enabled"
+		same(t, root.describe(t, id), want)
+	}
+	encrypt := func() error { return errorOf(root.Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: plaintext})) }
+
+	for _, description := range []string{"第二 <b>", ""} {
+		want.Description = &description
+		must(root.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: id, Description: &description}))(t)
+		hasState("Enabled")
+	}
+	must(root.DisableKey(ctx, &kms.DisableKeyInput{KeyId: want.Arn}))(t)
+	hasState("Disabled")
+	failsAs[*types.DisabledException](t, encrypt())
+	must(root.EnableKey(ctx, &kms.EnableKeyInput{KeyId: id}))(t)
+	hasState("Enabled")
+
+	for days, window := range map[int32]*int32{30: nil, 7: new(int32(7))} {
+		got := must(root.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: window}))(t)
+		want.DeletionDate = inDays(t, got.DeletionDate, int(days))
+		same(t, got, &kms.ScheduleKeyDeletionOutput{
+			KeyId: want.Arn, KeyState: "PendingDeletion", DeletionDate: want.DeletionDate, PendingWindowInDays: &days,
+		})
+		hasState("PendingDeletion")
+		failsAs[*types.KMSInvalidStateException](t, encrypt())
+
+		same(t, must(root.CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: id}))(t),
+			&kms.CancelKeyDeletionOutput{KeyId: want.Arn})
+		want.DeletionDate = nil
+		hasState("Enabled")
+	}
+}
+
+func TestRotation(t *testing.T) {
+	ctx := t.Context()
+	root := rootOf(t, west)
+	k := root.newSymmetricKey(t)
+	status := func() *kms.GetKeyRotationStatusOutput {
+		t.Helper()
+		return must(root.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: k.id}))(t)
+	}
+	for days, period := range map[int32]*int32{365: nil, 90: new(int32(90))} {
+		must(root.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: k.id, RotationPeriodInDays: period}))(t)
+		got := status()
+		same(t, got, &kms.GetKeyRotationStatusOutput{
+			KeyId: k.arn, KeyRotationEnabled: true, RotationPeriodInDays: &days,
+			NextRotationDate: inDays(t, got.NextRotationDate, int(days)),
+		})
+		must(root.DisableKeyRotation(ctx, &kms.DisableKeyRotationInput{KeyId: k.id}))(t)
+		same(t, status(), &kms.GetKeyRotationStatusOutput{KeyId: k.arn})
+	}
+
+	old := must(root.Encrypt(ctx, &kms.EncryptInput{KeyId: k.id, Plaintext: plaintext}))(t)
+	same(t, must(root.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: k.id}))(t),
+		&kms.RotateKeyOnDemandOutput{KeyId: k.arn})
+	same(t, len(strings.Fields(meridian(t, west, "key", "versions", *k.id, "--quiet"))), 2)
+	root.opens(t, old.CiphertextBlob, nil, k.arn, plaintext)
+}
+
+// paginator is what the SDK's paginators have in common.
+type paginator[Page any] interface {
+	HasMorePages() bool
+	NextPage(context.Context, ...func(*kms.Options)) (Page, error)
+}
+
+// pageLimit is so small that every list in these tests has several pages.
+const pageLimit = 2
+
+// collect returns the entries of all pages. read returns a page's entries and its field Truncated.
+func collect[Page, Entry any](t *testing.T, p paginator[Page], read func(Page) ([]Entry, bool)) (all []Entry) {
+	t.Helper()
+	for p.HasMorePages() {
+		entries, truncated := read(must(p.NextPage(t.Context()))(t))
+		if len(entries) > pageLimit || truncated != p.HasMorePages() {
+			t.Fatalf("a page has %d entries, and Truncated is %v", len(entries), truncated)
+		}
+		all = append(all, entries...)
+	}
+	return all
+}
+
+func TestListKeys(t *testing.T) {
+	root := rootOf(t, west)
+	for range 2 * pageLimit {
+		root.newSymmetricKey(t)
+	}
+	var want []types.KeyListEntry
+	for _, id := range slices.Sorted(strings.FieldsSeq(meridian(t, west, "key", "list", "--quiet"))) {
+		want = append(want, types.KeyListEntry{KeyId: &id, KeyArn: arnOf(west, "key/"+id)})
+	}
+	got := collect(t, kms.NewListKeysPaginator(root, &kms.ListKeysInput{Limit: new(int32(pageLimit))}),
+		func(page *kms.ListKeysOutput) ([]types.KeyListEntry, bool) { return page.Keys, page.Truncated })
+	slices.SortFunc(got, func(a, b types.KeyListEntry) int { return strings.Compare(*a.KeyId, *b.KeyId) })
+	same(t, got, want)
+}
+
+func TestAliases(t *testing.T) {
+	ctx := t.Context()
+	root := rootOf(t, west)
+	first := root.newSymmetricKey(t)
+	second := root.newSymmetricKey(t)
+	prefix := "alias/" + rand.Text()
+	list := func(keyID *string) []types.AliasListEntry {
+		t.Helper()
+		in := &kms.ListAliasesInput{KeyId: keyID, Limit: new(int32(pageLimit))}
+		all := collect(t, kms.NewListAliasesPaginator(root, in),
+			func(page *kms.ListAliasesOutput) ([]types.AliasListEntry, bool) { return page.Aliases, page.Truncated })
+		if keyID != nil {
+			return all
+		}
+		return slices.DeleteFunc(all, func(a types.AliasListEntry) bool { return !strings.HasPrefix(*a.AliasName, prefix) })
+	}
+	var want []types.AliasListEntry
+	for i := range 2*pageLimit + 1 {
+		name := fmt.Sprint(prefix, i)
+		must(root.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &name, TargetKeyId: first.arn}))(t)
+		want = append(want, types.AliasListEntry{AliasName: &name, AliasArn: arnOf(west, name), TargetKeyId: first.id})
+	}
+	same(t, list(first.arn), want)
+
+	must(root.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: want[0].AliasName, TargetKeyId: second.id}))(t)
+	want[0].TargetKeyId = second.id
+	must(root.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: want[1].AliasName}))(t)
+	want = slices.Delete(want, 1, 2)
+	same(t, list(second.id), want[:1])
+	same(t, list(nil), want)
+}
+
+func newTags(count int) (tags []types.Tag) {
+	for i := range count {
+		tags = append(tags, types.Tag{TagKey: new(fmt.Sprintf("tag%02d", i)), TagValue: new(strings.Repeat("v", i))})
+	}
+	return tags
+}
+
+func TestTags(t *testing.T) {
+	ctx := t.Context()
+	root := rootOf(t, west)
+	tags := newTags(21)
+	id := must(root.CreateKey(ctx, &kms.CreateKeyInput{Tags: tags[:2]}))(t).KeyMetadata.KeyId
+	must(root.TagResource(ctx, &kms.TagResourceInput{KeyId: id, Tags: tags[2:20]}))(t)
+	failsAs[*types.LimitExceededException](t,
+		errorOf(root.TagResource(ctx, &kms.TagResourceInput{KeyId: id, Tags: tags[20:]})))
+	must(root.UntagResource(ctx, &kms.UntagResourceInput{KeyId: id, TagKeys: []string{*tags[19].TagKey}}))(t)
+	in := &kms.ListResourceTagsInput{KeyId: id, Limit: new(int32(pageLimit))}
+	got := collect(t, kms.NewListResourceTagsPaginator(root, in),
+		func(page *kms.ListResourceTagsOutput) ([]types.Tag, bool) { return page.Tags, page.Truncated })
+	same(t, got, tags[:19])
+}
+
+func TestCallerIdentity(t *testing.T) {
+	root := rootOf(t, west)
+	name, user := newUser(t, root.newSymmetricKey(t), "encrypt")
+	for resource, c := range map[string]caller{"root": root, "user/" + name: user} {
+		got := must(c.sts.GetCallerIdentity(t.Context(), nil))(t)
+		same(t, got, &sts.GetCallerIdentityOutput{
+			Account: new(account), Arn: new("arn:aws:iam::" + account + ":" + resource), UserId: got.UserId,
+		})
+		if got.UserId == nil || *got.UserId == "" {
+			t.Errorf("%s has no UserId", resource)
+		}
+	}
+	failsWith(t, "SignatureDoesNotMatch", errorOf(withWrongSecret(t).sts.GetCallerIdentity(t.Context(), nil)))
+	failsWith(t, "InvalidAction", errorOf(root.sts.GetSessionToken(t.Context(), nil)))
+}
