@@ -32,7 +32,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	t.Parallel()
-	r := harness.StartRegions(t, 1, 3, "log.level=debug", "audit.keep.uses=4MiB")
+	r := harness.StartRegions(t, 1, 3, "log.level=debug", "audit.keep.uses=4MiB", "aws.enabled=true")
 	region := r.Layout.Regions[0]
 	var secrets []secret
 	plant := func(name string, value []byte) string {
@@ -76,6 +76,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": plant("a plaintext for a disabled key", randomBytes(40))})
 	harness.Must[harness.KeyResponse](t, c, "EnableKey", map[string]string{"KeyId": id})
 	said.WriteString(batchesSay(t, r, id, plant))
+	said.WriteString(awsSays(t, region, id, plant))
 	said.WriteString(strangers(t, region, plant))
 	misplace(t, c, region, id, plant)
 	secrets = append(secrets, newSecret("a ciphertext", []byte(blob)), newSecret("a user's secret", userSecret(t, c)))
@@ -105,6 +106,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	}
 	r.Stop(region.Nodes...)
 	wantInTrail(t, region, `"action":"Encrypt"`, `"action":"BatchDecrypt"`, `"context":{"app":"`, `"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
+	wantInTrail(t, region, `"action":"GenerateRandom"`) // called only through the AWS API
 	said.WriteString(strings.Join(supervisor.told(), "\n"))
 
 	secrets = append(secrets, regionKeys(t, region)...)

@@ -49,6 +49,8 @@ func nuisances() []nuisance {
 	long := strings.Repeat("a", 56_000)
 	form := "Content-Type: " + wire.FormType + "\r\nContent-Length: 65000\r\n\r\n"
 	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + batch.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
+	aws := "X-Amz-Target: TrentService.Encrypt\r\nContent-Type: application/x-amz-json-1.1\r\n" +
+		"Content-Length: 65000\r\n\r\n"
 	// The longest text to sign that is answered whole.
 	wrong := "/?Action=Encrypt&Version=2016-01-20&SignatureMethod=HMAC-SHA1&SignatureVersion=1.0&SignatureNonce=n&Signature=AAAA&AccessKeyId=" +
 		devregion.AccessKeyID + "&Timestamp=" + time.Now().UTC().Format(wire.TimeLayout) + "&Plaintext=" + strings.Repeat("*", 6000)
@@ -63,6 +65,7 @@ func nuisances() []nuisance {
 		slow("distinct headers", distinct.String()+form),
 		slow("repeated headers", strings.Repeat("a:\n", 18_000)+"a:"),
 		slow("slow bodies", form+long),
+		slow("slow AWS bodies", aws+long),
 		slow("slow batches", rows+strings.Repeat(long, 5)),
 		{name: "unread answers", protocol: "http/1.1", first: unread, drip: unread, deaf: true},
 		{name: "h2 idle", protocol: "h2", first: streams{}.bytes(), light: true},

@@ -46,6 +46,9 @@ func startFlooded(t testing.TB, nodes int, set ...string) *flooded {
 }
 
 func layOutFlooded(t testing.TB, nodes int, set ...string) *flooded {
+	if *floodBinary == "" { // an older build rejects the setting
+		set = append(set, "aws.enabled=true")
+	}
 	r := harness.PrepareRegions(t, 1, nodes, append(set, "access.root.previous.id="+floodKey, "access.root.previous.secret=env://FLOOD_SECRET", "limits.keys=1000000")...)
 	r.Launcher.Env = []string{"FLOOD_SECRET=" + devregion.AccessKeySecret} // and no GOGC
 	if *floodBinary != "" {

@@ -1,0 +1,122 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/wire"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// awsCaller sends requests of the AWS API, and collects the headers of all responses and the bodies of errors.
+type awsCaller struct {
+	t      *testing.T
+	client *http.Client
+	signer harness.AWSSigner
+	now    time.Time
+	said   strings.Builder
+}
+
+// call sends a request that must get this type of error, or succeed if errorType is empty.
+func (c *awsCaller) call(errorType, operation, body string) (result harness.CryptResponse) {
+	c.t.Helper()
+	response, err := c.client.Do(c.signer.Request(c.t, c.now, operation, body))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil || response.Header.Get("X-Amzn-Errortype") != errorType || json.Unmarshal(text, &result) != nil {
+		c.t.Fatalf("%s %.100s: got %s, %v; want the error type %q", operation, body, text, err, errorType)
+	}
+	fmt.Fprintln(&c.said, response.Header)
+	if errorType != "" {
+		c.said.Write(text)
+	}
+	return result
+}
+
+// awsSays sends good, rejected and malformed requests to the AWS API. It returns the errors and all response headers.
+func awsSays(t *testing.T, region *devregion.Region, key string, plant func(string, []byte) string) string {
+	t.Helper()
+	c := &awsCaller{
+		t:      t,
+		client: &http.Client{Transport: &http.Transport{TLSClientConfig: harness.TLSConfig(t, region)}},
+		signer: harness.AWSSigner{
+			Node: region.Nodes[0], AccessKeyID: devregion.AccessKeyID, Secret: devregion.AccessKeySecret,
+		},
+		now: time.Now(),
+	}
+	defer c.client.CloseIdleConnections()
+	for _, derived := range c.signer.Keys(c.now) {
+		plant("a key that is derived for AWS signatures", derived)
+	}
+	// fill replaces KEY with the key's id, and SECRET with a new secret.
+	fill := func(form string) string {
+		secret := plant("the secret in the AWS request "+form[:min(len(form), 80)], randomBytes(48))
+		return strings.NewReplacer("KEY", key, "SECRET", secret).Replace(form)
+	}
+	const encrypt = `{"KeyId":"KEY","Plaintext":"SECRET"}`
+
+	context := fmt.Sprintf(`{"app":%q}`, plant("an encryption context of the AWS API", randomLetters(24)))
+	blob := c.call("", "Encrypt", fill(`{"KeyId":"KEY","Plaintext":"SECRET","EncryptionContext":`)+context+"}").CiphertextBlob
+	plant("a ciphertext of the AWS API", []byte(blob))
+	c.call("", "Decrypt", fmt.Sprintf(`{"CiphertextBlob":%q,"EncryptionContext":%s}`, blob, context))
+	c.call("", "ReEncrypt", fmt.Sprintf(
+		`{"CiphertextBlob":%q,"SourceEncryptionContext":%s,"DestinationKeyId":%q}`, blob, context, key))
+	dataKey := c.call("", "GenerateDataKey", fmt.Sprintf(`{"KeyId":%q,"KeySpec":"AES_256"}`, key))
+	plantEncoded(t, plant, "a data key of the AWS API", dataKey.Plaintext)
+	plantEncoded(t, plant, "random bytes", c.call("", "GenerateRandom", `{"NumberOfBytes":32}`).Plaintext)
+	c.call("InvalidCiphertextException", "Decrypt", fmt.Sprintf(`{"CiphertextBlob":%q}`, blob))
+
+	tooLong := base64.StdEncoding.EncodeToString(make([]byte, 4096))
+	for _, tc := range []struct{ errorType, operation, form string }{
+		{"NotFoundException", "Encrypt", `{"KeyId":"alias/none","Plaintext":"SECRET"}`},
+		{"DryRunOperationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET","DryRun":true}`},
+		{"InvalidCiphertextException", "Decrypt", `{"CiphertextBlob":"SECRET"}`},
+		{"InvalidKeyUsageException", "Sign", `{"KeyId":"KEY","Message":"SECRET","SigningAlgorithm":"ECDSA_SHA_256"}`},
+		{"UnsupportedOperationException", "GenerateMac", `{"KeyId":"KEY","Message":"SECRET"}`},
+		{"UnsupportedOperationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","GrantTokens":["SECRET"]}`},
+		{"UnknownOperationException", "Encrpyt", encrypt},
+		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET` + tooLong + `"}`},
+		{"ValidationException", "Encrypt", encrypt + strings.Repeat(" ", wire.MaxBodyBytes)},
+		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","Plaintxet":"SECRET"}`},
+		{"ValidationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"AAAA","EncryptionContext":{"a":["SECRET"]}}`},
+		{"SerializationException", "Encrypt", `SECRET`},
+		{"SerializationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET`},
+		{"SerializationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET!"}`},
+		{"SerializationException", "Encrypt", `{"KeyId":"KEY","Plaintext":["SECRET"]}`},
+		{"SerializationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET","Plaintext":"SECRET"}`},
+		{"SerializationException", "Encrypt", `{"KeyId":"KEY","Plaintext":"SECRET` + "\xff" + `"}`},
+	} {
+		c.call(tc.errorType, tc.operation, fill(tc.form))
+	}
+
+	c.signer.Secret = plant("a wrong secret for the AWS API", randomLetters(32))
+	c.call("InvalidSignatureException", "Encrypt", fill(encrypt))
+	c.signer.AccessKeyID = "nobody"
+	c.call("UnrecognizedClientException", "Encrypt", fill(encrypt))
+	said := c.said.String()
+
+	// An error may repeat a name to its caller, as in misplace. The servers must still not store a secret that was sent
+	// in place of a name.
+	c.signer.AccessKeyID = devregion.AccessKeySecret
+	c.call("UnrecognizedClientException", "ListKeys", "{}")
+	c.signer.AccessKeyID = devregion.AccessKeyID
+	c.signer.Secret = devregion.AccessKeySecret
+	c.call("NotFoundException", "Encrypt", fill(`{"KeyId":"SECRET","Plaintext":"AAAA"}`))
+	c.call("InvalidAliasNameException", "CreateAlias", fill(`{"TargetKeyId":"KEY","AliasName":"SECRET"}`))
+	c.call("UnsupportedOperationException", "CreateKey", fill(`{"KeySpec":"SECRET"}`))
+	c.call("ValidationException", "ListKeys", fill(`{"SECRET":1}`))
+	c.call("UnknownOperationException", fill("SECRET"), "{}")
+	return said
+}
