@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestCiphertextsOpenThroughEitherAPI(t *testing.T) {
@@ -35,6 +34,20 @@ func TestCiphertextsOpenThroughEitherAPI(t *testing.T) {
 		has(t, params{"SourceKeyId": arn, "KeyId": awsARN(h.id, "key/"+other)})
 }
 
+func TestEscapesDoNotCountAgainstTheContextLimit(t *testing.T) {
+	h := newHarness(t, Limits{})
+	const count = (8192 - len(`{"a":"\n\u0001\""}`)) / len("密")
+	context := `{"a":"\n\u0001\"` + strings.Repeat("密", count) + `"}`
+	blob := h.encrypt(t, h.newKey(t), "hello", "EncryptionContext", context)
+	for more, want := range map[string]string{"": "", "abc": "ValidationException"} {
+		escaped := strings.ReplaceAll(context, "密", `\u5bc6`)
+		body := `{"CiphertextBlob":"` + blob + `","EncryptionContext":` + strings.Replace(escaped, "a", "a"+more, 1) + `}`
+		if r := h.sendAWS(t, h.signedAWSRequest("Decrypt", body)); r.code != want {
+			t.Errorf("%s, want %q", r.raw, want)
+		}
+	}
+}
+
 func TestAWSDecryptChecksTheNamedKey(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
@@ -56,6 +69,11 @@ func TestAWSDecryptChecksTheNamedKey(t *testing.T) {
 	} {
 		h.failsAWS(t, want, "Decrypt", fields{"CiphertextBlob": blob, "KeyId": ref})
 	}
+	for _, prefix := range []string{"arn:aws-cn:kms:" + h.id + ":" + awsAccount, "arn:aws:kms:" + h.id + ":" + testAccount} {
+		h.okAWS(t, "Decrypt", fields{"CiphertextBlob": blob, "KeyId": prefix + ":alias/pay"}).
+			has(t, params{"KeyId": prefix + ":key/" + key})
+	}
+	h.failsAWS(t, "ValidationException", "Decrypt", fields{"CiphertextBlob": blob, "KeyId": strings.Repeat("a", 1025)})
 	// The other API has always ignored this parameter.
 	h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "KeyId": other})
 }
@@ -74,7 +92,6 @@ func TestAWSKeyPairKeepsItsFirstVersion(t *testing.T) {
 	}
 	h.failsAWS(t, "UnsupportedOperationException", "RotateKeyOnDemand", fields{"KeyId": key})
 	for range 3 {
-		h.clock.advance(time.Second)
 		h.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	}
 	h.okAWS(t, "GetPublicKey", fields{"KeyId": key}).has(t, params{"PublicKey": before.text("PublicKey")})
@@ -100,7 +117,7 @@ func TestAWSUsesReplicasByTheirOtherARNs(t *testing.T) {
 	key := a.newKey(t)
 	a.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
 	a.ok(t, "ReplicateKey", params{"KeyId": key, "Region": b.id})
-	arn := strings.Replace(b.okAWS(t, "DescribeKey", fields{"KeyId": key}).text("KeyMetadata.Arn"), b.id, a.id, 1)
+	arn := a.okAWS(t, "DescribeKey", fields{"KeyId": key}).text("KeyMetadata.Arn")
 	blob := a.okAWS(t, "Encrypt", fields{"KeyId": key, "Plaintext": b64("one")}).text("CiphertextBlob")
 	signedFor := func(region, operation string, f fields) reply {
 		return b.sendAWS(t, b.signV4(b.newAWSRequest(operation, f.json(t)), f.json(t), region, "kms"))
@@ -112,22 +129,32 @@ func TestAWSUsesReplicasByTheirOtherARNs(t *testing.T) {
 			signedFor(region, "Decrypt", fields{"KeyId": arn, "CiphertextBlob": blob}).
 				has(t, params{"KeyId": arn, "Plaintext": b64("one")})
 		}
-		signedFor(a.id, "DescribeKey", fields{"KeyId": strings.Replace(arn, "key/"+key, "alias/pay", 1)}).
-			has(t, params{"KeyMetadata.Arn": arn})
 	}
 	check()
+	aliasARN := strings.Replace(arn, "key/"+key, "alias/pay", 1)
+	signedFor(a.id, "DescribeKey", fields{"KeyId": aliasARN}).has(t, params{"KeyMetadata.Arn": arn})
+	b.failsAWS(t, "NotFoundException", "DescribeKey", fields{"KeyId": strings.Replace(aliasARN, a.id, "us-east-1", 1)})
+	nobody := b.newUser(t)
+	for _, ref := range []string{arn, aliasARN, aliasARN + "-absent", strings.Replace(arn, key, absentKey, 1)} {
+		nobody.failsAWS(t, "AccessDeniedException", "DescribeKey", fields{"KeyId": ref})
+	}
 	b.okAWS(t, "DescribeKey", fields{"KeyId": key}).has(t, params{
 		"KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType": "REPLICA",
-		"KeyMetadata.MultiRegionConfiguration.PrimaryKey.Arn":     arn,
+		"KeyMetadata.MultiRegionConfiguration.PrimaryKey.Region":  a.id,
 	})
 	for operation, f := range map[string]fields{
-		"DisableKey": {"KeyId": arn},
-		"Decrypt":    {"CiphertextBlob": blob},
-		"Encrypt":    {"KeyId": strings.Replace(arn, key, b.newKey(t), 1), "Plaintext": "AA=="},
+		"DisableKey":        {"KeyId": arn},
+		"RotateKeyOnDemand": {"KeyId": arn},
+		"Encrypt":           {"KeyId": strings.Replace(arn, key, b.newKey(t), 1), "Plaintext": "AA=="},
 	} {
-		if r := signedFor(a.id, operation, f); r.code != "InvalidSignatureException" {
-			t.Errorf("%s signed for another region: %s", operation, r.raw)
+		for _, region := range []string{a.id, b.id} {
+			if r := signedFor(region, operation, f); r.code != "NotFoundException" {
+				t.Errorf("%s signed for %s: %s", operation, region, r.raw)
+			}
 		}
+	}
+	if r := signedFor(a.id, "Decrypt", fields{"CiphertextBlob": blob}); r.code != "InvalidSignatureException" {
+		t.Errorf("signed for a region that no ARN names: %s", r.raw)
 	}
 	b.failsAWS(t, "InvalidCiphertextException", "Decrypt", fields{"CiphertextBlob": a.encrypt(t, a.newKey(t), "x")})
 	a.down.Store(true)
@@ -190,6 +217,7 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 		{"CreateKey", `{"KeySpec":"HMAC_256"}`, unsupported, "HMAC_256"},
 		{"CreateKey", `{"KeySpec":"RSA_2048","CustomerMasterKeySpec":"RSA_3072"}`, invalid, "CustomerMasterKeySpec"},
 		{"CreateKey", `{"MultiRegion":false,"BypassPolicyLockoutSafetyCheck":false,"Policy":null}`, "", "KeyMetadata"},
+		{"CreateKey", `{"KeySpec":"RSA_2048"}`, invalid, "KeyUsage"},
 		{"CreateKey", `{"Descripton":"a"}`, invalid, "Descripton"},
 		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":[ ]}`, "", "KeyMetadata"},
 		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":["a"]}`, unsupported, "GrantTokens"},

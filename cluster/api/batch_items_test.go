@@ -74,6 +74,7 @@ func TestBatchItemParameters(t *testing.T) {
 		`{"EncryptionContext":["a"]}`:        "InvalidParameter EncryptionContext",
 		`{"EncryptionContext":{"a":1}}`:      "InvalidParameter EncryptionContext",
 		`{"EncryptionContext.a":{}}`:         "InvalidParameter EncryptionContext.a",
+		`{"EncryptionContext.a":null}`:       "InvalidParameter EncryptionContext.a",
 		`{"EncryptonContext":{"a":"b"}}`:     "InvalidParameter EncryptonContext",
 		`{"KeySpec":"","KeySpec":"AES_128"}`: "InvalidParameter KeySpec",
 		`{"Items":"[{}]"}`:                   "InvalidParameter Items",
@@ -91,6 +92,22 @@ func TestBatchItemParameters(t *testing.T) {
 	for _, action := range []string{"BatchGenerateDataKey", "BatchDecrypt"} {
 		h.fails(t, protocol.CodeUnsupportedOperation, action, params{"Items": "[{}]", "Recipient": "{}"})
 	}
+}
+
+func TestNoItemOptsOutOfADryRun(t *testing.T) {
+	h := newHarness(t, Limits{})
+	r := h.ok(t, "BatchGenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true", "Items": `[{},{"DryRun":false}]`})
+	if r.codes() != "DryRunOperationError DryRunOperationError" {
+		t.Error(r.raw)
+	}
+}
+
+func TestDefaultContextCountsForEachItem(t *testing.T) {
+	h := newHarness(t, Limits{})
+	context := `{"a":"` + strings.Repeat("b", 8192-len(`{"a":""}`)) + `"}`
+	p := params{"KeyId": h.newKey(t), "EncryptionContext": context}
+	h.ok(t, "BatchGenerateDataKey", with(p, "Items", emptyItems(128)))
+	h.failsSaying(t, protocol.CodeInvalidParameter, "at most 128 items", "BatchGenerateDataKey", with(p, "Items", emptyItems(129)))
 }
 
 func TestBatchRejectsMalformedItems(t *testing.T) {

@@ -92,7 +92,8 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	// Call.Run reports an unknown action.
 	c.Action, _ = actionTable.Lookup(x.request.Claim.Version, x.request.Claim.Action)
 	// Equal AWS requests within one second have the same signature, so only their writes can be limited to one use.
-	if !x.isAWS || x.isWrite() && untranslatable == nil {
+	mayRepeat := x.isAWS && !x.isWrite()
+	if !mayRepeat {
 		failure = s.nonces.Use(c.Caller, now, x.isWrite())
 	}
 	c.RecordCaller(&x.request, failure == nil || failure.Code != protocol.CodeSignatureNonceUsed)

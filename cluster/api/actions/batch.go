@@ -80,7 +80,7 @@ func handleBatch(ctx context.Context, c *Call) error {
 	b := &batchRun{Call: c, item: c.service.NewCall(new(wire.Response)), items: items}
 	defer b.wipeItem()
 	b.params.setDefaults(c.Action.Single, c.Params)
-	if err := b.reserveMemory(); err != nil {
+	if err := cmp.Or(b.params.checkDefaultContexts(len(items)), b.reserveMemory()); err != nil {
 		return err
 	}
 	err = c.RunLargeRead(ctx, func() error {
@@ -176,8 +176,8 @@ func (b *batchRun) runItem(ctx context.Context, i int) (failure *wire.Error, err
 	}
 	err = item.Action.Handle(ctx, item)
 	item.recordContexts()
-	if err == nil {
-		return nil, nil
+	if err == nil || errors.Is(err, errNeedsQueue) {
+		return nil, err
 	}
 	failure, err = item.ItemError(err)
 	if err != nil {

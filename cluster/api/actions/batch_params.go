@@ -35,6 +35,22 @@ func (p *itemParams) setDefaults(single *Action, request wire.Params) {
 	}
 }
 
+// checkDefaultContexts limits the default encryption contexts as if every item repeated them. Each item parses, evaluates
+// and audits its contexts, so a small request could otherwise cause far more work than the largest body.
+func (p *itemParams) checkDefaultContexts(items int) error {
+	size := 0
+	for _, param := range p.defaults {
+		if param.spec.Type == TypeContext {
+			size += len(param.Name) - len(param.spec.Name) + len(param.Value)
+		}
+	}
+	if size*items > protocol.MaxBatchBytes {
+		return wire.Invalid(protocol.ParamItems, "the default encryption contexts, counted once for each item, are over "+
+			Decimal(protocol.MaxBatchBytes>>10)+" KiB; send at most "+Decimal(int64(protocol.MaxBatchBytes/size))+" items")
+	}
+	return nil
+}
+
 // merge returns the parameters of an item: the fields of the JSON object, and the defaults that those do not override.
 // The result is valid until the next call, or until item is wiped.
 func (p *itemParams) merge(item *Call, object []byte) (wire.Params, *wire.Error) {
@@ -42,9 +58,13 @@ func (p *itemParams) merge(item *Call, object []byte) (wire.Params, *wire.Error)
 		return nil, failure
 	}
 	for _, param := range p.defaults {
-		if !p.overrides(param.spec) {
-			p.params = append(p.params, param.Param)
+		switch {
+		case param.Name == paramDryRun && param.Value == "true": // no item can opt out of a dry run
+			p.params = slices.DeleteFunc(p.params, func(own wire.Param) bool { return own.Name == paramDryRun })
+		case p.overrides(param.spec):
+			continue
 		}
+		p.params = append(p.params, param.Param)
 	}
 	if name, found := p.params.Sort(); found {
 		return nil, wire.Invalid(wire.Truncate(name), "it is given twice")
@@ -73,7 +93,7 @@ func (p *itemParams) parse(item *Call, object []byte) *wire.Error {
 		switch {
 		case at == len(specs):
 			return wire.Invalid(wire.Truncate(name), item.Action.Name+" has no such parameter")
-		case field.Kind == strictjson.Null:
+		case field.Kind == strictjson.Null && name == specs[at].Name: // but not a pair of a context
 			continue
 		case !specs[at].accepts(name, field.Kind):
 			return wire.Invalid(wire.Truncate(name), "it must be a string")

@@ -1,9 +1,9 @@
 package actions
 
 import (
-	"context"
-	"errors"
+	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 )
 
@@ -16,6 +16,9 @@ type Conventions struct {
 	FirstPairVersion bool
 	// DecryptChecksKey makes Decrypt take the optional parameter KeyId, which must name the ciphertext's key.
 	DecryptChecksKey bool
+	// ReplicaARNs lets an action that is not a write name a replicated key by its ARN in another region. A write would
+	// change only the local replica, which is not the one that its caller named.
+	ReplicaARNs bool
 }
 
 // FirstVersionPlaceholder is a well-formed version id that no key version has.
@@ -32,28 +35,19 @@ func (c *Call) LastKey() *store.Key {
 	return c.lastKey
 }
 
-// IsReplicatedKey reports whether ref names a key of this region that has ever been replicated. Like the ciphertexts of
-// such a key, its ARNs from other regions stay valid here, also after a lost region has been removed from the key.
-// IsReplicatedKey checks no permission.
-func (c *Call) IsReplicatedKey(ctx context.Context, ref string) (replicated bool, err error) {
-	name := ParseKeyRef(ref, c.Config().RegionID, c.Config().Account)
-	if name.Kind != RefID && !IsAliasName(name.Alias) {
-		return false, nil
+// findReplica finds the local replica of the key that an ARN of another region names. It checks the permission first,
+// so that an unauthorized caller cannot tell which keys are replicated.
+//
+// A key id is unique, so like a ciphertext it is accepted with any region and account. It must stay valid when a lost
+// region is removed from the key. An alias can name different keys in different regions, so its region must hold the key.
+func (c *Call) findReplica(v *store.View, arn KeyRef, param string, permission protocol.Permission) (*store.Key, error) {
+	local := ParseKeyRef(c.ARN("", arn.resource), c.Config().RegionID, c.Config().Account)
+	k, err := c.findKeyByRef(v, local, param, permission)
+	if err != nil {
+		return nil, err
 	}
-	err = c.Config().Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) (err error) {
-		id := name.ID
-		if name.Kind == RefAlias {
-			id, err = v.Alias(name.Alias)
-			if err != nil {
-				return err
-			}
-		}
-		k, err := v.Key(id)
-		replicated = err == nil && k.Replication != nil
-		return err
-	})
-	if errors.Is(err, store.ErrKeyNotFound) || errors.Is(err, store.ErrAliasNotFound) {
-		return false, nil
+	if k.Replication == nil || local.Kind == RefAlias && !slices.Contains(k.Replication.Regions, arn.Region) {
+		return nil, c.ErrWrongRegion(param, arn.Region)
 	}
-	return replicated, err
+	return k, nil
 }

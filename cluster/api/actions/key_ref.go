@@ -29,6 +29,8 @@ type KeyRef struct {
 	Alias  string       // set for RefAlias; includes the prefix alias/
 	Text   string       // as the request sent it
 	Region string       // set for RefOtherRegion
+
+	resource string // set for RefOtherRegion: key/ID or alias/NAME
 }
 
 // RefKind says which form a KeyRef has.
@@ -58,6 +60,7 @@ func ParseKeyRef(text, region, account string) KeyRef {
 		case arnRegion != region:
 			name.Kind = RefOtherRegion
 			name.Region = arnRegion
+			name.resource = resource
 			return name
 		case arnAccount != account:
 			name.Kind = refOtherAccount
@@ -115,6 +118,13 @@ func (c *Call) KeyRefParam(param string) KeyRef {
 // on the name as sent, so that only an authorized caller learns that the key does not exist.
 func (c *Call) FindKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
 	name := c.KeyRefParam(param)
+	if name.Kind == RefOtherRegion && c.Conventions.ReplicaARNs && c.Action.Kind != protocol.KindWrite {
+		return c.findReplica(v, name, param, permission)
+	}
+	return c.findKeyByRef(v, name, param, permission)
+}
+
+func (c *Call) findKeyByRef(v *store.View, name KeyRef, param string, permission protocol.Permission) (*store.Key, error) {
 	switch name.Kind {
 	case RefAlias:
 		id, err := c.ResolveAlias(v, name.Alias, permission.Action)
@@ -269,17 +279,10 @@ func (c *Call) errAliasNotFound(alias string) *wire.Error {
 
 // FindPairVersion is like FindVersion for a key pair, and follows Conventions.FirstPairVersion.
 func (c *Call) FindPairVersion(v *store.View, k *store.Key, param string) (*store.Version, error) {
-	if !c.Conventions.FirstPairVersion {
-		return c.FindVersion(v, k.ID, param)
+	if c.Conventions.FirstPairVersion {
+		return v.Version(k.ID, k.PrimaryVersion) // a new version of a key pair never becomes primary
 	}
-	newestFirst, err := v.VersionList(k)
-	if err != nil {
-		return nil, err
-	}
-	if len(newestFirst) == 0 {
-		return nil, errVersionNotFound(k.ID, FirstVersionPlaceholder)
-	}
-	return v.Version(k.ID, newestFirst[len(newestFirst)-1].ID)
+	return c.FindVersion(v, k.ID, param)
 }
 
 // FindVersion finds the key version whose ID is in the given parameter.

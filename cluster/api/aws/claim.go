@@ -63,10 +63,7 @@ const maxScopeBytes = 128
 // checkSignedHeaders returns the problem with the list of signed headers, or "". The names must be sorted and unique,
 // and must include the headers that decide what a request does.
 func (x *Exchange) checkSignedHeaders(r *http.Request) string {
-	missing := 3 // host, x-amz-date and x-amz-target
-	if x.isSTS {
-		missing = 2
-	}
+	var signsHost, signsDate, signsTarget bool
 	previous := ""
 	for name := range strings.SplitSeq(x.request.Claim.SignedHeaders, ";") {
 		key, ok := wire.HeaderKey(name)
@@ -74,24 +71,28 @@ func (x *Exchange) checkSignedHeaders(r *http.Request) string {
 			return "SignedHeaders must list lower-case header names in sorted order"
 		}
 		previous = name
-		if name == "host" || (key == "X-Amz-Date" || key == headerTarget) && len(r.Header[key]) == 1 {
-			missing--
+		switch name {
+		case "host":
+			signsHost = true
+		case "x-amz-date":
+			signsDate = len(r.Header[key]) == 1
+		case "x-amz-target":
+			signsTarget = len(r.Header[key]) == 1
 		}
 	}
-	if missing > 0 {
+	if !signsHost || !signsDate || !signsTarget && !x.isSTS {
 		return "the headers host, x-amz-date and, for KMS, x-amz-target must each be sent once and signed"
 	}
 	return ""
 }
 
 // checkScopeRegion requires that the request was signed for this region. Clients take the region from a key's ARN, so a
-// request that names a replicated key by its ARN in another region may be signed for that region. A write may not,
-// because each region would apply it once.
+// request may also be signed for the region of that ARN. The action then rejects it, unless it reads or uses a
+// replicated key; see actions.Conventions.
 func (x *Exchange) checkScopeRegion() {
 	_, rest, _ := strings.Cut(x.request.Claim.Scope, "/")
 	region, _, _ := strings.Cut(rest, "/")
-	isKeysRegion := region == x.keyRegion || region == x.sourceRegion
-	if region == x.cfg.Region || isKeysRegion && !protocol.IsWrite(x.request.Claim.Action) {
+	if region == x.cfg.Region || region == x.keyPrefix.region || region == x.sourcePrefix.region {
 		return
 	}
 	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)

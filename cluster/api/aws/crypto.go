@@ -29,7 +29,7 @@ func (x *Exchange) translateCipher(asymmetricAction string) {
 	x.algorithm, scheme = x.takeEncryptionAlgorithm(fieldAlgorithm)
 	x.pass(fieldDryRun, strictjson.Boolean)
 	if x.algorithm == symmetricDefault {
-		x.pass(fieldContext, strictjson.Object)
+		x.passContext(fieldContext)
 		return
 	}
 	x.runAs(protocol.KMSVersion, asymmetricAction)
@@ -42,7 +42,7 @@ func (x *Exchange) translateCipher(asymmetricAction string) {
 }
 
 func translateEncrypt(x *Exchange) {
-	x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID)
+	x.keyPrefix = x.passKey(fieldKeyID, actions.ParamKeyID)
 	x.passBlob(fieldPlaintext, fieldPlaintext)
 	x.translateCipher(protocol.ActionAsymmetricEncrypt)
 }
@@ -54,7 +54,7 @@ func respondEncrypt(x *Exchange, native object, out *wire.Response) {
 }
 
 func translateDecrypt(x *Exchange) {
-	x.keyRegion, _ = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
+	x.keyPrefix, _ = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
 	x.passBlob(fieldCiphertext, fieldCiphertext)
 	x.translateCipher(protocol.ActionAsymmetricDecrypt)
 }
@@ -71,15 +71,15 @@ func respondDecrypt(x *Exchange, native object, out *wire.Response) {
 }
 
 func translateReEncrypt(x *Exchange) {
-	x.keyRegion = x.passKey("DestinationKeyId", "DestinationKeyId")
-	x.sourceRegion, _ = x.passOptionalKey("SourceKeyId", "SourceKeyId")
+	x.keyPrefix = x.passKey("DestinationKeyId", "DestinationKeyId")
+	x.sourcePrefix, _ = x.passOptionalKey("SourceKeyId", "SourceKeyId")
 	x.passBlob(fieldCiphertext, fieldCiphertext)
-	x.pass("SourceEncryptionContext", strictjson.Object)
-	x.pass("DestinationEncryptionContext", strictjson.Object)
+	x.passContext("SourceEncryptionContext")
+	x.passContext("DestinationEncryptionContext")
 	x.pass(fieldDryRun, strictjson.Boolean)
 	var scheme string
-	x.source, scheme = x.takeEncryptionAlgorithm(actions.ParamSourceAlgorithm)
-	if x.source != symmetricDefault {
+	x.sourceAlgorithm, scheme = x.takeEncryptionAlgorithm(actions.ParamSourceAlgorithm)
+	if x.sourceAlgorithm != symmetricDefault {
 		x.set(actions.ParamSourceAlgorithm, scheme)
 		x.set("SourceKeyVersionId", actions.FirstVersionPlaceholder)
 	}
@@ -91,15 +91,15 @@ func translateReEncrypt(x *Exchange) {
 
 func respondReEncrypt(x *Exchange, native object, out *wire.Response) {
 	respondKeyID(x, native, out)
-	out.Text("SourceKeyId", x.keyARN(x.sourceRegion, x.call.FirstKey().ID))
+	out.Text("SourceKeyId", x.keyARN(x.sourcePrefix, x.call.FirstKey().ID))
 	out.Text(fieldCiphertext, native.text(fieldCiphertext))
-	out.Text(actions.ParamSourceAlgorithm, x.source)
+	out.Text(actions.ParamSourceAlgorithm, x.sourceAlgorithm)
 	out.Text("DestinationEncryptionAlgorithm", symmetricDefault)
 }
 
 func translateDataKey(x *Exchange) {
-	x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID)
-	x.pass(fieldContext, strictjson.Object)
+	x.keyPrefix = x.passKey(fieldKeyID, actions.ParamKeyID)
+	x.passContext(fieldContext)
 	x.pass(fieldDryRun, strictjson.Boolean)
 	hasSpec := x.pass("KeySpec", strictjson.String)
 	hasLength := x.pass("NumberOfBytes", strictjson.Number)

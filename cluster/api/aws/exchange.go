@@ -38,7 +38,8 @@ func IsRequest(r *http.Request) bool {
 // after any of them.
 type Exchange struct {
 	cfg     Config
-	account string // the account as AWS clients know it
+	account string    // the account as AWS clients know it
+	local   arnPrefix // of this region's ARNs
 	request *wire.Request
 	call    *actions.Call
 	fields  []strictjson.Field // memory that is reused for the fields of requests and responses
@@ -53,20 +54,22 @@ type state struct {
 	input     object
 	problem   *wire.Error // the first problem with the input or the action's response
 
-	keyRegion    string // the region in the ARN of the request's key, if that is not this region
-	sourceRegion string // the same for the source key of ReEncrypt
-	algorithm    string // the encryption or signing algorithm of the key
-	source       string // the encryption algorithm of the source key of ReEncrypt
-	offset       int    // of the first entry that a list operation returns
-	limit        int    // the maximum number of entries
-	skip         int    // entries of the action's page that precede offset
+	keyPrefix       arnPrefix // of the ARN by which the request names its key
+	sourcePrefix    arnPrefix // the same for the source key of ReEncrypt
+	algorithm       string    // the encryption or signing algorithm of the key
+	sourceAlgorithm string    // the encryption algorithm of the source key of ReEncrypt
+	offset          int       // of the first entry that a list operation returns
+	limit           int       // the maximum number of entries
+	skip            int       // entries of the action's page that precede offset
 
 	errorType string // set if the response is an error
 }
 
 // NewExchange returns an Exchange that works on request and call, which its owner wipes after each use.
 func NewExchange(cfg Config, request *wire.Request, call *actions.Call) *Exchange {
-	return &Exchange{cfg: cfg, account: protocol.AWSAccount(cfg.Account), request: request, call: call}
+	x := &Exchange{cfg: cfg, account: protocol.AWSAccount(cfg.Account), request: request, call: call}
+	x.local = x.prefixOf(cfg.Region)
+	return x
 }
 
 // Parse reads the body and the unverified claim of r.
@@ -121,7 +124,7 @@ func (x *Exchange) Translate() *wire.Error {
 	if x.operation == nil {
 		return x.errUnknownOperation()
 	}
-	x.call.Conventions = actions.Conventions{FirstPairVersion: true, DecryptChecksKey: true}
+	x.call.Conventions = actions.Conventions{FirstPairVersion: true, DecryptChecksKey: true, ReplicaARNs: true}
 	if !x.isSTS {
 		x.input = x.parseInput()
 		x.operation.translate(x)

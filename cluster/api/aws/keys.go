@@ -1,6 +1,7 @@
 package aws
 
 import (
+	"cmp"
 	"time"
 
 	"meridian/cluster/api/actions"
@@ -15,11 +16,11 @@ const (
 	defaultRotationPeriod = "365"
 )
 
-func translateKeyOnly(x *Exchange) { x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID) }
+func translateKeyOnly(x *Exchange) { x.keyPrefix = x.passKey(fieldKeyID, actions.ParamKeyID) }
 
 // respondKeyID writes the ARN of the key that the action used. The Encryption SDK cannot decrypt if this is a bare id.
 func respondKeyID(x *Exchange, _ object, out *wire.Response) {
-	out.Text(fieldKeyID, x.keyARN(x.keyRegion, x.call.LastKey().ID))
+	out.Text(fieldKeyID, x.keyARN(x.keyPrefix, x.call.LastKey().ID))
 }
 
 func translateCreateKey(x *Exchange) {
@@ -27,6 +28,7 @@ func translateCreateKey(x *Exchange) {
 	x.pass("Tags", strictjson.Array)
 	oldSpec, hasOldSpec := x.take("CustomerMasterKeySpec", strictjson.String)
 	spec, hasSpec := x.take("KeySpec", strictjson.String)
+	isPair := cmp.Or(spec, oldSpec, symmetricDefault) != symmetricDefault
 	switch {
 	case hasSpec && hasOldSpec && spec != oldSpec:
 		x.reject(wire.Invalid("CustomerMasterKeySpec", "it differs from KeySpec"))
@@ -37,6 +39,8 @@ func translateCreateKey(x *Exchange) {
 	}
 	if usage, found := x.take("KeyUsage", strictjson.String); found {
 		x.set("KeyUsage", x.nativeName(usages, "KeyUsage", usage))
+	} else if isPair { // the usage can never be changed
+		x.reject(wire.Missing("KeyUsage"))
 	}
 	switch origin := x.takeOr("Origin", strictjson.String, "AWS_KMS"); origin {
 	case "AWS_KMS":
@@ -53,7 +57,7 @@ func respondKeyMetadata(x *Exchange, _ object, out *wire.Response) {
 	out.Object("KeyMetadata")
 	out.Text("AWSAccountId", x.account)
 	out.Text(fieldKeyID, k.ID.String())
-	out.Text("Arn", x.keyARN(x.keyRegion, k.ID))
+	out.Text("Arn", x.keyARN(x.keyPrefix, k.ID))
 	out.Text("Description", k.Description)
 	out.Text("KeyState", state.String())
 	out.Bool("Enabled", state == store.Enabled)
@@ -100,7 +104,7 @@ func (x *Exchange) writeReplicas(k *store.Key, out *wire.Response) {
 		return
 	}
 	writeRegion := func(region string) {
-		out.Text("Arn", x.keyARN(region, k.ID))
+		out.Text("Arn", x.keyARN(x.prefixOf(region), k.ID))
 		out.Text("Region", region)
 	}
 	primary := k.Replication.PrimaryRegion
@@ -185,7 +189,7 @@ func translateUntag(x *Exchange) {
 }
 
 func translateSetAlias(x *Exchange) {
-	x.keyRegion = x.passKey("TargetKeyId", actions.ParamKeyID)
+	x.keyPrefix = x.passKey("TargetKeyId", actions.ParamKeyID)
 	x.pass("AliasName", strictjson.String)
 }
 

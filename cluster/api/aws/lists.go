@@ -70,14 +70,14 @@ func translateListKeys(x *Exchange) { x.takePage() }
 func respondListKeys(x *Exchange, native object, out *wire.Response) {
 	x.writeList(native, out, "Keys", "Key", func(key object) {
 		out.Text(fieldKeyID, key.text(fieldKeyID))
-		out.Text("KeyArn", x.arn("", actions.KeyPrefix, key.text(fieldKeyID)))
+		out.Text("KeyArn", x.local.text+actions.KeyPrefix+key.text(fieldKeyID))
 	})
 }
 
 func translateListAliases(x *Exchange) {
 	x.takePage()
 	var hasKey bool
-	x.keyRegion, hasKey = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
+	x.keyPrefix, hasKey = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
 	if hasKey {
 		x.runAs(protocol.KMSVersion, protocol.ActionListAliasesByKeyId)
 	}
@@ -86,7 +86,7 @@ func translateListAliases(x *Exchange) {
 func respondListAliases(x *Exchange, native object, out *wire.Response) {
 	x.writeList(native, out, "Aliases", "Alias", func(alias object) {
 		out.Text("AliasName", alias.text("AliasName"))
-		out.Text("AliasArn", x.arn("", "", alias.text("AliasName")))
+		out.Text("AliasArn", x.local.text+alias.text("AliasName"))
 		out.Text("TargetKeyId", alias.text(fieldKeyID))
 	})
 }

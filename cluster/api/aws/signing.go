@@ -17,7 +17,7 @@ const maxMessageBytes = 4096
 const fieldSigningAlgorithm = "SigningAlgorithm"
 
 func translatePublicKey(x *Exchange) {
-	x.keyRegion = x.passKey(fieldKeyID, actions.ParamKeyID)
+	x.keyPrefix = x.passKey(fieldKeyID, actions.ParamKeyID)
 	x.set(actions.ParamKeyVersionID, actions.FirstVersionPlaceholder)
 }
 

@@ -15,7 +15,8 @@ const (
 const (
 	// MaxBatchItems limits the entries of the parameter Items.
 	MaxBatchItems = 1000
-	// MaxBatchBytes limits the request's body, which is percent-encoded.
+	// MaxBatchBytes limits the request's body, which is percent-encoded. It also limits the size of the default
+	// encryption contexts, multiplied by the number of items.
 	MaxBatchBytes = 1 << 20
 )
 

@@ -32,14 +32,21 @@ func (r *Response) Reset() {
 	r.openElements = r.openElements[:0]
 }
 
-// Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead, and then
-// r must be new or wiped.
+// Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead.
 func (r *Response) Begin(x *Request, xmlRoot string) {
-	// Allocate enough for any plaintext up front, because a buffer that append outgrows is never wiped.
-	r.reserve(MaxPooledBuffer - len(r.buf))
+	r.preallocate()
 	r.rows = xmlRoot == ""
 	if !r.rows {
 		r.BeginDocument(x.Format, xmlRoot)
+	}
+}
+
+// preallocate wipes the buffer and makes it large enough for any plaintext, because a buffer that append outgrows is
+// never wiped.
+func (r *Response) preallocate() {
+	r.Wipe()
+	if cap(r.buf) < MaxPooledBuffer {
+		r.buf = make([]byte, 0, MaxPooledBuffer)
 	}
 }
 

@@ -2,7 +2,7 @@ package wire
 
 // BeginItem prepares r for the fields of one item of the response parent, which [Response.AppendItem] adds to parent.
 func (r *Response) BeginItem(parent *Response) {
-	r.reserve(MaxPooledBuffer - len(r.buf))
+	r.preallocate()
 	format := JSON
 	if parent.xml {
 		format = XML

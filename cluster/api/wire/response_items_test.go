@@ -30,3 +30,15 @@ func TestItemsLeaveNoCopyInOutgrownBuffers(t *testing.T) {
 		}
 	}
 }
+
+func TestResponsesStartInABufferThatTheyDoNotOutgrow(t *testing.T) {
+	for _, earlier := range []int{0, 100, MaxPooledBuffer/2 + 1, MaxPooledBuffer, MaxPooledBuffer + 1} {
+		whole := Response{buf: make([]byte, 0, earlier)}
+		whole.Begin(&Request{}, "KMS")
+		item := Response{buf: make([]byte, 0, earlier)}
+		item.BeginItem(&whole)
+		if cap(whole.buf) != MaxPooledBuffer || cap(item.buf) != MaxPooledBuffer {
+			t.Errorf("after a buffer of %d bytes: capacities %d and %d", earlier, cap(whole.buf), cap(item.buf))
+		}
+	}
+}

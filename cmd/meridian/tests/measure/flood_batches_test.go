@@ -190,7 +190,7 @@ func (f *flooded) largeDefaultPlaintext() loadgen.Call {
 
 // distinctContexts returns a batch in which every item needs an audit record of its own, with the same large context.
 func (f *flooded) distinctContexts() loadgen.Call {
-	large := fmt.Sprintf(`{"note":%q}`, strings.Repeat("a", crypto.MaxContextBytes-100))
+	large := fmt.Sprintf(`{"note":%q}`, strings.Repeat("a", protocol.MaxBatchBytes/protocol.MaxBatchItems-100))
 	params := f.encryption(smallSize).params
 	params["EncryptionContext"] = large
 	defaults := map[string]string{

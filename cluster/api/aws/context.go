@@ -1,0 +1,46 @@
+package aws
+
+import (
+	"fmt"
+	"strings"
+
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/crypto/strictjson"
+)
+
+// passContext makes an encryption context, if there is one, a parameter of the action.
+func (x *Exchange) passContext(name string) {
+	text, found := x.take(name, strictjson.Object)
+	if !found {
+		return
+	}
+	if len(text) > crypto.MaxContextBytes {
+		text = compactContext(text)
+	}
+	x.set(name, text)
+}
+
+// compactContext removes whitespace and needless escapes from a context. The actions limit the length of its text, and
+// SDKs differ in what they escape, so one SDK could otherwise not decrypt what another has encrypted. It returns an
+// invalid context unchanged, for the action to reject.
+func compactContext(text string) string {
+	pairs, err := strictjson.ParsePairs(nil, wire.UnsafeBytes(text))
+	if err != nil {
+		return text
+	}
+	fields := make([]string, len(pairs))
+	for i, pair := range pairs {
+		fields[i] = `"` + shortEscapes.Replace(string(pair.Name)) + `":"` + shortEscapes.Replace(string(pair.Value)) + `"`
+	}
+	return "{" + strings.Join(fields, ",") + "}"
+}
+
+// shortEscapes escapes only the characters that JSON requires, each in its shortest form.
+var shortEscapes = func() *strings.Replacer {
+	pairs := []string{`"`, `\"`, `\`, `\\`, "\b", `\b`, "\f", `\f`, "\n", `\n`, "\r", `\r`, "\t", `\t`}
+	for c := range ' ' {
+		pairs = append(pairs, string(c), fmt.Sprintf(`\u%04x`, c)) // an earlier pair takes precedence
+	}
+	return strings.NewReplacer(pairs...)
+}()
