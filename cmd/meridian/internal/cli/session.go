@@ -25,10 +25,17 @@ type APICommand struct {
 
 // AddTo declares the shared flags on a command and its subcommands.
 func (v *APICommand) AddTo(c *cobra.Command) {
-	v.Flags.addTo(c)
+	v.Flags.addTo(c, client.DefaultTimeout)
 	v.Output.AddTo(c)
 	c.PersistentFlags().BoolVar(&v.Explain, "explain-api", false,
 		"print the signed requests instead of sending them")
+}
+
+// AddConnectionFlagsTo replaces AddTo for a command that runs as a service: it has no output flags and no
+// --explain-api. timeout is the default of --timeout.
+func (v *APICommand) AddConnectionFlagsTo(c *cobra.Command, timeout time.Duration) {
+	v.Flags.addTo(c, timeout)
+	v.Output.Format = "table"
 }
 
 // Session is the state of one run of a command that calls the API. Its request methods make up to maxThrottledAttempts

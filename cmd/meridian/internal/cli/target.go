@@ -40,8 +40,8 @@ type ClientFlags struct {
 	minIndex    uint64
 }
 
-// addTo declares the flags on a command and its subcommands.
-func (f *ClientFlags) addTo(c *cobra.Command) {
+// addTo declares the flags on a command and its subcommands. timeout is the default of --timeout.
+func (f *ClientFlags) addTo(c *cobra.Command, timeout time.Duration) {
 	p := c.PersistentFlags()
 	p.StringSliceVar(&f.Endpoints, "endpoint", nil,
 		"`URL` of a node, or of several nodes in one region (MERIDIAN_ENDPOINT)")
@@ -60,7 +60,7 @@ func (f *ClientFlags) addTo(c *cobra.Command) {
 	p.StringVar(&f.consistency, "consistency", "default",
 		"read consistency `LEVEL`: default (reads reflect all acknowledged writes) or linearizable")
 	p.Uint64Var(&f.minIndex, "min-index", 0, "minimum `INDEX` that reads must reflect, taken from an earlier response")
-	p.DurationVar(&f.Timeout, "timeout", client.DefaultTimeout, "timeout for each attempt on a node")
+	p.DurationVar(&f.Timeout, "timeout", timeout, "timeout for each attempt on a node")
 	CompleteFlag(c, "signature", []string{"v3", "v1", "v1-sha256"})
 	CompleteFlag(c, "consistency", []string{"default", "linearizable"})
 }

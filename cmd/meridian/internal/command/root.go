@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/command/dev"
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
+	"meridian/cmd/meridian/internal/command/kubernetes"
 	"meridian/cmd/meridian/internal/command/migrate"
 	"meridian/cmd/meridian/internal/command/region"
 	"meridian/cmd/meridian/internal/command/server"
@@ -65,6 +66,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		key.NewSignCommand(),
 		key.NewVerifyCommand(),
 		key.NewPublicKeyCommand(),
+		kubernetes.NewPluginCommand(),
 	)
 	addGroup(root, "Manage keys",
 		key.NewCommand(migrate.NewCensusCommand, migrate.NewRetireCommand),

@@ -26,7 +26,7 @@ var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "stor
 // clients lists the packages that only call the API.
 var clients = []string{
 	"cluster/api/client", "cluster/migrate/...", "cmd/meridian/internal/cli",
-	commands + "key", commands + "user", commands + "audit", commands + "migrate",
+	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
 }
 
 // importRules says which packages must not depend on which others, directly or through packages of the project. The

@@ -1,0 +1,238 @@
+package k8splugin
+
+import (
+	"context"
+	"encoding/base64"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	kmsapi "k8s.io/kms/apis/v2"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+func TestKeyIDFollowsTheKeyAndNeverReturns(t *testing.T) {
+	t.Parallel()
+	region := startRegion(t)
+	socket := socketPath(t)
+	plugin := startPlugin(t, region, socket)
+	stored := []*kmsapi.DecryptRequest{plugin.encrypt(t)}
+	changes := func(cause string) {
+		t.Helper()
+		next := plugin.encrypt(t)
+		for _, earlier := range stored {
+			if next.KeyId == earlier.KeyId {
+				t.Fatalf("after %s, the key_id %s appeared again", cause, next.KeyId)
+			}
+		}
+		stored = append(stored, next)
+	}
+	region.call(t, "CreateKeyVersion", region.key)
+	changes("a rotation")
+	other := region.createKey(t)
+	region.call(t, "UpdateAlias", other)
+	changes("the alias moved")
+	region.call(t, "UpdateAlias", region.key)
+	changes("the alias moved back")
+	plugin.stop()
+	region.call(t, "UpdateAlias", other)
+	plugin = startPlugin(t, region, socket)
+	changes("the alias moved back while the plugin was stopped")
+
+	plugin.stop()
+	plugin = startPlugin(t, region, socket)
+	if got, want := plugin.encrypt(t).KeyId, stored[2].KeyId+"/2"; got != want || want != stored[4].KeyId {
+		t.Errorf("a restart changed the key_id from %s to %s, want %s both times", stored[4].KeyId, got, want)
+	}
+	otherHost := startPlugin(t, region, socketPath(t))
+	for _, request := range stored {
+		plugin.decrypts(t, request)
+		otherHost.decrypts(t, request)
+	}
+	if got := otherHost.encrypt(t).KeyId; got != stored[2].KeyId {
+		t.Errorf("a new host starts with the key_id %s, want %s", got, stored[2].KeyId)
+	}
+}
+
+func TestDecryptChecksItsInput(t *testing.T) {
+	t.Parallel()
+	region := startRegion(t)
+	plugin := startPlugin(t, region, socketPath(t))
+	old := plugin.encrypt(t)
+	region.call(t, "CreateKeyVersion", region.key)
+	current := plugin.encrypt(t)
+	otherKey := region.createKey(t) + strings.TrimPrefix(current.KeyId, region.key)
+	for _, keyID := range []string{"", region.key, old.KeyId, otherKey, current.KeyId + "/", current.KeyId + "/0"} {
+		_, err := plugin.Decrypt(patient(t), &kmsapi.DecryptRequest{Ciphertext: current.Ciphertext, KeyId: keyID})
+		wantCode(t, "the key_id "+keyID, err, codes.InvalidArgument)
+	}
+	foreign, err := region.Encrypt(t.Context(), client.EncryptRequest{KeyID: alias, Plaintext: []byte(seed)})
+	check(t, err)
+	for name, ciphertext := range map[string][]byte{
+		"an empty ciphertext":          nil,
+		"a truncated ciphertext":       current.Ciphertext[:len(current.Ciphertext)-1],
+		"another program's ciphertext": foreign.CiphertextBlob,
+	} {
+		_, err := plugin.Decrypt(patient(t), &kmsapi.DecryptRequest{Ciphertext: ciphertext, KeyId: current.KeyId})
+		wantCode(t, name, err, codes.FailedPrecondition)
+	}
+	// Stored Secrets depend on this exact context.
+	_, err = region.Decrypt(t.Context(), client.DecryptRequest{
+		CiphertextBlob:    current.Ciphertext,
+		EncryptionContext: map[string]string{"service": "kubernetes"},
+	})
+	check(t, err)
+}
+
+// wantPage requires a status and some lines from the ops listener.
+func (p *testPlugin) wantPage(t *testing.T, path string, status int, lines ...string) {
+	t.Helper()
+	resp, err := http.Get(p.ops + path)
+	check(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	check(t, err)
+	for _, line := range lines {
+		if resp.StatusCode != status || !strings.Contains(string(body), line+"\n") {
+			t.Errorf("%s: want status %d and %q, got status %d and:\n%s", path, status, line, resp.StatusCode, body)
+		}
+	}
+}
+
+func TestHealthAndMetricsFollowTheKeyState(t *testing.T) {
+	t.Parallel()
+	region := startRegion(t)
+	plugin := startPlugin(t, region, socketPath(t))
+	stored := plugin.encrypt(t)
+	region.call(t, "DisableKey", region.key)
+	_, err := plugin.Status(patient(t), &kmsapi.StatusRequest{})
+	wantCode(t, "Status with a disabled key", err, codes.FailedPrecondition)
+	_, err = plugin.Decrypt(patient(t), stored)
+	wantCode(t, "Decrypt with a disabled key", err, codes.FailedPrecondition)
+	plugin.wantPage(t, "/metrics", http.StatusOK,
+		"meridian_k8s_plugin_healthy 0",
+		`meridian_k8s_plugin_requests_total{method="Decrypt",result="error"} 1`,
+		`meridian_k8s_plugin_requests_total{method="Encrypt",result="ok"} 1`,
+		`meridian_k8s_plugin_request_duration_seconds_count{method="Status"} 2`)
+	plugin.wantPage(t, "/healthz", http.StatusOK, "healthy")
+	plugin.wantPage(t, "/readyz", http.StatusServiceUnavailable, "see the plugin's log")
+
+	region.call(t, "EnableKey", region.key)
+	plugin.decrypts(t, stored)
+	plugin.encrypt(t)
+	plugin.wantPage(t, "/metrics", http.StatusOK,
+		"meridian_k8s_plugin_healthy 1", `meridian_k8s_plugin_key_info{key_id="`+stored.KeyId+`"} 1`)
+	plugin.wantPage(t, "/readyz", http.StatusOK, "ready")
+}
+
+// hangingNode returns the endpoint of a node whose kernel accepts connections, but which never responds.
+func hangingNode(t *testing.T) (net.Listener, string) {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	t.Cleanup(func() { check(t, listener.Close()) })
+	return listener, "http://" + listener.Addr().String()
+}
+
+func TestHangingNodeIsPassedOver(t *testing.T) {
+	t.Parallel()
+	region := startRegion(t)
+	_, hanging := hangingNode(t)
+	c := connect(t, client.Config{Endpoints: []string{hanging, region.server.URL}, Timeout: AttemptTimeout})
+	plugin := startPlugin(t, c, socketPath(t))
+	plugin.decrypts(t, plugin.encrypt(t))
+	if c.Endpoint() == hanging {
+		t.Error("the next call would wait for the hanging node again")
+	}
+}
+
+func TestPluginWaitsForTheRegion(t *testing.T) {
+	t.Parallel()
+	region := startRegion(t)
+	listener, endpoint := hangingNode(t)
+	c := connect(t, client.Config{Endpoints: []string{endpoint}, Timeout: AttemptTimeout})
+	plugin := startPlugin(t, c, socketPath(t))
+	brief, cancel := context.WithTimeout(t.Context(), 2*responseMargin)
+	defer cancel()
+	if current, err := plugin.Status(brief, &kmsapi.StatusRequest{}); err == nil {
+		t.Errorf("without a region, the status is %v", current)
+	}
+	plugin.wantPage(t, "/healthz", http.StatusOK, "healthy")
+	go region.server.Config.Serve(uncloseable{listener}) // It ends when the listener of hangingNode is closed.
+	plugin.decrypts(t, plugin.encrypt(t))
+}
+
+type uncloseable struct{ net.Listener }
+
+func (uncloseable) Close() error { return nil }
+
+func TestLogAndErrorsHaveNoSecret(t *testing.T) {
+	t.Parallel()
+	const wrongSecret = "aSecretThatTheRegionRejects"
+	region := startRegion(t)
+	var text string
+	// The rejection of a V1 signature quotes the request's parameters.
+	for _, signature := range []client.Signature{client.V1SHA256, client.V3} {
+		cfg := client.Config{Endpoints: []string{region.server.URL}, Secret: []byte(wrongSecret), Signature: signature}
+		plugin := startPlugin(t, connect(t, cfg), socketPath(t))
+		_, err := plugin.Encrypt(patient(t), &kmsapi.EncryptRequest{Plaintext: []byte(seed), Uid: "call-7"})
+		if err == nil {
+			t.Fatal("a wrong secret encrypted")
+		}
+		plugin.stop()
+		if !strings.Contains(plugin.log.String(), `"uid":"call-7","error":"SignatureDoesNotMatch`) {
+			t.Errorf("the log does not explain the failure:\n%s", &plugin.log)
+		}
+		text += err.Error() + plugin.log.String()
+	}
+	plugin := startPlugin(t, region, socketPath(t))
+	plugin.decrypts(t, plugin.encrypt(t))
+	plugin.stop()
+	text += plugin.log.String()
+	encoded := base64.StdEncoding.EncodeToString([]byte(seed))[:16]
+	for _, secret := range []string{accessSecret, wrongSecret, seed, encoded, url.QueryEscape(encoded)} {
+		if strings.Contains(text, secret) {
+			t.Errorf("%q appears in:\n%s", secret, text)
+		}
+	}
+}
+
+// heldRegion holds each decryption until release is closed.
+type heldRegion struct {
+	Region
+	entered, release chan struct{}
+}
+
+func (r heldRegion) Decrypt(ctx context.Context, req client.DecryptRequest) (*client.DecryptResponse, error) {
+	close(r.entered)
+	<-r.release
+	return r.Region.Decrypt(ctx, req)
+}
+
+func TestStopFinishesCallsAndRemovesTheSocket(t *testing.T) {
+	t.Parallel()
+	region := heldRegion{startRegion(t), make(chan struct{}), make(chan struct{})}
+	socket := socketPath(t)
+	plugin := startPlugin(t, region, socket)
+	stored := plugin.encrypt(t)
+	go func() {
+		defer close(region.release)
+		<-region.entered
+		go plugin.stop() // The test's cleanup waits for it.
+		removed := clitest.Eventually(func() bool {
+			_, err := os.Lstat(socket)
+			return os.IsNotExist(err)
+		})
+		if !removed {
+			t.Error("the socket still exists")
+		}
+	}()
+	plugin.decrypts(t, stored)
+}
