@@ -29,12 +29,20 @@ func below(prefix string, list []file) []file {
 	return moved
 }
 
-// writeArchive writes the archive for hosts without a package manager. It has no unit, because the binary embeds that.
+// writeArchive writes the archive for hosts without a package manager. It lacks the unit of a node, because the binary
+// embeds that.
 func writeArchive(w io.Writer, b *build) error {
+	pluginUnit, unitErr := b.readDeployFile("systemd/meridian-k8s-plugin.service")
+	pod, podErr := b.readDeployFile("kubernetes/meridian-k8s-plugin.yaml")
+	if err := errors.Join(unitErr, podErr); err != nil {
+		return err
+	}
 	list := []file{
 		{path: "meridian", mode: 0o755, content: b.binary},
 		{path: "LICENSE", mode: 0o644, content: b.license},
 		{path: "THIRD_PARTY_LICENSES", mode: 0o644, content: b.thirdParty},
+		{path: "meridian-k8s-plugin.service", mode: 0o644, content: pluginUnit},
+		{path: "meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 	}
 	for _, shell := range shells {
 		list = append(list, file{path: "completions/meridian." + shell, mode: 0o644, content: b.completions[shell]})

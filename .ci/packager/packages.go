@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -73,18 +74,31 @@ func writePackage(w io.Writer, b *build, format nfpm.Packager, useradd string, o
 // packageFiles returns the files that both formats have. The package internal/install recognizes a package by the
 // paths of the binary and the unit.
 func packageFiles(b *build) ([]file, error) {
-	unit, err := os.ReadFile(filepath.Join(b.root, "deploy", "systemd", "meridian@.service"))
-	if err != nil {
+	unit, unitErr := b.readDeployFile("systemd/meridian@.service")
+	pluginUnit, pluginErr := b.readDeployFile("systemd/meridian-k8s-plugin.service")
+	pod, podErr := b.readDeployFile("kubernetes/meridian-k8s-plugin.yaml")
+	if err := errors.Join(unitErr, pluginErr, podErr); err != nil {
 		return nil, err
 	}
-	unit = bytes.ReplaceAll(unit, []byte("/usr/local/bin/meridian"), []byte("/usr/bin/meridian"))
 	list := []file{
 		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
-		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: unit},
+		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: withPackagedBinary(unit)},
+		{path: "usr/lib/systemd/system/meridian-k8s-plugin.service", mode: 0o644, content: withPackagedBinary(pluginUnit)},
+		{path: "usr/share/meridian/", mode: 0o755},
+		{path: "usr/share/meridian/meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 		{path: "usr/share/bash-completion/completions/meridian", mode: 0o644, content: b.completions["bash"]},
 		{path: "usr/share/fish/vendor_completions.d/meridian.fish", mode: 0o644, content: b.completions["fish"]},
 	}
 	return append(list, below("usr/share/man/man1/", b.manPages)...), nil
+}
+
+func (b *build) readDeployFile(name string) ([]byte, error) {
+	return os.ReadFile(filepath.Join(b.root, "deploy", name))
+}
+
+// withPackagedBinary returns a unit that runs the package's binary.
+func withPackagedBinary(unit []byte) []byte {
+	return bytes.ReplaceAll(unit, []byte("/usr/local/bin/meridian"), []byte("/usr/bin/meridian"))
 }
 
 // stage writes the files to dir, because nfpm reads them from disk, and returns their descriptions.
