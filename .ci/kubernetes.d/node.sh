@@ -4,6 +4,7 @@
 declare ci cluster cgroup_name host_address service_network
 
 # start_node follows start_api_server. Afterwards the story also resolves and reaches Services and pods.
+# If static_pods names a directory, the kubelet runs the manifests in it.
 start_node() {
   local group
   daemon kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
@@ -122,6 +123,7 @@ authorization: {mode: AlwaysAllow}
 clusterDomain: cluster.local
 clusterDNS: [$host_address]
 resolvConf: ""
+staticPodPath: "${static_pods:-}"
 featureGates: {KubeletInUserNamespace: true}
 enforceNodeAllocatable: []
 oomScoreAdj: 0
