@@ -1,5 +1,7 @@
 package sdkaws
 
+//lint:file-ignore SA1019 Programs still read CustomerMasterKeySpec.
+
 import (
 	"crypto"
 	"crypto/ecdsa"

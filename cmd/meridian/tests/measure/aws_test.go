@@ -1,0 +1,81 @@
+//go:build measure
+
+package measure
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/loadgen"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+var otherBinary = flag.String("other.binary", "", "the build that BenchmarkOtherBuild compares with this one")
+
+// BenchmarkAWS compares the CPU of an Encrypt through the AWS API with that of the native call to the same node. All
+// calls use TLS and a user with a policy, and are audited.
+func BenchmarkAWS(b *testing.B) {
+	u := newUser(harness.StartRegions(b, 1, 1, "aws.enabled=true"))
+	settle(u.regions)
+	results := alternate(u.encryptOverTLS(client.V3), u.encryptThroughAWS, u.encryptOverTLS(client.V1))
+	reportRatio(b, "aws/v3", cpuMicroseconds, results[1], results[0])
+	reportRatio(b, "aws/v1", cpuMicroseconds, results[1], results[2])
+}
+
+// BenchmarkOtherBuild compares the CPU of a native Encrypt with that in the build that -other.binary names.
+func BenchmarkOtherBuild(b *testing.B) {
+	if *otherBinary == "" {
+		b.Skip("needs -other.binary")
+	}
+	current := newUser(harness.StartRegions(b, 1, 1, "aws.enabled=true"))
+	r := harness.PrepareRegions(b, 1, 1)
+	r.Launcher.Binary = *otherBinary
+	r.Start(r.Layout.Nodes()...)
+	r.WaitReady(r.Layout.Nodes()...)
+	other := newUser(r)
+	settle(r)
+	results := alternate(current.encryptOverTLS(client.V3), other.encryptOverTLS(client.V3))
+	reportRatio(b, "this/other", cpuMicroseconds, results[0], results[1])
+}
+
+// encryptOverTLS returns a round of small native Encrypt calls.
+func (u *user) encryptOverTLS(signature client.Signature) func() measured {
+	key := u.accessKey
+	key.Signature = signature
+	return func() measured {
+		signer := loadgen.NewSigner(u.region.Nodes[0].API, key, u.encrypt(smallSize))
+		signer.Presign(int(tlsRound.Count))
+		return u.loadOverTLS(loadgen.Case{Signers: []*loadgen.Signer{signer}})
+	}
+}
+
+// encryptThroughAWS runs a round of small Encrypt calls that name the key by its ARN. It repeats one request, which
+// costs the server as much as distinct ones, because it verifies each and remembers none.
+func (u *user) encryptThroughAWS() measured {
+	t := u.regions.T
+	signer := harness.AWSSigner{Node: u.region.Nodes[0], AccessKeyID: u.accessKey.ID, Secret: string(u.accessKey.Secret)}
+	arn := protocol.AWSKeyARN(u.region.ID, devregion.Account, u.keyID)
+	body := fmt.Sprintf(`{"KeyId":%q,"Plaintext":%q}`, arn, loadgen.RandomBase64(smallSize))
+	var request bytes.Buffer
+	if err := signer.Request(t, time.Now(), "Encrypt", body).Write(&request); err != nil {
+		t.Fatal(err)
+	}
+	return u.loadOverTLS(loadgen.Case{Request: request.Bytes()})
+}
+
+// tlsRound is short, so that alternating rounds see the same machine. Its handshakes are about 1% of its CPU.
+var tlsRound = loadgen.Config{Connections: 8, Count: 3000}
+
+func (u *user) loadOverTLS(c loadgen.Case) measured {
+	t := u.regions.T
+	node := u.region.Nodes[0]
+	cfg := tlsRound
+	cfg.Endpoints = []loadgen.Endpoint{{Address: node.API, TLS: harness.TLSConfig(t, u.region)}}
+	return runRound(t, cfg, c, func() time.Duration { return cpu(u.regions, node) })
+}
