@@ -68,7 +68,8 @@ func awsSays(t *testing.T, region *devregion.Region, key string, plant func(stri
 	const encrypt = `{"KeyId":"KEY","Plaintext":"SECRET"}`
 
 	context := fmt.Sprintf(`{"app":%q}`, plant("an encryption context of the AWS API", randomLetters(24)))
-	blob := c.call("", "Encrypt", fill(`{"KeyId":"KEY","Plaintext":"SECRET","EncryptionContext":`)+context+"}").CiphertextBlob
+	withContext := fill(`{"KeyId":"KEY","Plaintext":"SECRET","EncryptionContext":`) + context + "}"
+	blob := c.call("", "Encrypt", withContext).CiphertextBlob
 	plant("a ciphertext of the AWS API", []byte(blob))
 	c.call("", "Decrypt", fmt.Sprintf(`{"CiphertextBlob":%q,"EncryptionContext":%s}`, blob, context))
 	c.call("", "ReEncrypt", fmt.Sprintf(
