@@ -83,7 +83,11 @@ func packageFiles(b *build) ([]file, error) {
 	list := []file{
 		{path: "usr/bin/meridian", mode: 0o755, content: b.binary},
 		{path: "usr/lib/systemd/system/meridian@.service", mode: 0o644, content: withPackagedBinary(unit)},
-		{path: "usr/lib/systemd/system/meridian-k8s-plugin.service", mode: 0o644, content: withPackagedBinary(pluginUnit)},
+		{
+			path:    "usr/lib/systemd/system/meridian-k8s-plugin.service",
+			mode:    0o644,
+			content: withPackagedBinary(pluginUnit),
+		},
 		{path: "usr/share/meridian/", mode: 0o755},
 		{path: "usr/share/meridian/meridian-k8s-plugin.yaml", mode: 0o644, content: pod},
 		{path: "usr/share/bash-completion/completions/meridian", mode: 0o644, content: b.completions["bash"]},

@@ -78,7 +78,8 @@ func verifies(t *testing.T, publicKey []byte, signed *kms.SignOutput, digest []b
 }
 
 func TestRSAEncryption(t *testing.T) {
-	const sha1OAEP, sha256OAEP = types.EncryptionAlgorithmSpecRsaesOaepSha1, types.EncryptionAlgorithmSpecRsaesOaepSha256
+	const sha1OAEP = types.EncryptionAlgorithmSpecRsaesOaepSha1
+	const sha256OAEP = types.EncryptionAlgorithmSpecRsaesOaepSha256
 	root := rootOf(t, west)
 	k := root.newKey(t, types.KeySpecRsa3072, types.KeyUsageTypeEncryptDecrypt)
 	destination := root.newSymmetricKey(t)

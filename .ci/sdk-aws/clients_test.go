@@ -64,7 +64,10 @@ func newCaller(t *testing.T, variables string) caller {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must(os.ReadFile(variable("AWS_CA_BUNDLE")))(t))
-	key := aws.Credentials{AccessKeyID: variable("AWS_ACCESS_KEY_ID"), SecretAccessKey: variable("AWS_SECRET_ACCESS_KEY")}
+	key := aws.Credentials{
+		AccessKeyID:     variable("AWS_ACCESS_KEY_ID"),
+		SecretAccessKey: variable("AWS_SECRET_ACCESS_KEY"),
+	}
 	cfg := aws.Config{
 		Region:      variable("AWS_REGION"),
 		Credentials: static(key),

@@ -48,7 +48,8 @@ func TestLifeOfAKey(t *testing.T) {
 	hasState("Enabled")
 
 	for days, window := range map[int32]*int32{30: nil, 7: new(int32(7))} {
-		got := must(root.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: window}))(t)
+		input := &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: window}
+		got := must(root.ScheduleKeyDeletion(ctx, input))(t)
 		want.DeletionDate = inDays(t, got.DeletionDate, int(days))
 		same(t, got, &kms.ScheduleKeyDeletionOutput{
 			KeyId: want.Arn, KeyState: "PendingDeletion", DeletionDate: want.DeletionDate, PendingWindowInDays: &days,
@@ -140,7 +141,9 @@ func TestAliases(t *testing.T) {
 		if keyID != nil {
 			return all
 		}
-		return slices.DeleteFunc(all, func(a types.AliasListEntry) bool { return !strings.HasPrefix(*a.AliasName, prefix) })
+		return slices.DeleteFunc(all, func(a types.AliasListEntry) bool {
+			return !strings.HasPrefix(*a.AliasName, prefix)
+		})
 	}
 	var want []types.AliasListEntry
 	for i := range 2*pageLimit + 1 {

@@ -35,7 +35,9 @@ func TestEncryptTakesEveryNameOfAKey(t *testing.T) {
 	for _, ref := range []*string{k.id, k.arn, &alias, arnOf(west, alias)} {
 		got := must(user.Encrypt(t.Context(),
 			&kms.EncryptInput{KeyId: ref, Plaintext: plaintext, EncryptionContext: appContext}))(t)
-		same(t, got, &kms.EncryptOutput{KeyId: k.arn, CiphertextBlob: got.CiphertextBlob, EncryptionAlgorithm: symmetric})
+		same(t, got, &kms.EncryptOutput{
+			KeyId: k.arn, CiphertextBlob: got.CiphertextBlob, EncryptionAlgorithm: symmetric,
+		})
 		user.opens(t, got.CiphertextBlob, appContext, k.arn, plaintext)
 		named := &kms.DecryptInput{KeyId: ref, CiphertextBlob: got.CiphertextBlob, EncryptionContext: appContext}
 		same(t, must(user.Decrypt(t.Context(), named))(t).Plaintext, plaintext)
@@ -73,7 +75,9 @@ func TestDataKeys(t *testing.T) {
 		in.KeyId = k.id
 		in.EncryptionContext = appContext
 		got := must(user.GenerateDataKey(t.Context(), &in))(t)
-		same(t, got, &kms.GenerateDataKeyOutput{KeyId: k.arn, CiphertextBlob: got.CiphertextBlob, Plaintext: got.Plaintext})
+		same(t, got, &kms.GenerateDataKeyOutput{
+			KeyId: k.arn, CiphertextBlob: got.CiphertextBlob, Plaintext: got.Plaintext,
+		})
 		same(t, len(got.Plaintext), size)
 		user.opens(t, got.CiphertextBlob, appContext, k.arn, got.Plaintext)
 

@@ -74,7 +74,8 @@ func (id *Identity) ScopedMAC(scope string) *MAC {
 		}
 		id.scoped.Store(k)
 	}
-	if m, ok := k.macs.Get().(*MAC); ok {
+	m, ok := k.macs.Get().(*MAC)
+	if ok {
 		return m
 	}
 	return &MAC{Hash: hmac.New(sha256.New, k.key), pool: &k.macs}

@@ -41,7 +41,8 @@ func TestEscapesDoNotCountAgainstTheContextLimit(t *testing.T) {
 	blob := h.encrypt(t, h.newKey(t), "hello", "EncryptionContext", context)
 	for more, want := range map[string]string{"": "", "abc": "ValidationException"} {
 		escaped := strings.ReplaceAll(context, "密", `\u5bc6`)
-		body := `{"CiphertextBlob":"` + blob + `","EncryptionContext":` + strings.Replace(escaped, "a", "a"+more, 1) + `}`
+		body := `{"CiphertextBlob":"` + blob + `","EncryptionContext":` +
+			strings.Replace(escaped, "a", "a"+more, 1) + `}`
 		if r := h.sendAWS(t, h.signedAWSRequest("Decrypt", body)); r.code != want {
 			t.Errorf("%s, want %q", r.raw, want)
 		}
@@ -69,7 +70,10 @@ func TestAWSDecryptChecksTheNamedKey(t *testing.T) {
 	} {
 		h.failsAWS(t, want, "Decrypt", fields{"CiphertextBlob": blob, "KeyId": ref})
 	}
-	for _, prefix := range []string{"arn:aws-cn:kms:" + h.id + ":" + awsAccount, "arn:aws:kms:" + h.id + ":" + testAccount} {
+	for _, prefix := range []string{
+		"arn:aws-cn:kms:" + h.id + ":" + awsAccount,
+		"arn:aws:kms:" + h.id + ":" + testAccount,
+	} {
 		h.okAWS(t, "Decrypt", fields{"CiphertextBlob": blob, "KeyId": prefix + ":alias/pay"}).
 			has(t, params{"KeyId": prefix + ":key/" + key})
 	}
@@ -83,7 +87,8 @@ func TestAWSKeyPairKeepsItsFirstVersion(t *testing.T) {
 	created := h.okAWS(t, "CreateKey", fields{"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"})
 	key := created.text("KeyMetadata.KeyId")
 	before := h.okAWS(t, "GetPublicKey", fields{"KeyId": key})
-	if !strings.Contains(before.raw, `"KeySpec":"ECC_NIST_P256"`) || !strings.Contains(before.raw, `["ECDSA_SHA_256"]`) {
+	if !strings.Contains(before.raw, `"KeySpec":"ECC_NIST_P256"`) ||
+		!strings.Contains(before.raw, `["ECDSA_SHA_256"]`) {
 		t.Error(before.raw)
 	}
 	public, err := x509.ParsePKIXPublicKey(unb64(t, before.text("PublicKey")))
@@ -202,7 +207,11 @@ func TestAWSListsFollowTheirMarkers(t *testing.T) {
 }
 
 func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
-	const unsupported, invalid, malformed = "UnsupportedOperationException", "ValidationException", "SerializationException"
+	const (
+		unsupported = "UnsupportedOperationException"
+		invalid     = "ValidationException"
+		malformed   = "SerializationException"
+	)
 	h := newHarness(t, Limits{})
 	h.raise(t)
 	keys := strings.NewReplacer("KEY", h.newKey(t), "PAIR", h.sharedKey(t, "RSA_2048", usageEncrypt))
@@ -242,7 +251,10 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 		{"Encrypt", `{"KeyId":"PAIR","Plaintext":"AA==","EncryptionAlgorithm":"RSAES_OAEP_SHA_1",` + awsContext + `}`,
 			invalid, "EncryptionContext"},
 		{"Sign", `{"KeyId":"PAIR","Message":"AA==","SigningAlgorithm":"ECDSA_SHA_384"}`, unsupported, "ECDSA_SHA_384"},
-		{"Sign", `{"KeyId":"PAIR","Message":"AA==","SigningAlgorithm":"RSASSA_PSS_SHA_256"}`, "InvalidKeyUsageException", "usage"},
+		{
+			"Sign", `{"KeyId":"PAIR","Message":"AA==","SigningAlgorithm":"RSASSA_PSS_SHA_256"}`,
+			"InvalidKeyUsageException", "usage",
+		},
 		{"ListKeys", "{" + strings.Repeat(" ", 64<<10-2) + "}", "", "Keys"},
 		{"ListKeys", "{" + strings.Repeat(" ", 64<<10-1) + "}", invalid, "64 KiB"},
 	} {

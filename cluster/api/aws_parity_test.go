@@ -31,16 +31,25 @@ const (
 )
 
 var parityCases = []parityCase{
-	{"Encrypt", `"KeyId":"ALIAS","Plaintext":"AA==",` + awsContext, "Encrypt", "KeyId=ALIAS Plaintext=AA==" + nativeContext, ""},
+	{
+		"Encrypt", `"KeyId":"ALIAS","Plaintext":"AA==",` + awsContext,
+		"Encrypt", "KeyId=ALIAS Plaintext=AA==" + nativeContext, "",
+	},
 	{"Encrypt", `"KeyId":"` + awsARN(testRegionID, "key/KEY") + `","Plaintext":"AA==","DryRun":true`,
 		"Encrypt", "KeyId=" + kmsARN + "key/KEY Plaintext=AA== DryRun=true", ""},
 	{"Encrypt", `"KeyId":"KEY","Plaintext":"AA=="`, "Encrypt", "KeyId=KEY Plaintext=AA==", "Disabled"},
 	{"Encrypt", awsOAEP + `,"Plaintext":"AA=="`, "AsymmetricEncrypt", nativeOAEP + " Plaintext=AA==", "RSA"},
-	{"Decrypt", `"KeyId":"KEY","CiphertextBlob":"BLOB",` + awsContext, "Decrypt", "CiphertextBlob=BLOB" + nativeContext, ""},
+	{
+		"Decrypt", `"KeyId":"KEY","CiphertextBlob":"BLOB",` + awsContext,
+		"Decrypt", "CiphertextBlob=BLOB" + nativeContext, "",
+	},
 	{"Decrypt", awsOAEP + `,"CiphertextBlob":"BLOB"`, "AsymmetricDecrypt", nativeOAEP + " CiphertextBlob=BLOB", "RSA"},
 	{"ReEncrypt", `"CiphertextBlob":"BLOB","DestinationKeyId":"KEY","Source` + awsContext[1:],
 		"ReEncrypt", "CiphertextBlob=BLOB DestinationKeyId=KEY Source" + nativeContext[1:], ""},
-	{"GenerateDataKey", `"KeyId":"KEY","KeySpec":"AES_256",` + awsContext, "GenerateDataKey", "KeyId=KEY" + nativeContext, ""},
+	{
+		"GenerateDataKey", `"KeyId":"KEY","KeySpec":"AES_256",` + awsContext,
+		"GenerateDataKey", "KeyId=KEY" + nativeContext, "",
+	},
 	{"GenerateDataKeyWithoutPlaintext", `"KeyId":"KEY","NumberOfBytes":8,` + awsContext,
 		"GenerateDataKeyWithoutPlaintext", "KeyId=KEY NumberOfBytes=8" + nativeContext, ""},
 	{"GenerateRandom", `"NumberOfBytes":8`, "GenerateRandom", "NumberOfBytes=8", ""},
@@ -71,8 +80,8 @@ var parityCases = []parityCase{
 	{"ListAliases", `"KeyId":"KEY"`, "ListAliasesByKeyId", "KeyId=KEY", ""},
 }
 
-// newParityKey creates a key with an alias, and returns the placeholders of parityCase, each followed by its value. kind
-// is RSA, EC, the state of a symmetric key, or empty for an enabled one.
+// newParityKey creates a key with an alias, and returns the placeholders of parityCase, each followed by its value.
+// kind is RSA, EC, the state of a symmetric key, or empty for an enabled one.
 func (h *harness) newParityKey(t *testing.T, kind string) []string {
 	var key, blob, signature string
 	switch kind {
@@ -91,7 +100,9 @@ func (h *harness) newParityKey(t *testing.T, kind string) []string {
 	alias := freshAlias()
 	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": alias})
 	h.moveTo(t, key, kind)
-	return []string{"KEY", key, "ALIAS", alias, "VERSION", h.newestVersion(t, key), "BLOB", blob, "SIGNATURE", signature}
+	return []string{
+		"KEY", key, "ALIAS", alias, "VERSION", h.newestVersion(t, key), "BLOB", blob, "SIGNATURE", signature,
+	}
 }
 
 var variableParts = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|alias/conformance-\d+`)

@@ -34,18 +34,33 @@ func TestAWSAuthentication(t *testing.T) {
 		"too late":           {beforeSigning: dated(-5*time.Minute - time.Second), want: invalid},
 		"malformed date":     {beforeSigning: header("X-Amz-Date", "20261124T08"), want: incomplete},
 		"session token":      {beforeSigning: header("X-Amz-Security-Token", "a"), want: "UnrecognizedClientException"},
-		"another host":       {beforeSigning: func(r *http.Request) { r.Host = "other.test" }, want: "ValidationException"},
-		"changed operation":  {afterSigning: header("X-Amz-Target", "TrentService.ListAliases"), want: invalid},
-		"changed date":       {afterSigning: dated(time.Second), want: invalid},
-		"changed body":       {afterSigning: func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("{ }")) }, want: invalid},
+		"another host": {
+			beforeSigning: func(r *http.Request) { r.Host = "other.test" },
+			want:          "ValidationException",
+		},
+		"changed operation": {afterSigning: header("X-Amz-Target", "TrentService.ListAliases"), want: invalid},
+		"changed date":      {afterSigning: dated(time.Second), want: invalid},
+		"changed body": {
+			afterSigning: func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("{ }")) },
+			want:         invalid,
+		},
 		"unsigned operation": {afterSigning: replace(";x-amz-target", ""), want: incomplete},
 		"unsigned host":      {afterSigning: replace(";host", ""), want: incomplete},
 		"another service":    {afterSigning: replace("/kms/", "/sts/"), want: incomplete},
 		"another algorithm":  {afterSigning: replace("HMAC", "ECDSA-P256"), want: incomplete},
 		"unknown access key": {afterSigning: replace(testAccessKey, "nobody"), want: "UnrecognizedClientException"},
-		"no signature":       {afterSigning: func(r *http.Request) { r.Header.Del("Authorization") }, want: "MissingAuthenticationTokenException"},
-		"without TLS":        {afterSigning: func(r *http.Request) { r.TLS = nil }, want: "UnsupportedOperationException"},
-		"with a query":       {afterSigning: func(r *http.Request) { r.URL.RawQuery = "a=b" }, want: "SerializationException"},
+		"no signature": {
+			afterSigning: func(r *http.Request) { r.Header.Del("Authorization") },
+			want:         "MissingAuthenticationTokenException",
+		},
+		"without TLS": {
+			afterSigning: func(r *http.Request) { r.TLS = nil },
+			want:         "UnsupportedOperationException",
+		},
+		"with a query": {
+			afterSigning: func(r *http.Request) { r.URL.RawQuery = "a=b" },
+			want:         "SerializationException",
+		},
 		"another media type": {beforeSigning: header("Content-Type", "text/plain"), want: "SerializationException"},
 	} {
 		request := h.newAWSRequest("ListKeys", "{}")
@@ -68,7 +83,8 @@ func TestAWSAuthentication(t *testing.T) {
 func TestAWSAPIIsClosedToSomeNodesAndUsers(t *testing.T) {
 	h := newHarness(t, Limits{})
 	off := h.onNewNode(t, func(c *Config) { c.AWS = false })
-	if r := off.failsAWS(t, "UnsupportedOperationException", "ListKeys", fields{}); !strings.Contains(r.raw, "aws.enabled") {
+	r := off.failsAWS(t, "UnsupportedOperationException", "ListKeys", fields{})
+	if !strings.Contains(r.raw, "aws.enabled") {
 		t.Error(r.raw)
 	}
 	u := h.newUser(t, allow("kms:*", "*"))

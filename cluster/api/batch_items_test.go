@@ -88,7 +88,8 @@ func TestBatchItemParameters(t *testing.T) {
 			t.Errorf("%s: %s, want %s", item, got, want)
 		}
 	}
-	h.fails(t, protocol.CodeInvalidParameter, "BatchGenerateDataKey", with(defaults, "Items", "[{}]", "NumberOfBytes", "0"))
+	h.fails(t, protocol.CodeInvalidParameter, "BatchGenerateDataKey",
+		with(defaults, "Items", "[{}]", "NumberOfBytes", "0"))
 	for _, action := range []string{"BatchGenerateDataKey", "BatchDecrypt"} {
 		h.fails(t, protocol.CodeUnsupportedOperation, action, params{"Items": "[{}]", "Recipient": "{}"})
 	}
@@ -96,7 +97,9 @@ func TestBatchItemParameters(t *testing.T) {
 
 func TestNoItemOptsOutOfADryRun(t *testing.T) {
 	h := newHarness(t, Limits{})
-	r := h.ok(t, "BatchGenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true", "Items": `[{},{"DryRun":false}]`})
+	r := h.ok(t, "BatchGenerateDataKey", params{
+		"KeyId": h.newKey(t), "DryRun": "true", "Items": `[{},{"DryRun":false}]`,
+	})
 	if r.codes() != "DryRunOperationError DryRunOperationError" {
 		t.Error(r.raw)
 	}
@@ -107,7 +110,8 @@ func TestDefaultContextCountsForEachItem(t *testing.T) {
 	context := `{"a":"` + strings.Repeat("b", 8192-len(`{"a":""}`)) + `"}`
 	p := params{"KeyId": h.newKey(t), "EncryptionContext": context}
 	h.ok(t, "BatchGenerateDataKey", with(p, "Items", emptyItems(128)))
-	h.failsSaying(t, protocol.CodeInvalidParameter, "at most 128 items", "BatchGenerateDataKey", with(p, "Items", emptyItems(129)))
+	h.failsSaying(t, protocol.CodeInvalidParameter, "at most 128 items",
+		"BatchGenerateDataKey", with(p, "Items", emptyItems(129)))
 }
 
 func TestBatchRejectsMalformedItems(t *testing.T) {
@@ -155,7 +159,9 @@ func TestOnlyBatchesMayHaveLargeBodies(t *testing.T) {
 		chunked := withForm(newRequest(http.MethodGet, ""), pad(v1()))
 		chunked.ContentLength = -1
 		v3 := h.signV3(newRequest(http.MethodPost, pad(query(p))), tc.action, pad(query(p)))
-		for name, request := range map[string]*http.Request{"V1": inBody, "query": inQuery, "chunked": chunked, "V3": v3} {
+		for name, request := range map[string]*http.Request{
+			"V1": inBody, "query": inQuery, "chunked": chunked, "V3": v3,
+		} {
 			r := h.send(t, h.server, requestStyle{}, request)
 			tooLarge := r.status == http.StatusRequestEntityTooLarge && strings.Contains(r.message(), tc.want)
 			if tc.want == "" && r.code != "" || tc.want != "" && !tooLarge {
@@ -183,7 +189,8 @@ func TestBatchItemsAreAuthorizedAndAuditedAlone(t *testing.T) {
 	)
 	batch := u.ok(t, "BatchEncrypt", params{"KeyId": key, "Plaintext": "AA==", "Reason": "ticket 7", "Items": `[
 		{"EncryptionContext":{"table":"a","row":"1"}}, {"EncryptionContext":{"row":"secret"}},
-		{"EncryptionContext":{"row":"1","table":"a"}}, {"EncryptionContext":{"table":"b","row":"2"},"KeyId":"` + other + `"}]`})
+		{"EncryptionContext":{"row":"1","table":"a"}},
+		{"EncryptionContext":{"table":"b","row":"2"},"KeyId":"` + other + `"}]`})
 	if batch.codes() != "OK Forbidden.NoPermission OK OK" {
 		t.Fatal(batch.raw)
 	}
@@ -258,7 +265,8 @@ func TestBatchReEncryptsFromKeyPairs(t *testing.T) {
 	h := newHarness(t, Limits{})
 	pair := h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
 	fromPair := params{
-		"CiphertextBlob":            h.ok(t, "AsymmetricEncrypt", with(pair, "Plaintext", b64("two"))).text("CiphertextBlob"),
+		"CiphertextBlob": h.ok(t, "AsymmetricEncrypt",
+			with(pair, "Plaintext", b64("two"))).text("CiphertextBlob"),
 		"SourceKeyId":               pair["KeyId"],
 		"SourceKeyVersionId":        pair["KeyVersionId"],
 		"SourceEncryptionAlgorithm": "SM2PKE",

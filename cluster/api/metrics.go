@@ -46,7 +46,8 @@ func newMetrics(s *Server) (*metrics, error) {
 			Name: "meridian_api_requests_total", Help: "Completed requests, by action and error code (OK on success).",
 		}, []string{"action", "code"}),
 		items: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "meridian_api_batch_items_total", Help: "Items of batch actions, by action and error code (OK on success).",
+			Name: "meridian_api_batch_items_total",
+			Help: "Items of batch actions, by action and error code (OK on success).",
 		}, []string{"action", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:                            "meridian_api_request_duration_seconds",

@@ -35,7 +35,8 @@ type itemIndex struct {
 func (r *PendingRecord) AddItem(item *PendingRecord, outcome string) {
 	index := &r.itemIndex
 	index.identity = item.appendIdentity(index.identity[:0], outcome)
-	if at, found := index.groups[string(index.identity)]; found {
+	at, found := index.groups[string(index.identity)]
+	if found {
 		r.Items[at].Count++
 		return
 	}

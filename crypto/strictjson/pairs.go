@@ -7,8 +7,8 @@ type Pair struct {
 	Name, Value []byte
 }
 
-// ParsePairs parses an object whose values are all strings, such as an encryption context. It appends the fields to dst,
-// in input order and including duplicates. text must be valid UTF-8. The pairs may refer to its memory.
+// ParsePairs parses an object whose values are all strings, such as an encryption context. It appends the fields to
+// dst, in input order and including duplicates. text must be valid UTF-8. The pairs may refer to its memory.
 func ParsePairs(dst []Pair, text []byte) ([]Pair, *Error) {
 	s := scanner{text: text}
 	return s.scanPairs(dst)

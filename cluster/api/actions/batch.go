@@ -29,11 +29,16 @@ func BatchOf(name string, single Action) Action {
 			Name:     protocol.ParamItems,
 			Type:     TypeJSON,
 			Required: true,
-			Note:     "array of 1 to " + Decimal(protocol.MaxBatchItems) + " objects with the parameters of " + single.Name,
+			Note: "array of 1 to " + Decimal(protocol.MaxBatchItems) +
+				" objects with the parameters of " + single.Name,
 		}},
 		ResponseFields: []ResponseField{
 			{Path: itemPath + "Code", Type: "string", Note: "only if the item failed: an error code of " + single.Name},
-			{Path: itemPath + "Message", Type: "string", Note: "only if the item failed; Recommend and Details may follow"},
+			{
+				Path: itemPath + "Message",
+				Type: "string",
+				Note: "only if the item failed; Recommend and Details may follow",
+			},
 		},
 		Handle: handleBatch,
 	}
@@ -121,7 +126,8 @@ func (b *batchRun) reserveMemory() error {
 		return nil
 	}
 	b.reserved = size
-	if rejection := b.ReserveMemory(size); rejection != nil {
+	rejection := b.ReserveMemory(size)
+	if rejection != nil {
 		return rejection
 	}
 	return nil

@@ -35,8 +35,8 @@ func (p *itemParams) setDefaults(single *Action, request wire.Params) {
 	}
 }
 
-// checkDefaultContexts limits the default encryption contexts as if every item repeated them. Each item parses, evaluates
-// and audits its contexts, so a small request could otherwise cause far more work than the largest body.
+// checkDefaultContexts limits the default encryption contexts as if every item repeated them. Each item parses,
+// evaluates and audits its contexts, so a small request could otherwise cause far more work than the largest body.
 func (p *itemParams) checkDefaultContexts(items int) error {
 	size := 0
 	for _, param := range p.defaults {
@@ -45,8 +45,10 @@ func (p *itemParams) checkDefaultContexts(items int) error {
 		}
 	}
 	if size*items > protocol.MaxBatchBytes {
-		return wire.Invalid(protocol.ParamItems, "the default encryption contexts, counted once for each item, are over "+
-			Decimal(protocol.MaxBatchBytes>>10)+" KiB; send at most "+Decimal(int64(protocol.MaxBatchBytes/size))+" items")
+		maxItems := int64(protocol.MaxBatchBytes / size)
+		return wire.Invalid(protocol.ParamItems,
+			"the default encryption contexts, counted once for each item, are over "+
+				Decimal(protocol.MaxBatchBytes>>10)+" KiB; send at most "+Decimal(maxItems)+" items")
 	}
 	return nil
 }
@@ -54,7 +56,8 @@ func (p *itemParams) checkDefaultContexts(items int) error {
 // merge returns the parameters of an item: the fields of the JSON object, and the defaults that those do not override.
 // The result is valid until the next call, or until item is wiped.
 func (p *itemParams) merge(item *Call, object []byte) (wire.Params, *wire.Error) {
-	if failure := p.parse(item, object); failure != nil {
+	failure := p.parse(item, object)
+	if failure != nil {
 		return nil, failure
 	}
 	for _, param := range p.defaults {
@@ -66,7 +69,8 @@ func (p *itemParams) merge(item *Call, object []byte) (wire.Params, *wire.Error)
 		}
 		p.params = append(p.params, param.Param)
 	}
-	if name, found := p.params.Sort(); found {
+	name, found := p.params.Sort()
+	if found {
 		return nil, wire.Invalid(wire.Truncate(name), "it is given twice")
 	}
 	return p.params, nil

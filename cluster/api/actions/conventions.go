@@ -7,7 +7,7 @@ import (
 	"meridian/store"
 )
 
-// This file has what a second wire format, such as package aws, needs in order to share the handlers.
+// This file has the options and methods that let a second wire format, such as package aws, share the handlers.
 
 // Conventions selects behavior in which another API differs from Alibaba Cloud's. No request parameter can set it.
 type Conventions struct {
@@ -29,7 +29,8 @@ func (c *Call) FirstKey() *store.Key { return c.firstKey }
 
 // LastKey returns the key that the action last read or changed, or nil if there is none.
 func (c *Call) LastKey() *store.Key {
-	if changed, ok := store.KeyOf(c.lastResult); ok {
+	changed, ok := store.KeyOf(c.lastResult)
+	if ok {
 		return changed
 	}
 	return c.lastKey
@@ -39,8 +40,11 @@ func (c *Call) LastKey() *store.Key {
 // so that an unauthorized caller cannot tell which keys are replicated.
 //
 // A key id is unique, so like a ciphertext it is accepted with any region and account. It must stay valid when a lost
-// region is removed from the key. An alias can name different keys in different regions, so its region must hold the key.
-func (c *Call) findReplica(v *store.View, arn KeyRef, param string, permission protocol.Permission) (*store.Key, error) {
+// region is removed from the key. An alias can name different keys in different regions, so its region must hold the
+// key.
+func (c *Call) findReplica(
+	v *store.View, arn KeyRef, param string, permission protocol.Permission,
+) (*store.Key, error) {
 	local := ParseKeyRef(c.ARN("", arn.resource), c.Config().RegionID, c.Config().Account)
 	k, err := c.findKeyByRef(v, local, param, permission)
 	if err != nil {

@@ -124,7 +124,9 @@ func (c *Call) FindKey(v *store.View, param string, permission protocol.Permissi
 	return c.findKeyByRef(v, name, param, permission)
 }
 
-func (c *Call) findKeyByRef(v *store.View, name KeyRef, param string, permission protocol.Permission) (*store.Key, error) {
+func (c *Call) findKeyByRef(
+	v *store.View, name KeyRef, param string, permission protocol.Permission,
+) (*store.Key, error) {
 	switch name.Kind {
 	case RefAlias:
 		id, err := c.ResolveAlias(v, name.Alias, permission.Action)

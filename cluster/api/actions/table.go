@@ -39,7 +39,8 @@ func NewTable(groups ...[]Action) *Table {
 	}
 	for _, declared := range protocol.Actions() {
 		byName := t.byVersion[declared.Version]
-		if batch := byName[declared.Name]; batch != nil {
+		batch := byName[declared.Name]
+		if batch != nil {
 			batch.Single = byName[declared.BatchOf]
 		}
 	}

@@ -69,8 +69,8 @@ func (e *signer) writeHeaderV4(r *http.Request, name string) {
 	}
 }
 
-// equalLowerHex is like equalHex, but accepts only lower case. A signature is the nonce of an AWS write, so it must have
-// a single spelling.
+// equalLowerHex is like equalHex, but accepts only lower case. A signature is the nonce of an AWS write, so it must
+// have a single spelling.
 func equalLowerHex(mac []byte, text string) bool {
 	return equalHex(mac, text) && !strings.ContainsAny(text, "ABCDEF")
 }

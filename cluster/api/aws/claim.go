@@ -61,7 +61,7 @@ func (x *Exchange) readScope() string {
 const maxScopeBytes = 128
 
 // checkSignedHeaders returns the problem with the list of signed headers, or "". The names must be sorted and unique,
-// and must include the headers that decide what a request does.
+// and must include the headers that determine the request's effect.
 func (x *Exchange) checkSignedHeaders(r *http.Request) string {
 	var signsHost, signsDate, signsTarget bool
 	previous := ""
@@ -96,7 +96,8 @@ func (x *Exchange) checkScopeRegion() {
 		return
 	}
 	failure := wire.NewError(protocol.CodeSignatureDoesNotMatch)
-	failure.Message = "The request is signed for the region " + wire.Truncate(region) + ", but this is " + x.cfg.Region + "."
+	failure.Message = "The request is signed for the region " + wire.Truncate(region) +
+		", but this is " + x.cfg.Region + "."
 	failure.Recommend = "Set AWS_REGION=" + x.cfg.Region + "."
 	x.reject(failure)
 }

@@ -22,7 +22,7 @@ func (x *Exchange) passContext(name string) {
 }
 
 // compactContext removes whitespace and needless escapes from a context. The actions limit the length of its text, and
-// SDKs differ in what they escape, so one SDK could otherwise not decrypt what another has encrypted. It returns an
+// SDKs escape different characters, so one SDK might otherwise fail to decrypt another's ciphertext. It returns an
 // invalid context unchanged, for the action to reject.
 func compactContext(text string) string {
 	pairs, err := strictjson.ParsePairs(nil, wire.UnsafeBytes(text))
@@ -31,7 +31,9 @@ func compactContext(text string) string {
 	}
 	fields := make([]string, len(pairs))
 	for i, pair := range pairs {
-		fields[i] = `"` + shortEscapes.Replace(string(pair.Name)) + `":"` + shortEscapes.Replace(string(pair.Value)) + `"`
+		name := shortEscapes.Replace(string(pair.Name))
+		value := shortEscapes.Replace(string(pair.Value))
+		fields[i] = `"` + name + `":"` + value + `"`
 	}
 	return "{" + strings.Join(fields, ",") + "}"
 }

@@ -54,7 +54,7 @@ func respondEncrypt(x *Exchange, native object, out *wire.Response) {
 }
 
 func translateDecrypt(x *Exchange) {
-	x.keyPrefix, _ = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
+	x.keyPrefix, _ = x.passOptionalKey(fieldKeyID, actions.ParamKeyID) // the key is optional
 	x.passBlob(fieldCiphertext, fieldCiphertext)
 	x.translateCipher(protocol.ActionAsymmetricDecrypt)
 }
@@ -72,7 +72,7 @@ func respondDecrypt(x *Exchange, native object, out *wire.Response) {
 
 func translateReEncrypt(x *Exchange) {
 	x.keyPrefix = x.passKey("DestinationKeyId", "DestinationKeyId")
-	x.sourcePrefix, _ = x.passOptionalKey("SourceKeyId", "SourceKeyId")
+	x.sourcePrefix, _ = x.passOptionalKey("SourceKeyId", "SourceKeyId") // the source key is optional
 	x.passBlob(fieldCiphertext, fieldCiphertext)
 	x.passContext("SourceEncryptionContext")
 	x.passContext("DestinationEncryptionContext")
@@ -84,7 +84,8 @@ func translateReEncrypt(x *Exchange) {
 		x.set("SourceKeyVersionId", actions.FirstVersionPlaceholder)
 	}
 	const destinationField = "DestinationEncryptionAlgorithm"
-	if algorithm := x.takeOr(destinationField, strictjson.String, symmetricDefault); algorithm != symmetricDefault {
+	algorithm := x.takeOr(destinationField, strictjson.String, symmetricDefault)
+	if algorithm != symmetricDefault {
 		x.reject(errUnsupported(destinationField+" "+wire.Truncate(algorithm), "the destination key must be symmetric"))
 	}
 }
@@ -111,7 +112,8 @@ func translateDataKey(x *Exchange) {
 func respondDataKey(x *Exchange, native object, out *wire.Response) {
 	respondKeyID(x, native, out)
 	out.Text(fieldCiphertext, native.text(fieldCiphertext))
-	if plaintext := native.text(fieldPlaintext); plaintext != "" {
+	plaintext := native.text(fieldPlaintext)
+	if plaintext != "" {
 		out.Text(fieldPlaintext, plaintext)
 	}
 }

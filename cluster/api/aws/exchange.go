@@ -76,10 +76,12 @@ func NewExchange(cfg Config, request *wire.Request, call *actions.Call) *Exchang
 func (x *Exchange) Parse(r *http.Request, reserve wire.ReserveFunc) *wire.Error {
 	x.state = state{isSTS: len(r.Header[headerTarget]) == 0}
 	x.request.Begin(r)
-	if failure := x.checkEnvelope(r); failure != nil {
+	failure := x.checkEnvelope(r)
+	if failure != nil {
 		return failure
 	}
-	if failure := x.request.ReadBody(wire.MaxBodyBytes, reserve); failure != nil {
+	failure = x.request.ReadBody(wire.MaxBodyBytes, reserve)
+	if failure != nil {
 		return failure
 	}
 	// An unknown operation is reported only to an authenticated caller, by Translate.

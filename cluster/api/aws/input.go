@@ -24,7 +24,8 @@ func (o object) index(name string) int {
 
 // text returns the value of a field as described at [strictjson.Field], or "" if there is no such field.
 func (o object) text(name string) string {
-	if at := o.index(name); at >= 0 {
+	at := o.index(name)
+	if at >= 0 {
 		return wire.UnsafeString(o[at].Value)
 	}
 	return ""
@@ -52,7 +53,8 @@ func (x *Exchange) parseInput() object {
 	}
 	x.fields = fields
 	for i, field := range fields {
-		if name := wire.UnsafeString(field.Name); object(fields).index(name) < i {
+		name := wire.UnsafeString(field.Name)
+		if object(fields).index(name) < i {
 			x.reject(wire.Malformed("the field " + wire.Truncate(name) + " is given twice"))
 		}
 	}
@@ -87,7 +89,8 @@ func (x *Exchange) take(name string, kind strictjson.Kind) (value string, found 
 
 // takeOr is like take, and returns fallback for an absent field.
 func (x *Exchange) takeOr(name string, kind strictjson.Kind, fallback string) string {
-	if value, found := x.take(name, kind); found {
+	value, found := x.take(name, kind)
+	if found {
 		return value
 	}
 	return fallback
@@ -95,7 +98,7 @@ func (x *Exchange) takeOr(name string, kind strictjson.Kind, fallback string) st
 
 // takeRequired is like take for a field that must be present and not empty.
 func (x *Exchange) takeRequired(name string, kind strictjson.Kind) string {
-	value, _ := x.take(name, kind)
+	value, _ := x.take(name, kind) // an absent field is empty
 	if value == "" {
 		x.reject(wire.Missing(name))
 	}
@@ -129,7 +132,7 @@ func (x *Exchange) takeBlob(name string) (text string, decoded []byte) {
 // passBlob makes a required field that holds bytes a parameter of the action. It checks the encoding, because Encrypt
 // would take invalid Base64 as a text.
 func (x *Exchange) passBlob(name, param string) {
-	text, _ := x.takeBlob(name)
+	text, _ := x.takeBlob(name) // the action decodes the text itself
 	x.set(param, text)
 }
 

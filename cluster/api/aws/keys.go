@@ -37,7 +37,8 @@ func translateCreateKey(x *Exchange) {
 	case hasOldSpec:
 		x.set("KeySpec", x.nativeName(creatableSpecs, "CustomerMasterKeySpec", oldSpec))
 	}
-	if usage, found := x.take("KeyUsage", strictjson.String); found {
+	usage, found := x.take("KeyUsage", strictjson.String)
+	if found {
 		x.set("KeyUsage", x.nativeName(usages, "KeyUsage", usage))
 	} else if isPair { // the usage can never be changed
 		x.reject(wire.Missing("KeyUsage"))
@@ -90,7 +91,8 @@ func writeKeyType(k *store.Key, out *wire.Response) {
 func writeAlgorithms[Scheme ~string](out *wire.Response, field string, names nameTable, schemes []Scheme) {
 	out.Array(field)
 	for _, scheme := range schemes {
-		if name := names.awsName(string(scheme)); name != "" {
+		name := names.awsName(string(scheme))
+		if name != "" {
 			out.ItemText(name)
 		}
 	}

@@ -49,7 +49,8 @@ func (c *Conn) InterruptRead() {
 	if c == nil {
 		return
 	}
-	if stop := c.stopWaiting.Load(); stop != nil {
+	stop := c.stopWaiting.Load()
+	if stop != nil {
 		(*stop)(os.ErrDeadlineExceeded)
 	}
 }

@@ -104,5 +104,7 @@ const ParamItems = "Items"
 
 // IsBatch reports whether the named action takes the parameter Items.
 func IsBatch(name string) bool {
-	return slices.ContainsFunc(kmsActions, func(action Action) bool { return action.Name == name && action.BatchOf != "" })
+	return slices.ContainsFunc(kmsActions, func(action Action) bool {
+		return action.Name == name && action.BatchOf != ""
+	})
 }

@@ -62,8 +62,8 @@ func (x *Request) ReadBody(limit int, reserve ReserveFunc) *Error {
 	return nil
 }
 
-// bodyLimit returns the maximum size of the body, as far as the headers and the query show it. A V1 request may name its
-// action only in the body. It then gets the limit of a batch, until checkFormSize can see the action.
+// bodyLimit returns the maximum size of the body, as far as the headers and the query show it. A V1 request may name
+// its action only in the body. It then gets the limit of a batch, until checkFormSize can see the action.
 func (x *Request) bodyLimit() int {
 	declared := x.HTTP.ContentLength
 	switch {
@@ -75,7 +75,8 @@ func (x *Request) bodyLimit() int {
 		return formLimit(Header(x.HTTP, "X-Acs-Action"))
 	}
 	for pair := range strings.SplitSeq(x.HTTP.URL.RawQuery, "&") {
-		if action, found := strings.CutPrefix(pair, "Action="); found {
+		action, found := strings.CutPrefix(pair, "Action=")
+		if found {
 			return formLimit(action)
 		}
 	}

@@ -54,7 +54,10 @@ func TestErrorConstructors(t *testing.T) {
 	}{
 		{Missing("KeyId"), protocol.CodeMissingParameter, 400, "Required parameter KeyId is missing.", 0},
 		{Invalid("PageSize", "it is above 100"), protocol.CodeInvalidParameter, 400, "The value of PageSize is not allowed: it is above 100.", 0},
-		{errBodyOver(MaxBodyBytes), protocol.CodeParseRequestParameterException, 413, "The request cannot be parsed: the body is over 64 KiB.", 0},
+		{
+			errBodyOver(MaxBodyBytes), protocol.CodeParseRequestParameterException, 413,
+			"The request cannot be parsed: the body is over 64 KiB.", 0,
+		},
 		{Throttled("nonces", 1500*time.Millisecond), protocol.CodeRejectedThrottling, 429, "Too many requests: nonces. Try again after 2 s.", 1500 * time.Millisecond},
 		{Unavailable("no leader", 3*time.Second), protocol.CodeServiceUnavailableTemporary, 503, "This node is temporarily unavailable: no leader.", 3 * time.Second},
 		{NewError(protocol.CodeForbiddenKeyNotFound, "{id}", "r"), protocol.CodeForbiddenKeyNotFound, 404, "There is no key {id} in region r.", 0},

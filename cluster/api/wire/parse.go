@@ -122,7 +122,8 @@ var unhex = func() (t [256]byte) {
 
 // sortParams sorts the parameters by name and rejects duplicate names.
 func (x *Request) sortParams() *Error {
-	if name, found := x.Params.Sort(); found {
+	name, found := x.Params.Sort()
+	if found {
 		return Malformed("parameter " + Truncate(name) + " is given twice")
 	}
 	return nil

@@ -22,7 +22,7 @@ const (
 	// maxFileAge is how long a file receives records. Retention removes whole files, so a file must not span a long
 	// time.
 	maxFileAge = 24 * time.Hour
-	// busyInterval is the time between two records below which more records are likely to follow at once.
+	// busyInterval is the time between two records below which more records are likely to follow soon.
 	busyInterval = 250 * time.Microsecond
 )
 

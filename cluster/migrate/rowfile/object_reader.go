@@ -72,7 +72,8 @@ func (r *ObjectReader) Next() (*Object, error) {
 		}
 		j.line++
 		j.input.commit()
-		if text := bytes.Trim(line, blank); len(text) > 0 {
+		text := bytes.Trim(line, blank)
+		if len(text) > 0 {
 			o := r.parse(text)
 			clear(line) // it may hold a plaintext
 			return o, nil
@@ -89,7 +90,8 @@ func (r *ObjectReader) parse(text []byte) *Object {
 	}
 	o.text = bytes.Clone(text)
 	split := &r.lines.object
-	if reason := split.split(o.text); reason != "" {
+	reason := split.split(o.text)
+	if reason != "" {
 		o.Err = RowErrorf(CodeSyntax, "%s", reason)
 		return o
 	}

@@ -150,7 +150,8 @@ func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
 	if n == 0 {
 		return l, 0, io.EOF
 	}
-	if text, ok := runfile.VerifyLine(line); !ok || json.Unmarshal(text, &l) != nil {
+	text, ok := runfile.VerifyLine(line)
+	if !ok || json.Unmarshal(text, &l) != nil {
 		if hole {
 			return l, n, errHole
 		}

@@ -30,7 +30,8 @@ func ReadStatus(journalPath string, run journal.Header, h journal.History) (Stat
 	}
 	defer r.Close()
 	info, err := r.file.Stat()
-	if covered := h.Last().Output; err == nil && covered > r.offset && covered <= info.Size() {
+	covered := h.Last().Output
+	if err == nil && covered > r.offset && covered <= info.Size() {
 		err = r.seek(covered) // rollback markers follow all changes
 	}
 	for err == nil || errors.Is(err, ErrCorrupt) {

@@ -174,7 +174,8 @@ func findKeyToRotate(ctx context.Context, c *actions.Call) (found store.Key, err
 		}
 		if c.Conventions.FirstPairVersion && !actions.IsSymmetric(k) {
 			return wire.NewError(
-				protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "this API uses only the first version of a key pair")
+				protocol.CodeRejectedUnsupportedOperation, c.Action.Name,
+				"this API uses only the first version of a key pair")
 		}
 		found = *k
 		region := c.Config().RegionID

@@ -19,7 +19,8 @@ func (s *Session) CallChange(
 ) (ResponseInfo, error) {
 	params["DryRun"] = strconv.FormatBool(dryRun)
 	resp, err := s.CallMeridian(ctx, action, params, out)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	if ok && apiErr.Code == protocol.CodeDryRunOperationError {
 		err = ErrDryRunOK
 	} else if err == nil && s.Explain {
 		err = ErrExplained

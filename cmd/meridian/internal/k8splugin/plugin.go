@@ -83,7 +83,7 @@ func (p *Plugin) Serve(ctx context.Context) error {
 		p.serveOps(ctx, group)
 	}
 	group.Go(func() error {
-		// The log shows a wrong key or access key at once, and not only when an API server connects.
+		// The log shows a wrong key or access key immediately, and not only when an API server connects.
 		if _, err := p.service.encrypt(ctx, []byte{0}); err != nil && ctx.Err() == nil {
 			log.Warn("the key is not usable yet; each call tries again", "error", err.Error())
 		}
@@ -139,7 +139,8 @@ func (p *Plugin) serveOps(ctx context.Context, group *errgroup.Group) {
 // the log.
 func (p *Plugin) serveReady(w http.ResponseWriter, r *http.Request) {
 	if _, err := p.service.Status(r.Context(), nil); err != nil {
-		http.Error(w, fmt.Sprintf("not ready (%s): see the plugin's log", status.Code(err)), http.StatusServiceUnavailable)
+		message := fmt.Sprintf("not ready (%s): see the plugin's log", status.Code(err))
+		http.Error(w, message, http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ready")

@@ -26,7 +26,8 @@ func (w *worker) recordFailure(i int, err error) {
 		w.results[i].Errors = map[string]int64{}
 	}
 	w.results[i].Errors[failureKind(err)]++
-	if partial, ok := errors.AsType[*ItemError](err); ok {
+	partial, ok := errors.AsType[*ItemError](err)
+	if ok {
 		w.results[i].PartialItems += int64(partial.Succeeded)
 	}
 }

@@ -105,7 +105,8 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		}
 	}
 	r.Stop(region.Nodes...)
-	wantInTrail(t, region, `"action":"Encrypt"`, `"action":"BatchDecrypt"`, `"context":{"app":"`, `"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
+	wantInTrail(t, region, `"action":"Encrypt"`, `"action":"BatchDecrypt"`, `"context":{"app":"`,
+		`"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
 	wantInTrail(t, region, `"action":"GenerateRandom"`) // called only through the AWS API
 	said.WriteString(strings.Join(supervisor.told(), "\n"))
 

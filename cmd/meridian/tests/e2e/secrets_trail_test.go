@@ -95,7 +95,8 @@ func commandAsRoot(t *testing.T, r *harness.Regions, args ...string) *exec.Cmd {
 	c := exec.Command(harness.Binary, args...)
 	c.Env = []string{
 		"HOME=" + t.TempDir(), "MERIDIAN_ENDPOINT=" + r.Layout.Regions[0].Nodes[0].HTTPEndpoint(),
-		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + devregion.AccessKeyID, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + devregion.AccessKeySecret,
+		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + devregion.AccessKeyID,
+		"ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + devregion.AccessKeySecret,
 	}
 	return c
 }

@@ -41,7 +41,8 @@ func TestErasureWhileNodeIsAway(t *testing.T) {
 			}
 
 			rotation.finish()
-			e.client = r.at(r.running()[0]) // this node has shown the rotation's end, which another may not have applied
+			// This node has reported the end of the rotation, which another node may not have applied yet.
+			e.client = r.at(r.running()[0])
 			found, named, needsRotation := e.openedBy("after the rotation")
 			isNodeKey := func(name string) bool { return strings.Contains(name, "node/") }
 			if needsRotation || slices.ContainsFunc(slices.Concat(found, named), isNodeKey) {

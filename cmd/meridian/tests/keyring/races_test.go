@@ -20,7 +20,7 @@ import (
 
 // A host joins while another is removed, and two nodes propose their keys for the same generation of the rotation that
 // follows. The leader or a follower is killed at the first change of the keyring, when both changes are stored, and
-// while both proposals are under way. The removed holder never returns, and no other is lost.
+// while both proposals are in flight. The removed holder never returns, and no other is lost.
 func TestRacingChanges(t *testing.T) {
 	for _, role := range []string{leader, follower} {
 		t.Run(role, func(t *testing.T) {
@@ -72,7 +72,7 @@ func wantHolders(t testing.TB, what string, holders []protocol.KeyHolder, want .
 	}
 }
 
-// joinDuringRemoval runs a join and a removal at once, with two kills. It does not start the node that has joined.
+// joinDuringRemoval runs a join and a removal concurrently, with two kills. It does not start the node that has joined.
 func (r *region) joinDuringRemoval(role, token string, leaver *node) (joiner *node) {
 	r.T.Helper()
 	victim, others := r.pick(role)

@@ -59,7 +59,9 @@ func (u *user) encryptOverTLS(signature client.Signature) func() measured {
 // costs the server as much as distinct ones, because it verifies each and remembers none.
 func (u *user) encryptThroughAWS() measured {
 	t := u.regions.T
-	signer := harness.AWSSigner{Node: u.region.Nodes[0], AccessKeyID: u.accessKey.ID, Secret: string(u.accessKey.Secret)}
+	signer := harness.AWSSigner{
+		Node: u.region.Nodes[0], AccessKeyID: u.accessKey.ID, Secret: string(u.accessKey.Secret),
+	}
 	arn := protocol.AWSKeyARN(u.region.ID, devregion.Account, u.keyID)
 	body := fmt.Sprintf(`{"KeyId":%q,"Plaintext":%q}`, arn, loadgen.RandomBase64(smallSize))
 	var request bytes.Buffer

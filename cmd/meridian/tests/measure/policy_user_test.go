@@ -45,7 +45,9 @@ func newUser(r *harness.Regions) *user {
 	}
 	call(protocol.ActionCreateUser, map[string]string{"UserName": name})
 	call(protocol.ActionCreatePolicy, map[string]string{"PolicyName": name, "PolicyDocument": policy})
-	call(protocol.ActionAttachPolicyToUser, map[string]string{"UserName": name, "PolicyType": "Custom", "PolicyName": name})
+	call(protocol.ActionAttachPolicyToUser, map[string]string{
+		"UserName": name, "PolicyType": "Custom", "PolicyName": name,
+	})
 	call(protocol.ActionCreateAccessKey, map[string]string{"UserName": name})
 	accessKey := loadgen.Key{
 		ID:        created.AccessKey.AccessKeyId,

@@ -81,7 +81,8 @@ func startVault(t testing.TB, storage string) *vaultServer {
 			ClientToken string `json:"client_token"`
 		}
 	}
-	v.call("auth/token/create", map[string]any{"policies": []string{"application"}, "no_default_policy": true}, &created)
+	v.call("auth/token/create",
+		map[string]any{"policies": []string{"application"}, "no_default_policy": true}, &created)
 	v.token = created.Auth.ClientToken
 	return v
 }

@@ -21,7 +21,8 @@ func pluginSettings(t *testing.T, args []string) []string {
 		t.Fatalf("%q: %v", args, err)
 	}
 	value := func(flag string) string { return c.Flag(flag).Value.String() }
-	return append(c.Flags().Args(), "unix://"+value("socket"), "http://"+value("ops-address")+"/readyz", value("regions"))
+	return append(c.Flags().Args(),
+		"unix://"+value("socket"), "http://"+value("ops-address")+"/readyz", value("regions"))
 }
 
 func TestPluginManifestUnitAndGuideAgree(t *testing.T) {

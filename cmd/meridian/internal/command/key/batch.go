@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/batchrows"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -63,11 +63,12 @@ func checkBatchFlags(c *cobra.Command, s *cli.Session, dataArgs []string) error 
 
 // parseContextFlag returns the encryption context of NAME=VALUE pairs.
 func parseContextFlag(pairs []string) (crypto.Context, error) {
+	const name = "context"
 	params := map[string]string{}
-	if err := cli.AddContext(params, fieldContext, pairs); err != nil {
+	if err := cli.AddContext(params, name, pairs); err != nil {
 		return crypto.Context{}, err
 	}
-	return crypto.ParseContext([]byte(params[fieldContext]))
+	return crypto.ParseContext([]byte(params[name]))
 }
 
 // encryptBatch implements `meridian encrypt --batch`.
@@ -75,11 +76,11 @@ func (f *dataFlags) encryptBatch(ctx context.Context, c *cobra.Command, s *cli.S
 	if err := checkBatchFlags(c, s, args[1:]); err != nil {
 		return err
 	}
-	format := &rowFormat{input: fieldPlaintext, output: fieldCiphertext, keyField: fieldKeyID}
-	if err := format.setDefaults(ctx, s, args[0], contexts); err != nil {
+	key, context, err := batchDefaults(ctx, s, args[0], contexts)
+	if err != nil {
 		return err
 	}
-	return f.runBatch(ctx, newBatchRun(s, format, encryptRows))
+	return f.runBatch(ctx, s, batchrows.Encrypt(s, key, context))
 }
 
 // decryptBatch implements `meridian decrypt --batch`.
@@ -96,8 +97,7 @@ func (f *dataFlags) decryptBatch(
 	if err := f.confirmTerminalOutput(s, yes); err != nil {
 		return err
 	}
-	format := &rowFormat{input: fieldCiphertext, output: fieldPlaintext, context: context}
-	return f.runBatch(ctx, newBatchRun(s, format, decryptRows))
+	return f.runBatch(ctx, s, batchrows.Decrypt(s, context))
 }
 
 // reencryptBatch implements `meridian reencrypt --batch`.
@@ -105,33 +105,34 @@ func (f *reencryptFlags) reencryptBatch(ctx context.Context, c *cobra.Command, s
 	if err := checkBatchFlags(c, s, args[1:]); err != nil {
 		return err
 	}
-	format := &rowFormat{input: fieldCiphertext, output: fieldCiphertext, keyField: fieldTo}
-	if err := format.setDefaults(ctx, s, args[0], f.contexts); err != nil {
-		return err
-	}
-	if f.dropContext || len(f.toContexts) > 0 {
-		toContext, err := parseContextFlag(f.toContexts)
-		if err != nil {
-			return err
-		}
-		format.toContext = &toContext
-	}
-	return f.data.runBatch(ctx, newBatchRun(s, format, reencryptRows))
-}
-
-// setDefaults sets the key and the encryption context for rows that have none.
-func (f *rowFormat) setDefaults(ctx context.Context, s *cli.Session, key string, contexts []string) (err error) {
-	f.context, err = parseContextFlag(contexts)
+	key, context, err := batchDefaults(ctx, s, args[0], f.contexts)
 	if err != nil {
 		return err
 	}
-	f.key, err = s.KeyRef(ctx, key)
-	return err
+	var toContext *crypto.Context
+	if f.dropContext || len(f.toContexts) > 0 {
+		parsed, err := parseContextFlag(f.toContexts)
+		if err != nil {
+			return err
+		}
+		toContext = &parsed
+	}
+	return f.data.runBatch(ctx, s, batchrows.Reencrypt(s, key, context, toContext))
+}
+
+// batchDefaults returns the key and the encryption context for rows that have none.
+func batchDefaults(ctx context.Context, s *cli.Session, key string, contexts []string) (string, crypto.Context, error) {
+	context, err := parseContextFlag(contexts)
+	if err != nil {
+		return "", crypto.Context{}, err
+	}
+	keyRef, err := s.KeyRef(ctx, key)
+	return keyRef, context, err
 }
 
 // runBatch connects a run to --in, --out and the progress bar.
-func (f *dataFlags) runBatch(ctx context.Context, b *batchRun) error {
-	input, err := openInput(b.Session, f.in, "one JSON object per line")
+func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows.Run) error {
+	input, err := openInput(s, f.in, "one JSON object per line")
 	if err != nil {
 		return err
 	}
@@ -139,43 +140,41 @@ func (f *dataFlags) runBatch(ctx context.Context, b *batchRun) error {
 	file := regularFile(input)
 	readsStdin := f.in == "" || f.in == "-"
 	if readsStdin {
-		file = regularFile(b.In)
+		file = regularFile(s.In)
 	}
 	if err := f.checkBatchOutput(file); err != nil {
 		return err
 	}
-	counted := &countingReader{input: input}
-	if f.showsProgress(b.Session, readsStdin) {
+	if f.showsProgress(s, readsStdin) {
 		var size int64
 		if file != nil {
 			size = file.Size()
 		}
-		bar := cliout.StartRowBar(b.Printer, size)
-		defer bar.Stop()
-		b.onProgress = func() { bar.Update(counted.read.Load(), b.progressText()) }
+		stop := run.ShowProgress(size)
+		defer stop()
 	}
-	rows, stop := readUntilCanceled(ctx, counted)
-	defer stop()
-	isAtomic, err := f.streamOutput(b.Out, func(out io.Writer) error {
-		return b.stream(ctx, rowfile.Decompress(rows, f.in), out)
+	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error {
+		return run.Stream(ctx, input, f.in, out)
 	})
 	switch {
 	case err == nil:
-		return b.failedRowsError()
-	case b.lastLine == 0:
+		return run.FailedRowsError()
+	case run.LastLine() == 0:
 		return err
 	case isAtomic:
 		return clierr.Wrap(err, "%s was not written: ", f.out)
 	}
-	return clierr.Wrap(err, "the output ends after line %d of the input: ", b.lastLine)
+	return clierr.Wrap(err, "the output ends after line %d of the input: ", run.LastLine())
 }
 
 // checkBatchOutput rejects an --out that would lose data or mislead. input is nil unless it is a regular file.
 func (f *dataFlags) checkBatchOutput(input os.FileInfo) error {
-	if compression, _ := rowfile.CompressionOf(f.out); compression != rowfile.Plain {
+	compression, _ := rowfile.CompressionOf(f.out) // the name without its extension is not needed
+	if compression != rowfile.Plain {
 		return clierr.UsageError("--out %s: --batch does not compress; pipe its output through %s", f.out, compression)
 	}
-	if output, err := os.Stat(f.out); err == nil && input != nil && os.SameFile(input, output) {
+	output, err := os.Stat(f.out)
+	if err == nil && input != nil && os.SameFile(input, output) {
 		return clierr.UsageError("--out %s is the input, whose failed rows would be lost: write to another file", f.out)
 	}
 	return nil
@@ -194,7 +193,8 @@ func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) 
 	if f.out == "" || f.out == "-" {
 		return false, write(stdout)
 	}
-	if info, err := os.Stat(f.out); err != nil || info.Mode().IsRegular() {
+	info, err := os.Stat(f.out)
+	if err != nil || info.Mode().IsRegular() {
 		return true, durable.StreamSecret(f.out, write)
 	}
 	file, err := os.OpenFile(f.out, os.O_WRONLY, 0) // a device or a pipe
@@ -215,34 +215,4 @@ func regularFile(r io.Reader) os.FileInfo {
 		return nil
 	}
 	return info
-}
-
-// countingReader counts the bytes that were read, for the progress bar.
-type countingReader struct {
-	input io.Reader
-	read  atomic.Int64
-}
-
-func (r *countingReader) Read(p []byte) (int, error) {
-	n, err := r.input.Read(p)
-	r.read.Add(int64(n))
-	return n, err
-}
-
-// readUntilCanceled returns a reader of input that fails as soon as ctx ends. A read of stdin cannot be interrupted, so
-// a goroutine does it, which ends after stop as soon as its current read returns.
-func readUntilCanceled(ctx context.Context, input io.Reader) (_ io.Reader, stop func()) {
-	const bufferBytes = 256 << 10
-	reader, writer := io.Pipe()
-	go func() {
-		buffer := make([]byte, bufferBytes)
-		defer clear(buffer)
-		_, err := io.CopyBuffer(writer, input, buffer)
-		writer.CloseWithError(err)
-	}()
-	unregister := context.AfterFunc(ctx, func() { writer.CloseWithError(ctx.Err()) })
-	return reader, func() {
-		unregister()
-		reader.Close()
-	}
 }

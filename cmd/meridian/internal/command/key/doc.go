@@ -5,7 +5,7 @@
 // results of their own. A destructiveChange also needs confirmation.
 //
 // The cryptographic commands read from an argument, a file or stdin, and write to a file or stdout
-// (dataFlags). Output files get mode 0600. With --batch, a batchRun streams rows of JSON Lines through a batch action.
+// (dataFlags). Output files get mode 0600. With --batch, package batchrows streams the rows.
 //
 // The ciphertexts and signatures of an asymmetric key do not identify the key or its version. The user therefore names
 // the key, and the command tries each version unless a flag selects one.

@@ -1,4 +1,4 @@
-package key
+package batchrows
 
 import (
 	"context"
@@ -21,9 +21,9 @@ type itemResult struct {
 }
 
 // batchCall sends rows in one request, and returns one result for each.
-type batchCall func(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error)
+type batchCall func(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error)
 
-func encryptRows(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error) {
+func encryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error) {
 	var request client.BatchEncryptRequest
 	for _, r := range rows {
 		request.Items = append(request.Items,
@@ -36,7 +36,7 @@ func encryptRows(ctx context.Context, c *client.Client, rows []*batchRow) ([]ite
 	return itemResults(resp, func(item *client.EncryptResponse) []byte { return item.CiphertextBlob }), nil
 }
 
-func decryptRows(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error) {
+func decryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error) {
 	var request client.BatchDecryptRequest
 	for _, r := range rows {
 		request.Items = append(request.Items,
@@ -49,7 +49,7 @@ func decryptRows(ctx context.Context, c *client.Client, rows []*batchRow) ([]ite
 	return itemResults(resp, func(item *client.DecryptResponse) []byte { return item.Plaintext }), nil
 }
 
-func reencryptRows(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error) {
+func reencryptRows(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error) {
 	var request client.BatchReEncryptRequest
 	for _, r := range rows {
 		request.Items = append(request.Items, client.ReEncryptRequest{
@@ -98,7 +98,7 @@ const (
 )
 
 // requestBytes returns an upper bound of the size that the row adds to the body of a request.
-func (f *rowFormat) requestBytes(r *batchRow) int {
+func (f *rowFormat) requestBytes(r *row) int {
 	const namesAndPunctuation = 128
 	const escapedByte = len(`\u0000`)
 	size := namesAndPunctuation + base64.StdEncoding.EncodedLen(len(r.data)) + contextBytes(r.context)

@@ -1,4 +1,4 @@
-package key
+package batchrows
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -15,18 +16,20 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/crypto"
 )
 
 // maxShownFailures is the number of failed rows that are listed on stderr. The output has the errors of all.
 const maxShownFailures = 20
 
-// batchRun streams rows through a batch action. It sends one request at a time, and holds only the rows that fit into
+// Run streams rows through a batch action. It sends one request at a time, and holds only the rows that fit into
 // the read buffer, so its memory does not depend on the size of the input.
-type batchRun struct {
-	*cli.Session
+type Run struct {
+	session    *cli.Session
 	format     *rowFormat
 	call       batchCall
-	onProgress func() // called after each request
+	onProgress func()       // called after each request
+	bytesRead  atomic.Int64 // of the input, before decompression
 
 	maxItems, maxBytes int // of the next request
 	pause              *backoff.ExponentialBackOff
@@ -35,12 +38,44 @@ type batchRun struct {
 	lastLine                int64 // of the last row that was written
 }
 
-func newBatchRun(s *cli.Session, format *rowFormat, call batchCall) *batchRun {
+// Encrypt returns a run that encrypts rows. key and context apply to rows that have none.
+func Encrypt(s *cli.Session, key string, context crypto.Context) *Run {
+	format := &rowFormat{
+		input:    fieldPlaintext,
+		output:   fieldCiphertext,
+		keyField: fieldKeyID,
+		key:      key,
+		context:  context,
+	}
+	return newRun(s, format, encryptRows)
+}
+
+// Decrypt returns a run that decrypts rows. context applies to rows that have none.
+func Decrypt(s *cli.Session, context crypto.Context) *Run {
+	format := &rowFormat{input: fieldCiphertext, output: fieldPlaintext, context: context}
+	return newRun(s, format, decryptRows)
+}
+
+// Reencrypt returns a run that re-encrypts rows. The destination key and both contexts apply to rows that have none.
+// If toContext is nil, such a row keeps its encryption context.
+func Reencrypt(s *cli.Session, key string, context crypto.Context, toContext *crypto.Context) *Run {
+	format := &rowFormat{
+		input:     fieldCiphertext,
+		output:    fieldCiphertext,
+		keyField:  fieldTo,
+		key:       key,
+		context:   context,
+		toContext: toContext,
+	}
+	return newRun(s, format, reencryptRows)
+}
+
+func newRun(s *cli.Session, format *rowFormat, call batchCall) *Run {
 	pause := backoff.NewExponentialBackOff()
 	pause.InitialInterval = 100 * time.Millisecond
 	pause.MaxInterval = 600 * time.Millisecond // with jitter, below the one second after which a rate limit is full
-	return &batchRun{
-		Session:    s,
+	return &Run{
+		session:    s,
 		format:     format,
 		call:       call,
 		onProgress: func() {},
@@ -50,8 +85,26 @@ func newBatchRun(s *cli.Session, format *rowFormat, call batchCall) *batchRun {
 	}
 }
 
-// stream writes one line to out for each row of in. Failed rows are counted, and are not an error.
-func (b *batchRun) stream(ctx context.Context, in io.Reader, out io.Writer) error {
+// ShowProgress shows a progress bar until stop is called. inputBytes is the size of the input, or 0 if it is unknown.
+func (b *Run) ShowProgress(inputBytes int64) (stop func()) {
+	bar := cliout.StartRowBar(b.session.Printer, inputBytes)
+	b.onProgress = func() { bar.Update(b.bytesRead.Load(), b.progressText()) }
+	return bar.Stop
+}
+
+// Stream writes one line to out for each row of in, which may be compressed. name is the input's file name, if any.
+// Failed rows are not an error here; FailedRowsError reports them.
+func (b *Run) Stream(ctx context.Context, in io.Reader, name string, out io.Writer) error {
+	rows, stop := readUntilCanceled(ctx, &countingReader{input: in, read: &b.bytesRead})
+	defer stop()
+	return b.stream(ctx, rowfile.Decompress(rows, name), out)
+}
+
+// LastLine returns the input line number of the last row that was written, or 0 if no row was written.
+func (b *Run) LastLine() int64 { return b.lastLine }
+
+// stream is Stream for an input that is already decompressed.
+func (b *Run) stream(ctx context.Context, in io.Reader, out io.Writer) error {
 	objects := rowfile.NewObjectReader(in)
 	if err := objects.Check(); err != nil {
 		return clierr.UsageError("%w", err)
@@ -71,8 +124,8 @@ func (b *batchRun) stream(ctx context.Context, in io.Reader, out io.Writer) erro
 }
 
 // readAvailable waits for one row, and returns it with the rows that can be read without waiting. A slow producer thus
-// gets each row back at once. The rows are valid even if there is an error.
-func (b *batchRun) readAvailable(objects *rowfile.ObjectReader) (rows []*batchRow, err error) {
+// gets each row back immediately. The rows are valid even if there is an error.
+func (b *Run) readAvailable(objects *rowfile.ObjectReader) (rows []*row, err error) {
 	for len(rows) == 0 || len(rows) < protocol.MaxBatchItems && objects.Ready() {
 		object, err := objects.Next()
 		if err != nil {
@@ -84,8 +137,8 @@ func (b *batchRun) readAvailable(objects *rowfile.ObjectReader) (rows []*batchRo
 }
 
 // process sends rows until all are done, and writes each as soon as those before it are written.
-func (b *batchRun) process(ctx context.Context, rows []*batchRow, out io.Writer) error {
-	defer func(all []*batchRow) {
+func (b *Run) process(ctx context.Context, rows []*row, out io.Writer) error {
+	defer func(all []*row) {
 		for _, r := range all {
 			r.wipe()
 		}
@@ -95,7 +148,7 @@ func (b *batchRun) process(ctx context.Context, rows []*batchRow, out io.Writer)
 		if err != nil {
 			return err
 		}
-		done := slices.IndexFunc(rows, func(r *batchRow) bool { return !r.isDone() })
+		done := slices.IndexFunc(rows, func(r *row) bool { return !r.isDone() })
 		if done < 0 {
 			done = len(rows)
 		}
@@ -118,7 +171,7 @@ func (b *batchRun) process(ctx context.Context, rows []*batchRow, out io.Writer)
 }
 
 // nextRequest returns the first rows that are not done, as many as fit into a request.
-func (b *batchRun) nextRequest(rows []*batchRow) (request []*batchRow) {
+func (b *Run) nextRequest(rows []*row) (request []*row) {
 	size := requestOverheadBytes
 	for _, r := range rows {
 		if r.isDone() {
@@ -135,13 +188,13 @@ func (b *batchRun) nextRequest(rows []*batchRow) (request []*batchRow) {
 
 // send makes one request, unless there are no rows, and stores the results in the rows. Throttled rows are left to be
 // sent again. The next request is then only twice as large as the part that was accepted.
-func (b *batchRun) send(ctx context.Context, rows []*batchRow) (wasThrottled bool, err error) {
+func (b *Run) send(ctx context.Context, rows []*row) (wasThrottled bool, err error) {
 	if len(rows) == 0 {
 		return false, nil
 	}
-	results, err := b.call(ctx, b.Client, rows)
+	results, err := b.call(ctx, b.session.Client, rows)
 	if err != nil && !isThrottled(err) {
-		return false, b.CallError(explainMissingBatches(err), "")
+		return false, b.session.CallError(explainMissingBatches(err), "")
 	}
 	accepted := 0
 	for i, result := range results {
@@ -167,7 +220,7 @@ func (b *batchRun) send(ctx context.Context, rows []*batchRow) (wasThrottled boo
 }
 
 // write writes rows that are done, in one piece, and lists the first failures on stderr.
-func (b *batchRun) write(rows []*batchRow, out io.Writer) (err error) {
+func (b *Run) write(rows []*row, out io.Writer) (err error) {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -191,26 +244,27 @@ func (b *batchRun) write(rows []*batchRow, out io.Writer) (err error) {
 }
 
 // reportFailure counts a failed row, and prints its position and error.
-func (b *batchRun) reportFailure(r *batchRow) {
+func (b *Run) reportFailure(r *row) {
 	b.failed++
 	if b.failed > maxShownFailures {
 		return
 	}
 	position := fmt.Sprintf("line %d", r.Line)
-	if id := r.id(); id != "" {
+	id := r.id()
+	if id != "" {
 		position += fmt.Sprintf(" (id %.100s)", id)
 	}
-	b.Warn("%s: %s", position, r.Err)
+	b.session.Warn("%s: %s", position, r.Err)
 }
 
 // progressText returns the counts that follow the progress bar.
-func (b *batchRun) progressText() string {
+func (b *Run) progressText() string {
 	return fmt.Sprintf("%s, failed %s, throttled %s",
 		cliout.FormatNumber(b.rows), cliout.FormatNumber(b.failed), cliout.FormatNumber(b.throttled))
 }
 
-// failedRowsError returns the error of a complete run, which is nil if no row failed.
-func (b *batchRun) failedRowsError() error {
+// FailedRowsError returns the error of a complete run, which is nil if no row failed.
+func (b *Run) FailedRowsError() error {
 	if b.failed == 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package key
+package batchrows
 
 import (
 	"bytes"
@@ -52,8 +52,8 @@ type rowFormat struct {
 
 func (f *rowFormat) isReencrypt() bool { return f.input == f.output }
 
-// batchRow is one row on its way from the input to the output.
-type batchRow struct {
+// row is one row on its way from the input to the output.
+type row struct {
 	*rowfile.Object // Err is set if the row has failed
 
 	data       []byte         // the plaintext or ciphertext to send
@@ -68,9 +68,9 @@ type batchRow struct {
 }
 
 // isDone reports whether the row can be written.
-func (r *batchRow) isDone() bool { return r.Err != nil || r.result != nil }
+func (r *row) isDone() bool { return r.Err != nil || r.result != nil }
 
-func (r *batchRow) wipe() {
+func (r *row) wipe() {
 	r.Object.Wipe()
 	clear(r.data)
 	clear(r.result)
@@ -82,7 +82,7 @@ func hasName(field rowfile.Field, name string) bool {
 }
 
 // field returns the first field with this name. A missing field is returned as a null.
-func (r *batchRow) field(name string) (field rowfile.Field, found bool) {
+func (r *row) field(name string) (field rowfile.Field, found bool) {
 	for _, field := range r.Fields {
 		if hasName(field, name) {
 			return field, true
@@ -92,8 +92,8 @@ func (r *batchRow) field(name string) (field rowfile.Field, found bool) {
 }
 
 // text returns the value of a field that must be a string. It is empty if the field is missing or null.
-func (r *batchRow) text(name string) ([]byte, *rowfile.RowError) {
-	field, _ := r.field(name)
+func (r *row) text(name string) ([]byte, *rowfile.RowError) {
+	field, _ := r.field(name) // a missing field is null
 	text, isString := field.Unquote()
 	if !isString && !field.IsNull() {
 		return nil, rowfile.RowErrorf(rowfile.CodeSyntax, "%q is not a string", name)
@@ -102,8 +102,8 @@ func (r *batchRow) text(name string) ([]byte, *rowfile.RowError) {
 }
 
 // id returns the row's id for messages, or "" if it has none.
-func (r *batchRow) id() string {
-	field, _ := r.field(fieldID)
+func (r *row) id() string {
+	field, _ := r.field(fieldID) // a missing field is null
 	text, isString := field.Unquote()
 	if isString || field.IsNull() {
 		return string(text)
@@ -112,8 +112,8 @@ func (r *batchRow) id() string {
 }
 
 // decode interprets a line. The row's Err is set if it cannot be sent.
-func (f *rowFormat) decode(object *rowfile.Object) *batchRow {
-	r := &batchRow{Object: object}
+func (f *rowFormat) decode(object *rowfile.Object) *row {
+	r := &row{Object: object}
 	_, hasInput := r.field(f.input)
 	_, hasError := r.field(fieldError)
 	r.failedEarlier = hasError && !hasInput
@@ -126,7 +126,7 @@ func (f *rowFormat) decode(object *rowfile.Object) *batchRow {
 }
 
 // checkNames rejects a row whose fields are ambiguous, or that would lose a value to the output field.
-func (f *rowFormat) checkNames(r *batchRow) *rowfile.RowError {
+func (f *rowFormat) checkNames(r *row) *rowfile.RowError {
 	names := []string{f.input, f.output, fieldContext}
 	if f.keyField != "" {
 		names = append(names, f.keyField)
@@ -141,14 +141,15 @@ func (f *rowFormat) checkNames(r *batchRow) *rowfile.RowError {
 			return rowfile.RowErrorf(rowfile.CodeSyntax, "field %q appears twice, differing only in letter case", name)
 		}
 	}
-	if existing, _ := r.field(f.output); !f.isReencrypt() && !existing.IsNull() {
+	existing, _ := r.field(f.output) // a missing field is null
+	if !f.isReencrypt() && !existing.IsNull() {
 		return rowfile.RowErrorf(rowfile.CodeSyntax, "the row already has a %q", f.output)
 	}
 	return nil
 }
 
 // decodeData sets the row's plaintext or ciphertext. Its errors never quote the value.
-func (f *rowFormat) decodeData(r *batchRow) *rowfile.RowError {
+func (f *rowFormat) decodeData(r *row) *rowfile.RowError {
 	code := rowfile.CodeNoBlob
 	limit := crypto.MaxBlobBytes
 	if f.input == fieldPlaintext {
@@ -187,7 +188,7 @@ func decodeExactBase64(text []byte) ([]byte, error) {
 	return base64.StdEncoding.Strict().AppendDecode(nil, text)
 }
 
-func (f *rowFormat) decodeKey(r *batchRow) *rowfile.RowError {
+func (f *rowFormat) decodeKey(r *row) *rowfile.RowError {
 	if f.keyField == "" {
 		return nil
 	}
@@ -199,7 +200,7 @@ func (f *rowFormat) decodeKey(r *batchRow) *rowfile.RowError {
 	return failure
 }
 
-func (f *rowFormat) decodeContexts(r *batchRow) *rowfile.RowError {
+func (f *rowFormat) decodeContexts(r *row) *rowfile.RowError {
 	own, failure := r.parseContext(fieldContext)
 	if failure != nil {
 		return failure
@@ -220,17 +221,19 @@ func (f *rowFormat) decodeContexts(r *batchRow) *rowfile.RowError {
 
 // parseContext returns the encryption context in a field, or nil if the field is missing, null or an empty string. The
 // object may be quoted, as databases export it.
-func (r *batchRow) parseContext(name string) (*crypto.Context, *rowfile.RowError) {
-	field, _ := r.field(name)
+func (r *row) parseContext(name string) (*crypto.Context, *rowfile.RowError) {
+	field, _ := r.field(name) // a missing field is null
 	text := field.Value
-	if unquoted, isString := field.Unquote(); isString && utf8.Valid(text) { // Unquote would repair invalid UTF-8
+	unquoted, isString := field.Unquote()
+	if isString && utf8.Valid(text) { // Unquote would repair invalid UTF-8
 		text = unquoted
 	}
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
 	context, err := crypto.ParseContext(text)
-	if invalid, ok := errors.AsType[*crypto.ContextError](err); ok { // ParseContext returns no other type
+	invalid, ok := errors.AsType[*crypto.ContextError](err)
+	if ok { // ParseContext returns no other type
 		return nil, rowfile.RowErrorf(rowfile.CodeContext, "%q: %s", name, invalid.Reason)
 	}
 	return &context, nil
@@ -244,7 +247,7 @@ type rowFailure struct {
 }
 
 // appendRow appends the output line of a row that is done.
-func (f *rowFormat) appendRow(line []byte, r *batchRow) ([]byte, error) {
+func (f *rowFormat) appendRow(line []byte, r *row) ([]byte, error) {
 	appendFields := f.appendResultFields
 	if r.Err != nil {
 		appendFields = f.appendFailureFields
@@ -254,12 +257,14 @@ func (f *rowFormat) appendRow(line []byte, r *batchRow) ([]byte, error) {
 }
 
 // appendResultFields appends the fields of a row that succeeded, each followed by a comma.
-func (f *rowFormat) appendResultFields(line []byte, r *batchRow) (_ []byte, err error) {
+func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error) {
 	for _, field := range r.Fields {
 		switch {
 		case hasName(field, f.input) && f.output == fieldPlaintext:
 			encoded := client.PlaintextOf(r.result)
-			line = append(append(append(line, `"`+fieldPlaintext+`":"`...), encoded...), `",`...)
+			line = append(line, `"`+fieldPlaintext+`":"`...)
+			line = append(line, encoded...)
+			line = append(line, `",`...)
 			encoded.Wipe()
 		case hasName(field, f.input):
 			line, err = appendField(line, fieldCiphertext, string(f.blobs.Form(r.form).Append(nil, r.result)))
@@ -276,7 +281,7 @@ func (f *rowFormat) appendResultFields(line []byte, r *batchRow) (_ []byte, err 
 
 // appendFailureFields appends the fields of a row that failed, each followed by a comma. The output of encrypt must
 // have no plaintext. If a row lacks that field, any other one may hold the plaintext, so only the id is kept.
-func (f *rowFormat) appendFailureFields(line []byte, r *batchRow) ([]byte, error) {
+func (f *rowFormat) appendFailureFields(line []byte, r *row) ([]byte, error) {
 	_, hasInput := r.field(f.input)
 	for _, field := range r.Fields {
 		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !hasName(field, fieldID)
@@ -296,5 +301,7 @@ func (f *rowFormat) appendFailureFields(line []byte, r *batchRow) ([]byte, error
 // appendField appends a field and a comma. The name must need no escaping.
 func appendField[T string | rowFailure](line []byte, name string, value T) ([]byte, error) {
 	text, err := json.Marshal(value)
-	return append(append(append(line, `"`+name+`":`...), text...), ','), err
+	line = append(line, `"`+name+`":`...)
+	line = append(line, text...)
+	return append(line, ','), err
 }

@@ -1,4 +1,4 @@
-package key
+package batchrows
 
 import (
 	"bufio"
@@ -27,7 +27,7 @@ import (
 )
 
 // echoRows is a batchCall that returns each row's own data.
-func echoRows(_ context.Context, _ *client.Client, rows []*batchRow) (results []itemResult, _ error) {
+func echoRows(_ context.Context, _ *client.Client, rows []*row) (results []itemResult, _ error) {
 	for _, r := range rows {
 		results = append(results, itemResult{data: bytes.Clone(r.data)})
 	}
@@ -35,13 +35,13 @@ func echoRows(_ context.Context, _ *client.Client, rows []*batchRow) (results []
 }
 
 // newTestRun returns a run of encrypt whose messages go to stderr.
-func newTestRun(call batchCall, stderr io.Writer) *batchRun {
+func newTestRun(call batchCall, stderr io.Writer) *Run {
 	s := &cli.Session{Printer: &cliout.Printer{Err: stderr}, Target: &cli.Target{}}
-	return newBatchRun(s, encryptFormat(), call)
+	return newRun(s, encryptFormat(), call)
 }
 
 // connectRun makes a run call a server with this handler, under the signature with the larger body.
-func connectRun(t *testing.T, b *batchRun, handler http.HandlerFunc) {
+func connectRun(t *testing.T, b *Run, handler http.HandlerFunc) {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
 	c, err := client.New(client.Config{
@@ -51,7 +51,7 @@ func connectRun(t *testing.T, b *batchRun, handler http.HandlerFunc) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	b.Client = c
+	b.session.Client = c
 }
 
 // numberedRows returns n rows that have a value in this field.
@@ -113,7 +113,7 @@ func TestThrottledRowsAreSentAgainInOrder(t *testing.T) {
 		limiter := rate.NewLimiter(perSecond, perSecond)
 		sent := 0
 		requests := 0
-		call := func(ctx context.Context, c *client.Client, rows []*batchRow) ([]itemResult, error) {
+		call := func(ctx context.Context, c *client.Client, rows []*row) ([]itemResult, error) {
 			requests++
 			if requests == 2 {
 				return nil, &client.Error{Status: http.StatusTooManyRequests}
@@ -201,7 +201,7 @@ func TestOnlyTheFirstFailuresAreListed(t *testing.T) {
 		strings.Count(out.String(), fieldError) != maxShownFailures+1 {
 		t.Errorf("got the messages\n%s\nand the output\n%s", &stderr, &out)
 	}
-	if err := b.failedRowsError(); clierr.ExitCode(err) != clierr.ExitFailedRows {
+	if err := b.FailedRowsError(); clierr.ExitCode(err) != clierr.ExitFailedRows {
 		t.Errorf("got %v, want exit code 7", err)
 	}
 }

@@ -1,4 +1,4 @@
-package key
+package batchrows
 
 import (
 	"bytes"
@@ -35,7 +35,7 @@ func contextWith(t *testing.T, value string) crypto.Context {
 
 // convertLine decodes the first line of text, gives a valid row the result "new", and returns the row and its output.
 // The row is nil if there is no line.
-func convertLine(t *testing.T, f *rowFormat, text string) (*batchRow, string) {
+func convertLine(t *testing.T, f *rowFormat, text string) (*row, string) {
 	t.Helper()
 	object, err := rowfile.NewObjectReader(strings.NewReader(text)).Next()
 	if err == io.EOF {
