@@ -43,7 +43,7 @@ func (s *Source) fill(ctx context.Context, state *store.Store, next *newRegion, 
 	if err := s.checkState(v); err != nil {
 		return err
 	}
-	region, _ := v.Region() // checkState has rejected a state without a region
+	region, _ := v.Region()                                                         // checkState has rejected a state without a region
 	if lists == nil && region.Keyring.Generation == 0 && s.cfg.RecoveryKey == nil { // the keyring is not needed
 		return s.fillReport(v, next, backup.Revocations{})
 	}
