@@ -264,3 +264,24 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 		}
 	}
 }
+
+func TestAWSListsEveryAliasWhileTheyAreDeleted(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	for range 7 {
+		h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": freshAlias()})
+	}
+	request := fields{"KeyId": key, "Limit": 3}
+	for more := true; more; {
+		r := h.okAWS(t, "ListAliases", request)
+		for _, alias := range r.body["Aliases"].([]any) {
+			h.okAWS(t, "DeleteAlias", fields{"AliasName": alias.(map[string]any)["AliasName"]})
+		}
+		request["Marker"] = r.text("NextMarker")
+		more = r.body["Truncated"] == true
+	}
+	if left := h.ok(t, "ListAliases", nil).number("TotalCount"); left != 0 {
+		t.Errorf("%d aliases were never listed", left)
+	}
+	h.failsAWS(t, "InvalidMarkerException", "ListAliases", fields{"Marker": "3"})
+}

@@ -19,6 +19,9 @@ type Conventions struct {
 	// ReplicaARNs lets an action that is not a write name a replicated key by its ARN in another region. A write would
 	// change only the local replica, which is not the one that its caller named.
 	ReplicaARNs bool
+	// AliasesAfter, if set, starts a list of aliases after this name instead of at a page number. Deleting the aliases
+	// of one page then does not shift the next.
+	AliasesAfter string
 }
 
 // FirstVersionPlaceholder is a well-formed version id that no key version has.

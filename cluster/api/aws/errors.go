@@ -3,6 +3,7 @@ package aws
 import (
 	"cmp"
 	"net/http"
+	"strings"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
@@ -114,6 +115,8 @@ func (x *Exchange) Fail(e *wire.Error, requestID string) (status int) {
 	switch {
 	case e.Code == protocol.CodeSignatureNonceUsed:
 		message = "An identical write was already received within the same second. Sign the request again."
+	case e.Code == protocol.CodeRejectedReplication: // this API cannot change a key in all of its regions
+		message = strings.ReplaceAll(message, "(Scope=all)", "(meridian key, with --everywhere)")
 	case e.Recommend != "":
 		message += " " + e.Recommend
 	}

@@ -60,7 +60,6 @@ type state struct {
 	sourceAlgorithm string    // the encryption algorithm of the source key of ReEncrypt
 	offset          int       // of the first entry that a list operation returns
 	limit           int       // the maximum number of entries
-	skip            int       // entries of the action's page that precede offset
 
 	errorType string // set if the response is an error
 }

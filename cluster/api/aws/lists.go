@@ -12,70 +12,104 @@ import (
 const (
 	// maxLimit is the highest Limit that AWS accepts. A response may have fewer entries than that.
 	maxLimit = 1000
-	// pageSize is the size of the pages that are requested from the actions, and so the most that a response has.
+	// pageSize is the most entries that a response has. The actions return at most one more.
 	pageSize = 100
 )
 
-// takeRange reads Limit and Marker. A marker is the position of the next entry in the list.
-func (x *Exchange) takeRange() {
+// takeLimit reads the maximum number of entries in the response.
+func (x *Exchange) takeLimit() {
 	limit, err := strconv.Atoi(x.takeOr("Limit", strictjson.Number, strconv.Itoa(pageSize)))
 	if err != nil || limit < 1 || limit > maxLimit {
 		x.reject(wire.Invalid("Limit", "it must be an integer from 1 to "+strconv.Itoa(maxLimit)))
 	}
-	offset, err := strconv.ParseUint(x.takeOr("Marker", strictjson.String, "0"), 10, 31)
-	if err != nil {
-		x.reject(wire.Invalid("Marker", "it must be the NextMarker of an earlier response"))
-	}
-	x.limit = limit
-	x.offset = int(offset)
-	x.skip = x.offset
+	x.limit = min(limit, pageSize)
 }
 
-// takePage is like takeRange for an action that lists in pages, and requests the page that contains the marker.
-func (x *Exchange) takePage() {
-	x.takeRange()
-	x.skip = x.offset % pageSize
+// takeOffset reads a marker that is the position of the next entry in the list.
+func (x *Exchange) takeOffset() {
+	offset, err := strconv.ParseUint(x.takeOr("Marker", strictjson.String, "0"), 10, 31)
+	if err != nil {
+		x.reject(errInvalidMarker())
+	}
+	x.offset = int(offset)
+}
+
+func errInvalidMarker() *wire.Error {
+	return wire.Invalid("Marker", "it must be the NextMarker of an earlier response")
+}
+
+// nativeList returns the entries of a list in the action's response, which has the form {"outer":{"inner":[...]}}.
+func (x *Exchange) nativeList(native object, outer, inner string) []object {
+	list := x.parseNativeWith(x.parser().Object, native.text(outer))
+	var entries []object
+	for _, entry := range x.parseNativeWith(x.parser().Array, list.text(inner)) {
+		entries = append(entries, x.parseNativeWith(x.parser().Object, wire.UnsafeString(entry.Value)))
+	}
+	return entries
+}
+
+// writeList writes up to the limit of entries, after skipping some, and returns those that it wrote.
+func (x *Exchange) writeList(out *wire.Response, name string, entries []object, skip int, write func(object)) []object {
+	entries = entries[min(skip, len(entries)):]
+	entries = entries[:min(x.limit, len(entries))]
+	out.Array(name)
+	for _, entry := range entries {
+		out.Item()
+		write(entry)
+		out.EndItem()
+	}
+	out.EndArray()
+	return entries
+}
+
+// writeMarker writes the marker of the next response, which is empty at the end of the list.
+func writeMarker(out *wire.Response, marker string) {
+	out.Bool("Truncated", marker != "")
+	if marker != "" {
+		out.Text("NextMarker", marker)
+	}
+}
+
+// nextOffset returns the marker for the entries after those that were written, or "" if there are none.
+func (x *Exchange) nextOffset(written, total int) string {
+	next := x.offset + written
+	if written == 0 || next >= total {
+		return ""
+	}
+	return strconv.Itoa(next)
+}
+
+// translateListKeys requests the page that contains the marker. Keys are listed in order of creation, and leave the
+// list only days after their deletion was scheduled, so positions are stable.
+func translateListKeys(x *Exchange) {
+	x.takeLimit()
+	x.takeOffset()
 	x.set("PageNumber", strconv.Itoa(x.offset/pageSize+1))
 	x.set("PageSize", strconv.Itoa(pageSize))
 }
 
-// writeList writes the requested range of a list in the action's response, and the marker of the next range. The
-// action's lists have the form {"outer":{"inner":[...]}}.
-func (x *Exchange) writeList(native object, out *wire.Response, outer, inner string, writeEntry func(entry object)) {
-	list := x.parseNativeWith(x.parser().Object, native.text(outer))
-	entries := x.parseNativeWith(x.parser().Array, list.text(inner))
-	total, err := strconv.Atoi(native.text("TotalCount"))
-	if err != nil { // the action does not list in pages
-		total = len(entries)
-	}
-	entries = entries[min(x.skip, len(entries)):]
-	entries = entries[:min(x.limit, len(entries))]
-	out.Array(outer)
-	for _, entry := range entries {
-		out.Item()
-		writeEntry(x.parseNativeWith(x.parser().Object, wire.UnsafeString(entry.Value)))
-		out.EndItem()
-	}
-	out.EndArray()
-	next := x.offset + len(entries)
-	truncated := len(entries) > 0 && next < total
-	out.Bool("Truncated", truncated)
-	if truncated {
-		out.Text("NextMarker", strconv.Itoa(next))
-	}
-}
-
-func translateListKeys(x *Exchange) { x.takePage() }
-
 func respondListKeys(x *Exchange, native object, out *wire.Response) {
-	x.writeList(native, out, "Keys", "Key", func(key object) {
+	written := x.writeList(out, "Keys", x.nativeList(native, "Keys", "Key"), x.offset%pageSize, func(key object) {
 		out.Text(fieldKeyID, key.text(fieldKeyID))
 		out.Text("KeyArn", x.local.text+actions.KeyPrefix+key.text(fieldKeyID))
 	})
+	total, err := strconv.Atoi(native.text("TotalCount"))
+	if err != nil {
+		x.reject(x.call.Failure(err))
+	}
+	writeMarker(out, x.nextOffset(len(written), total))
 }
 
+// translateListAliases takes the last name of the previous response as the marker. It requests one more alias than the
+// limit, which shows whether the list continues.
 func translateListAliases(x *Exchange) {
-	x.takePage()
+	x.takeLimit()
+	x.set("PageSize", strconv.Itoa(x.limit+1))
+	marker, hasMarker := x.take("Marker", strictjson.String)
+	if hasMarker && !actions.IsAliasName(marker) {
+		x.reject(errInvalidMarker())
+	}
+	x.call.Conventions.AliasesAfter = marker
 	var hasKey bool
 	x.keyPrefix, hasKey = x.passOptionalKey(fieldKeyID, actions.ParamKeyID)
 	if hasKey {
@@ -84,21 +118,30 @@ func translateListAliases(x *Exchange) {
 }
 
 func respondListAliases(x *Exchange, native object, out *wire.Response) {
-	x.writeList(native, out, "Aliases", "Alias", func(alias object) {
+	aliases := x.nativeList(native, "Aliases", "Alias")
+	written := x.writeList(out, "Aliases", aliases, 0, func(alias object) {
 		out.Text("AliasName", alias.text("AliasName"))
 		out.Text("AliasArn", x.local.text+alias.text("AliasName"))
 		out.Text("TargetKeyId", alias.text(fieldKeyID))
 	})
+	marker := ""
+	if len(written) < len(aliases) {
+		marker = written[len(written)-1].text("AliasName")
+	}
+	writeMarker(out, marker)
 }
 
 func translateListTags(x *Exchange) {
 	translateKeyOnly(x)
-	x.takeRange()
+	x.takeLimit()
+	x.takeOffset()
 }
 
 func respondListTags(x *Exchange, native object, out *wire.Response) {
-	x.writeList(native, out, "Tags", "Tag", func(tag object) {
+	tags := x.nativeList(native, "Tags", "Tag")
+	written := x.writeList(out, "Tags", tags, x.offset, func(tag object) {
 		out.Text("TagKey", tag.text("TagKey"))
 		out.Text("TagValue", tag.text("TagValue"))
 	})
+	writeMarker(out, x.nextOffset(len(written), len(tags)))
 }

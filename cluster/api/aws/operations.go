@@ -64,7 +64,7 @@ func Operations() []string { return slices.Sorted(maps.Keys(operations)) }
 
 // The reasons for which groups of operations and fields are not supported.
 const (
-	reasonGrants    = "Meridian has no grants; allow the action with meridian user grant or a key policy"
+	reasonGrants    = "Meridian has no grants; allow the action with meridian policy attach or a key policy"
 	reasonPolicies  = "AWS policy documents cannot be used; manage the key's policy with meridian key policy"
 	reasonReplicas  = "replicate keys with meridian key replica add; this API can then use them"
 	reasonImport    = "import key material with meridian key import; this API can then use the key"

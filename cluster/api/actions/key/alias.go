@@ -1,9 +1,11 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sort"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -119,15 +121,7 @@ var listAliasesAction = actions.Action{
 }
 
 func handleListAliases(ctx context.Context, c *actions.Call) error {
-	p := requestedPage(c)
-	return c.Read(ctx, func(v *store.View) error {
-		aliases, total, err := v.Aliases(p.offset(), int(p.size))
-		if err != nil {
-			return err
-		}
-		writeAliases(c, aliases, p, total)
-		return nil
-	})
+	return c.Read(ctx, func(v *store.View) error { return writeAliasPage(c, v.Aliases) })
 }
 
 var listAliasesByKeyIdAction = actions.Action{
@@ -141,18 +135,41 @@ var listAliasesByKeyIdAction = actions.Action{
 }
 
 func handleListAliasesByKeyId(ctx context.Context, c *actions.Call) error {
-	p := requestedPage(c)
 	return c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
-		aliases, total, err := v.AliasesOf(k.ID, p.offset(), int(p.size))
-		if err != nil {
-			return err
-		}
-		writeAliases(c, aliases, p, total)
-		return nil
+		return writeAliasPage(c, func(offset, limit int) ([]store.Alias, int, error) {
+			return v.AliasesOf(k.ID, offset, limit)
+		})
 	})
 }
 
-func writeAliases(c *actions.Call, aliases []store.Alias, p listPage, total int) {
+// aliasList returns up to limit aliases in name order after skipping offset, and the total number of aliases.
+type aliasList func(offset, limit int) (page []store.Alias, total int, err error)
+
+// offsetAfter returns the number of aliases whose names are not greater than name.
+func (list aliasList) offsetAfter(name string) (int, error) {
+	_, total, err := list(0, 1)
+	offset := sort.Search(total, func(i int) bool {
+		page, _, listErr := list(i, 1)
+		err = cmp.Or(err, listErr)
+		return len(page) == 0 || page[0].Name > name
+	})
+	return offset, err
+}
+
+// writeAliasPage writes the page of a list that the request asks for.
+func writeAliasPage(c *actions.Call, list aliasList) (err error) {
+	p := requestedPage(c)
+	offset := p.offset()
+	if after := c.Conventions.AliasesAfter; after != "" {
+		offset, err = list.offsetAfter(after)
+		if err != nil {
+			return err
+		}
+	}
+	aliases, total, err := list(offset, int(p.size))
+	if err != nil {
+		return err
+	}
 	c.Response.List("Aliases", "Alias")
 	for _, alias := range aliases {
 		c.Response.Item()
@@ -163,6 +180,7 @@ func writeAliases(c *actions.Call, aliases []store.Alias, p listPage, total int)
 	}
 	c.Response.EndList()
 	writePage(c, p, total)
+	return nil
 }
 
 var aliasParam = actions.ParamSpec{
