@@ -41,7 +41,7 @@ func newMetrics() *metrics {
 		}, []string{"method"}),
 		healthy: factory.NewGauge(prometheus.GaugeOpts{
 			Name: prefix + "healthy",
-			Help: "1 if the last encryption succeeded.",
+			Help: "1 if the last encryption succeeded and, in a health check, could be decrypted.",
 		}),
 		keyID: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: prefix + "key_info",

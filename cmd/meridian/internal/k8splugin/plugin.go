@@ -84,7 +84,7 @@ func (p *Plugin) Serve(ctx context.Context) error {
 	}
 	group.Go(func() error {
 		// The log shows a wrong key or access key immediately, and not only when an API server connects.
-		if _, err := p.service.encrypt(ctx, []byte{0}); err != nil && ctx.Err() == nil {
+		if _, err := p.service.checkKey(ctx); err != nil && ctx.Err() == nil {
 			log.Warn("the key is not usable yet; each call tries again", "error", err.Error())
 		}
 		return nil
@@ -114,8 +114,8 @@ func (p *Plugin) serveSocket(ctx context.Context, group *errgroup.Group) {
 
 func (p *Plugin) serveOps(ctx context.Context, group *errgroup.Group) {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "healthy") })
-	mux.HandleFunc("GET /readyz", p.serveReady)
+	mux.HandleFunc("GET /healthz", p.requireSocket(serveHealthy))
+	mux.HandleFunc("GET /readyz", p.requireSocket(p.serveReady))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(p.service.metrics.registry, promhttp.HandlerOpts{}))
 	server := &http.Server{
 		Handler:      mux,
@@ -134,6 +134,19 @@ func (p *Plugin) serveOps(ctx context.Context, group *errgroup.Group) {
 		return server.Shutdown(context.WithoutCancel(ctx)) // The timeouts above limit the wait.
 	})
 }
+
+// requireSocket fails a check once the socket's file is gone. No API server can connect until the plugin is restarted.
+func (p *Plugin) requireSocket(check http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if _, err := os.Lstat(p.socket.Addr().String()); err != nil {
+			http.Error(w, "the socket has been removed: restart the plugin", http.StatusServiceUnavailable)
+			return
+		}
+		check(w, r)
+	}
+}
+
+func serveHealthy(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "healthy") }
 
 // serveReady runs the same check as the API server. The reason for a failure names users and keys, so it goes only to
 // the log.

@@ -15,6 +15,7 @@ import (
 	kmsapi "k8s.io/kms/apis/v2"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
@@ -204,16 +205,19 @@ func TestLogAndErrorsHaveNoSecret(t *testing.T) {
 	}
 }
 
-// heldRegion holds each decryption until release is closed.
+// heldRegion holds the decryption of the seed until release is closed. Health checks pass through.
 type heldRegion struct {
 	Region
 	entered, release chan struct{}
 }
 
 func (r heldRegion) Decrypt(ctx context.Context, req client.DecryptRequest) (*client.DecryptResponse, error) {
-	close(r.entered)
-	<-r.release
-	return r.Region.Decrypt(ctx, req)
+	resp, err := r.Region.Decrypt(ctx, req)
+	if err == nil && string(resp.Plaintext) == seed {
+		close(r.entered)
+		<-r.release
+	}
+	return resp, err
 }
 
 func TestStopFinishesCallsAndRemovesTheSocket(t *testing.T) {
@@ -235,4 +239,23 @@ func TestStopFinishesCallsAndRemovesTheSocket(t *testing.T) {
 		}
 	}()
 	plugin.decrypts(t, stored)
+}
+
+// encryptOnly is a region in which the access key lacks the permission to decrypt.
+type encryptOnly struct{ Region }
+
+func (encryptOnly) Decrypt(context.Context, client.DecryptRequest) (*client.DecryptResponse, error) {
+	return nil, &client.Error{Code: protocol.CodeForbiddenNoPermission}
+}
+
+func TestHealthNeedsDecryptionAndTheSocket(t *testing.T) {
+	t.Parallel()
+	socket := socketPath(t)
+	plugin := startPlugin(t, encryptOnly{startRegion(t)}, socket)
+	_, err := plugin.Status(patient(t), &kmsapi.StatusRequest{})
+	wantCode(t, "Status without the permission to decrypt", err, codes.FailedPrecondition)
+	plugin.wantPage(t, "/healthz", http.StatusOK, "healthy")
+	check(t, os.Remove(socket))
+	plugin.wantPage(t, "/healthz", http.StatusServiceUnavailable, "restart the plugin")
+	plugin.wantPage(t, "/readyz", http.StatusServiceUnavailable, "restart the plugin")
 }

@@ -53,15 +53,30 @@ func newService(cfg Config, history *history) *service {
 	}
 }
 
-// Status encrypts one byte, which shows both that the key is usable and which version is current. A failure is an error
+// Status encrypts and decrypts one byte, which shows both that the key is usable and which version is current. A failure is an error
 // without a key_id, because the API server keeps writing with its seed for as long as a status confirms the key_id.
 func (s *service) Status(ctx context.Context, _ *kmsapi.StatusRequest) (*kmsapi.StatusResponse, error) {
 	started := time.Now()
-	encrypted, err := s.encrypt(ctx, []byte{0})
+	encrypted, err := s.checkKey(ctx)
 	if err := s.finish(methodStatus, "", started, err); err != nil {
 		return nil, err
 	}
 	return &kmsapi.StatusResponse{Version: "v2", Healthz: "ok", KeyId: encrypted.KeyId}, nil
+}
+
+// checkKey encrypts one byte and decrypts it again. With only the permission to encrypt, the API server would otherwise
+// write Secrets that it cannot read after a restart.
+func (s *service) checkKey(ctx context.Context) (*kmsapi.EncryptResponse, error) {
+	encrypted, err := s.encrypt(ctx, []byte{0})
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.decrypt(ctx, &kmsapi.DecryptRequest{Ciphertext: encrypted.Ciphertext, KeyId: encrypted.KeyId})
+	if err != nil {
+		s.metrics.healthy.Set(0)
+		return nil, err
+	}
+	return encrypted, nil
 }
 
 // Encrypt encrypts a seed under the current key version.
@@ -98,7 +113,7 @@ func (s *service) encrypt(ctx context.Context, plaintext []byte) (*kmsapi.Encryp
 	if encrypted.KeyId != s.logged {
 		s.logged = encrypted.KeyId
 		s.metrics.setKeyID(encrypted.KeyId)
-		s.log.Info("the key is usable", "key_id", encrypted.KeyId)
+		s.log.Info("the key encrypts", "key_id", encrypted.KeyId)
 	}
 	return encrypted, nil
 }

@@ -28,13 +28,16 @@ const (
 
 // scriptedRegion encrypts under the version that a function returns.
 type scriptedRegion struct {
-	Region
 	version func() (string, error)
 }
 
 func (r scriptedRegion) Encrypt(context.Context, client.EncryptRequest) (*client.EncryptResponse, error) {
 	version, err := r.version()
-	return &client.EncryptResponse{KeyID: keyUUID, KeyVersionID: version}, err
+	return &client.EncryptResponse{KeyID: keyUUID, KeyVersionID: version, CiphertextBlob: []byte(version)}, err
+}
+
+func (r scriptedRegion) Decrypt(_ context.Context, req client.DecryptRequest) (*client.DecryptResponse, error) {
+	return &client.DecryptResponse{KeyID: keyUUID, KeyVersionID: string(req.CiphertextBlob)}, nil
 }
 
 func scriptedService(t *testing.T, version func() (string, error)) *service {
