@@ -120,7 +120,7 @@ func (f *rowFormat) decode(object *rowfile.Object) *row {
 	if r.failedEarlier {
 		r.Err = rowfile.RowErrorf(codeFailedEarlier, "an earlier command failed for this row; see its %q", fieldError)
 	} else if r.Err == nil {
-		r.Err = cmp.Or(f.checkNames(r), f.decodeData(r), f.decodeKey(r), f.decodeContexts(r))
+		r.Err = cmp.Or(f.checkNames(r), f.checkSpellings(r), f.decodeData(r), f.decodeKey(r), f.decodeContexts(r))
 	}
 	return r
 }
@@ -280,9 +280,11 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 }
 
 // appendFailureFields appends the fields of a row that failed, each followed by a comma. The output of encrypt must
-// have no plaintext. If a row lacks that field, any other one may hold the plaintext, so only the id is kept.
+// have no plaintext. If that field is missing, null or empty, any other one may hold the plaintext, so only the id is
+// kept.
 func (f *rowFormat) appendFailureFields(line []byte, r *row) ([]byte, error) {
-	_, hasInput := r.field(f.input)
+	input, _ := r.field(f.input) // a missing field is null
+	hasInput := !input.IsNull() && string(input.Value) != `""`
 	for _, field := range r.Fields {
 		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !hasName(field, fieldID)
 		switch {

@@ -82,6 +82,8 @@ func TestBadRowsOfEncryptFailWithoutTheirPlaintext(t *testing.T) {
 		`c2VjcmV0`:                                                        "not valid JSON",
 		`"c2VjcmV0"`:                                                      "not a JSON object",
 		`{"id":1,"data":"c2VjcmV0"}`:                                      `has no "plaintext"`,
+		`{"plaintext":null,"data":"c2VjcmV0"}`:                            `has no "plaintext"`,
+		`{"plaintext": "" ,"data":"c2VjcmV0"}`:                            `has no "plaintext"`,
 		`{"plaintext":"c2VjcmV0!"}`:                                       "not valid Base64",
 		`{"plaintext":"c2VjcmV0\n"}`:                                      "not valid Base64",
 		`{"plaintext":"c2VjcmV0AB=="}`:                                    "not valid Base64",

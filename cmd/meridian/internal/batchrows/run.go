@@ -143,6 +143,9 @@ func (b *Run) process(ctx context.Context, rows []*row, out io.Writer) error {
 			r.wipe()
 		}
 	}(rows)
+	if err := b.convertAWSARNs(ctx, rows); err != nil {
+		return err
+	}
 	for len(rows) > 0 {
 		wasThrottled, err := b.send(ctx, b.nextRequest(rows))
 		if err != nil {
@@ -165,6 +168,17 @@ func (b *Run) process(ctx context.Context, rows []*row, out io.Writer) error {
 		case <-time.After(b.pause.NextBackOff()):
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// convertAWSARNs lets rows name their keys by AWS ARNs, as the KEY argument can.
+func (b *Run) convertAWSARNs(ctx context.Context, rows []*row) (err error) {
+	for _, r := range rows {
+		r.key, err = b.session.NativeKeyRef(ctx, r.key)
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -261,6 +275,18 @@ func (b *Run) reportFailure(r *row) {
 func (b *Run) progressText() string {
 	return fmt.Sprintf("%s, failed %s, throttled %s",
 		cliout.FormatNumber(b.rows), cliout.FormatNumber(b.failed), cliout.FormatNumber(b.throttled))
+}
+
+// NoSuccessError returns an error if a complete run had no rows, or only rows that failed.
+func (b *Run) NoSuccessError() error {
+	switch b.rows {
+	case 0:
+		return clierr.UsageError("the input has no rows")
+	case b.failed:
+		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("no row succeeded (%s failed)",
+			cliout.FormatNumber(b.failed)))
+	}
+	return nil
 }
 
 // FailedRowsError returns the error of a complete run, which is nil if no row failed.

@@ -30,10 +30,61 @@ func isIDPrefix(ref string) bool {
 	return len(ref) >= minIDPrefixLen && len(ref) < 36 && strings.Trim(strings.ToLower(ref), "0123456789abcdef-") == ""
 }
 
-// KeyRef converts a key argument to a reference that the API accepts. It returns an alias, id or ARN unchanged, without
-// checking that it exists. On a terminal, it also expands a unique prefix of a key id. Anything else is a usage error,
-// for which KeyRef may call the region to suggest an alias.
+// awsARN holds the parts of arn:aws:kms:REGION:ACCOUNT:RESOURCE.
+type awsARN struct{ region, account, resource string }
+
+func parseAWSARN(ref string) (_ awsARN, ok bool) {
+	rest, ok := strings.CutPrefix(ref, "arn:aws:kms:")
+	if !ok {
+		rest, ok = strings.CutPrefix(ref, "arn:aws-cn:kms:")
+	}
+	region, rest, _ := strings.Cut(rest, ":")
+	account, resource, complete := strings.Cut(rest, ":")
+	return awsARN{region: region, account: account, resource: resource}, ok && complete
+}
+
+func (a awsARN) native() string { return "acs:kms:" + a.region + ":" + a.account + ":" + a.resource }
+
+// WithoutRegion is like [protocol.WithoutRegion], and also accepts an AWS ARN.
+func WithoutRegion(ref string) string {
+	arn, isAWS := parseAWSARN(ref)
+	if isAWS {
+		ref = arn.native()
+	}
+	return protocol.WithoutRegion(ref)
+}
+
+// NativeKeyRef converts an AWS ARN to Meridian's form, and returns other text unchanged. An AWS ARN has only twelve
+// digits of the account id, so the first conversion asks the region for the whole id. The ARN of another region or
+// account keeps that region or account.
+func (s *Session) NativeKeyRef(ctx context.Context, ref string) (string, error) {
+	arn, isAWS := parseAWSARN(ref)
+	if !isAWS {
+		return ref, nil
+	}
+	if s.account == "" {
+		account, _, err := s.Account(ctx)
+		if err != nil {
+			return "", err
+		}
+		s.account = account
+	}
+	if s.Explain {
+		arn.account = Placeholder("AccountId", "GetCallerIdentity")
+	} else if arn.account == protocol.AWSAccount(s.account) {
+		arn.account = s.account
+	}
+	return arn.native(), nil
+}
+
+// KeyRef converts a key argument to a reference that the API accepts. It converts an AWS ARN, and returns an alias, id
+// or native ARN unchanged, without checking that it exists. On a terminal, it also expands a unique prefix of a key id.
+// Anything else is a usage error, for which KeyRef may call the region to suggest an alias.
 func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
+	ref, err := s.NativeKeyRef(ctx, ref)
+	if err != nil {
+		return "", err
+	}
 	switch {
 	case IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
 		return ref, nil

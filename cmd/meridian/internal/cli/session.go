@@ -46,8 +46,9 @@ type Session struct {
 	In              io.Reader
 	Client          *client.Client
 	Target          *Target
-	Explain         bool // --explain-api
-	printedRequests *int // how many requests --explain-api has printed; shared by copies
+	Explain         bool   // --explain-api
+	printedRequests *int   // how many requests --explain-api has printed; shared by copies
+	account         string // the region's account id, once NativeKeyRef has fetched it
 }
 
 // ErrExplained ends a command whose requests were printed instead of sent. Run treats it as success.
@@ -153,6 +154,7 @@ func (s *Session) WithTarget(t *Target) (*Session, error) {
 	other := *s
 	other.Client = cl
 	other.Target = t
+	other.account = ""
 	return &other, nil
 }
 

@@ -16,6 +16,15 @@ func Interruptible(ctx context.Context) (_ context.Context, stop context.CancelF
 	return ctx, stop
 }
 
+// CancelOnHangup returns a context that SIGHUP cancels, unless the process ignores that signal, as it does under nohup.
+// Further hangups have no effect until stop is called, because a closing terminal may send several.
+func CancelOnHangup(ctx context.Context) (_ context.Context, stop context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
 // InterruptibleTwice is like Interruptible, but runs beforeExit before the second signal kills the process. If
 // beforeExit causes the command to return, stop blocks, so that the process still dies from the signal and prints no
 // error.

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/crypto"
 	"meridian/store/durable"
 )
@@ -142,7 +143,7 @@ func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows
 	if readsStdin {
 		file = regularFile(s.In)
 	}
-	if err := f.checkBatchOutput(file); err != nil {
+	if err := f.checkBatchOutput(file, s.Out); err != nil {
 		return err
 	}
 	if f.showsProgress(s, readsStdin) {
@@ -153,12 +154,34 @@ func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows
 		stop := run.ShowProgress(size)
 		defer stop()
 	}
+	return f.writeRows(ctx, s, run, input)
+}
+
+// writeRows streams the rows of input to --out or stdout. It replaces an existing file only if a row succeeded. SIGHUP
+// interrupts it like SIGTERM, so that a closed terminal leaves no temporary file with plaintexts.
+func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrows.Run, input io.Reader) error {
+	ctx, stop := process.CancelOnHangup(ctx)
+	defer stop()
+	existing, err := os.Stat(f.out)
+	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular()
+	var noSuccess error
 	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error {
-		return run.Stream(ctx, input, f.in, out)
+		if err := run.Stream(ctx, input, f.in, out); err != nil {
+			return err
+		}
+		if replacesFile {
+			noSuccess = run.NoSuccessError()
+		}
+		return noSuccess
 	})
+	if err != nil && ctx.Err() != nil {
+		err = clierr.Fail(clierr.ExitInterrupted, errors.New("interrupted"))
+	}
 	switch {
 	case err == nil:
 		return run.FailedRowsError()
+	case noSuccess != nil:
+		return clierr.Wrap(noSuccess, "%s was left unchanged: ", f.out)
 	case run.LastLine() == 0:
 		return err
 	case isAtomic:
@@ -167,8 +190,18 @@ func (f *dataFlags) runBatch(ctx context.Context, s *cli.Session, run *batchrows
 	return clierr.Wrap(err, "the output ends after line %d of the input: ", run.LastLine())
 }
 
-// checkBatchOutput rejects an --out that would lose data or mislead. input is nil unless it is a regular file.
-func (f *dataFlags) checkBatchOutput(input os.FileInfo) error {
+func (f *dataFlags) writesStdout() bool { return f.out == "" || f.out == "-" }
+
+// checkBatchOutput rejects an output that would lose data or mislead. input is nil unless it is a regular file.
+func (f *dataFlags) checkBatchOutput(input os.FileInfo, stdout io.Writer) error {
+	if f.writesStdout() {
+		output := regularFile(stdout)
+		if input != nil && output != nil && os.SameFile(input, output) {
+			return clierr.UsageError(
+				"standard output is the input, so the command would read its own rows: write to another file")
+		}
+		return nil
+	}
 	compression, _ := rowfile.CompressionOf(f.out) // the name without its extension is not needed
 	if compression != rowfile.Plain {
 		return clierr.UsageError("--out %s: --batch does not compress; pipe its output through %s", f.out, compression)
@@ -182,20 +215,19 @@ func (f *dataFlags) checkBatchOutput(input os.FileInfo) error {
 
 // showsProgress reports whether there is a terminal for a progress bar that the rows do not use too.
 func (f *dataFlags) showsProgress(s *cli.Session, readsStdin bool) bool {
-	writesStdout := f.out == "" || f.out == "-"
-	rowsOnTerminal := readsStdin && cliout.IsTerminal(s.In) || writesStdout && cliout.IsTerminal(s.Out)
+	rowsOnTerminal := readsStdin && cliout.IsTerminal(s.In) || f.writesStdout() && cliout.IsTerminal(s.Out)
 	return cliout.IsTerminal(s.Err) && !s.Quiet && !s.NoProgress && !rowsOnTerminal
 }
 
 // streamOutput is writeOutput for data that write produces piece by piece. isAtomic says that the output is a regular
 // file, which is replaced only if write succeeds.
 func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) (isAtomic bool, err error) {
-	if f.out == "" || f.out == "-" {
+	if f.writesStdout() {
 		return false, write(stdout)
 	}
 	info, err := os.Stat(f.out)
 	if err != nil || info.Mode().IsRegular() {
-		return true, durable.StreamSecret(f.out, write)
+		return true, hideTempFile(f.out, durable.StreamSecret(f.out, write))
 	}
 	file, err := os.OpenFile(f.out, os.O_WRONLY, 0) // a device or a pipe
 	if err != nil {
@@ -204,9 +236,9 @@ func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) 
 	return false, errors.Join(write(file), file.Close())
 }
 
-// regularFile describes the regular file that r reads. It returns nil for any other reader.
-func regularFile(r io.Reader) os.FileInfo {
-	file, ok := r.(*os.File)
+// regularFile describes the regular file behind a reader or writer. It returns nil for any other stream.
+func regularFile(stream any) os.FileInfo {
+	file, ok := stream.(*os.File)
 	if !ok {
 		return nil
 	}

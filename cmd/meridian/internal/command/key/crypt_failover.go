@@ -37,7 +37,7 @@ func (r decryptRequest) sendWithFailover(
 		return result, firstErr
 	}
 	inReplica := r
-	inReplica.asymmetric.key = protocol.WithoutRegion(r.asymmetric.key)
+	inReplica.asymmetric.key = cli.WithoutRegion(r.asymmetric.key)
 	if r.dryRun && firstErr == nil {
 		if _, err := inReplica.send(ctx, failover.Session); err != nil {
 			return result, clierr.Wrap(err, "%s would decrypt, but the failover region %s would not: ",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -127,9 +128,14 @@ func openInput(s *cli.Session, path, label string) (io.ReadCloser, error) {
 // byte, plus line breaks.
 const maxBlobText = 5 * crypto.MaxBlobBytes
 
+const suggestBatch = "to decrypt or re-encrypt rows of JSON Lines, add --batch"
+
 // readBlob reads a ciphertext in any form that decodeBlob accepts. It rejects one that is Base64-encoded twice.
 func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 	data, err := f.read(s, arg, "the ciphertext", maxBlobText)
+	if errors.Is(err, bounded.ErrTooLong) {
+		return nil, clierr.UsageError("%w; %s", err, suggestBatch)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +158,9 @@ func decodeBlob(data []byte) ([]byte, error) {
 	blob, _, err = blobtext.Parse(text, make([]byte, blobtext.MaxDecodedLen(len(text))))
 	if err == nil {
 		return blob, nil
+	}
+	if bytes.HasPrefix(text, []byte("{")) && bytes.Contains(bytes.ToLower(text), []byte(`"ciphertext":`)) {
+		return nil, clierr.UsageError(`the input is JSON with a "ciphertext" field; %s`, suggestBatch)
 	}
 	return nil, clierr.UsageError(
 		"the ciphertext is not valid Base64: %s. Pass the output of meridian encrypt, "+
@@ -204,7 +213,17 @@ func writeOutput(path string, stdout io.Writer, data []byte) error {
 		_, err = file.Write(data)
 		return errors.Join(err, file.Close())
 	}
-	return durable.WriteSecret(path, data)
+	return hideTempFile(path, durable.WriteSecret(path, data))
+}
+
+// hideTempFile makes an error about the temporary file of an atomic write name path, which the user typed.
+func hideTempFile(path string, err error) error {
+	tempPrefix := filepath.Join(filepath.Dir(path), "."+filepath.Base(path))
+	pathErr, ok := errors.AsType[*os.PathError](err)
+	if !ok || !strings.HasPrefix(filepath.Clean(pathErr.Path), tempPrefix) {
+		return err
+	}
+	return fmt.Errorf("cannot write %s: %w", path, pathErr.Err)
 }
 
 // writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.

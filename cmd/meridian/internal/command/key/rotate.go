@@ -122,7 +122,21 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 		Version:      version.KeyVersionId,
 		ResponseInfo: cli.NewResponseInfo(resp),
 	}
-	return printChange(s, result, fmt.Sprintf("rotated key %s to version %s", version.KeyId, version.KeyVersionId))
+	err = printChange(s, result, fmt.Sprintf("rotated key %s to version %s", version.KeyId, version.KeyVersionId))
+	if err == nil && !s.Quiet {
+		warnIfKeyPair(ctx, s, version.KeyId)
+	}
+	return err
+}
+
+// warnIfKeyPair says that the rotation of a key pair does not reach clients of the AWS API. It says nothing if the key
+// cannot be described, because the rotation has succeeded and does not need that permission.
+func warnIfKeyPair(ctx context.Context, s *cli.Session, id string) {
+	k, err := s.Describe(ctx, id)
+	algorithm := cli.SpecAlgorithm(k.Spec)
+	if err == nil && algorithm != 0 && !algorithm.Symmetric() {
+		s.Warn("Clients of the AWS API keep using the first version of a key pair, so create a new key for them.")
+	}
 }
 
 // setPolicy turns automatic rotation on if --every is set, and otherwise off, and prints the result. A dry run only

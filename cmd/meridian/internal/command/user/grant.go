@@ -115,6 +115,13 @@ func lookupPermission(name string) (traits permissionTraits, known bool) {
 	return traits, known
 }
 
+// awsPermissions maps permissions of AWS KMS to those that the same operations need in Meridian.
+var awsPermissions = map[string]string{
+	"kms:Sign":           "kms:AsymmetricSign",
+	"kms:Verify":         "kms:AsymmetricVerify",
+	"kms:GenerateRandom": "kms:GetRandomPassword",
+}
+
 // parseAllowValue parses one value of --allow: the name of an action group, or a single permission such as kms:Decrypt.
 // It rejects a permission that is also checked on an alias, because the generated policy names no aliases.
 func parseAllowValue(text string) (actionGroup, error) {
@@ -124,6 +131,9 @@ func parseAllowValue(text string) (actionGroup, error) {
 	traits, known := lookupPermission(text)
 	isGrantable := strings.HasPrefix(text, "kms:") || strings.HasPrefix(text, "meridian:") && traits.onKey
 	switch {
+	case awsPermissions[text] != "":
+		return actionGroup{}, clierr.UsageError(
+			"--allow %s: the permission for this operation is named %s", text, awsPermissions[text])
 	case !known || !isGrantable:
 		return actionGroup{}, clierr.UsageError(
 			"--allow %q: expected %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),

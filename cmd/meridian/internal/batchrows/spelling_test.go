@@ -1,0 +1,40 @@
+package batchrows
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestOtherSpellingsOfAFieldFailTheRow(t *testing.T) {
+	for _, test := range []struct {
+		format *rowFormat
+		right  map[string]string // by the name in the row; empty if the row is valid
+	}{
+		{encryptFormat(), map[string]string{
+			"KeyId": "key_id", "key-id": "key_id", "DestinationKeyId": "key_id",
+			"EncryptionContext": "context", "encryption_context": "context",
+			"KEY_ID": "", "key": "", "context_to": "",
+		}},
+		{decryptFormat(), map[string]string{
+			"EncryptionContext": "context", "SourceEncryptionContext": "context",
+			"key_id": "", "KeyId": "", "to": "", "context_to": "",
+		}},
+		{reencryptFormat(), map[string]string{
+			"KeyId": "to", "DestinationKeyId": "to",
+			"EncryptionContext": "context", "SourceEncryptionContext": "context",
+			"DestinationEncryptionContext": "context_to", "contextTo": "context_to", "to-context": "context_to",
+			"key_id": "", "Context_To": "",
+		}},
+	} {
+		for name, right := range test.right {
+			line := `{"` + test.format.input + `":"AAAA","` + name + `":"{}"}`
+			r, _ := convertLine(t, test.format, line)
+			if right == "" && r.Err != nil {
+				t.Errorf("%s: got %v, want no error", line, r.Err)
+			}
+			if right != "" && (r.Err == nil || !strings.HasSuffix(r.Err.Reason, `name it "`+right+`"`)) {
+				t.Errorf("%s: got %v, want an error that names %q", line, r.Err, right)
+			}
+		}
+	}
+}
