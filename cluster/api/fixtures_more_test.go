@@ -125,6 +125,7 @@ var moreFixtures = map[string]fixture{
 	"GenerateRandom":       func(testing.TB, *harness) params { return params{"NumberOfBytes": "16"} },
 	"ListTrustedRegions":   emptyFixture,
 	"DescribeCluster":      emptyFixture,
+	"DescribeStatus":       emptyFixture,
 	"DescribeKeyring":      emptyFixture,
 	"SaveBackup":           func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
 }

@@ -250,6 +250,7 @@ func TestSystemPolicies(t *testing.T) {
 	allowed := map[string]string{
 		"AdministratorAccess": "Encrypt ListKeys CreateKey ListUsers", "AliyunKMSFullAccess": "Encrypt ListKeys CreateKey",
 		"AliyunKMSCryptoAdminAccess": "Encrypt ListKeys CreateKey",
+		"MeridianViewerAccess":       "ListKeys ListUsers",
 		"AliyunRAMFullAccess":        "ListUsers",
 		"AliyunKMSCryptoUserAccess":  "Encrypt", "AliyunKMSReadOnlyAccess": "ListKeys", "AliyunRAMReadOnlyAccess": "ListUsers",
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
 	"meridian/crypto"
 	"meridian/store"
@@ -121,6 +122,10 @@ func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
 
 // Membership and Backups are only needed by tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
+
+func (r *testRegion) Status() protocol.NodeStatus { return protocol.NodeStatus{Region: r.id} }
+
+func (r *testRegion) Members(context.Context) ([]protocol.MemberStatus, error) { return nil, nil }
 
 func (r *testRegion) Custody() *custody.Custody { return nil }
 func (r *testRegion) Backups() *cluster.Backups { return nil }

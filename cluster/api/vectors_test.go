@@ -111,6 +111,12 @@ func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) 
 }
 func (noRegion) Membership() *cluster.Membership { return nil }
 
+func (noRegion) Status() protocol.NodeStatus { return protocol.NodeStatus{} }
+
+func (noRegion) Members(context.Context) ([]protocol.MemberStatus, error) {
+	return nil, cluster.ErrUnavailable
+}
+
 func (noRegion) Custody() *custody.Custody { return nil }
 func (noRegion) Backups() *cluster.Backups { return nil }
 func (noRegion) Levels(context.Context) (cluster.Levels, error) {

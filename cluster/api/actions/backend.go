@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/custody"
 	"meridian/crypto"
 	"meridian/store"
@@ -41,6 +42,9 @@ type Backend interface {
 	NewTransportKey(expected uint32) (*storepb.AddTransportKey, error)
 	// Levels asks the nodes which feature levels their builds support.
 	Levels(ctx context.Context) (cluster.Levels, error)
+	// Status returns this node's status. Members asks every member for its status, and needs no leader.
+	Status() protocol.NodeStatus
+	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 	// Membership gives access to the region's list of nodes.
 	Membership() *cluster.Membership
 	// Custody gives access to the holders of the region's keyring, and to its rotation.

@@ -33,6 +33,10 @@ var (
 		UpdatePolicyDescription UpdateUser`)
 	auditActions   = quotedActions("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
 	clusterActions = quotedActions("meridian:", `DescribeCluster DescribeKeyring SaveBackup`)
+	// regionReadActions show the state of the region. None of them writes or returns a backup.
+	regionReadActions = slices.Concat(
+		quotedActions("kms:", `DescribeFeatureLevel GetTransportKey ListTrustedRegions`),
+		quotedActions("meridian:", `DescribeCluster DescribeKeyring SearchAuditTrail`))
 )
 
 // SystemPolicies are the built-in policies, sorted by name. They must not be modified.
@@ -51,15 +55,20 @@ var SystemPolicies = []*storepb.NamedPolicy{
 	newSystemPolicy("AliyunRAMReadOnlyAccess", "View users and policies, and explain rejected requests.",
 		ramReadActions),
 	newSystemPolicy("MeridianAuditAccess", "Read the audit log and request signed checkpoints.", auditActions),
+	newSystemPolicy(viewerAccess, "View the region, its keys, users, policies and audit log, as the console does.",
+		kmsReadActions, ramReadActions, regionReadActions),
 }
 
 const (
 	cryptoAdminAccess = "AliyunKMSCryptoAdminAccess"
 	ramFullAccess     = "AliyunRAMFullAccess"
+	viewerAccess      = "MeridianViewerAccess"
 )
 
 // IsLaterSystemPolicy reports whether a system policy was added after the first release that had users.
-func IsLaterSystemPolicy(name string) bool { return name == cryptoAdminAccess || name == ramFullAccess }
+func IsLaterSystemPolicy(name string) bool {
+	return name == cryptoAdminAccess || name == ramFullAccess || name == viewerAccess
+}
 
 // IsReservedPolicyName reports whether no custom policy can have the name. The names of later system policies are not
 // reserved, because released builds let programs create custom policies under them.

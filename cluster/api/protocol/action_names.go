@@ -136,4 +136,8 @@ const (
 	ActionGetAuditCheckpoints  = "GetAuditCheckpoints"
 	ActionGenerateRandom       = "GenerateRandom"
 	ActionRecordReport         = "RecordReport"
+	ActionDescribeStatus       = "DescribeStatus"
+	ActionSearchKeys           = "SearchKeys"
+	ActionListKeyUsers         = "ListKeyUsers"
+	ActionDescribeUsers        = "DescribeUsers"
 )

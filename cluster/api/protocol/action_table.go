@@ -241,6 +241,7 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"kms:ListTrustedRegions", ResourceAll}},
 	},
 	{Name: ActionDescribeCluster, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
+	{Name: ActionDescribeStatus, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
 	{Name: ActionSaveBackup, Kind: KindRead, Permissions: []Permission{{"meridian:SaveBackup", ResourceAll}}},
 	{
 		Name: ActionCreateJoinToken, Kind: KindWrite,

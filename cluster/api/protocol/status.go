@@ -15,6 +15,12 @@ type CertificateExpiry struct {
 	Renews bool      `json:"renews"` // true if the node renews it, false if the operator must
 }
 
+// RegionStatus is the JSON in the response of DescribeStatus.
+type RegionStatus struct {
+	Status  *NodeStatus    `json:"status"`  // of the node that served the request
+	Members []MemberStatus `json:"members"` // the status that each member reported to that node
+}
+
 // MemberStatus is the result of asking one member for its status.
 type MemberStatus struct {
 	ID      string        `json:"id"`

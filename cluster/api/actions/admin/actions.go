@@ -12,6 +12,7 @@ func Actions() []actions.Action {
 		recordReportAction,
 		saveBackupAction,
 		describeClusterAction,
+		describeStatusAction,
 		createJoinTokenAction,
 		setJoinSecretAction,
 		revokeJoinSecretAction,

@@ -1,0 +1,29 @@
+package admin
+
+import (
+	"context"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
+)
+
+var describeStatusAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionDescribeStatus,
+	Summary: "Returns the full status of this node, and the status that each member reports to it. Like " +
+		"DescribeCluster, it works without a leader.",
+	ResponseFields: []actions.ResponseField{
+		{Path: "Status", Type: "string", Note: "JSON: the fields `status` and `members` of the ops listener's `/status`"},
+	},
+	Handle: handleDescribeStatus,
+}
+
+func handleDescribeStatus(ctx context.Context, c *actions.Call) error {
+	backend := c.Config().Backend
+	own := backend.Status()
+	members, err := backend.Members(ctx)
+	if err != nil {
+		return err
+	}
+	return writeJSON(c, "Status", protocol.RegionStatus{Status: &own, Members: members})
+}
