@@ -45,13 +45,21 @@ func (a *applier) markAttributesChanged(id crypto.KeyID, k *storepb.KeyRecord) {
 // exist.
 func (v *View) Policy(id crypto.KeyID) (*storepb.PolicyRecord, error) {
 	k, err := v.Key(id)
-	if err != nil || !k.hasPolicy {
+	if err != nil {
 		return nil, err
 	}
+	return v.readPolicy(k)
+}
+
+// readPolicy reads a key's policy record, or returns nil if the key has no policy.
+func (v *View) readPolicy(k *Key) (*storepb.PolicyRecord, error) {
+	if !k.hasPolicy {
+		return nil, nil
+	}
 	r := new(storepb.PolicyRecord)
-	found, err := v.loadRecord(record.Policies, id[:], r)
+	found, err := v.loadRecord(record.Policies, k.ID[:], r)
 	if err == nil && !found {
-		err = corruptf("key %s has no policy record", id)
+		err = corruptf("key %s has no policy record", k.ID)
 	}
 	return r, err
 }
@@ -85,24 +93,39 @@ func (v *View) KeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 	case err != nil:
 		return KeyAttributes{}, err
 	}
-	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(id) })
+	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(k) })
+}
+
+// PeekKeyAttributes is like KeyAttributes, but adds nothing to the caches, so that a search of many keys does not evict
+// the keys that are in use. The key must exist.
+func (v *View) PeekKeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
+	if cached, ok := v.caches.attributes.get(id, v.state.AppliedIndex); ok {
+		return cached, nil
+	}
+	return readGuarded(func() (KeyAttributes, error) {
+		k, err := v.peekKey(id)
+		if err != nil || k.tagCount == 0 && !k.hasPolicy {
+			return KeyAttributes{}, err
+		}
+		return v.readKeyAttributes(k)
+	})
 }
 
 // readKeyAttributes reads a key's tags and, if its policy is enforced, parses the policy and binds its principals to
-// user ids.
-func (v *View) readKeyAttributes(id crypto.KeyID) (t KeyAttributes, err error) {
-	tags, errTags := v.Tags(id)
+// user ids. The caller must run it inside catchCorruption.
+func (v *View) readKeyAttributes(k *Key) (t KeyAttributes, err error) {
+	tags, errTags := v.readTags(k)
 	t.Tags = make(map[string]string, len(tags))
 	for _, tag := range tags {
 		t.Tags[tag.Key] = tag.Value
 	}
-	r, err := v.Policy(id)
+	r, err := v.readPolicy(k)
 	if err = cmp.Or(errTags, err); err != nil || r.GetPrincipals() == nil {
 		return t, err
 	}
 	t.Policy, err = policy.ParseKey(r.Policy)
 	if err != nil {
-		return t, fmt.Errorf("store: policy of key %s: %w", id, err)
+		return t, fmt.Errorf("store: policy of key %s: %w", k.ID, err)
 	}
 	t.Policy.Bind(v.region.Account, r.Principals.IDs())
 	return t, nil

@@ -57,6 +57,7 @@ func (p *pager) readPage(offset, limit int, f func(row []byte) error) (err error
 		}
 	}
 	if rows := min(limit, p.total-offset); rows > 0 {
+		p.skipToEnd(offset)
 		if err := p.seekBack(offset); err != nil {
 			return err
 		}
@@ -127,6 +128,15 @@ func (p *pager) startAtFirstRow() error {
 		}
 		return true, err
 	})
+}
+
+// skipToEnd places the cursor after the last key if the page is nearer to the end of the list than to the cursor, so
+// that the last page costs no more than the first.
+func (p *pager) skipToEnd(offset int) {
+	if p.list.bucket == record.Created && p.total-offset < offset-p.rowsBefore {
+		p.position = p.table.afterLastKey()
+		p.rowsBefore = p.total
+	}
 }
 
 // seekBack moves the cursor backward until at most offset rows precede it.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime/debug"
+	"slices"
 
 	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/proto"
@@ -70,6 +71,12 @@ func (t table) previousKey(key []byte) ([]byte, error) {
 	c := t.b.Cursor()
 	next, _ := c.Seek(key)
 	return t.stepBack(c, key, next)
+}
+
+// afterLastKey returns a key that is greater than all keys of the table.
+func (t table) afterLastKey() []byte {
+	last, _ := t.b.Cursor().Last()
+	return slices.Concat(last, []byte{0})
 }
 
 // stepBack verifies and returns the key that precedes key. The cursor must be positioned by Seek(key), and next is the

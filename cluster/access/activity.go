@@ -90,13 +90,22 @@ func (m *Activity) findRejection(requestID string) *RejectedRequest {
 // Topic is the peer query topic that [Activity.HandleQuery] serves. The empty string is part of the peer protocol.
 const Topic = ""
 
-// ActivityQuery is the JSON request for another node's [Activity]. Set one of the two fields.
-type ActivityQuery struct{ RequestID, AccessKeyID string }
+// ActivityQuery is the JSON request for another node's [Activity]. Set one of the fields.
+type ActivityQuery struct {
+	RequestID, AccessKeyID string
+	AccessKeyIDs           []string `json:",omitempty"` // an older build ignores this field; see [ActivityResponse.Answers]
+}
 
 // ActivityResponse is the JSON response to an [ActivityQuery].
 type ActivityResponse struct {
 	Refusal         *RejectedRequest // nil if the node does not remember the request
 	LastUsed, Since time.Time        // uses before Since are not known
+	LastUses        []time.Time      `json:",omitempty"` // for each of ActivityQuery.AccessKeyIDs
+}
+
+// Answers reports whether the response has every part that q asks for. That of an older build may not.
+func (r *ActivityResponse) Answers(q ActivityQuery) bool {
+	return len(r.LastUses) == len(q.AccessKeyIDs)
 }
 
 // HandleQuery serves a JSON [ActivityQuery].
@@ -105,5 +114,11 @@ func (m *Activity) HandleQuery(_ context.Context, request []byte) ([]byte, error
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
-	return json.Marshal(ActivityResponse{m.findRejection(q.RequestID), m.LastUsed(q.AccessKeyID), m.since})
+	response := ActivityResponse{
+		Refusal: m.findRejection(q.RequestID), LastUsed: m.LastUsed(q.AccessKeyID), Since: m.since,
+	}
+	for _, id := range q.AccessKeyIDs {
+		response.LastUses = append(response.LastUses, m.LastUsed(id))
+	}
+	return json.Marshal(response)
 }

@@ -96,7 +96,7 @@ var moreFixtures = map[string]fixture{
 
 	"CheckPolicy":    userFixture("Change", "Detach"),
 	"RestrictUser":   userFixture("Status", "Inactive"),
-	"DescribeKeyUse": keyFixture("Enabled", "WithPolicies", "true"),
+	"DescribeKeyUse": keyFixture("Enabled", "WithPolicies", "true", "WithDays", "true"),
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
 	},
@@ -126,6 +126,9 @@ var moreFixtures = map[string]fixture{
 	"ListTrustedRegions":   emptyFixture,
 	"DescribeCluster":      emptyFixture,
 	"DescribeStatus":       emptyFixture,
+	"SearchKeys":           emptyFixture,
+	"ListKeyUsers":         keyFixture("Enabled"),
+	"DescribeUsers":        userFixture(),
 	"DescribeKeyring":      emptyFixture,
 	"SaveBackup":           func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
 }

@@ -353,7 +353,7 @@ func (h *harness) fillTokens(t *testing.T) (keys []string) {
 }
 
 // applyAll is quicker than a proposal for each. bbolt splits no page before it commits, so one transaction for all would be slow.
-func (h *harness) applyAll(t *testing.T, commands []*storepb.Command) {
+func (h *harness) applyAll(t testing.TB, commands []*storepb.Command) {
 	t.Helper()
 	for some := range slices.Chunk(commands, 250) {
 		var entries []store.Entry

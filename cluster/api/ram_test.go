@@ -146,7 +146,7 @@ func (h *harness) pages(t *testing.T, action, inner string, p params) (all [][]s
 }
 
 // fill applies a command for each of n names.
-func (h *harness) fill(t *testing.T, n int64, command func(name string) *storepb.Command) {
+func (h *harness) fill(t testing.TB, n int64, command func(name string) *storepb.Command) {
 	t.Helper()
 	var commands []*storepb.Command
 	for i := range n {

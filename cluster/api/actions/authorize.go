@@ -153,6 +153,17 @@ func (c *Call) IsAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bo
 	return c.DenialAsFalse(c.AuthorizeKey(v, action, id, ""))
 }
 
+// IsAllowedOn reports whether the caller has a permission on a resource with the given attributes, which are zero for
+// anything but a key. It records no denial and builds no error, so it is cheap enough for each row of a search. It must
+// run inside Read, which refreshes the caller.
+func (c *Call) IsAllowedOn(action, resource string, attributes store.KeyAttributes) bool {
+	if c.Identity.Root {
+		return true
+	}
+	r := c.policyRequest(action, resource, attributes.Tags)
+	return policy.Allowed(&r, c.Identity.Policies, attributes.Policy)
+}
+
 // DenialAsFalse converts the result of an authorization check: a denial becomes false without an error. In a dry run or
 // a RAM action, a denial has another code and stays an error. DenialAsFalse always clears c.Denial, even if an earlier
 // check set it.

@@ -226,6 +226,7 @@ var meridianActions = []Action{
 		Name: ActionDescribeKeys, Kind: KindRead,
 		Permissions: []Permission{{"kms:ListKeys", ResourceKeys}, {"kms:DescribeKey", ResourceKey}},
 	},
+	{Name: ActionSearchKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
 	{
 		Name: ActionDescribeFeatureLevel, Kind: KindRead,
 		Permissions: []Permission{{"kms:DescribeFeatureLevel", ResourceAll}},
@@ -291,6 +292,13 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"meridian:JudgeKeyPolicy", ResourceRegion}},
 	},
 	{Name: ActionDescribeKeyUse, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},
+	{
+		Name: ActionListKeyUsers, Kind: KindRead,
+		Permissions: []Permission{
+			{"kms:GetKeyPolicy", ResourceKey}, {"ram:ListUsers", ResourceUsers}, {"ram:GetPolicy", ResourcePolicies},
+		},
+	},
+	{Name: ActionDescribeUsers, Kind: KindRead, Permissions: []Permission{{"ram:ListUsers", ResourceUsers}}},
 	{
 		Name: ActionSearchAuditTrail, Kind: KindRead, HasContext: true,
 		Permissions: []Permission{{"meridian:SearchAuditTrail", ResourceAll}},

@@ -258,13 +258,13 @@ func scanPrefix(b *bbolt.Bucket, prefix string, f func(rest []byte, t useStats) 
 	return nil
 }
 
-// forEachDay calls f with the bucket of each day from first on.
-func forEachDay(tx *bbolt.Tx, first uint32, f func(*bbolt.Bucket) error) error {
+// forEachDay calls f with the number and the bucket of each day from first on.
+func forEachDay(tx *bbolt.Tx, first uint32, f func(day uint32, b *bbolt.Bucket) error) error {
 	days := tx.Bucket(daysBucket)
 	return days.ForEachBucket(func(name []byte) error {
 		if bytes.Compare(name, dayBucketName(first)) < 0 {
 			return nil
 		}
-		return f(days.Bucket(name))
+		return f(binary.BigEndian.Uint32(name), days.Bucket(name))
 	})
 }

@@ -28,6 +28,8 @@ type Report struct {
 	Unreachable []string // nodes whose counts are missing
 
 	versions     statsRows
+	lastUses     map[crypto.KeyID]int64
+	days         callsByDay
 	removedNodes uint64 // number of node removals that Since accounts for
 }
 
@@ -39,18 +41,27 @@ func (r *Report) LastUse(version crypto.VersionID) time.Time {
 	return time.Time{}
 }
 
+// LastUseOfKey returns when one of Query.Keys was last used, or the zero time if no use is known.
+func (r *Report) LastUseOfKey(key crypto.KeyID) time.Time {
+	if last := r.lastUses[key]; last != 0 {
+		return time.Unix(last, 0)
+	}
+	return time.Time{}
+}
+
 // IsCompleteSince reports whether the counts of every node cover all the time since created. It ignores Truncated, so
 // Uses may still omit some pairs.
 func (r *Report) IsCompleteSince(created time.Time) bool {
 	return len(r.Unreachable) == 0 && !r.Since.After(created)
 }
 
-// Gather queries all members and merges their counts. A member that does not respond is listed in Unreachable, and is
-// not an error. Gather fails only if it cannot read the local state.
+// Gather queries all members and merges their counts. A member that does not respond, or whose build does not
+// understand the query, is listed in Unreachable, and is not an error. Gather fails only if it cannot read the local
+// state.
 func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
 	replies := region.QueryPeers(ctx, Topic, request)
-	r := mergeResponses(replies)
+	r := mergeResponses(q, replies)
 	// Read the membership after the responses, because a node may have been removed in the meantime.
 	return r, region.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
 		removed, err := countRemovedNodes(v)
@@ -75,13 +86,13 @@ func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 }
 
 // mergeResponses adds up the nodes' responses. A node without a valid response counts as unreachable.
-func mergeResponses(replies []cluster.PeerResponse) *Report {
+func mergeResponses(q Query, replies []cluster.PeerResponse) *Report {
 	r := new(Report)
-	s := newAggregator()
+	s := newAggregator(q)
 	var since, removedAt int64
 	for _, reply := range replies {
 		var resp queryResponse
-		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil {
+		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil || !resp.answers(q) {
 			r.Unreachable = append(r.Unreachable, reply.Node)
 			continue
 		}
@@ -96,6 +107,12 @@ func mergeResponses(replies []cluster.PeerResponse) *Report {
 		for _, u := range resp.Uses {
 			s.add(principalKey{u.Who, u.Key}, useStats{u.Calls, u.Last})
 		}
+		for i, key := range q.Keys {
+			s.addLastUse(key, resp.LastUses[i])
+		}
+		if q.WithDays {
+			s.days.addTable(resp.ByDay, resp.Uses)
+		}
 		for _, v := range resp.Versions {
 			s.versions.add(string(v.Version), useStats{last: v.Last})
 			if at := time.Unix(v.Last, 0); at.After(r.Last) {
@@ -106,6 +123,8 @@ func mergeResponses(replies []cluster.PeerResponse) *Report {
 	r.Uses = s.sortedUses()[:min(len(s.pairs), MaxRows)]
 	r.Truncated = s.truncated || len(s.pairs) > MaxRows
 	r.versions = s.versions
+	r.lastUses = s.lastUses
+	r.days = s.days
 	if max(since, removedAt) > 0 {
 		r.Since = time.UnixMilli(max(since, removedAt))
 	}

@@ -25,10 +25,14 @@ const MaxRows = 2000
 const maxScannedPairs = 10 * MaxRows
 
 // Query asks for the uses of one key or, if Key is nil, for the uses by the principals in Who. It is sent to other
-// nodes as JSON.
+// nodes as JSON. An older build ignores Keys and WithDays, which [Gather] detects.
 type Query struct {
 	Key *crypto.KeyID `json:",omitempty"`
 	Who []string      `json:",omitempty"`
+	// Keys asks only for the last use of each of these keys. Key and Who must then be empty.
+	Keys []crypto.KeyID `json:",omitempty"`
+	// WithDays also asks for the calls on each day. It needs Key.
+	WithDays bool `json:",omitempty"`
 }
 
 // KeyUsage says how often a principal has used a key in the last [Days] days, and when it last did.
@@ -52,6 +56,13 @@ type queryResponse struct {
 	Uses        []KeyUsage
 	Versions    []versionUse
 	Truncated   bool
+	LastUses    []int64   `json:",omitempty"` // for each of Query.Keys, in Unix seconds; 0 if no use is known
+	ByDay       *dayTable `json:",omitempty"` // only for Query.WithDays
+}
+
+// answers reports whether the response has every part that q asks for. That of an older build may not.
+func (r *queryResponse) answers(q Query) bool {
+	return len(r.LastUses) == len(q.Keys) && (!q.WithDays || r.ByDay.hasRows(len(r.Uses)))
 }
 
 type principalKey struct {
@@ -62,12 +73,37 @@ type principalKey struct {
 // aggregator adds up the uses that match a query.
 type aggregator struct {
 	pairs     map[principalKey]useStats
-	versions  statsRows // by version id
-	truncated bool      // some pairs were dropped
+	versions  statsRows              // by version id
+	truncated bool                   // some pairs were dropped
+	lastUses  map[crypto.KeyID]int64 // has an entry for each of Query.Keys, and no others
+	days      callsByDay             // nil without Query.WithDays
 }
 
-func newAggregator() *aggregator {
-	return &aggregator{pairs: map[principalKey]useStats{}, versions: statsRows{}}
+func newAggregator(q Query) *aggregator {
+	s := &aggregator{pairs: map[principalKey]useStats{}, versions: statsRows{}, lastUses: map[crypto.KeyID]int64{}}
+	for _, key := range q.Keys {
+		s.lastUses[key] = 0
+	}
+	if q.WithDays {
+		s.days = callsByDay{}
+	}
+	return s
+}
+
+// addLastUse notes a use of a key at a time in Unix seconds, if the key is one of Query.Keys.
+func (s *aggregator) addLastUse(key crypto.KeyID, at int64) {
+	if last, wanted := s.lastUses[key]; wanted {
+		s.lastUses[key] = max(last, at)
+	}
+}
+
+// addOnDay is like add for the uses of one day.
+func (s *aggregator) addOnDay(p principalKey, day uint32, t useStats) (added bool) {
+	added = s.add(p, t)
+	if added && s.days != nil {
+		s.days.add(p.who, day, t.calls)
+	}
+	return added
 }
 
 // add adds t to a pair's total. If the pair is new and maxScannedPairs is reached, it drops the pair and returns false.
@@ -107,7 +143,7 @@ func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, erro
 		return nil, err
 	}
 	var resp queryResponse
-	s := newAggregator()
+	s := newAggregator(q)
 	firstDay := oldestKeptDay(c.cfg.Now())
 	err = c.runExclusive(ctx, func() error {
 		c.observeRemovedNodes(removed)
@@ -136,13 +172,22 @@ func (c *Counter) HandleQuery(ctx context.Context, request []byte) ([]byte, erro
 	}
 	resp.Uses = s.sortedUses()[:min(len(s.pairs), MaxRows)]
 	resp.Truncated = s.truncated || len(s.pairs) > MaxRows
+	for _, key := range q.Keys {
+		resp.LastUses = append(resp.LastUses, s.lastUses[key])
+	}
+	if q.WithDays {
+		resp.ByDay = s.days.table(resp.Uses)
+	}
 	return json.Marshal(resp)
 }
 
 // addSaved adds the matching uses from the file. Uses by principal count from firstDay on.
 func (s *aggregator) addSaved(tx *bbolt.Tx, q Query, firstDay uint32) error {
+	if len(q.Keys) > 0 {
+		return s.addSavedLastUses(tx)
+	}
 	if q.Key == nil {
-		return forEachDay(tx, firstDay, func(day *bbolt.Bucket) (err error) {
+		return forEachDay(tx, firstDay, func(_ uint32, day *bbolt.Bucket) (err error) {
 			for _, who := range q.Who {
 				add := func(key []byte, t useStats) bool { return s.add(principalKey{who, crypto.KeyID(key)}, t) }
 				err = cmp.Or(err, scanPrefix(day, byUserPrefix+who+"\x00", add))
@@ -155,12 +200,28 @@ func (s *aggregator) addSaved(tx *bbolt.Tx, q Query, firstDay uint32) error {
 		s.versions.add(string(version), t)
 		return true
 	}
-	addPrincipal := func(who []byte, t useStats) bool { return s.add(principalKey{string(who), *q.Key}, t) }
 	return cmp.Or(
 		scanPrefix(tx.Bucket(versionsBucket), key, addVersion),
-		forEachDay(tx, firstDay, func(day *bbolt.Bucket) error {
-			return scanPrefix(day, byKeyPrefix+key, addPrincipal)
+		forEachDay(tx, firstDay, func(number uint32, day *bbolt.Bucket) error {
+			return scanPrefix(day, byKeyPrefix+key, func(who []byte, t useStats) bool {
+				return s.addOnDay(principalKey{string(who), *q.Key}, number, t)
+			})
 		}))
+}
+
+// addSavedLastUses adds the last use of each of Query.Keys from the file.
+func (s *aggregator) addSavedLastUses(tx *bbolt.Tx) error {
+	versions := tx.Bucket(versionsBucket)
+	for key := range s.lastUses {
+		err := scanPrefix(versions, string(key[:]), func(_ []byte, t useStats) bool {
+			s.addLastUse(key, t.last)
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addUnsaved adds the matching uses that are not in the file yet.
@@ -170,12 +231,13 @@ func (s *aggregator) addUnsaved(unsaved statsByCounter, q Query, firstDay uint32
 		wanted[who] = true
 	}
 	for counter, t := range unsaved {
+		s.addLastUse(counter.key, t.last)
 		matchesKey := q.Key != nil && counter.key == *q.Key
 		if matchesKey {
 			s.versions.add(string(counter.version[:]), t)
 		}
 		if counter.day >= firstDay && (matchesKey || wanted[counter.who]) {
-			s.add(principalKey{counter.who, counter.key}, t)
+			s.addOnDay(principalKey{counter.who, counter.key}, counter.day, t)
 		}
 	}
 }

@@ -330,13 +330,16 @@ func TestCountAllocatesNothing(t *testing.T) {
 func FuzzUsage(f *testing.F) {
 	f.Add(encodeValue(metaKey, 1, 2))
 	f.Add([]byte(`{"Key":"01000000-0000-0000-0000-000000000000","Who":["a"],"Since":1,"Uses":[{"Who":"a","Calls":1}],"Versions":[{"Version":"AQ==","Last":1}]}`))
+	f.Add([]byte(`{"WithDays":true,"Uses":[{"Who":"a","Calls":1}],"LastUses":[1],"ByDay":{"Days":[1],"Calls":[[1]]}}`))
 	c := Open(Config{First: true, State: newRegion(f, 0), Now: time.Now})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if got, err := decodeStats(metaKey, data); err == nil && !bytes.Equal(encodeValue(metaKey, got.calls, uint64(got.last)), data) {
 			t.Errorf("%v is written otherwise", got)
 		}
-		mergeResponses([]cluster.PeerResponse{{Answer: data}})
-		if answer, err := c.HandleQuery(t.Context(), data); err == nil && len(mergeResponses([]cluster.PeerResponse{{Answer: answer}}).Unreachable) > 0 {
+		for _, q := range []Query{{}, {Keys: []crypto.KeyID{key}}, {Key: &key, WithDays: true}} {
+			mergeResponses(q, []cluster.PeerResponse{{Answer: data}}).Days(1)
+		}
+		if answer, err := c.HandleQuery(t.Context(), data); err == nil && len(mergeResponses(Query{}, []cluster.PeerResponse{{Answer: answer}}).Unreachable) > 0 {
 			t.Errorf("%s is not understood", answer)
 		}
 	})

@@ -22,6 +22,7 @@ func Actions() []actions.Action {
 		getParametersForImportAction,
 		listKeysAction,
 		describeKeysAction,
+		searchKeysAction,
 		getKeyPolicyAction,
 		setKeyPolicyAction,
 		setDeletionProtectionAction,

@@ -68,13 +68,18 @@ func handleDescribeKeys(ctx context.Context, c *actions.Call) error {
 			writeKeyMetadata(c, k)
 			return nil
 		}
-		c.Response.Object("KeyMetadata")
-		c.Response.Text("KeyId", k.ID.String())
-		c.Response.Text("Arn", c.KeyARN(k.ID))
-		c.Response.End()
+		writeKeyIdentity(c, k)
 		return err
 	}
 	return c.RunLargeRead(ctx, func() error { return listKeys(ctx, c, describe) })
+}
+
+// writeKeyIdentity writes the object KeyMetadata with only the fields that ListKeys reveals.
+func writeKeyIdentity(c *actions.Call, k *store.Key) {
+	c.Response.Object("KeyMetadata")
+	c.Response.Text("KeyId", k.ID.String())
+	c.Response.Text("Arn", c.KeyARN(k.ID))
+	c.Response.End()
 }
 
 // listKeys writes one page of keys, and calls item to write the fields of each.

@@ -13,7 +13,7 @@ import (
 	"meridian/store"
 )
 
-// queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
+// queryNodes asks all nodes about access keys or a rejected request. It returns the responses by node ID, and the
 // nodes that failed to give a valid response.
 func queryNodes(
 	ctx context.Context, c *actions.Call, q access.ActivityQuery,
@@ -22,7 +22,7 @@ func queryNodes(
 	responses = map[string]access.ActivityResponse{}
 	for _, r := range c.Config().Backend.QueryPeers(ctx, access.Topic, question) {
 		var a access.ActivityResponse
-		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
+		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil || !a.Answers(q) {
 			unreachable = append(unreachable, r.Node)
 		} else {
 			responses[r.Node] = a

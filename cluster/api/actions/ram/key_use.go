@@ -19,23 +19,12 @@ import (
 
 const (
 	paramWithPolicies = "WithPolicies"
+	paramWithDays     = "WithDays"
 	paramWithUses     = "WithUses"
 )
 
-// usageCoverageFields documents the fields that say how complete a usage report is.
-var usageCoverageFields = []actions.ResponseField{
-	{
-		Path: "KnownSince",
-		Type: "timestamp",
-		Note: "usage data is complete from this time, except for unreachable nodes; empty if it has always been complete",
-	},
-	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not respond, or whose build does not track usage"},
-	{
-		Path: "UsesTruncated",
-		Type: "boolean",
-		Note: "true if the result is limited to the " + actions.Decimal(usage.MaxRows) + " most recent pairs of caller and key",
-	},
-}
+// maxNamedPrincipals is the number of principals that keep their name in the calls per day.
+const maxNamedPrincipals = 8
 
 // keyUsageWriter writes the response of DescribeKeyUse. The action's own permission reveals when the key was used.
 // Every other part needs the permission of the action that normally shows that information.
@@ -44,7 +33,7 @@ type keyUsageWriter struct {
 	view     *store.View
 	key      *store.Key
 	report   *usage.Report
-	withheld []string // the permissions that the caller lacks
+	withheld actions.Withheld
 }
 
 var describeKeyUseAction = actions.Action{
@@ -55,6 +44,7 @@ var describeKeyUseAction = actions.Action{
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
 		{Name: paramWithPolicies, Type: actions.TypeBoolean, Default: "false", Note: "also list the policies that name the key"},
+		{Name: paramWithDays, Type: actions.TypeBoolean, Default: "false", Note: "also list the calls per day"},
 	},
 	ResponseFields: slices.Concat([]actions.ResponseField{
 		{Path: "KeyId", Type: "string"},
@@ -64,6 +54,18 @@ var describeKeyUseAction = actions.Action{
 		{Path: "Callers.Caller[].Principal", Type: "string", Note: "most recent first; requires ram:ListUsers"},
 		{Path: "Callers.Caller[].Calls", Type: "integer"},
 		{Path: "Callers.Caller[].LastUsedDate", Type: "timestamp"},
+		{
+			Path: "Days.Day[].Date",
+			Type: "string",
+			Note: "only with WithDays; a day in UTC such as 2026-12-25, oldest first, without the days that had no call",
+		},
+		{
+			Path: "Days.Day[].Principal",
+			Type: "string",
+			Note: "one of the " + actions.Decimal(maxNamedPrincipals) + " callers with the most calls, or empty for " +
+				"the sum of all others; always empty without ram:ListUsers",
+		},
+		{Path: "Days.Day[].Calls", Type: "integer"},
 		{
 			Path: "KeyVersions.KeyVersion[].KeyVersionId",
 			Type: "string",
@@ -87,9 +89,8 @@ var describeKeyUseAction = actions.Action{
 			Type: "boolean",
 			Note: "true if the policy is attached to a user and covers the key without naming it or one of its aliases",
 		},
-		{Path: "Withheld.Permission[]", Type: "string", Note: "permissions that the caller lacks, so that part of the " +
-			"response is omitted"},
-	}, usageCoverageFields),
+		actions.WithheldField,
+	}, actions.UsageCoverageFields),
 	Errors: actions.AliasOrKeyErrors,
 	Handle: handleDescribeKeyUse,
 }
@@ -103,7 +104,8 @@ func handleDescribeKeyUse(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	report, err := usage.Gather(ctx, c.Config().Backend, usage.Query{Key: &id})
+	q := usage.Query{Key: &id, WithDays: actions.IsTrue(c.Param(paramWithDays))}
+	report, err := usage.Gather(ctx, c.Config().Backend, q)
 	if err != nil {
 		return err
 	}
@@ -130,25 +132,11 @@ func (u *keyUsageWriter) write() error {
 	}
 	u.Response.Text(actions.ParamKeyID, u.key.ID.String())
 	u.Response.Number("Calls", int64(calls))
-	u.writeLastUse(u.report.Last, u.key.Created)
+	u.WriteLastUse(u.report, u.report.Last, u.key.Created)
 	err := cmp.Or(u.writeCallers(), u.writeVersions(), u.writeKeyPolicyUsers(), u.writePolicies())
-	u.WriteStrings("Withheld", "Permission", slices.Compact(u.withheld))
-	writeUsageCoverage(u.Call, u.report)
+	u.WriteWithheld(u.withheld)
+	u.WriteUsageCoverage(u.report)
 	return err
-}
-
-// writeLastUse writes when a key or version was last used. NeverUsed is true only if usage has been counted without a
-// gap since its creation.
-func (u *keyUsageWriter) writeLastUse(last, created time.Time) {
-	u.Response.Time("LastUsedDate", last)
-	u.Response.Bool("NeverUsed", last.IsZero() && u.report.IsCompleteSince(created))
-}
-
-// writeUsageCoverage writes the fields that say how complete a usage report is.
-func writeUsageCoverage(c *actions.Call, r *usage.Report) {
-	c.Response.Time("KnownSince", r.Since)
-	c.WriteNodeIDs("SilentNodes", r.Unreachable)
-	c.Response.Bool("UsesTruncated", r.Truncated)
 }
 
 // isAllowed reports whether the caller has a permission on resource, or on the key if resource is empty. A missing
@@ -160,12 +148,13 @@ func (u *keyUsageWriter) isAllowed(action, resource string) (allowed bool, err e
 		allowed, err = u.DenialAsFalse(u.Authorize(u.view, action, resource))
 	}
 	if !allowed {
-		u.withheld = append(u.withheld, action)
+		u.withheld.Add(action)
 	}
 	return allowed, err
 }
 
-// writeCallers writes who used the key. The list is empty if the caller lacks ram:ListUsers.
+// writeCallers writes who used the key and, with WithDays, the calls per day. It names nobody if the caller lacks
+// ram:ListUsers.
 func (u *keyUsageWriter) writeCallers() error {
 	uses := u.report.Uses
 	allowed, err := u.isAllowed("ram:ListUsers", u.ResourceARN(protocol.ResourceUsers))
@@ -176,7 +165,19 @@ func (u *keyUsageWriter) writeCallers() error {
 		u.Response.Text("Principal", use.Who)
 		writeUse(u.Call, use)
 	})
+	if actions.IsTrue(u.Param(paramWithDays)) {
+		u.writeDays(min(len(uses), maxNamedPrincipals))
+	}
 	return err
+}
+
+// writeDays writes the calls per day. named is the number of principals that keep their name.
+func (u *keyUsageWriter) writeDays(named int) {
+	actions.WriteList(u.Call, "Days", "Day", u.report.Days(named), func(day usage.DayUsage) {
+		u.Response.Text("Date", day.Date.Format(time.DateOnly))
+		u.Response.Text("Principal", day.Who)
+		u.Response.Number("Calls", int64(day.Calls))
+	})
 }
 
 func writeUse(c *actions.Call, use usage.KeyUsage) {
@@ -197,7 +198,7 @@ func (u *keyUsageWriter) writeVersions() error {
 	actions.WriteList(u.Call, "KeyVersions", "KeyVersion", newest, func(version store.ListedVersion) {
 		u.Response.Text("KeyVersionId", version.ID.String())
 		u.Response.Number("Number", int64(number))
-		u.writeLastUse(u.report.LastUse(version.ID), version.Created)
+		u.WriteLastUse(u.report, u.report.LastUse(version.ID), version.Created)
 		number--
 	})
 	return err

@@ -133,7 +133,7 @@ var checkPolicyAction = actions.Action{
 			Type: "boolean",
 			Note: "true if there are more than " + actions.Decimal(protocol.MaxPolicyDifferences) + " differences or keys",
 		},
-	}, usageCoverageFields),
+	}, actions.UsageCoverageFields),
 	Errors: []string{
 		protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument,
 		protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound,

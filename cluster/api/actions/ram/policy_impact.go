@@ -279,7 +279,7 @@ func (im *policyImpact) write(v *store.View) (err error) {
 		c.WriteStrings("UnknownUsers", actions.ParamUserName, j.unknown)
 	})
 	c.Response.Bool("IsTruncated", im.truncated)
-	writeUsageCoverage(c, im.recent.Report)
+	c.WriteUsageCoverage(im.recent.Report)
 	return err
 }
 

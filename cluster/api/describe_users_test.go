@@ -1,0 +1,85 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+)
+
+const describedKeys = "Users.User[].AccessKeys.AccessKey[]."
+
+func TestDescribeUsersPagesAndLastUse(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.clock.advance(time.Minute)
+	made := h.clock.now().Format(wire.TimeLayout)
+	ann := h.userNamed(t, "ann")
+	bob := h.userNamed(t, "bob")
+	ann.may(t, allow("kms:ListKeys", "*"))
+	h.ok(t, "AttachPolicyToUser", ann.named("PolicyName", viewerPolicy, "PolicyType", "System"))
+	elsewhere := ann.onNewNode(t)
+	h.clock.advance(time.Minute)
+	ann.ok(t, "ListKeys", nil)
+	h.clock.advance(time.Minute)
+	elsewhere.ok(t, "ListKeys", nil)
+
+	silent, queries := h.addIncompletePeers(access.Topic, "AccessKeyIDs")
+	r := h.ok(t, "DescribeUsers", params{"MaxItems": "100"})
+	wantTexts(t, r, "Users.User[].Policies.Policy[].PolicyName", "ann", viewerPolicy)
+	wantTexts(t, r, "Users.User[].Policies.Policy[].PolicyType", "Custom", "System")
+	wantTexts(t, r, describedKeys+"AccessKeyId", ann.accessKey, bob.accessKey)
+	wantTexts(t, r, describedKeys+"LastUsedDate", h.clock.now().Format(wire.TimeLayout), "")
+	wantTexts(t, r, describedKeys+"KnownSince", made, made)
+	wantTexts(t, r, "SilentNodes.NodeId[]", silent...)
+	if queries() != 1 || strings.Contains(r.raw, ann.secret) {
+		t.Errorf("%d queries to one node, or a secret in the response", queries())
+	}
+
+	r = h.ok(t, "DescribeUsers", params{"MaxItems": "1"})
+	wantTexts(t, r, "Users.User[].UserName", "ann")
+	wantTexts(t, r, "IsTruncated", "true")
+	r = h.ok(t, "DescribeUsers", params{"MaxItems": "1", "Marker": r.text("Marker")})
+	wantTexts(t, r, "Users.User[].UserName", "bob")
+	wantTexts(t, r, "IsTruncated", "false")
+	h.fails(t, protocol.CodeInvalidParameter, "DescribeUsers", params{"MaxItems": "101"})
+}
+
+func TestDescribeUsersShowsTenAccessKeys(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t)
+	u.newAccessKey(t, "DurationSeconds", "1")
+	want := []string{u.accessKey}
+	for count := 2; count <= 11; count++ {
+		h.clock.advance(time.Minute)
+		want = slices.Insert(want, 1, u.newAccessKey(t, "DurationSeconds", "3600").accessKey)
+		r := h.ok(t, "DescribeUsers", nil)
+		wantTexts(t, r, describedKeys+"AccessKeyId", want[:min(count, 10)]...)
+		wantTexts(t, r, "Users.User[].AccessKeyCount", fmt.Sprint(count))
+	}
+}
+
+func TestDescribeUsersChecksEachUser(t *testing.T) {
+	h := newHarness(t, Limits{})
+	var users []*harness
+	for _, name := range []string{"ann", "bob", "cyd"} {
+		u := h.userNamed(t, name)
+		u.may(t, allow("ram:*", "*"), deny("ram:ListPoliciesForUser", ramARN+"user/ann"),
+			deny("ram:ListAccessKeys", ramARN+"user/bob"), deny("ram:GetAccessKeyLastUsed", ramARN+"user/cyd"))
+		u.ok(t, "ListUsers", nil)
+		users = append(users, u)
+	}
+	now := h.clock.now().Format(wire.TimeLayout)
+	r := users[0].ok(t, "DescribeUsers", nil)
+	wantTexts(t, r, "Users.User[].Withheld.Permission[]",
+		"ram:ListPoliciesForUser", "ram:ListAccessKeys", "ram:GetAccessKeyLastUsed")
+	wantTexts(t, r, "Users.User[].Policies.Policy[].PolicyName", "bob", "cyd")
+	wantTexts(t, r, "Users.User[].AccessKeyCount", "1", "0", "1")
+	wantTexts(t, r, describedKeys+"AccessKeyId", users[0].accessKey, users[2].accessKey)
+	wantTexts(t, r, describedKeys+"LastUsedDate", now, "")
+	wantTexts(t, r, describedKeys+"KnownSince", now, "")
+}

@@ -1,0 +1,110 @@
+package api
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+)
+
+// conditionsOf returns the condition of each grant in a response of ListKeyUsers, by "USER PERMISSION".
+func conditionsOf(t *testing.T, r reply) map[string]string {
+	t.Helper()
+	type grant struct {
+		Actions   struct{ Action []string }
+		Condition string
+	}
+	type user struct {
+		UserName string
+		Grants   struct{ Grant []grant }
+	}
+	var response struct{ Users struct{ User []user } }
+	if err := json.Unmarshal([]byte(r.raw), &response); err != nil {
+		t.Fatal(err)
+	}
+	conditions := map[string]string{}
+	for _, u := range response.Users.User {
+		for _, g := range u.Grants.Grant {
+			for _, action := range g.Actions.Action {
+				conditions[u.UserName+" "+action] = g.Condition
+			}
+		}
+	}
+	return conditions
+}
+
+func TestListKeyUsersAgreesWithRealCalls(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.namedKey(t, "pay", "pay")
+	team := func(name string) string { return when("StringEquals", "kms:tag/team", name) }
+	var users []*harness
+	for name, statements := range map[string][]string{
+		"all":           {allow("kms:*", "*")},
+		"by-context":    {allow("kms:Encrypt", "*", forApp("pay"))},
+		"by-key-policy": nil,
+		"by-tag":        {allow("kms:Decrypt", "*", team("pay"))},
+		"denied":        {allow("kms:*", "*"), deny("kms:Decrypt", kmsARN+"key/"+key)},
+		"denied-by-key": {allow("kms:*", "*")},
+		"nothing":       nil,
+		"other-key":     {allow("kms:*", kmsARN+"key/"+absentKey)},
+		"other-tag":     {allow("kms:*", "*", team("shop"))},
+		"unless":        {allow("kms:Encrypt", "*"), deny("kms:Encrypt", "*", forApp("shop"))},
+	} {
+		u := h.userNamed(t, name)
+		if statements != nil {
+			u.may(t, statements...)
+		}
+		users = append(users, u)
+	}
+	system := h.userNamed(t, "system")
+	h.ok(t, "AttachPolicyToUser", system.named("PolicyName", "AliyunKMSCryptoUserAccess", "PolicyType", "System"))
+	h.setKeyPolicy(t, key,
+		allow("kms:Encrypt", "*", whom("user/by-key-policy")), deny("kms:*", "*", whom("user/denied-by-key")))
+
+	r := h.ok(t, "ListKeyUsers", params{"KeyId": "alias/pay"})
+	wantTexts(t, r, "KeyId", key)
+	wantTexts(t, r, "Users.User[].UserName", "all", "by-context", "by-key-policy", "by-tag", "denied", "system", "unless")
+	conditions := conditionsOf(t, r)
+	for _, u := range append(users, system) {
+		for _, action := range []string{"Encrypt", "Decrypt", "DescribeKey", "ListResourceTags"} {
+			var allowed []bool
+			for _, context := range []string{pay, shop} {
+				blob := h.encrypt(t, key, "x", "EncryptionContext", context)
+				p := params{"KeyId": key, "Plaintext": "AA==", "CiphertextBlob": blob, "EncryptionContext": context}
+				allowed = append(allowed, u.call(t, action, p).code == "")
+			}
+			condition, listed := conditions[u.user+" kms:"+action]
+			conditional := allowed[0] != allowed[1]
+			if listed != slices.Contains(allowed, true) || conditional != strings.Contains(condition, "Context:app") ||
+				conditional != (condition != "") {
+				t.Errorf("%s, %s: listed %v with condition %q, but allowed %v", u.user, action, listed, condition, allowed)
+			}
+		}
+	}
+}
+
+func TestListKeyUsersLimitsAndHiddenPolicies(t *testing.T) {
+	h := newHarness(t, Limits{})
+	question := params{"KeyId": h.newKey(t)}
+	h.userNamed(t, "ann").may(t, allow("kms:Encrypt", "*", forApp("confidential")))
+	bob := h.userNamed(t, "bob")
+	bob.may(t, allow("kms:GetKeyPolicy ram:*", "*"), deny("ram:GetPolicy", ramARN+"policy/ann"))
+	h.ok(t, "RestrictUser", params{"UserName": "ann", "Status": "Inactive"})
+	for maxItems, want := range map[string][]string{
+		"1": {"Inactive"}, "2": {"Inactive", "Active"}, "1000": {"Inactive", "Active"},
+	} {
+		r := h.ok(t, "ListKeyUsers", with(question, "MaxItems", maxItems))
+		wantTexts(t, r, "Users.User[].Status", want...)
+		if r.number("TotalCount") != 2 || r.body["IsTruncated"] != (maxItems == "1") {
+			t.Errorf("MaxItems %s: %s", maxItems, r.raw)
+		}
+	}
+	h.fails(t, protocol.CodeInvalidParameter, "ListKeyUsers", with(question, "MaxItems", "1001"))
+
+	r := bob.ok(t, "ListKeyUsers", question)
+	wantTexts(t, r, "Users.User[].UserName", "bob")
+	wantTexts(t, r, "TotalCount", "1")
+	wantTexts(t, r, "Withheld.Permission[]", "ram:GetPolicy")
+}

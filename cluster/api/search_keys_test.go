@@ -1,0 +1,245 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit/usage"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+const foundKeys = "Keys.Key[].KeyMetadata.KeyId"
+
+// addIncompletePeers adds two nodes to a topic, and returns their ids. The first does not respond. The second runs an
+// older build, which ignores the given fields of a query. The result of queries is how often the second was asked.
+func (h *harness) addIncompletePeers(topic cluster.Topic, unknown ...string) (ids []string, queries func() int) {
+	current := h.memories[topic][0]
+	asked := 0
+	h.HandlePeerQuery(topic, func(context.Context, []byte) ([]byte, error) { return nil, errors.New("down") })
+	h.HandlePeerQuery(topic, func(ctx context.Context, query []byte) ([]byte, error) {
+		asked++
+		var fields map[string]json.RawMessage
+		if err := json.Unmarshal(query, &fields); err != nil {
+			return nil, err
+		}
+		for _, name := range unknown {
+			delete(fields, name)
+		}
+		query, err := json.Marshal(fields)
+		if err != nil {
+			return nil, err
+		}
+		return current(ctx, query)
+	})
+	n := len(h.memories[topic])
+	return []string{fmt.Sprint("hz-", n-1), fmt.Sprint("hz-", n)}, func() int { return asked }
+}
+
+// namedKey creates a key that is newer than all others, with the tag team and the aliases.
+func (h *harness) namedKey(t *testing.T, team string, aliases ...string) string {
+	t.Helper()
+	h.clock.advance(time.Second)
+	key := h.ok(t, "CreateKey", params{"Tags": `[{"TagKey":"team","TagValue":"` + team + `"}]`}).text("KeyMetadata.KeyId")
+	for _, alias := range aliases {
+		h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/" + alias})
+	}
+	return key
+}
+
+func TestSearchKeysMatches(t *testing.T) {
+	h := newHarness(t, Limits{})
+	pay := h.namedKey(t, "pay", "Payments")
+	repay := h.namedKey(t, "shop", "shop/repay")
+	plain := h.namedKey(t, "pay")
+	h.ok(t, "DisableKey", params{"KeyId": repay})
+	for _, tt := range []struct {
+		query params
+		want  []string
+	}{
+		{nil, []string{pay, repay, plain}},
+		{params{"Text": "pAY"}, []string{pay, repay}},
+		{params{"Text": "alias/pay"}, []string{pay}},
+		{params{"Text": "lias"}, nil},
+		{params{"Text": strings.ToUpper(plain[:13])}, []string{plain}},
+		{params{"Text": plain[1:]}, nil},
+		{params{"TagKey": "team"}, []string{pay, repay, plain}},
+		{params{"TagKey": "tea"}, nil},
+		{params{"TagKey": "team", "TagValue": "pay"}, []string{pay, plain}},
+		{params{"TagKey": "team", "TagValue": "Pay"}, nil},
+		{params{"KeyState": "Disabled"}, []string{repay}},
+		{params{"Text": "pay", "KeyState": "Enabled"}, []string{pay}},
+		{params{"Text": "pay", "TagKey": "team", "TagValue": "shop", "KeyState": "Disabled"}, []string{repay}},
+		{params{"Text": strings.Repeat("x", 261), "TagKey": strings.Repeat("x", 128), "PageSize": "101"}, nil},
+	} {
+		r := h.ok(t, "SearchKeys", tt.query)
+		wantTexts(t, r, foundKeys, tt.want...)
+		if r.number("TotalCount") != len(tt.want) {
+			t.Errorf("%v counts %d keys, want %d", tt.query, r.number("TotalCount"), len(tt.want))
+		}
+	}
+	h.fails(t, protocol.CodeMissingParameter, "SearchKeys", params{"TagValue": "pay"})
+	for name, value := range (params{
+		"Text": strings.Repeat("x", 262), "TagKey": strings.Repeat("x", 129), "PageSize": "102", "KeyState": "On",
+	}) {
+		h.fails(t, protocol.CodeInvalidParameter, "SearchKeys", params{name: value})
+	}
+}
+
+func TestSearchKeysShowsFiveAliases(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.namedKey(t, "pay", "g", "h", "i", "j", "k")
+	expect := func(text, count, aliases string) {
+		t.Helper()
+		r := h.ok(t, "SearchKeys", params{"Text": text})
+		wantTexts(t, r, "Keys.Key[].Aliases.AliasName[]", strings.Fields(strings.ReplaceAll(aliases, "/", "alias/"))...)
+		wantTexts(t, r, "Keys.Key[].AliasCount", count)
+		wantTexts(t, r, "Keys.Key[].Tags.Tag[].TagValue", "pay")
+	}
+	expect("", "5", "/g /h /i /j /k")
+	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/z"})
+	expect("", "6", "/g /h /i /j /k")
+	expect("Z", "6", "/z /g /h /i /j")
+}
+
+func TestSearchKeysRevealsNothingNew(t *testing.T) {
+	h := newHarness(t, Limits{})
+	open := h.namedKey(t, "blue", "pay-open")
+	hidden := h.namedKey(t, "red", "pay-hidden")
+	h.encrypt(t, hidden, "x")
+	const parts = "kms:DescribeKey kms:ListAliasesByKeyId kms:ListResourceTags"
+	u := h.newUser(t, allow("kms:ListKeys", "*"), allow(parts, "*", when("StringEquals", "kms:tag/team", "blue")))
+
+	r := u.ok(t, "SearchKeys", nil)
+	wantTexts(t, r, foundKeys, open, hidden)
+	wantTexts(t, r, "Keys.Key[].KeyMetadata.KeyState", "Enabled")
+	wantTexts(t, r, "Keys.Key[].Aliases.AliasName[]", "alias/pay-open")
+	wantTexts(t, r, "Keys.Key[].AliasCount", "1", "0")
+	wantTexts(t, r, "Keys.Key[].Tags.Tag[].TagValue", "blue")
+	wantTexts(t, r, "Keys.Key[].LastUsedDate", "", "")
+	wantTexts(t, r, "Withheld.Permission[]", strings.Fields(parts)...)
+	wantTexts(t, u.ok(t, "SearchKeys", params{"Text": "pay"}), foundKeys, open)
+	wantTexts(t, u.ok(t, "SearchKeys", params{"Text": hidden}), foundKeys, hidden)
+
+	// A search for something hidden must look like a search for something absent.
+	response := func(p params) string {
+		r := u.ok(t, "SearchKeys", p)
+		return strings.Replace(r.raw, r.text("RequestId"), "", 1)
+	}
+	expectNoDifference := func() {
+		t.Helper()
+		for _, pair := range [][2]params{
+			{{"Text": "hidden"}, {"Text": "nothing"}},
+			{{"TagKey": "team", "TagValue": "red"}, {"TagKey": "team", "TagValue": "green"}},
+			{{"Text": hidden, "TagKey": "team"}, {"Text": hidden, "TagKey": "other"}},
+		} {
+			if response(pair[0]) != response(pair[1]) {
+				t.Errorf("%v gives %s, but %v gives %s", pair[0], response(pair[0]), pair[1], response(pair[1]))
+			}
+		}
+	}
+	expectNoDifference()
+	wantTexts(t, u.ok(t, "SearchKeys", params{"Text": "nothing"}), "Withheld.Permission[]", "kms:ListAliasesByKeyId")
+
+	u.may(t, allow("kms:*", "*"))
+	wantTexts(t, u.ok(t, "SearchKeys", params{"Text": "hidden"}), foundKeys, hidden)
+	h.setKeyPolicy(t, hidden, deny(parts, "*", whom("user/"+u.user)))
+	expectNoDifference()
+}
+
+func TestSearchKeysAsksEachNodeOnce(t *testing.T) {
+	h := newHarness(t, Limits{})
+	used := h.namedKey(t, "a")
+	h.namedKey(t, "b")
+	h.encrypt(t, used, "x")
+	h.clock.advance(time.Minute)
+	h.onNewNode(t, firstStart).encrypt(t, used, "x")
+	last := h.clock.now().Format(wire.TimeLayout)
+	r := h.ok(t, "SearchKeys", nil)
+	wantTexts(t, r, "Keys.Key[].LastUsedDate", last, "")
+	wantTexts(t, r, "Keys.Key[].NeverUsed", "false", "true")
+
+	silent, queries := h.addIncompletePeers(usage.Topic, "Keys")
+	r = h.ok(t, "SearchKeys", nil)
+	wantTexts(t, r, "Keys.Key[].LastUsedDate", last, "")
+	wantTexts(t, r, "Keys.Key[].NeverUsed", "false", "false")
+	wantTexts(t, r, "SilentNodes.NodeId[]", silent...)
+	if queries() != 1 {
+		t.Errorf("a node was asked %d times for one page", queries())
+	}
+	wantTexts(t, h.newUser(t, allow("kms:ListKeys", "*")).ok(t, "SearchKeys", nil), "SilentNodes.NodeId[]")
+}
+
+// addKeys adds n keys without material. Each has the alias alias/key-NUMBER and the tag team=pay.
+func (h *harness) addKeys(tb testing.TB, n int) {
+	var commands []*storepb.Command
+	for i := range n {
+		id := crypto.NewKeyID()
+		create := &storepb.CreateKey{KeyId: id[:], Origin: "EXTERNAL", Tags: []*storepb.Tag{{Key: "team", Value: "pay"}}}
+		alias := &storepb.CreateAlias{KeyId: id[:], Name: fmt.Sprint("alias/key-", i)}
+		commands = append(commands,
+			&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: create}},
+			&storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: alias}})
+	}
+	h.applyAll(tb, commands)
+}
+
+// A search works in steps of 1,000 keys.
+func TestSearchKeysPagesAcrossSteps(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.addKeys(t, 1000)
+	for total := 1000; total <= 1001; total++ {
+		for _, number := range []string{"1", "143", "144"} {
+			page := params{"PageSize": "7", "PageNumber": number}
+			r := h.ok(t, "SearchKeys", with(page, "TagKey", "team"))
+			wantTexts(t, r, foundKeys, h.ok(t, "ListKeys", page).list("Keys", "Key", "KeyId")...)
+			if r.number("TotalCount") != total {
+				t.Errorf("page %s counts %d keys of %d", number, r.number("TotalCount"), total)
+			}
+		}
+		h.namedKey(t, "pay")
+	}
+}
+
+func TestKeyUseByDay(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	question := params{"KeyId": key, "WithDays": "true"}
+	if r := h.ok(t, "DescribeKeyUse", question); !strings.Contains(r.raw, `"Days":{"Day":[]}`) {
+		t.Errorf("no empty list of days: %s", r.raw)
+	}
+	if r := h.ok(t, "DescribeKeyUse", params{"KeyId": key}); r.body["Days"] != nil {
+		t.Errorf("days without WithDays: %s", r.raw)
+	}
+	h.encrypt(t, key, "x")
+	h.clock.advance(24 * time.Hour)
+	var names []string
+	for i := range 8 {
+		u := h.userNamed(t, fmt.Sprint("u", i))
+		u.may(t, allow("kms:Encrypt kms:DescribeKey", "*"))
+		u.encrypt(t, key, "x")
+		u.encrypt(t, key, "x")
+		names = append(names, principal+"user/"+u.user)
+		if i == 6 { // with root, there are exactly eight principals
+			wantTexts(t, h.ok(t, "DescribeKeyUse", question), "Days.Day[].Principal",
+				append([]string{principal + "root"}, names...)...)
+		}
+	}
+	wantTexts(t, h.ok(t, "DescribeKeyUse", question), "Days.Day[].Principal", append([]string{""}, names...)...)
+
+	silent, _ := h.addIncompletePeers(usage.Topic, "WithDays")
+	r := h.newUser(t, allow("kms:DescribeKey", "*")).ok(t, "DescribeKeyUse", question)
+	wantTexts(t, r, "Days.Day[].Date", "2026-11-24", "2026-11-25")
+	wantTexts(t, r, "Days.Day[].Principal", "", "")
+	wantTexts(t, r, "Days.Day[].Calls", "1", "16")
+	wantTexts(t, r, "Calls", "17")
+	wantTexts(t, r, "SilentNodes.NodeId[]", silent...)
+}

@@ -1,0 +1,111 @@
+package store
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"meridian/crypto"
+	"meridian/store/internal/record"
+	"meridian/store/storepb"
+)
+
+// KeySearch selects the keys that [View.SearchKeys] returns. A key must meet every condition that is set.
+type KeySearch struct {
+	Text  string    // a prefix of the key's id, or a part of one of its aliases; see [KeySearch.MatchesAlias]
+	Tag   *TagMatch // a tag of the key
+	State string    // the API's name of the key's state at Now
+	Now   time.Time
+}
+
+// KeyMatch is a key that a search found.
+type KeyMatch struct {
+	ID      crypto.KeyID
+	ByAlias bool // KeySearch.Text matches an alias of the key, and not its id
+}
+
+// SearchPosition is the position at which a search continues. It stays valid in later views. Nil is the start.
+type SearchPosition []byte
+
+// MatchesAlias reports whether an alias contains q.Text, in any case. The prefix "alias/" counts only for a text with a
+// slash, because a text such as "as" would otherwise match every alias.
+func (q KeySearch) MatchesAlias(name string) bool {
+	if !strings.Contains(q.Text, "/") {
+		name = strings.TrimPrefix(name, "alias/")
+	}
+	return strings.Contains(strings.ToLower(name), strings.ToLower(q.Text))
+}
+
+// SearchKeys examines up to scan keys, starting at from and in the order of [View.Keys], and returns those that match.
+// next is nil if no key remains. scan must be positive. SearchKeys adds nothing to the caches, and reads the record of
+// a key only to test its state.
+func (v *View) SearchKeys(
+	q KeySearch, from SearchPosition, scan int,
+) (found []KeyMatch, next SearchPosition, err error) {
+	q.Text = strings.ToLower(q.Text)
+	err = catchCorruption(func() error {
+		created, err := v.table(record.Created)
+		if err != nil {
+			return err
+		}
+		return created.scanFrom(from, nil, func(row, _ []byte) (bool, error) {
+			if scan == 0 {
+				next = bytes.Clone(row)
+				return false, nil
+			}
+			scan--
+			match, matches, err := v.matchCreatedRow(q, row)
+			if matches {
+				found = append(found, match)
+			}
+			return true, err
+		})
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return found, next, nil
+}
+
+// matchCreatedRow tests the key that a row of the Created index refers to. q.Text must be in lower case.
+func (v *View) matchCreatedRow(q KeySearch, row []byte) (m KeyMatch, matches bool, err error) {
+	if len(row) != 8+record.IDBytes {
+		return m, false, corruptf("created record %x", row)
+	}
+	m.ID = crypto.KeyID(row[8:])
+	matches = true
+	if q.Text != "" && !strings.HasPrefix(m.ID.String(), q.Text) {
+		m.ByAlias = true
+		matches, err = v.hasMatchingAlias(m.ID, q)
+	}
+	if err == nil && matches && q.Tag != nil {
+		matches, err = v.hasTag(m.ID, *q.Tag)
+	}
+	if err != nil || !matches || q.State == "" {
+		return m, matches, err
+	}
+	k, err := v.keyForCreatedRow(row)
+	return m, err == nil && k.StateAt(q.Now).String() == q.State, err
+}
+
+func (v *View) hasMatchingAlias(id crypto.KeyID, q KeySearch) (found bool, err error) {
+	aliases, err := v.table(record.KeyAliases)
+	if err != nil {
+		return false, err
+	}
+	err = aliases.scan(id[:], func(row, _ []byte) (bool, error) {
+		found = q.MatchesAlias(string(row[record.IDBytes:]))
+		return !found, nil
+	})
+	return found, err
+}
+
+func (v *View) hasTag(id crypto.KeyID, want TagMatch) (bool, error) {
+	tags, err := v.table(record.Tags)
+	if err != nil {
+		return false, err
+	}
+	var tag storepb.TagRecord
+	found, err := tags.load(record.ChildKey(id, want.Key), &tag)
+	return found && (want.AnyValue || tag.Value == want.Value), err
+}
