@@ -93,7 +93,8 @@ const Topic = ""
 // ActivityQuery is the JSON request for another node's [Activity]. Set one of the fields.
 type ActivityQuery struct {
 	RequestID, AccessKeyID string
-	AccessKeyIDs           []string `json:",omitempty"` // an older build ignores this field; see [ActivityResponse.Answers]
+	// AccessKeyIDs asks about many access keys at once. An older build ignores it; see [ActivityResponse.Answers].
+	AccessKeyIDs []string `json:",omitempty"`
 }
 
 // ActivityResponse is the JSON response to an [ActivityQuery].

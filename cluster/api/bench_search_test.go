@@ -32,7 +32,8 @@ func BenchmarkListKeyUsers(b *testing.B) {
 	h.fill(b, 999, func(name string) *storepb.Command {
 		text := document(allow("kms:Encrypt kms:Decrypt", "*", forApp(name)), allow("kms:Describe* kms:List*", "*"))
 		p := &storepb.NamedPolicy{
-			Name: name, DefaultVersion: 1, LastVersion: 1, Versions: []*storepb.PolicyVersion{{Number: 1, Document: text}},
+			Name: name, DefaultVersion: 1, LastVersion: 1,
+			Versions: []*storepb.PolicyVersion{{Number: 1, Document: text}},
 		}
 		set := &storepb.SetNamedPolicy{Name: name, Policy: p, Limit: 1000}
 		return &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}}

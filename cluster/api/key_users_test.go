@@ -65,7 +65,8 @@ func TestListKeyUsersAgreesWithRealCalls(t *testing.T) {
 
 	r := h.ok(t, "ListKeyUsers", params{"KeyId": "alias/pay"})
 	wantTexts(t, r, "KeyId", key)
-	wantTexts(t, r, "Users.User[].UserName", "all", "by-context", "by-key-policy", "by-tag", "denied", "system", "unless")
+	wantTexts(t, r, "Users.User[].UserName",
+		"all", "by-context", "by-key-policy", "by-tag", "denied", "system", "unless")
 	conditions := conditionsOf(t, r)
 	for _, u := range append(users, system) {
 		for _, action := range []string{"Encrypt", "Decrypt", "DescribeKey", "ListResourceTags"} {
@@ -79,7 +80,8 @@ func TestListKeyUsersAgreesWithRealCalls(t *testing.T) {
 			conditional := allowed[0] != allowed[1]
 			if listed != slices.Contains(allowed, true) || conditional != strings.Contains(condition, "Context:app") ||
 				conditional != (condition != "") {
-				t.Errorf("%s, %s: listed %v with condition %q, but allowed %v", u.user, action, listed, condition, allowed)
+				t.Errorf("%s, %s: listed %v with condition %q, but allowed %v",
+					u.user, action, listed, condition, allowed)
 			}
 		}
 	}

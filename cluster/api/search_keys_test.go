@@ -48,7 +48,8 @@ func (h *harness) addIncompletePeers(topic cluster.Topic, unknown ...string) (id
 func (h *harness) namedKey(t *testing.T, team string, aliases ...string) string {
 	t.Helper()
 	h.clock.advance(time.Second)
-	key := h.ok(t, "CreateKey", params{"Tags": `[{"TagKey":"team","TagValue":"` + team + `"}]`}).text("KeyMetadata.KeyId")
+	tags := `[{"TagKey":"team","TagValue":"` + team + `"}]`
+	key := h.ok(t, "CreateKey", params{"Tags": tags}).text("KeyMetadata.KeyId")
 	for _, alias := range aliases {
 		h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/" + alias})
 	}

@@ -11,9 +11,10 @@ var UsageCoverageFields = []ResponseField{
 	{
 		Path: "KnownSince",
 		Type: "timestamp",
-		Note: "usage data is complete from this time, except for unreachable nodes; empty if it has always been complete",
+		Note: "usage data is complete from this time, except for unreachable nodes; " +
+			"empty if it has always been complete",
 	},
-	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not respond, or whose build is too old to answer"},
+	{Path: "SilentNodes.NodeId[]", Type: "string", Note: "nodes that did not respond, or whose build is too old"},
 	{
 		Path: "UsesTruncated",
 		Type: "boolean",

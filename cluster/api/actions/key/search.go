@@ -40,7 +40,8 @@ var searchKeysAction = actions.Action{
 		{Name: "TagKey", Max: maxTagKeyChars},
 		{Name: "TagValue", Max: maxTagValueChars, Note: "needs TagKey; if empty, any value matches"},
 		{Name: "KeyState", Enum: []string{
-			store.Enabled.String(), store.Disabled.String(), store.PendingDeletion.String(), store.PendingImport.String(),
+			store.Enabled.String(), store.Disabled.String(),
+			store.PendingDeletion.String(), store.PendingImport.String(),
 		}},
 		pageNumberParam, pageSizeParam,
 	},

@@ -17,12 +17,17 @@ const maxShownAliases = 5
 
 var searchRowFields = []actions.ResponseField{
 	{Path: "Keys.Key[].KeyMetadata", Type: "object", Note: "as in DescribeKeys"},
-	{Path: "Keys.Key[].LastUsedDate", Type: "timestamp", Note: "empty if no use is known; requires " + permissionMetadata},
+	{
+		Path: "Keys.Key[].LastUsedDate",
+		Type: "timestamp",
+		Note: "empty if no use is known; requires " + permissionMetadata,
+	},
 	{Path: "Keys.Key[].NeverUsed", Type: "boolean", Note: "as in DescribeKeyUse"},
 	{
 		Path: "Keys.Key[].Aliases.AliasName[]",
 		Type: "string",
-		Note: "at most " + actions.Decimal(maxShownAliases) + ", those that match Text first; requires " + permissionAliases,
+		Note: "at most " + actions.Decimal(maxShownAliases) + ", those that match Text first; requires " +
+			permissionAliases,
 	},
 	{Path: "Keys.Key[].AliasCount", Type: "integer", Note: "0 without that permission"},
 	{Path: "Keys.Key[].Tags.Tag[].TagKey", Type: "string", Note: "requires " + permissionTags},

@@ -54,7 +54,7 @@ var describeUsersAction = actions.Action{
 		[]actions.ResponseField{{
 			Path: "SilentNodes.NodeId[]",
 			Type: "string",
-			Note: "nodes that did not respond, or whose build is too old to answer; they may know of a later use",
+			Note: "nodes that did not respond, or whose build is too old; they may know of a later use",
 		}},
 	),
 	Handle: handleDescribeUsers,
@@ -70,7 +70,7 @@ type describedUser struct {
 	withheld       actions.Withheld
 }
 
-// accessKeyUses is what the nodes know about the last use of some access keys.
+// accessKeyUses holds the merged reports of the nodes on the last use of some access keys.
 type accessKeyUses struct {
 	last        map[string]time.Time // by access key id
 	since       time.Time
