@@ -207,8 +207,15 @@ func (f *dataFlags) checkBatchOutput(input os.FileInfo, stdout io.Writer) error 
 		return clierr.UsageError("--out %s: --batch does not compress; pipe its output through %s", f.out, compression)
 	}
 	output, err := os.Stat(f.out)
-	if err == nil && input != nil && os.SameFile(input, output) {
+	switch {
+	case err != nil: // there is no file to lose, and writing reports any other problem
+	case input != nil && os.SameFile(input, output):
 		return clierr.UsageError("--out %s is the input, whose failed rows would be lost: write to another file", f.out)
+	case input == nil && output.Mode().IsRegular() && output.Size() > 0:
+		// A pipe hides its source, and a producer that dies looks like the end of the rows. So even a run without a
+		// failed row could lose data.
+		return clierr.UsageError("--out %s exists and may be the source of the piped rows, which could be lost: "+
+			"write to a new file, or read the rows with --in FILE", f.out)
 	}
 	return nil
 }
