@@ -67,7 +67,21 @@ func (r *PendingRecord) appendIdentity(b []byte, outcome string) []byte {
 	return append(append(b, r.Context.Canonical()...), r.SourceContext.Canonical()...)
 }
 
-// ResetItems forgets the items that were added so far.
+// MaxFailedBatchKeys limits the keys in the record of a batch action that fails as a whole. Any user can cause such a
+// record, so it has to stay small.
+const MaxFailedBatchKeys = 64
+
+// AddItemKeys adds the keys of an item to the batch's own record, which is written only if the batch fails as a whole.
+// It leaves out their versions, because such a batch returns no result.
+func (r *PendingRecord) AddItemKeys(item *PendingRecord) {
+	for _, use := range item.Keys {
+		if len(r.Keys) < MaxFailedBatchKeys {
+			r.AddKey(use.Key)
+		}
+	}
+}
+
+// ResetItems forgets the items that were added so far, but not their keys.
 func (r *PendingRecord) ResetItems() {
 	r.Items = nil
 	r.itemIndex = itemIndex{}

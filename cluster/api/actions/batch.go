@@ -9,6 +9,7 @@ import (
 	"time"
 	"unsafe"
 
+	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit/auditsearch"
@@ -140,6 +141,7 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 	b.Denial = nil
 	b.Response.List("Items", "Item")
 	item := b.item
+	var sealed error
 	for i := range b.items {
 		b.wipeItem()
 		item.Caller = b.Caller
@@ -149,6 +151,11 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 		item.batchView = v
 		item.Response.BeginItem(b.Response)
 		failure, err := b.runItem(ctx, i)
+		b.Record.AddItemKeys(item.Record)
+		if errors.Is(err, cluster.ErrSealed) { // the batch fails, but its record needs the keys of the other items too
+			sealed = err
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -161,7 +168,7 @@ func (b *batchRun) runItems(ctx context.Context, v *store.View) error {
 		}
 	}
 	b.Response.EndList()
-	return nil
+	return sealed
 }
 
 // runItem validates and handles item i. The first result fails only this item, and the second the whole call.
