@@ -1,6 +1,7 @@
 package batchrows
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -250,11 +251,12 @@ func (b *Run) write(rows []*row, out io.Writer) (err error) {
 			b.reportFailure(r)
 		}
 	}
-	if _, err := out.Write(text); err != nil {
-		return err
+	written, err := out.Write(text)
+	complete := bytes.Count(text[:written], []byte("\n")) // a disk that fills up takes only some of the rows
+	if complete > 0 {
+		b.lastLine = rows[complete-1].Line
 	}
-	b.lastLine = rows[len(rows)-1].Line
-	return nil
+	return err
 }
 
 // reportFailure counts a failed row, and prints its position and error.

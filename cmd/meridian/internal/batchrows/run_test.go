@@ -5,11 +5,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -203,5 +205,21 @@ func TestOnlyTheFirstFailuresAreListed(t *testing.T) {
 	}
 	if err := b.FailedRowsError(); clierr.ExitCode(err) != clierr.ExitFailedRows {
 		t.Errorf("got %v, want exit code 7", err)
+	}
+}
+
+// smallDisk is a writer with room for this many bytes in one write.
+type smallDisk int
+
+func (d smallDisk) Write(p []byte) (int, error) { return min(int(d), len(p)), syscall.ENOSPC }
+
+func TestLastLineIsTheLastCompleteRowOnAFullDisk(t *testing.T) {
+	const rowBytes = len(`{"id":0,"ciphertext":"AAAA"}` + "\n")
+	for room, want := range map[int]int64{rowBytes - 1: 0, 2 * rowBytes: 2, 3*rowBytes - 1: 2} {
+		b := newTestRun(echoRows, io.Discard)
+		err := b.stream(t.Context(), strings.NewReader(numberedRows(4, fieldPlaintext)), smallDisk(room))
+		if !errors.Is(err, syscall.ENOSPC) || b.LastLine() != want {
+			t.Errorf("room for %d bytes: last line %d (%v), want %d", room, b.LastLine(), err, want)
+		}
 	}
 }
