@@ -228,6 +228,7 @@ func TestAWSRejectsByNameWhatItCannotDo(t *testing.T) {
 		{"CreateKey", `{"MultiRegion":false,"BypassPolicyLockoutSafetyCheck":false,"Policy":null}`, "", "KeyMetadata"},
 		{"CreateKey", `{"KeySpec":"RSA_2048"}`, invalid, "KeyUsage"},
 		{"CreateKey", `{"Descripton":"a"}`, invalid, "Descripton"},
+		{"CreateKey", `{"Enabled":false}`, invalid, "Enabled"},
 		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":[ ]}`, "", "KeyMetadata"},
 		{"DescribeKey", `{"KeyId":"KEY","GrantTokens":["a"]}`, unsupported, "GrantTokens"},
 		{"DescribeKey", `{"KeyId":"KEY","KeyId":"PAIR"}`, malformed, "twice"},

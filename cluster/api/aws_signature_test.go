@@ -12,6 +12,7 @@ import (
 func TestAWSAuthentication(t *testing.T) {
 	const invalid, incomplete = "InvalidSignatureException", "IncompleteSignatureException"
 	h := newHarness(t, Limits{})
+	today := h.clock.now().Format("/20060102/")
 	header := func(name, value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header.Set(name, value) }
 	}
@@ -44,8 +45,15 @@ func TestAWSAuthentication(t *testing.T) {
 			afterSigning: func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("{ }")) },
 			want:         invalid,
 		},
+		"changed body with the old hash in a header": {
+			beforeSigning: header("X-Amz-Content-Sha256", hexSHA256("{}")),
+			afterSigning:  func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("{ }")) },
+			want:          invalid,
+		},
 		"unsigned operation": {afterSigning: replace(";x-amz-target", ""), want: incomplete},
 		"unsigned host":      {afterSigning: replace(";host", ""), want: incomplete},
+		"unsigned date":      {afterSigning: replace(";x-amz-date", ""), want: incomplete},
+		"another day":        {afterSigning: replace(today, "/20200101/"), want: incomplete},
 		"another service":    {afterSigning: replace("/kms/", "/sts/"), want: incomplete},
 		"another algorithm":  {afterSigning: replace("HMAC", "ECDSA-P256"), want: incomplete},
 		"unknown access key": {afterSigning: replace(testAccessKey, "nobody"), want: "UnrecognizedClientException"},

@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"meridian/cluster"
@@ -70,6 +71,48 @@ func TestRecordOfAFailedBatchHasLimitedKeys(t *testing.T) {
 		records := auditRecordsOf(t, h.server, r)
 		if len(records) != 1 || len(records[0].Keys) != audit.MaxFailedBatchKeys {
 			t.Errorf("%d keys: records %+v", count, records)
+		}
+	}
+}
+
+func TestBatchItemsThatDifferInOneDetailGetSeparateRecords(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	blob := h.encrypt(t, key, "hello")
+	for detail, items := range map[string][]params{
+		"key":            {{}, {"DestinationKeyId": h.newKey(t)}},
+		"context":        {{"DestinationEncryptionContext.a": "1"}, {"DestinationEncryptionContext.a": "2"}},
+		"source context": {{"SourceEncryptionContext.a": "1"}, {"SourceEncryptionContext.a": "2"}},
+		"outcome":        {{"DestinationKeyId": ""}, {"Misspelled": "1"}},
+	} {
+		r := h.ok(t, "BatchReEncrypt",
+			params{"CiphertextBlob": blob, "DestinationKeyId": key, "Items": jsonArray(t, items...)})
+		records := auditRecordsOf(t, h.server, r)
+		if len(records) != len(items) {
+			t.Errorf("items with another %s: records %+v", detail, records)
+		}
+	}
+	r := h.ok(t, "BatchGenerateDataKey",
+		params{"Items": jsonArray(t, params{"KeyId": key}, params{"KeyId": h.newKey(t)})})
+	records := auditRecordsOf(t, h.server, r)
+	if len(records) != 2 {
+		t.Errorf("items with one key each: records %+v", records)
+	}
+}
+
+func TestBatchAndAWSCallsReturnNoPlaintextWithoutARecord(t *testing.T) {
+	h := newHarness(t, Limits{})
+	blob := h.encrypt(t, h.newKey(t), "hello")
+	if err := h.server.cfg.Audit.Abort(); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range []reply{
+		h.fails(t, protocol.CodeServiceUnavailableTemporary, "BatchDecrypt",
+			params{"CiphertextBlob": blob, "Items": emptyItems(2)}),
+		h.failsAWS(t, "KMSInternalException", "Decrypt", fields{"CiphertextBlob": blob}),
+	} {
+		if !strings.Contains(r.raw, "cannot write the audit log") || strings.Contains(r.raw, b64("hello")) {
+			t.Error(r.raw)
 		}
 	}
 }

@@ -261,6 +261,18 @@ func TestBatchOnAStaleViewIsRepeatedWhole(t *testing.T) {
 	}
 }
 
+func TestBatchFailsWholeIfItsAccessKeyIsDeactivatedMeanwhile(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t, allow("kms:*", "*"))
+	p := params{"KeyId": h.newKey(t), "Items": emptyItems(2)}
+	u.ok(t, "BatchGenerateDataKey", p)
+	h.again = func() {
+		h.again = nil
+		h.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
+	}
+	u.fails(t, protocol.CodeForbiddenAccessKey, "BatchGenerateDataKey", p)
+}
+
 func TestBatchReEncryptsFromKeyPairs(t *testing.T) {
 	h := newHarness(t, Limits{})
 	pair := h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
