@@ -3,25 +3,41 @@ package api
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"meridian/store/storepb"
 )
 
-// BenchmarkSearchKeys measures one page as a user, whose policies are evaluated, in regions of two sizes.
+// BenchmarkSearchKeys compares the CPU time of a page at 10,000 keys with that at 1,000. The caller is a user, so its
+// policies are evaluated.
 func BenchmarkSearchKeys(b *testing.B) {
-	for _, keys := range []int{1000, 10_000} {
+	sizes := [2]int{1000, 10_000}
+	var viewers [2]*harness
+	for i, keys := range sizes {
 		h := newHarness(b, Limits{})
 		h.addKeys(b, keys)
-		viewer := h.newViewer(b)
-		for _, query := range []params{
-			{"PageNumber": "1"}, {"PageNumber": fmt.Sprint(keys / 25)}, {"Text": "key-999"}, {"TagKey": "team"},
-		} {
-			b.Run(fmt.Sprint(keys, " keys/", query), func(b *testing.B) {
-				for b.Loop() {
-					viewer.ok(b, "SearchKeys", with(query, "PageSize", "25"))
+		viewers[i] = h.newViewer(b)
+	}
+	for name, query := range map[string]func(keys int) params{
+		"first page":     func(int) params { return nil },
+		"last page":      func(keys int) params { return params{"PageNumber": fmt.Sprint(keys / 25)} },
+		"no match":       func(int) params { return params{"Text": "absent"} },
+		"all keys match": func(int) params { return params{"TagKey": "team"} },
+	} {
+		b.Run(name, func(b *testing.B) {
+			var spent [2]time.Duration
+			for b.Loop() {
+				for i, viewer := range viewers {
+					start := cpuTime(b, unix.CLOCK_PROCESS_CPUTIME_ID)
+					viewer.ok(b, "SearchKeys", with(query(sizes[i]), "PageSize", "25"))
+					spent[i] += cpuTime(b, unix.CLOCK_PROCESS_CPUTIME_ID) - start
 				}
-			})
-		}
+			}
+			b.ReportMetric(float64(spent[1].Microseconds())/float64(b.N), "cpu-µs/large-page")
+			b.ReportMetric(float64(spent[1])/float64(spent[0]), "large/small")
+		})
 	}
 }
 

@@ -57,6 +57,9 @@ func TestIncompleteResponseCountsAsUnreachable(t *testing.T) {
 
 // The region's QueryPeers fails the test if a response does not fit into a message.
 func TestDaysOfTheMostPrincipalsFitIntoAMessage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("62,000 counters are slow under the race detector")
+	}
 	const calls = 999_999
 	r := newRegion(t, 1)
 	for i := range MaxRows + 1 {
