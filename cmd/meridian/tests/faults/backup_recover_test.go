@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"meridian/cluster"
@@ -102,6 +103,7 @@ func recoverBehindPartition(r *run) {
 	next, n := r.split(survivor)
 	next.comesBack(n, recovery, all)
 	survivor.proc = n.proc
+	r.readSplitCounters(next, n)
 	term := r.statusOf(n).Term
 	defer next.load.end()
 	next.load.begin(sizes{writers: 1, readers: 1, crypto: 1, trials: 1})
@@ -120,6 +122,22 @@ func recoverBehindPartition(r *run) {
 	r.must(same("term", r.statusOf(n).Term, term))
 	next.readAll(next.load.history)
 	r.number("requests to the new region", "%d", next.judge(scenario{}, 0).Requests)
+}
+
+// readSplitCounters reads the old region's counters at the recovered node n. Recovery commits the end of that node's
+// log, which the old region may have dropped, and the node's audit log then rightly records those writes as done.
+func (r *run) readSplitCounters(next *run, n *node) {
+	counters := map[string]int64{}
+	for _, o := range r.load.history.all() {
+		if o.Action == "UpdateKeyDescription" && o.Node == n.id && o.Outcome == unknown && o.Value != 0 {
+			counters[o.Object] = 0
+		}
+	}
+	for key := range counters {
+		description := next.ask(n, "DescribeKey", map[string]string{"KeyId": key}).KeyMetadata.Description
+		counters[key], _ = strconv.ParseInt(description, 10, 64) // A counter that was never written is empty, and 0.
+	}
+	r.splitCounters = map[string]map[string]int64{n.id: counters}
 }
 
 // split returns a run of its own for a recovered node, at a port that the clients of the old region do not call.

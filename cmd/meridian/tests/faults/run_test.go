@@ -58,10 +58,12 @@ type run struct {
 	rounds  int
 
 	// Of the audit trails.
-	gaps               []gap
-	deeds              []deed
-	syncsAlways        string // a member
-	missing, recovered int    // requests that lie in gaps; writes without an answer that a start has found done
+	gaps        []gap
+	deeds       []deed
+	syncsAlways string // a member
+	// splitCounters has, by node, the counters in the region that the node was recovered to.
+	splitCounters      map[string]map[string]int64
+	missing, recovered int // requests that lie in gaps; writes without an answer that a start has found done
 }
 
 // breakage is a time in which nodes were broken, nil for links.

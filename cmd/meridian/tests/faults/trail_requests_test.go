@@ -30,6 +30,10 @@ func (r *run) judgeRequests(t *trails, ops []op, gaps []gap) {
 	var found, missing, recovered, wrong int
 	for _, o := range ops {
 		lines, err := t.requests[o.Request], error(nil)
+		counters := counters
+		if own, isSplit := r.splitCounters[o.Node]; isSplit {
+			counters = own
+		}
 		switch {
 		case o.Request != "" && len(lines) == 0 && o.mayLackLine():
 			continue
