@@ -97,7 +97,7 @@ func (n *schemaNode) addFields(t reflect.Type) {
 		case f.Anonymous:
 			n.addFields(f.Type)
 			continue
-		case !f.IsExported() || name == "":
+		case !f.IsExported() || name == "" || name == "-":
 			continue
 		}
 		n.Properties[name] = schemaOf(f.Type)
