@@ -31,7 +31,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		text := apiErrorText(apiErr, node, keySource, now)
 		switch {
 		case apiErr.RequestID == "":
-		case lacksPermission(apiErr), apiErr.Code == protocol.CodeForbiddenAccessKey:
+		case IsPermissionCode(apiErr.Code), apiErr.Code == protocol.CodeForbiddenAccessKey:
 			text += ". A user who can read policies can see why: meridian explain " + apiErr.RequestID
 		default:
 			text += " (request " + apiErr.RequestID + ")"
@@ -103,7 +103,7 @@ func apiErrorExitCode(e *client.Error) int {
 // IsPermissionDenied reports whether a call failed because the caller lacks a permission.
 func IsPermissionDenied(err error) bool {
 	apiErr, ok := errors.AsType[*client.Error](err)
-	return ok && lacksPermission(apiErr)
+	return ok && IsPermissionCode(apiErr.Code)
 }
 
 // ErrorReason returns the reason in the details of an API error, or "" if there is none.
@@ -120,11 +120,11 @@ func isUnknownAction(err error) bool {
 	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
 }
 
-// lacksPermission reports whether e has the code for a missing permission in KMS, in a KMS dry run, or in RAM.
-func lacksPermission(e *client.Error) bool {
-	return e.Code == protocol.CodeForbiddenNoPermission ||
-		e.Code == protocol.CodeAccessDeniedError ||
-		e.Code == protocol.CodeNoPermission
+// IsPermissionCode reports whether an error code is that for a missing permission in KMS, in a KMS dry run, or in RAM.
+func IsPermissionCode(code string) bool {
+	return code == protocol.CodeForbiddenNoPermission ||
+		code == protocol.CodeAccessDeniedError ||
+		code == protocol.CodeNoPermission
 }
 
 // isCiphertextRejected reports whether the server rejected the ciphertext of a request.
@@ -137,7 +137,7 @@ func IsAsymmetricDecryptFailure(e *client.Error) bool {
 
 // apiErrorText returns the message for an error response, with advice where there is any, and without the request id.
 func apiErrorText(e *client.Error, node, keySource string, now time.Time) string {
-	if lacksPermission(e) {
+	if IsPermissionCode(e.Code) {
 		return "Denied: " + PlainMessage(e)
 	}
 	switch e.Code {

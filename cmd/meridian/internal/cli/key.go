@@ -79,7 +79,7 @@ func (m KeyMetadata) View(r client.Response) Key {
 func (k Key) Write(w io.Writer) {
 	rotation := k.Rotation
 	if k.RotationInterval != "" {
-		rotation += " every " + formatInterval(k.RotationInterval)
+		rotation += " every " + FormatInterval(k.RotationInterval)
 	}
 	var used, gaps string
 	if k.Use != nil {
@@ -120,9 +120,9 @@ func (k Key) protectionText() string {
 	return "protected"
 }
 
-// formatInterval converts an interval such as "604800s" to "7d". It returns the interval unchanged unless it is a whole
+// FormatInterval converts an interval such as "604800s" to "7d". It returns the interval unchanged unless it is a whole
 // number of days.
-func formatInterval(interval string) string {
+func FormatInterval(interval string) string {
 	const day = 24 * 60 * 60
 	seconds, err := strconv.ParseInt(strings.TrimSuffix(interval, "s"), 10, 64)
 	if err != nil || seconds%day != 0 {

@@ -96,6 +96,15 @@ type KeyUsage struct {
 	Patterns       []string       `json:"policies_by_pattern,omitempty"` // policies that match it by a wildcard
 	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
 	UsageCoverage
+
+	Days []DailyCalls `json:"-"` // set only by KeyUsageByDay, and nil if the node is too old to report it
+}
+
+// DailyCalls counts the calls of a principal on one day.
+type DailyCalls struct {
+	Date      string // in UTC, such as 2026-12-25
+	Principal string // empty for the sum of all principals that the response does not name
+	Calls     int64
 }
 
 // Caller is a principal that has used a key.
@@ -105,6 +114,15 @@ type Caller struct {
 	LastUsedDate string `json:"last_used"`
 }
 
+// CallerName shortens a principal's ARN to the name that an audit search accepts.
+func CallerName(principal string) string {
+	name := principal[strings.LastIndexByte(principal, ':')+1:]
+	if name == "user/root" || name == "user/meridian" { // the bare names mean root and the region itself
+		return name
+	}
+	return strings.TrimPrefix(name, "user/")
+}
+
 // VersionUsage says when a key version was last used.
 type VersionUsage struct {
 	ID     string `json:"key_version_id"`
@@ -112,9 +130,30 @@ type VersionUsage struct {
 	LastUse
 }
 
+// NewKeyUsage returns the usage of a key with only its last use and the uses that may be missing.
+func NewKeyUsage(k Key, last LastUse, coverage UsageCoverageResponse) *KeyUsage {
+	u := &KeyUsage{LastUse: last, UsageCoverage: coverage.View(k.Created)}
+	if u.Never { // a gap in the second of the key's creation must have preceded the creation
+		u.KnownSince = ""
+	}
+	if r := k.MultiRegion; r != nil {
+		u.OtherRegions = slices.DeleteFunc(slices.Clone(r.Regions), func(region string) bool { return region == k.Region })
+	}
+	return u
+}
+
 // KeyUsage fetches a key's usage, which the region collects from all of its nodes. A request that fails or exceeds
 // PreviewTimeout is reported in the result's Unknown field. The error is non-nil only if ctx is done.
 func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyUsage, error) {
+	return s.fetchKeyUsage(ctx, k, map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)})
+}
+
+// KeyUsageByDay is like KeyUsage with policies, and also fetches the calls of each day.
+func (s *Session) KeyUsageByDay(ctx context.Context, k Key) (*KeyUsage, error) {
+	return s.fetchKeyUsage(ctx, k, map[string]string{"KeyId": k.ID, "WithPolicies": "true", "WithDays": "true"})
+}
+
+func (s *Session) fetchKeyUsage(ctx context.Context, k Key, params map[string]string) (*KeyUsage, error) {
 	var resp struct {
 		LastUsedDate string
 		NeverUsed    bool
@@ -141,27 +180,19 @@ func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyU
 			}
 		}
 		Withheld struct{ Permission []string }
+		Days     struct{ Day []DailyCalls }
 		UsageCoverageResponse
 	}
 	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
-	params := map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}
 	if _, err := s.CallMeridian(previewCtx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
 		return &KeyUsage{Unknown: PreviewErrorText(err)}, ctx.Err()
 	}
-	u := &KeyUsage{
-		LastUse:        LastUse{resp.LastUsedDate, resp.NeverUsed},
-		Calls:          resp.Calls,
-		KeyPolicyUsers: resp.KeyPolicyUsers.UserName,
-		Withheld:       resp.Withheld.Permission,
-		UsageCoverage:  resp.View(k.Created),
-	}
-	if u.Never { // a gap in the second of the key's creation must have preceded the creation
-		u.KnownSince = ""
-	}
-	if r := k.MultiRegion; r != nil {
-		u.OtherRegions = slices.DeleteFunc(slices.Clone(r.Regions), func(region string) bool { return region == k.Region })
-	}
+	u := NewKeyUsage(k, LastUse{resp.LastUsedDate, resp.NeverUsed}, resp.UsageCoverageResponse)
+	u.Calls = resp.Calls
+	u.KeyPolicyUsers = resp.KeyPolicyUsers.UserName
+	u.Withheld = resp.Withheld.Permission
+	u.Days = resp.Days.Day
 	for _, c := range resp.Callers.Caller {
 		u.Callers = append(u.Callers, Caller(c))
 	}
@@ -192,7 +223,7 @@ func (u *KeyUsage) FormatLastUse(last LastUse) string {
 	case u.Unknown != "":
 		return "unknown: " + u.Unknown
 	case last.LastUsed != "":
-		return formatAgo(last.LastUsed)
+		return FormatAgo(last.LastUsed)
 	case last.Never && len(u.OtherRegions) > 0:
 		return "never in this region"
 	case last.Never:
@@ -219,9 +250,9 @@ func (u *KeyUsage) FormatVersionUse(id string) string {
 	return text
 }
 
-// formatAgo converts an RFC 3339 time to a relative one, such as "5 min ago". It returns an invalid or future time
+// FormatAgo converts an RFC 3339 time to a relative one, such as "5 min ago". It returns an invalid or future time
 // unchanged.
-func formatAgo(at string) string {
+func FormatAgo(at string) string {
 	t, err := time.Parse(time.RFC3339, at)
 	switch d := time.Since(t); {
 	case err != nil, d < 0:
@@ -239,7 +270,7 @@ func formatAgo(at string) string {
 
 // formatCalls describes a number of calls and the time of the last one.
 func formatCalls(n int64, last string) string {
-	return cliout.FormatCount(uint64(n), "call", "calls") + ", most recently " + formatAgo(last)
+	return cliout.FormatCount(uint64(n), "call", "calls") + ", most recently " + FormatAgo(last)
 }
 
 // previewFields returns the usage as label and value pairs for a preview.

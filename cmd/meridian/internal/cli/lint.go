@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,14 +77,27 @@ func (f *LintFlags) ApplyStrict(s *Session, findings int, incomplete error) erro
 // that lookup together with the error. It skips a document that does not parse: the region rejects that. Under
 // --explain-api it checks nothing.
 func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (findings []PolicyFinding, incomplete error) {
+	return s.LintWithin(ctx, documents, math.MaxInt)
+}
+
+// LintWithin is like Lint, but looks up at most maxLookups keys and users. Beyond that the check is incomplete.
+func (s *Session) LintWithin(
+	ctx context.Context, documents []PolicyDocument, maxLookups int,
+) (findings []PolicyFinding, incomplete error) {
 	if s.Explain || len(documents) == 0 {
 		return nil, nil
 	}
+	lookups := 0
 	// exists caches a lookup. A name counts as existing unless the region says otherwise.
 	exists := func(lookUp func(name string) error) func(string) bool {
 		found := map[string]bool{}
 		return func(name string) bool {
 			if _, known := found[name]; !known {
+				if lookups == maxLookups {
+					incomplete = cmp.Or(incomplete, fmt.Errorf("there are more than %d to look up", maxLookups))
+					return true
+				}
+				lookups++
 				err := lookUp(name)
 				found[name] = clierr.ExitCode(err) != clierr.ExitNotFound && clierr.ExitCode(err) != clierr.ExitUsage
 				if found[name] {

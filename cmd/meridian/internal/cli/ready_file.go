@@ -54,6 +54,16 @@ type ReadyRegion struct {
 	TransportKey string `json:"transport_key,omitempty" yaml:"transport_key"`
 }
 
+// OpsURLs returns the URLs of the ops listeners that the region's description lists.
+func (r *ReadyRegion) OpsURLs() (urls []string) {
+	for _, n := range r.Nodes {
+		if n.Ops != "" {
+			urls = append(urls, n.Ops)
+		}
+	}
+	return urls
+}
+
 // ReadyNode is one server process of a ReadyRegion.
 type ReadyNode struct {
 	ID       string `json:"id"`

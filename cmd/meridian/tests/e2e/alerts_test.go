@@ -44,7 +44,7 @@ func readAlerts(t *testing.T) (rules []alertRule) {
 }
 
 // Each alert says what is wrong, how urgent that is, and which page helps; and
-// each page belongs to some alert.
+// each page belongs to some alert, or to a problem that `meridian status` reports.
 func TestAlertsHaveRunbooks(t *testing.T) {
 	const pages = "docs/runbooks"
 	used := map[string]bool{}
@@ -67,6 +67,17 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 			t.Errorf("%s: %v", r.Alert, err)
 		}
 	}
+	source, err := os.ReadFile("../../internal/regionstatus/runbooks.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, constant := range regexp.MustCompile(`Runbook = "(.+)"`).FindAllSubmatch(source, -1) {
+		page := filepath.Join(pages, string(constant[1])+".md")
+		used[page] = true
+		if _, err := os.Stat(filepath.Join("../../../..", page)); err != nil {
+			t.Errorf("a runbook of meridian status: %v", err)
+		}
+	}
 	files, err := filepath.Glob("../../../../" + pages + "/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +85,7 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#]+)\)`)
 	for _, file := range files {
 		if page := filepath.Join(pages, filepath.Base(file)); !used[page] {
-			t.Errorf("%s belongs to no alert", page)
+			t.Errorf("%s belongs to no alert and no problem of meridian status", page)
 		}
 		text, err := os.ReadFile(file)
 		if err != nil {

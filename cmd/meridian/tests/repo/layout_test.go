@@ -27,6 +27,7 @@ var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "stor
 var clients = []string{
 	"cluster/api/client", "cluster/migrate/...", "cmd/meridian/internal/cli", "cmd/meridian/internal/batchrows",
 	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
+	"cmd/meridian/internal/auditclient", "cmd/meridian/internal/keyinfo", "cmd/meridian/internal/ramclient",
 }
 
 // importRules says which packages must not depend on which others, directly or through packages of the project. The

@@ -1,6 +1,6 @@
 // Package audit implements `meridian audit`, the commands that read and verify the audit log.
 //
-// `search` (searchRun) and `tail` (tailRun) page through the API action SearchAuditTrail with a searchPager. The server
+// `search` (searchRun) and `tail` (tailRun) page through the API action SearchAuditTrail with a Pager. The server
 // merges the logs of all members. `checkpoint` fetches signed checkpoints for the auditor to keep, and `verify` checks
 // copies of the log files against them without a server.
 //

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -76,11 +77,11 @@ Requires meridian:GetAuditCheckpoints, which the policy MeridianAuditAccess gran
 		for _, node := range view.UnreachableNodes {
 			isFromNode := func(c auditlog.Checkpoint) bool { return auditlog.NodeOf(c.Stream.Chain) == node }
 			if i := slices.IndexFunc(all, isFromNode); i < 0 {
-				s.Warn("There is %s, and the other nodes hold no checkpoint for it.", unreachableText([]string{node}))
+				s.Warn("There is %s, and the other nodes hold no checkpoint for it.", auditclient.UnreachableText([]string{node}))
 			} else {
 				s.Warn(
 					"There is %s: using its latest checkpoints that the other nodes hold, from %s.",
-					unreachableText([]string{node}), cliout.FormatTime(all[i].Time),
+					auditclient.UnreachableText([]string{node}), cliout.FormatTime(all[i].Time),
 				)
 			}
 		}

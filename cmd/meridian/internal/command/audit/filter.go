@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -87,7 +87,7 @@ func addTimeParam(p *cliout.Printer, params map[string]string, name, text string
 	if text == "" {
 		return nil
 	}
-	t, ok := parseTime(text, time.Now())
+	t, ok := auditclient.ParseTime(text, time.Now())
 	if !ok {
 		return clierr.UsageError(
 			"--%s %q: expected an age, such as 90m, 24h or 30d, or a time in 1970 or later, such as 2026-12-25 or "+
@@ -120,21 +120,4 @@ func timeCaveat(name, text string, t, now time.Time) string {
 		)
 	}
 	return strings.Join(caveats, ", and ")
-}
-
-// parseTime parses a duration before now (90m, 30d) or an absolute time. A time without a zone is in UTC, like the
-// audit records. ok is false if text is malformed or outside the years 1970 to 9999.
-func parseTime(text string, now time.Time) (t time.Time, ok bool) {
-	days, daysErr := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16)
-	if daysErr == nil && strings.HasSuffix(text, "d") {
-		t = now.UTC().AddDate(0, 0, -int(days))
-	} else if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		t = now.Add(-ago)
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
-			t = at
-		}
-	}
-	return t, t.Unix() >= 0 && t.UTC().Year() <= 9999
 }

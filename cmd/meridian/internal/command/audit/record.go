@@ -1,59 +1,10 @@
 package audit
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"maps"
-	"net"
-	"slices"
-	"strings"
-	"time"
 
 	"meridian/cluster/audit/auditlog"
-	"meridian/cmd/meridian/internal/cli/cliout"
 )
-
-// auditRecord is one line of the audit log. The fields are those of a request record; they serve the table and the JSON
-// schema. JSON output is the original line, with all fields that it has.
-type auditRecord struct {
-	Line          string            `json:"line"`
-	Time          string            `json:"time"`
-	Node          string            `json:"node"`
-	Event         string            `json:"event"`
-	Request       string            `json:"request,omitempty"`
-	Action        string            `json:"action,omitempty"`
-	Who           string            `json:"who,omitempty"`
-	AccessKey     string            `json:"access_key,omitempty"`
-	From          string            `json:"from,omitempty"`
-	Key           string            `json:"key,omitempty"`
-	Version       string            `json:"version,omitempty"`
-	Keys          []batchKeyUse     `json:"keys,omitempty"`
-	Alias         string            `json:"alias,omitempty"`
-	Made          string            `json:"made,omitempty"`
-	SourceContext map[string]string `json:"source_context,omitempty"`
-	Context       map[string]string `json:"context,omitempty"`
-	Params        map[string]string `json:"params,omitempty"`
-	Reason        string            `json:"reason,omitempty"`
-	Command       string            `json:"command,omitempty"`
-	Change        string            `json:"change,omitempty"`
-	Items         uint64            `json:"items,omitempty"` // how many items of a batch action the record stands for
-	Outcome       string            `json:"outcome,omitempty"`
-	Micros        uint64            `json:"micros,omitempty"`
-
-	raw string // the line as the server sent it
-}
-
-// batchKeyUse counts the rows that a batch request processed with one key version.
-type batchKeyUse struct {
-	Key          string `json:"key"`
-	Version      string `json:"version,omitempty"`
-	Rows         uint64 `json:"rows,omitempty"`
-	RejectedRows uint64 `json:"refused,omitempty"`
-}
-
-// MarshalJSON returns the record exactly as the server sent it.
-func (l auditRecord) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
 
 // parseLogLine parses the fields that every audit record has, and checks that the line arrived as it was written.
 func parseLogLine(text string) (auditlog.Record, error) {
@@ -62,90 +13,4 @@ func parseLogLine(text string) (auditlog.Record, error) {
 		return l, fmt.Errorf("cannot parse the response: %w", err)
 	}
 	return l, nil
-}
-
-// parseRecord decodes a line for display. Unlike parseLogLine, it checks only that the line is JSON of the right form.
-func parseRecord(text string) (auditRecord, error) {
-	l := auditRecord{raw: text}
-	if err := json.Unmarshal([]byte(text), &l); err != nil {
-		return l, fmt.Errorf("cannot parse the response: %w", err)
-	}
-	return l, nil
-}
-
-// row returns the record's table cells: time, caller, source, action, key, outcome, request id and details. An event of
-// the log itself shows its node as the caller and its name as the action.
-func (l *auditRecord) row() []string {
-	when := strings.Replace(l.Time[:min(len(l.Time), len(time.DateTime))], "T", " ", 1)
-	if l.Request == "" { // an event of the log itself, such as a checkpoint
-		return []string{when, l.Node, "-", "(" + l.Event + ")", "-", "-", "-", l.Line}
-	}
-	host, _, _ := net.SplitHostPort(l.From) // empty for the region's own actions
-	return []string{
-		when,
-		l.callerText(),
-		cmp.Or(host, l.Node),
-		cmp.Or(l.Action, "-"),
-		l.keyText(),
-		cmp.Or(l.Outcome, l.Event),
-		l.Request,
-		l.detailsText(),
-	}
-}
-
-// callerText returns the caller's name in the form that --user accepts. For an unauthenticated request it returns the
-// access key id that the request claimed, with a question mark.
-func (l *auditRecord) callerText() string {
-	if l.Who == "" {
-		return "(" + cmp.Or(l.AccessKey, "unknown") + "?)"
-	}
-	who := l.Who[strings.LastIndexByte(l.Who, ':')+1:]
-	if who == "user/root" || who == "user/meridian" { // the bare names mean root and the region itself
-		return who
-	}
-	return strings.TrimPrefix(who, "user/")
-}
-
-// keyText returns the alias or id of the request's key, or the number of keys if it used several.
-func (l *auditRecord) keyText() string {
-	keys := map[string]bool{}
-	for _, use := range l.Keys {
-		keys[use.Key] = true
-	}
-	if len(keys) > 1 {
-		return cliout.FormatCount(uint64(len(keys)), "key", "keys")
-	} else if len(keys) == 1 {
-		return cmp.Or(l.Alias, l.Keys[0].Key)
-	}
-	return cmp.Or(l.Alias, l.Key, "-")
-}
-
-// detailsText returns the DETAILS column: item and row counts, parameters, the created resource, the names in the
-// encryption context, and the reason.
-func (l *auditRecord) detailsText() string {
-	var parts []string
-	if l.Items > 0 {
-		parts = append(parts, fmt.Sprintf("items=%d", l.Items))
-	}
-	var rows, rejected uint64
-	for _, use := range l.Keys {
-		rows += use.Rows
-		rejected += use.RejectedRows
-	}
-	if rows+rejected > 0 {
-		parts = append(parts, fmt.Sprintf("rows=%d refused=%d", rows, rejected))
-	}
-	for _, name := range slices.Sorted(maps.Keys(l.Params)) {
-		parts = append(parts, name+"="+l.Params[name])
-	}
-	if l.Made != "" {
-		parts = append(parts, "made="+l.Made)
-	}
-	if len(l.Context) > 0 {
-		parts = append(parts, "context="+strings.Join(slices.Sorted(maps.Keys(l.Context)), ","))
-	}
-	if l.Reason != "" {
-		parts = append(parts, `reason="`+l.Reason+`"`)
-	}
-	return strings.Join(parts, " ")
 }

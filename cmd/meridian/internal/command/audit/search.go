@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
@@ -21,10 +22,10 @@ const defaultLimit = 1000
 
 // searchView is the result of `meridian audit search`.
 type searchView struct {
-	Lines            []auditRecord `json:"lines"`
-	More             bool          `json:"more"` // --limit cut the result short
-	UnreachableNodes []string      `json:"silent_nodes,omitempty"`
-	Gaps             []auditGap    `json:"gaps,omitempty"`
+	Lines            []auditclient.Record `json:"lines"`
+	More             bool                 `json:"more"` // --limit cut the result short
+	UnreachableNodes []string             `json:"silent_nodes,omitempty"`
+	Gaps             []auditclient.Gap    `json:"gaps,omitempty"`
 	// SampledCallers are callers for whom some rejected requests were only counted, not recorded.
 	SampledCallers []string `json:"sampled_callers,omitempty"`
 	cli.ResponseInfo
@@ -76,10 +77,10 @@ because they were evicted or belonged to a removed node.`,
 		search := &searchRun{
 			Session:       s,
 			limit:         limit,
-			view:          searchView{Lines: []auditRecord{}},
+			view:          searchView{Lines: []auditclient.Record{}},
 			pendingWrites: map[string]int{},
 		}
-		if err := search.fetchAll(ctx, newSearchPager(s, params)); err != nil {
+		if err := search.fetchAll(ctx, auditclient.NewPager(s, params)); err != nil {
 			return err
 		}
 		return search.finish()
@@ -101,22 +102,22 @@ type searchRun struct {
 	count         int // records accepted so far
 	view          searchView
 	pendingWrites map[string]int // request id of a begun write -> its index in view.Lines
-	firstPage     *searchPage
+	firstPage     *auditclient.Page
 	nextTime      string // the time of the first record beyond the limit
 }
 
 // fetchAll reads pages until the search ends or exceeds the limit. It prints jsonl output immediately, and collects the
 // records for other formats.
-func (s *searchRun) fetchAll(ctx context.Context, pager *searchPager) error {
+func (s *searchRun) fetchAll(ctx context.Context, pager *auditclient.Pager) error {
 	for more := true; more && !s.view.More; {
-		p, err := pager.next(ctx)
+		p, err := pager.Next(ctx)
 		if err != nil {
 			return err
 		}
 		more = p.More
 		// Only the last page's list matters: a node that was unreachable earlier has caught up since.
 		s.view.UnreachableNodes = p.SilentNodes.NodeId
-		s.view.ResponseInfo = p.origin
+		s.view.ResponseInfo = p.Origin
 		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
 		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
 		slices.Sort(s.view.SampledCallers)
@@ -143,7 +144,7 @@ func (s *searchRun) countTowardLimit(text string) (bool, error) {
 	if s.view.More {
 		return false, nil
 	}
-	l, err := parseRecord(text)
+	l, err := auditclient.ParseRecord(text)
 	s.view.More = true
 	s.nextTime = l.Time
 	return false, err
@@ -167,7 +168,7 @@ func (s *searchRun) streamRecords(texts []string) error {
 // replaces the write's "begun" record but keeps its time, so that each request has one row.
 func (s *searchRun) collectRecords(texts []string) error {
 	for _, text := range texts {
-		l, err := parseRecord(text)
+		l, err := auditclient.ParseRecord(text)
 		if err != nil {
 			return err
 		}
@@ -215,24 +216,13 @@ func (s *searchRun) warnAboutMissingRecords() {
 			strings.Join(callers, ", "),
 		)
 	}
-	if s.firstPage.Warning != "" {
-		s.Warn("%s", s.firstPage.Warning)
-	}
-	if s.firstPage.RestoreDate != "" {
-		s.Warn(
-			"The region was restored or recovered at %s. Earlier records are found only on hosts that kept their disks.",
-			s.firstPage.RestoreDate,
-		)
-	}
-	if unknown := s.firstPage.UnknownCallers; unknown != nil && len(unknown.Who) > 0 && s.count == 0 {
-		s.Warn(
-			"The region has no user or access key %s now. Names are case-sensitive.", strings.Join(unknown.Who, ", "),
-		)
+	for _, text := range s.firstPage.Caveats(s.count == 0) {
+		s.Warn("%s", text)
 	}
 }
 
-func hasCorruptGap(gaps []auditGap) bool {
-	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == auditsearch.GapCorrupt })
+func hasCorruptGap(gaps []auditclient.Gap) bool {
+	return slices.ContainsFunc(gaps, func(g auditclient.Gap) bool { return g.Why == auditsearch.GapCorrupt })
 }
 
 // incompleteResultError returns an error, with the matching exit code, if nodes were unreachable or records are
@@ -240,7 +230,8 @@ func hasCorruptGap(gaps []auditGap) bool {
 func incompleteResultError(unreachable []string, corrupt bool) error {
 	switch {
 	case len(unreachable) > 0:
-		return clierr.Fail(clierr.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
+		return clierr.Fail(clierr.ExitUnavailable, errors.New(
+			"the result is incomplete: "+auditclient.UnreachableText(unreachable)))
 	case corrupt:
 		return clierr.Fail(clierr.ExitVerification, errors.New(
 			"the result is incomplete: records are corrupt or missing"))

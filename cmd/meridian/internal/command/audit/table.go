@@ -4,15 +4,16 @@ import (
 	"cmp"
 	"io"
 
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // writeTable writes records as a table, or nothing if there are none. Under --quiet only the first column is printed,
 // so it holds the request id or the record id instead of the time.
-func writeTable(p *cliout.Printer, w io.Writer, lines []auditRecord) {
+func writeTable(p *cliout.Printer, w io.Writer, lines []auditclient.Record) {
 	var rows [][]string
 	for _, l := range lines {
-		row := l.row()
+		row := l.Row()
 		if p.Quiet {
 			row[0] = cmp.Or(l.Request, l.Line)
 		}

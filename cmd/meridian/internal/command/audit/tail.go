@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditsearch"
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/textfile"
@@ -73,7 +74,7 @@ exit codes are those of "audit search". Requires meridian:SearchAuditTrail.`,
 			t.firstPageLimit = defaultTailLines
 		}
 		signal.Ignore(syscall.SIGPIPE)
-		err = t.run(ctx, newSearchPager(s, params))
+		err = t.run(ctx, auditclient.NewPager(s, params))
 		if t.pipeClosed || follow && ctx.Err() != nil {
 			return nil
 		}
@@ -137,7 +138,7 @@ type tailRun struct {
 
 // run prints the available records. Under --follow it then polls until ctx ends, retrying temporary errors. The poll
 // interval grows while the log is idle.
-func (t *tailRun) run(ctx context.Context, pager *searchPager) error {
+func (t *tailRun) run(ctx context.Context, pager *auditclient.Pager) error {
 	for interval := minPollInterval; ; interval = min(interval+minPollInterval, maxPollInterval) {
 		sawActivity, err := t.catchUp(ctx, pager)
 		switch {
@@ -170,9 +171,9 @@ func isRetryable(err error) bool {
 
 // catchUp prints pages until it reaches the end of the log. It reports whether it saw any request other than an audit
 // search.
-func (t *tailRun) catchUp(ctx context.Context, pager *searchPager) (sawActivity bool, err error) {
+func (t *tailRun) catchUp(ctx context.Context, pager *auditclient.Pager) (sawActivity bool, err error) {
 	for {
-		p, err := pager.next(ctx)
+		p, err := pager.Next(ctx)
 		if err != nil {
 			return sawActivity, err
 		}
@@ -187,7 +188,7 @@ func (t *tailRun) catchUp(ctx context.Context, pager *searchPager) (sawActivity 
 
 // reportChanges warns about the page's gaps and, under --follow, about changes in reachability since the previous page.
 // It also updates t.failing, t.unreachable and t.sawCorruption.
-func (t *tailRun) reportChanges(p *searchPage) {
+func (t *tailRun) reportChanges(p *auditclient.Page) {
 	if t.failing {
 		t.Warn("The region is responding again.")
 	}
@@ -195,7 +196,7 @@ func (t *tailRun) reportChanges(p *searchPage) {
 		if len(unreachable) == 0 {
 			t.Warn("All members are responding again.")
 		} else {
-			t.Warn("Continuing with %s. The missing records will follow later.", unreachableText(unreachable))
+			t.Warn("Continuing with %s. The missing records will follow later.", auditclient.UnreachableText(unreachable))
 		}
 	}
 	t.failing = false
@@ -210,7 +211,7 @@ func (t *tailRun) reportChanges(p *searchPage) {
 // page it prints only the last firstPageLimit records, if that is set. Each record is a separate write, so that a
 // killed process is unlikely to leave half a line. printPage reports whether the page has any request other than an
 // audit search.
-func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
+func (t *tailRun) printPage(p *auditclient.Page) (sawActivity bool, err error) {
 	cursor, err := auditsearch.ParseCursor(p.Cursor)
 	if err != nil {
 		return false, fmt.Errorf("cannot parse the response: %w", err)

@@ -16,6 +16,7 @@ import (
 
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/verify"
+	"meridian/cmd/meridian/internal/auditclient"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -233,7 +234,7 @@ func (v *verifyView) finish(p *cliout.Printer) error {
 		))
 	case reports != "" && len(v.UnreachableNodes) > 0:
 		return clierr.Fail(clierr.ExitUnavailable, fmt.Errorf(
-			"no record of %s was found, but there is %s", reports, unreachableText(v.UnreachableNodes),
+			"no record of %s was found, but there is %s", reports, auditclient.UnreachableText(v.UnreachableNodes),
 		))
 	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.ReportRecord) bool { return !v.isTrusted(r) }):
 		return clierr.Fail(clierr.ExitVerification, fmt.Errorf(

@@ -1,12 +1,10 @@
 package key
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/keyinfo"
 )
 
 // newKeyReplicaCommand returns `meridian key replica` with its subcommands.
@@ -36,19 +35,8 @@ Link the regions first, with "meridian region trust --both --replicas".`,
 
 // replicaList is the result of `meridian key replica list`.
 type replicaList struct {
-	Replicas []replicaRow `json:"replicas"`
+	Replicas []keyinfo.ReplicaRow `json:"replicas"`
 	cli.ResponseInfo
-}
-
-// replicaRow is the condition of one key in one region.
-type replicaRow struct {
-	Key      string `json:"key_id"`
-	Region   string `json:"region"`
-	Role     string `json:"role"`            // primary, replica, removed, or unknown after a restore
-	State    string `json:"state,omitempty"` // empty if the region lacks the key or did not respond
-	Versions int    `json:"versions"`
-	Problem  string `json:"problem,omitempty"` // such as unreachable or lacks_version; see DescribeKeyReplicas
-	Reason   string `json:"reason,omitempty"`  // describes the problem
 }
 
 func newReplicaListCommand(v *cli.APICommand) *cobra.Command {
@@ -67,15 +55,15 @@ is wrong. Without KEY, it lists all keys that have ever been replicated.`,
 		if err != nil || s.Explain {
 			return err
 		}
-		list := replicaList{[]replicaRow{}, info}
+		list := replicaList{[]keyinfo.ReplicaRow{}, info}
 		for _, k := range keys {
-			list.Replicas = append(list.Replicas, replicaRows(k, info.Region)...)
+			list.Replicas = append(list.Replicas, keyinfo.ReplicaRows(k, info.Region)...)
 		}
 		if len(list.Replicas) <= 1 {
 			s.Hint("To replicate a key: meridian key replica add KEY --to REGION")
 		}
 		header := []string{"KEY", "REGION", "ROLE", "STATE", "VERSIONS", "PROBLEM"}
-		return cliout.Rows(s.Printer, list, list.Replicas, header, replicaRow.cells)
+		return cliout.Rows(s.Printer, list, list.Replicas, header, keyinfo.ReplicaRow.Cells)
 	})
 	return c
 }
@@ -93,60 +81,6 @@ func compareReplicas(
 	}
 	k, info, err := s.DescribeReplicas(ctx, ref)
 	return []cli.ReplicatedKey{k}, info, err
-}
-
-// replicaRows returns a row for each region of a key, starting with the region here, which has described it.
-func replicaRows(k cli.ReplicatedKey, here string) []replicaRow {
-	own := replicaRow{Key: k.KeyId, Region: here, Role: replicaRole(k, here), State: k.KeyState, Versions: k.Versions}
-	if isUnusableAlone(k) {
-		own.Problem = string(protocol.ReplicaUnusable)
-		own.Reason = protocol.ExplainRegionalState(k.KeyId, here, k.KeyState)
-	}
-	rows := []replicaRow{own}
-	for _, r := range k.Replicas.Replica {
-		role := replicaRole(k, r.RegionId)
-		rows = append(rows, replicaRow{k.KeyId, r.RegionId, role, r.KeyState, r.Versions, string(r.Problem), r.Reason})
-	}
-	return rows
-}
-
-// isUnusableAlone reports whether the copy in the region that described a key is pending deletion or lacks its imported
-// material, while another region still uses the key.
-func isUnusableAlone(k cli.ReplicatedKey) bool {
-	isUnusable := k.KeyState == "PendingDeletion" || k.KeyState == "PendingImport"
-	isInUse := func(r cli.Replica) bool { return r.KeyState == "Enabled" || r.KeyState == "Disabled" }
-	return isUnusable && slices.ContainsFunc(k.Replicas.Replica, isInUse) && k.MultiRegion.Order != "delete"
-}
-
-// replicaRole returns the role of a region according to the region that described the key. If that region has been
-// restored and knows no primary region, the other regions' own claims count.
-func replicaRole(k cli.ReplicatedKey, region string) string {
-	if k.MultiRegion == nil {
-		return "primary"
-	}
-	primary := k.MultiRegion.PrimaryRegion
-	for _, r := range k.Replicas.Replica {
-		if primary == "" && r.PrimaryRegion == r.RegionId {
-			primary = r.RegionId
-		}
-	}
-	switch {
-	case region == primary:
-		return "primary"
-	case !k.MultiRegion.Has(region):
-		return "removed"
-	case k.MultiRegion.PrimaryRegion == "":
-		return "unknown"
-	}
-	return "replica"
-}
-
-func (r replicaRow) cells() []string {
-	versions := "–"
-	if r.State != "" {
-		versions = strconv.Itoa(r.Versions)
-	}
-	return []string{r.Key, r.Region, r.Role, cmp.Or(r.State, "–"), versions, cmp.Or(cliout.Printable(r.Reason), "–")}
 }
 
 // otherRegions returns the ids of the other regions that the session's region knows.

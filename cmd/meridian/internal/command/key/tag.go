@@ -13,27 +13,22 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/keyinfo"
 )
 
 // maxTags is the API's limit on the tags of a key (see TagResource in the API reference).
 const maxTags = 20
 
-// tagView is a tag as the command line shows it.
-type tagView struct {
-	Name  string `json:"name"`
-	Value string `json:"value"`
-}
-
 // tagList is the result of `meridian key tag KEY`.
 type tagList struct {
-	KeyID string    `json:"key_id"`
-	Tags  []tagView `json:"tags"`
-	Total int       `json:"total"`
+	KeyID string        `json:"key_id"`
+	Tags  []keyinfo.Tag `json:"tags"`
+	Total int           `json:"total"`
 }
 
 // parseTags parses NAME=VALUE pairs and rejects duplicate names. Further validation is left to the server.
-func parseTags(pairs []string) ([]tagView, error) {
-	var tags []tagView
+func parseTags(pairs []string) ([]keyinfo.Tag, error) {
+	var tags []keyinfo.Tag
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
@@ -41,16 +36,16 @@ func parseTags(pairs []string) ([]tagView, error) {
 			return nil, clierr.UsageError("tag %q: expected NAME=VALUE", pair)
 		case !utf8.ValidString(pair):
 			return nil, clierr.UsageError("tag %q is not valid UTF-8", pair)
-		case slices.ContainsFunc(tags, func(t tagView) bool { return t.Name == name }):
+		case slices.ContainsFunc(tags, func(t keyinfo.Tag) bool { return t.Name == name }):
 			return nil, clierr.UsageError("tag %q is given twice", name)
 		}
-		tags = append(tags, tagView{name, value})
+		tags = append(tags, keyinfo.Tag{name, value})
 	}
 	return tags, nil
 }
 
 // tagsParam encodes tags as the API's Tags parameter.
-func tagsParam(tags []tagView) string {
+func tagsParam(tags []keyinfo.Tag) string {
 	type tag struct{ TagKey, TagValue string }
 	var all []tag
 	for _, t := range tags {
@@ -103,38 +98,23 @@ a tag. A key can have up to 20 tags.`,
 	return c
 }
 
-// fetchTags returns the tags of a key. The slice is never nil, so that JSON shows an empty array.
-func fetchTags(ctx context.Context, s *cli.Session, id string) ([]tagView, error) {
-	var body struct {
-		Tags struct {
-			Tag []struct{ TagKey, TagValue string }
-		}
-	}
-	_, err := s.Send(ctx, protocol.ActionListResourceTags, map[string]string{"KeyId": id}, &body)
-	tags := []tagView{}
-	for _, t := range body.Tags.Tag {
-		tags = append(tags, tagView{t.TagKey, t.TagValue})
-	}
-	return tags, err
-}
-
 // listTags prints the tags of a key.
 func listTags(ctx context.Context, s *cli.Session, id string) error {
-	tags, err := fetchTags(ctx, s, id)
+	tags, err := keyinfo.FetchTags(ctx, s, id)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	return cliout.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t tagView) []string {
+	return cliout.Rows(s.Printer, tagList{id, tags, len(tags)}, tags, []string{"TAG", "VALUE"}, func(t keyinfo.Tag) []string {
 		return []string{cliout.Printable(t.Name), cliout.Printable(t.Value)}
 	})
 }
 
 // tagCompletions returns the tag names of a key for shell completion.
 func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Completion, error) {
-	tags, err := fetchTags(ctx, s, id)
+	tags, err := keyinfo.FetchTags(ctx, s, id)
 	var found []cobra.Completion
 	for _, t := range tags {
 		found = append(found, cobra.CompletionWithDesc(t.Name, t.Value))
@@ -143,13 +123,13 @@ func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Com
 }
 
 // dryRunTags prints the dry-run result of a tag change. It fails if the key would have more than maxTags tags.
-func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
-	current, err := fetchTags(ctx, s, id)
+func dryRunTags(ctx context.Context, s *cli.Session, id string, set []keyinfo.Tag, remove []string) error {
+	current, err := keyinfo.FetchTags(ctx, s, id)
 	if err != nil {
 		return err
 	}
-	kept := slices.DeleteFunc(current, func(t tagView) bool {
-		isReplaced := slices.ContainsFunc(set, func(n tagView) bool { return n.Name == t.Name })
+	kept := slices.DeleteFunc(current, func(t keyinfo.Tag) bool {
+		isReplaced := slices.ContainsFunc(set, func(n keyinfo.Tag) bool { return n.Name == t.Name })
 		return slices.Contains(remove, t.Name) || isReplaced
 	})
 	if n := len(kept) + len(set); n > maxTags {
@@ -161,7 +141,7 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 
 // changeTags removes and sets tags in up to two calls, and prints the result. It removes first, so that the new tags
 // fit within the limit. A failure to set tags does not undo the removal.
-func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
+func changeTags(ctx context.Context, s *cli.Session, id string, set []keyinfo.Tag, remove []string) error {
 	result := changeResult{Done: "tagged", Key: id}
 	if len(remove) > 0 {
 		params := map[string]string{"KeyId": id, "TagKeys": jsonParam(remove)}

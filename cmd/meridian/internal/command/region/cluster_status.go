@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // newMembersCommand returns `meridian cluster status`.
@@ -66,7 +67,7 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 		fmt.Fprintf(w,
 			"! no quorum: this node can reach %d of %d voters, and membership changes need %d. "+
 				"Start the other voters, "+
-				"or query one of them"+recoverHint+"\n",
+				"or query one of them"+regionstatus.RecoverHint+"\n",
 			reachable,
 			voters,
 			voters/2+1,
@@ -75,23 +76,12 @@ func writeAdvice(w io.Writer, members *cli.Members) {
 	}
 	for _, m := range members.Nodes {
 		if !m.Reachable {
-			fmt.Fprintf(w, "! %s is not responding: start it. %s\n", m.ID, replaceNodeHint(m.ID))
+			fmt.Fprintf(w, "! %s is not responding: start it. %s\n", m.ID, regionstatus.ReplaceNodeHint(m.ID))
 		}
 		if m.CertificateError != "" {
-			fmt.Fprintf(w, "! %s\n", renewalFailureText(m.ID, m.CertificateError))
+			fmt.Fprintf(w, "! %s\n", regionstatus.RenewalFailureText(m.ID, m.CertificateError))
 		}
 	}
-}
-
-func replaceNodeHint(id string) string {
-	return "If it is lost, run meridian cluster token, then on a new host: meridian join TOKEN --replace " + id
-}
-
-func renewalFailureText(id, reason string) string {
-	return fmt.Sprintf(
-		"%s failed to renew a certificate: %s. Fix the cause, then run: meridian cluster renew %[1]s",
-		id, cliout.Printable(reason),
-	)
 }
 
 // quorumSummary says how many voters are healthy and how many more may fail.

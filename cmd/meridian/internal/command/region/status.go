@@ -3,9 +3,9 @@ package region
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
+	"io"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // NewStatusCommand returns `meridian status`. With --ops the command opens no API session, so that it needs neither an
@@ -60,7 +61,7 @@ election in progress, but not for a node that hangs.`,
 		}
 		ctx, stop := process.Interruptible(c.Context())
 		defer stop()
-		return printStatus(ctx, v.Output.Printer(c), []statusTarget{{opsURLs: ops}}, check)
+		return printStatus(ctx, v.Output.Printer(c), []regionstatus.Target{{OpsURLs: ops}}, check)
 	}
 	v.AddTo(c)
 	c.Flags().StringSliceVar(&ops, "ops", nil,
@@ -72,11 +73,11 @@ election in progress, but not for a node that hangs.`,
 
 // printStatus fetches the status of all regions concurrently and prints it, on one line if check is set. It returns an
 // error if a region rejects reads or writes or, if check is set, is degraded. regions must not be empty.
-func printStatus(ctx context.Context, p *cliout.Printer, regions []statusTarget, check bool) error {
-	view := statusView{Regions: make([]regionStatus, len(regions))}
+func printStatus(ctx context.Context, p *cliout.Printer, regions []regionstatus.Target, check bool) error {
+	view := statusView{Regions: make([]regionstatus.Status, len(regions))}
 	var wg sync.WaitGroup
 	for i, r := range regions {
-		wg.Go(func() { view.Regions[i] = r.fetchSettledStatus(ctx) })
+		wg.Go(func() { view.Regions[i] = r.Fetch(ctx) })
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
@@ -88,20 +89,13 @@ func printStatus(ctx context.Context, p *cliout.Printer, regions []statusTarget,
 	return view.print(p)
 }
 
-// statusTarget is a region whose status is wanted, with the ways to reach it.
-type statusTarget struct {
-	id      string
-	opsURLs []string
-	session *cli.Session // nil if the region's API is not known
-}
-
 // statusTargets returns the region that the session calls. If that region comes from the dev instance or --regions and
 // no flag chose it, it returns all regions of that source. It may open a new session for each region, and does not
 // close them.
-func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []statusTarget {
+func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []regionstatus.Target {
 	known := s.Target.Known
 	if known == nil {
-		return []statusTarget{{session: s}}
+		return []regionstatus.Target{{Session: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
 	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.IsHostNode() {
@@ -113,76 +107,39 @@ func statusTargets(ctx context.Context, s *cli.Session, v *cli.APICommand) []sta
 			regions = file.Regions
 		}
 	}
-	var all []statusTarget
+	var all []regionstatus.Target
 	for i := range regions {
-		r := statusTarget{id: regions[i].ID, session: s}
-		for _, n := range regions[i].Nodes {
-			if n.Ops != "" {
-				r.opsURLs = append(r.opsURLs, n.Ops)
-			}
-		}
+		r := regionstatus.Target{ID: regions[i].ID, OpsURLs: regions[i].OpsURLs(), Session: s}
 		if other, err := v.InRegion(ctx, s, &regions[i]); err == nil {
-			r.session = other
+			r.Session = other
 		}
 		all = append(all, r)
 	}
 	return all
 }
 
-const (
-	// maxElectionWait is how long a region may be without a leader before that is reported. During an election writes
-	// are held, not rejected.
-	maxElectionWait      = 4 * time.Second
-	electionPollInterval = 200 * time.Millisecond
-)
-
-// fetchSettledStatus fetches the region's status, and retries for up to maxElectionWait during an election.
-func (r statusTarget) fetchSettledStatus(ctx context.Context) regionStatus {
-	deadline := time.Now().Add(maxElectionWait)
-	for {
-		view := r.fetchStatus(ctx)
-		if !view.electing || !time.Now().Before(deadline) {
-			return view
-		}
-		select {
-		case <-time.After(electionPollInterval):
-		case <-ctx.Done():
-			return view
-		}
-	}
+// statusView is the result of `meridian status`.
+type statusView struct {
+	Regions []regionstatus.Status `json:"regions"`
 }
 
-// fetchStatus queries the region's ops listeners, and falls back to its API if none of them responds.
-func (r statusTarget) fetchStatus(ctx context.Context) regionStatus {
-	statuses, failed := fetchOpsStatuses(ctx, r.opsURLs)
-	switch {
-	case len(statuses) > 0:
-		view := statusFromOps(statuses...)
-		// Report failed listeners only if the members that are down cannot account for them all.
-		if len(failed) > view.countDown() {
-			view.Problems = append(view.Problems, failed...)
+// print prints the status of all regions. It returns an error if any region rejects reads or writes.
+func (view statusView) print(p *cliout.Printer) error {
+	err := p.Value(view, func(w io.Writer) {
+		for i, r := range view.Regions {
+			if i > 0 {
+				fmt.Fprintln(w)
+			}
+			r.Write(w, p)
 		}
-		return view
-	case r.session != nil:
-		return r.fetchStatusWithoutOps(ctx)
+	})
+	if err != nil {
+		return err
 	}
-	return regionStatus{
-		Source: "ops", State: stateUnavailable, Reads: readsNone, Writes: writesUnknown, Nodes: []nodeStatus{},
-		Problems: []string{"none of the queried nodes responded: " + strings.Join(failed, "; ")},
+	for _, r := range view.Regions {
+		if r.State == regionstatus.StateUnavailable {
+			return clierr.Fail(clierr.ExitUnavailable, errors.New("region "+r.Name()+": "+r.WorstProblem()))
+		}
 	}
-}
-
-// fetchStatusWithoutOps probes the API. If the target is this host's node and it is down, it queries the other members
-// instead.
-func (r statusTarget) fetchStatusWithoutOps(ctx context.Context) regionStatus {
-	view := statusFromAPI(ctx, r.session, r.id)
-	if !r.session.Target.IsHostNode() || view.countDown() < len(view.Nodes) {
-		return view
-	}
-	statuses, failed := fetchPeerStatuses(ctx, r.session.Target.HostNode())
-	if len(statuses) > 0 {
-		return statusFromOps(statuses...)
-	}
-	view.Problems = append(view.Problems, failed...)
-	return view
+	return nil
 }

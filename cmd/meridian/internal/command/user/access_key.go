@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,41 +12,8 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
-
-// accessKey is an access key as the command line shows it.
-type accessKey struct {
-	ID               string   `json:"access_key_id"`
-	User             string   `json:"user,omitempty"` // empty means the caller
-	Status           string   `json:"status"`         // Active, Inactive
-	Created          string   `json:"created"`
-	Expires          string   `json:"ends,omitempty"`
-	MinSignature     string   `json:"min_signature"`
-	ExportedTo       []string `json:"exported_to,omitempty"`
-	ImportedFrom     string   `json:"imported_from,omitempty"`
-	LastUsed         string   `json:"last_used,omitempty"`
-	KnownSince       string   `json:"known_since,omitempty"`  // uses before this time may be missing
-	UnreachableNodes []string `json:"silent_nodes,omitempty"` // may know of a later use
-}
-
-// ramKeyRegions holds the response fields that name the regions to or from which an access key was copied.
-type ramKeyRegions struct {
-	ExportedTo   struct{ RegionId []string }
-	ImportedFrom string
-}
-
-// params returns the request parameters that identify the access key.
-func (k accessKey) params() map[string]string {
-	return userParams(k.User, map[string]string{"UserAccessKeyId": k.ID})
-}
-
-// otherRegions returns the regions that may hold a copy of the access key: its source and its export destinations.
-func (k accessKey) otherRegions() []string {
-	if k.ImportedFrom == "" || slices.Contains(k.ExportedTo, k.ImportedFrom) {
-		return k.ExportedTo
-	}
-	return append([]string{k.ImportedFrom}, k.ExportedTo...)
-}
 
 // warnOtherRegions tells the user to repeat command in each of the regions. It ignores --quiet, because a leaked secret
 // still works there.
@@ -61,48 +27,18 @@ func warnOtherRegions(s *cli.Session, regions []string, command string) {
 	}
 }
 
-// lastUseText describes when the access key was last used, and names the nodes that could not be asked.
-func (k accessKey) lastUseText() string {
-	text := k.LastUsed
-	switch {
-	case text != "":
-	case k.KnownSince == "":
-		return "unknown"
-	case k.KnownSince > k.Created:
-		text = "not since " + k.KnownSince
-	default:
-		text = "never"
-	}
-	if len(k.UnreachableNodes) > 0 {
-		text += " (no response from " + strings.Join(k.UnreachableNodes, ", ") + ")"
-	}
-	return text
-}
-
 // listAccessKeys returns the access keys of a user, or of the caller if user is empty, without their last use (see
 // addLastUse). Under --explain-api it returns one placeholder key.
-func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
-	type item struct {
-		AccessKeyId, Status, CreateDate, ExpireDate, MinSignature string
-		ramKeyRegions
+func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]ramclient.AccessKey, error) {
+	var body struct {
+		AccessKeys struct{ AccessKey []ramclient.AccessKeyResponse }
 	}
-	var body struct{ AccessKeys struct{ AccessKey []item } }
-	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, userParams(user, nil), &body)
+	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, ramclient.UserParams(user, nil), &body)
 	if s.Explain {
-		return []accessKey{{ID: cli.Placeholder("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
+		return []ramclient.AccessKey{{ID: cli.Placeholder("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
 	}
-	return mapSlice(body.AccessKeys.AccessKey, func(k item) accessKey {
-		return accessKey{
-			ID:           k.AccessKeyId,
-			User:         user,
-			Status:       k.Status,
-			Created:      k.CreateDate,
-			Expires:      k.ExpireDate,
-			MinSignature: k.MinSignature,
-			ExportedTo:   k.ExportedTo.RegionId,
-			ImportedFrom: k.ImportedFrom,
-		}
-	}), err
+	view := func(k ramclient.AccessKeyResponse) ramclient.AccessKey { return k.View(user) }
+	return mapSlice(body.AccessKeys.AccessKey, view), err
 }
 
 // maxConcurrentCalls bounds the goroutines of forEachConcurrently.
@@ -121,7 +57,7 @@ func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context,
 
 // listAllAccessKeys returns every access key that the caller may see. A caller who may not list users gets only its own
 // keys. Users that are deleted meanwhile, or whose keys the caller may not list, are skipped.
-func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
+func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]ramclient.AccessKey, error) {
 	all, err := listUsers(ctx, s)
 	switch {
 	case cli.IsPermissionDenied(err):
@@ -131,7 +67,7 @@ func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error)
 	case s.Explain:
 		return listAccessKeys(ctx, s, cli.Placeholder("UserName", protocol.ActionListUsers))
 	}
-	lists := make([][]accessKey, len(all))
+	lists := make([][]ramclient.AccessKey, len(all))
 	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
 		lists[i], err = listAccessKeys(ctx, s, all[i].Name)
 		if cli.IsPermissionDenied(err) {
@@ -139,11 +75,11 @@ func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error)
 		}
 		return ignoreNotFound(err)
 	})
-	return append([]accessKey{}, slices.Concat(lists...)...), err
+	return append([]ramclient.AccessKey{}, slices.Concat(lists...)...), err
 }
 
 // listVisibleAccessKeys returns the access keys of a user, or all that the caller may see if user is empty.
-func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
+func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]ramclient.AccessKey, error) {
 	if user == "" {
 		return listAllAccessKeys(ctx, s)
 	}
@@ -152,19 +88,19 @@ func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]
 
 // findAccessKey searches listVisibleAccessKeys for an id, because RAM has no action that maps an id to its user. Under
 // --explain-api it finds any id.
-func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (accessKey, error) {
+func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (ramclient.AccessKey, error) {
 	all, err := listVisibleAccessKeys(ctx, s, user)
 	if err != nil {
-		return accessKey{}, err
+		return ramclient.AccessKey{}, err
 	}
 	if s.Explain {
-		return accessKey{ID: id, User: all[0].User}, nil
+		return ramclient.AccessKey{ID: id, User: all[0].User}, nil
 	}
-	if i := slices.IndexFunc(all, func(k accessKey) bool { return k.ID == id }); i >= 0 {
+	if i := slices.IndexFunc(all, func(k ramclient.AccessKey) bool { return k.ID == id }); i >= 0 {
 		return all[i], nil
 	}
 	// The error does not quote id, because the user may have typed the secret by mistake.
-	return accessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
+	return ramclient.AccessKey{}, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 		"no access key with that id belongs to %s; to list access keys: meridian ak list. The root access key is in "+
 			"the configuration",
 		cmp.Or(user, "a user whose access keys you may list")))
@@ -172,14 +108,14 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (access
 
 // addLastUse fills in when each access key was last used. It leaves the fields empty if the caller lacks the permission
 // to ask, or if the key no longer exists.
-func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
+func addLastUse(ctx context.Context, s *cli.Session, keys []ramclient.AccessKey) error {
 	return forEachConcurrently(ctx, len(keys), func(ctx context.Context, i int) error {
 		var body struct {
 			AccessKeyLastUsed struct{ LastUsedDate, KnownSince string }
 			SilentNodes       struct{ NodeId []string }
 		}
 		k := &keys[i]
-		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.params(), &body)
+		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.Params(), &body)
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}

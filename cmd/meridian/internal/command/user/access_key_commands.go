@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // NewAccessKeyCommand returns `meridian ak` with its subcommands.
@@ -112,7 +113,7 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err = k.write(s); err == nil || s.Explain {
 		return err
 	}
-	params := accessKey{ID: k.ID, User: user}.params()
+	params := ramclient.AccessKey{ID: k.ID, User: user}.Params()
 	_, deleteErr := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, params, nil)
 	if deleteErr != nil {
 		return fmt.Errorf(
@@ -135,7 +136,7 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 		limit = protocol.MaxExpiringAccessKeys
 	}
 	wantsPermanent := f.lifetime == ""
-	sameKind := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Expires == "") != wantsPermanent })
+	sameKind := slices.DeleteFunc(keys, func(k ramclient.AccessKey) bool { return (k.Expires == "") != wantsPermanent })
 	if len(sameKind) >= limit {
 		return fmt.Errorf("the limit of %d access keys per user is reached; delete one with meridian ak delete", limit)
 	}
@@ -144,8 +145,8 @@ func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user 
 
 // accessKeyList is the result of `meridian ak list`.
 type accessKeyList struct {
-	AccessKeys []accessKey `json:"access_keys"`
-	Total      int         `json:"total"`
+	AccessKeys []ramclient.AccessKey `json:"access_keys"`
+	Total      int                   `json:"total"`
 }
 
 func newAccessKeyListCommand(v *cli.APICommand) *cobra.Command {
@@ -168,10 +169,10 @@ The command queries every node and reports any node that does not respond.`,
 			return err
 		}
 		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "EXPIRES", "ALSO IN", "LAST USED"}
-		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
+		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k ramclient.AccessKey) []string {
 			return []string{
 				k.ID, cmp.Or(k.User, "(you)"), k.Status, cliout.FormatDate(k.Created),
-				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.otherRegions(), ", "), "–"), k.lastUseText(),
+				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.OtherRegions(), ", "), "–"), k.LastUseText(),
 			}
 		})
 	})
@@ -183,11 +184,11 @@ func withAccessKeyArg(
 	v *cli.APICommand,
 	c *cobra.Command,
 	check func(*cli.Session) error,
-	do func(ctx context.Context, s *cli.Session, k accessKey) error,
+	do func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error,
 ) *cobra.Command {
 	user := c.Flags().String("user", "", "`USER` that owns the access key, to avoid searching all users")
 	_ = c.RegisterFlagCompletionFunc("user", completeUsers(v)) // fails only for an unknown flag
-	complete := completeNames(v, listAllAccessKeys, func(k accessKey) string { return k.ID })
+	complete := completeNames(v, listAllAccessKeys, func(k ramclient.AccessKey) string { return k.ID })
 	return withOneArg(v, c, complete, func(ctx context.Context, s *cli.Session, id string) error {
 		if err := check(s); err != nil {
 			return err
@@ -209,8 +210,8 @@ func newAccessKeyEnableCommand(v *cli.APICommand) *cobra.Command {
 	}
 	cli.AddDryRun(c, &dryRun)
 	noCheck := func(*cli.Session) error { return nil }
-	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k accessKey) error {
-		params := k.params()
+	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error {
+		params := k.Params()
 		params["Status"] = statusActive
 		result := changeResult{Done: "enabled", User: k.User, AccessKey: k.ID}
 		return result.apply(ctx, s, protocol.ActionUpdateAccessKey, params, "access key "+k.ID, dryRun)
@@ -237,17 +238,19 @@ func newAccessKeyRevokeCommand(v *cli.APICommand, w accessKeyRevocation) *cobra.
 		Example: "  meridian ak " + w.subcommand + " MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason \"rotated\"",
 	}
 	f.AddTo(c)
-	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k accessKey) error {
+	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k ramclient.AccessKey) error {
 		return w.run(ctx, s, k, &f)
 	})
 }
 
 // run asks for confirmation, revokes the access key unless this is a dry run, and warns about other regions that may
 // hold a copy of it.
-func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKey, f *cli.ConfirmFlags) error {
+func (w accessKeyRevocation) run(
+	ctx context.Context, s *cli.Session, k ramclient.AccessKey, f *cli.ConfirmFlags,
+) error {
 	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
 	if !f.Yes || f.DryRun {
-		keys := []accessKey{k}
+		keys := []ramclient.AccessKey{k}
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
@@ -257,7 +260,7 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 				"user", k.User,
 				"status", k.Status,
 				"created", k.Created,
-				"last used", keys[0].lastUseText(),
+				"last used", keys[0].LastUseText(),
 				"takes effect", takesEffect+w.previewSuffix,
 			)
 		})
@@ -267,12 +270,12 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 	}
 	result := changeResult{Done: w.subcommand + "d", User: k.User, AccessKey: k.ID, Reason: f.Reason}
 	if !skipsWrite(s, f.DryRun) {
-		params := f.Params(k.params())
+		params := f.Params(k.Params())
 		if w.newStatus != "" {
 			params["Status"] = w.newStatus
 		}
 		// Take the regions from the response, because the key may have been exported while the prompt was open.
-		var regions ramKeyRegions
+		var regions ramclient.KeyRegionsResponse
 		resp, err := s.CallRAM(ctx, w.action, params, &regions)
 		if err != nil {
 			return err
@@ -281,7 +284,7 @@ func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKe
 		k.ImportedFrom = regions.ImportedFrom
 		result.ResponseInfo = cli.NewResponseInfo(resp)
 	}
-	result.OtherRegions = k.otherRegions()
+	result.OtherRegions = k.OtherRegions()
 	defer warnOtherRegions(s, result.OtherRegions, "ak "+w.subcommand+" "+k.ID)
 	return result.report(s, "access key "+k.ID, f.DryRun)
 }

@@ -18,6 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 const envFileHelp = `The secret is shown only once. The output also contains the region's endpoints
@@ -114,7 +115,7 @@ func (f *accessKeyFlags) issue(
 	var body struct {
 		AccessKey struct{ AccessKeyId, AccessKeySecret, ExpireDate string }
 	}
-	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, userParams(user, params), &body)
+	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, ramclient.UserParams(user, params), &body)
 	k := body.AccessKey
 	issued := &issuedAccessKey{
 		User:         user,

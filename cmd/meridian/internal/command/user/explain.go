@@ -4,43 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
-
-// explanation is the result of `meridian explain`.
-type explanation struct {
-	Request     string `json:"request"`
-	ErrorCode   string `json:"refused_with"`
-	Node        string `json:"node"`
-	Time        string `json:"time"`                  // by that node's clock
-	CallerTime  string `json:"caller_time,omitempty"` // the request's own timestamp
-	ClockAhead  int64  `json:"clock_ahead_seconds"`   // the caller's clock; negative if behind
-	AccessKeyID string `json:"access_key_id"`
-	Principal   string `json:"principal"`
-	Source      string `json:"source"`
-	Action      string `json:"action"`
-
-	Permission *missingPermission `json:"permission,omitempty"` // set if a permission was missing
-}
-
-// missingPermission is the permission that a denied request lacked, and the statement that explains the decision.
-type missingPermission struct {
-	Action   string `json:"action"`
-	Resource string `json:"resource"`
-	// Decision is Denied (by Statement), NotAllowed (Statement is the nearest match) or RootOnly.
-	Decision   string   `json:"decision"`
-	Policy     string   `json:"policy,omitempty"` // empty means the key's policy
-	Number     int      `json:"statement_number"` // counts from 1; 0 if there is no statement
-	Statement  string   `json:"statement,omitempty"`
-	Mismatches []string `json:"mismatches,omitempty"`
-}
 
 // NewExplainCommand returns `meridian explain`, which shows why an earlier request was denied. It is unrelated to
 // --explain-api.
@@ -59,120 +29,19 @@ their parameters, until it stops. The command queries all nodes of the region.`,
 	}
 	v.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, id string) error {
-		e, err := fetchExplanation(ctx, s, id)
+		e, err := ramclient.FetchExplanation(ctx, s, id)
 		if err != nil {
 			return err
 		}
-		return printResult(s, e, e.write)
+		return printResult(s, e, func(w io.Writer) { writeExplanation(w, e) })
 	})
 }
 
-// fetchExplanation asks the region why it rejected the request with the given id, and computes the caller's clock skew
-// from the response.
-func fetchExplanation(ctx context.Context, s *cli.Session, id string) (explanation, error) {
-	var body struct {
-		NodeId, Time, CallerTime, AccessKeyId, Principal, Source, Action, RefusedWith string
-		Permission                                                                    *struct {
-			Action, Resource, Decision, PolicyName, Statement string
-			StatementNumber                                   int
-			Mismatches                                        struct{ Mismatch []string }
-		}
-	}
-	_, err := s.CallMeridian(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &body)
-	e := explanation{
-		Request: id, ErrorCode: body.RefusedWith, Node: body.NodeId, Time: body.Time, CallerTime: body.CallerTime,
-		AccessKeyID: body.AccessKeyId, Principal: body.Principal, Source: body.Source, Action: body.Action,
-	}
-	arrived, errArrived := time.Parse(time.RFC3339, body.Time)
-	dated, errDated := time.Parse(time.RFC3339, body.CallerTime)
-	if errArrived == nil && errDated == nil {
-		e.ClockAhead = dated.Unix() - arrived.Unix()
-	}
-	if p := body.Permission; p != nil {
-		e.Permission = &missingPermission{
-			Action:     p.Action,
-			Resource:   p.Resource,
-			Decision:   p.Decision,
-			Policy:     p.PolicyName,
-			Number:     p.StatementNumber,
-			Statement:  p.Statement,
-			Mismatches: p.Mismatches.Mismatch,
-		}
-	}
-	return e, err
-}
-
-// write prints the rejected request and the cause: why authentication failed, or the permission that was needed and the
-// statement that decided, if there is one.
-func (e explanation) write(w io.Writer) {
-	pairs := []string{
-		"request", strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node),
-		"caller", e.Principal + ", access key " + e.AccessKeyID + ", from " + e.Source,
-		"clock", e.clockSkewText(),
-		"denied", e.ErrorCode,
-	}
-	p := e.Permission
-	if p == nil {
-		cliout.Fields(w, append(pairs, "why", authenticationCauses[e.ErrorCode])...)
-		return
-	}
-	cliout.Fields(w, append(append(pairs, "needs", p.Action+" on "+p.Resource), p.reasonFields()...)...)
-	if p.Statement != "" {
+// writeExplanation prints the rejected request, the cause, and the statement that decided, if there is one.
+func writeExplanation(w io.Writer, e ramclient.Explanation) {
+	cliout.Fields(w, e.Fields()...)
+	if e.Permission != nil && e.Permission.Statement != "" {
 		fmt.Fprintln(w)
-		writeDocument(w, p.Statement)
+		writeDocument(w, e.Permission.Statement)
 	}
-}
-
-// authenticationCauses explains the error codes of failed authentication, in which no policy is involved.
-var authenticationCauses = map[string]string{
-	protocol.CodeSignatureDoesNotMatch: "the secret is wrong, or the request was modified in transit. The error " +
-		"response contained the node's string to sign",
-	protocol.CodeInvalidTimeStampExpired: "the caller's clock is off by more than 15 minutes, " +
-		"or the request is too old",
-	protocol.CodeSignatureNonceUsed: "the same signed request was already received; sign each attempt again",
-	protocol.CodeForbiddenAccessKey: "the access key has expired, or it or its user is disabled; " +
-		"see meridian ak list",
-}
-
-// clockSkewText describes how far the caller's clock was from the node's.
-func (e explanation) clockSkewText() string {
-	switch skew := time.Duration(e.ClockAhead) * time.Second; {
-	case e.CallerTime == "":
-		return "the request had no valid timestamp"
-	case skew.Abs() <= time.Second: // timestamps have a resolution of one second
-		return "agrees with the node's"
-	case skew > 0:
-		return skew.String() + " ahead of the node's"
-	default:
-		return skew.Abs().String() + " behind the node's"
-	}
-}
-
-// reasonFields returns the label and value pairs that explain the authorization decision.
-func (p *missingPermission) reasonFields() []string {
-	statement := fmt.Sprintf("statement %d of policy %s", p.Number, p.Policy)
-	if p.Policy == "" {
-		statement = fmt.Sprintf("statement %d of the key's policy", p.Number)
-	}
-	switch {
-	case p.Decision == "RootOnly":
-		return []string{"why", "only root can do this; no policy can allow it"}
-	case p.Decision == "Denied":
-		return []string{"why", statement + " denies it"}
-	case p.Number == 0:
-		return []string{"why", "no statement grants the user any permission; see meridian policy attach"}
-	}
-	mismatches := strings.Join(mapSlice(p.Mismatches, mismatchText), ", and ")
-	return []string{"why", "no statement allows it", "nearest", statement + ": " + mismatches}
-}
-
-// mismatchText describes one part of a statement that did not match: its actions, its resources or a condition.
-func mismatchText(mismatch string) string {
-	switch mismatch {
-	case "Action":
-		return "it applies to other actions"
-	case "Resource":
-		return "it applies to other resources"
-	}
-	return "its condition " + mismatch + " is not met"
 }

@@ -9,6 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 func TestEveryWordNamesKnownActions(t *testing.T) {
@@ -69,15 +70,15 @@ func TestEnvFileHasOnlyPlainValues(t *testing.T) {
 }
 
 func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
-	k := accessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
+	k := ramclient.AccessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
 	var said strings.Builder
-	warnOtherRegions(&cli.Session{Printer: &cliout.Printer{Err: &said}}, k.otherRegions(), "ak disable ID")
+	warnOtherRegions(&cli.Session{Printer: &cliout.Printer{Err: &said}}, k.OtherRegions(), "ak disable ID")
 	for _, region := range []string{"a", "b"} {
 		if !strings.Contains(said.String(), "meridian ak disable ID --region "+region+"\n") {
 			t.Errorf("region %s is not named in %q", region, &said)
 		}
 	}
-	if got, want := k.lastUseText(), "not since 2027-01-02T00:00:00Z (no response from n2)"; got != want {
+	if got, want := k.LastUseText(), "not since 2027-01-02T00:00:00Z (no response from n2)"; got != want {
 		t.Errorf("last used: %q, want %q", got, want)
 	}
 }

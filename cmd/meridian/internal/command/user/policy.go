@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // NewPolicyCommand returns `meridian policy` with its subcommands.
@@ -40,39 +41,27 @@ language. For the policy of a single key, see "meridian key policy".`,
 	return c
 }
 
-// The values of RAM's PolicyType.
-const (
-	policyTypeCustom = "Custom"
-	policyTypeSystem = "System"
-)
-
-// policyRef identifies a policy as RAM does, by name and type.
-type policyRef struct {
-	Name string `json:"policy"`
-	Type string `json:"type"` // Custom, System
-}
-
 // resolvePolicy finds the type of a policy by its name. A name that no system policy has counts as custom, whether or
 // not that policy exists. A custom policy wins over a system policy that a later release added under the same name.
-func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef, error) {
+func resolvePolicy(ctx context.Context, s *cli.Session, name string) (ramclient.PolicyRef, error) {
 	switch {
 	case policycatalog.SystemPolicy(name) == nil:
-		return policyRef{name, policyTypeCustom}, nil
+		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}, nil
 	case policycatalog.IsReservedPolicyName(name), s.Explain:
-		return policyRef{name, policyTypeSystem}, nil
+		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
 	}
-	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
+	_, _, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
 	if clierr.ExitCode(err) == clierr.ExitNotFound {
-		return policyRef{name, policyTypeSystem}, nil
+		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
 	}
-	return policyRef{name, policyTypeCustom}, err
+	return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}, err
 }
 
 // withPolicyArg sets up c to take one policy name, and to run do with the resolved policy.
 func withPolicyArg(
 	v *cli.APICommand,
 	c *cobra.Command,
-	do func(context.Context, *cli.Session, policyRef) error,
+	do func(context.Context, *cli.Session, ramclient.PolicyRef) error,
 ) *cobra.Command {
 	return withOneArg(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
 		p, err := resolvePolicy(ctx, s, name)
@@ -83,92 +72,35 @@ func withPolicyArg(
 	})
 }
 
-// params returns the request parameters that identify the policy.
-func (a policyRef) params() map[string]string {
-	return map[string]string{"PolicyName": a.Name, "PolicyType": a.Type}
-}
-
-// policySummary is a policy as `meridian policy list` shows it.
-type policySummary struct {
-	policyRef
-	Description string `json:"description"`
-	Version     string `json:"version"` // the default version, which is in effect
-	Updated     string `json:"updated"`
-	Users       int    `json:"users"`
-}
-
-// ramPolicy is the Policy object of RAM's responses.
-type ramPolicy struct {
-	PolicyName, PolicyType, Description, DefaultVersion, UpdateDate string
-	AttachmentCount                                                 int
-}
-
-func (p ramPolicy) view() policySummary {
-	return policySummary{
-		policyRef:   policyRef{p.PolicyName, p.PolicyType},
-		Description: p.Description,
-		Version:     p.DefaultVersion,
-		Updated:     p.UpdateDate,
-		Users:       p.AttachmentCount,
-	}
-}
-
-// policyVersion is the result of `meridian policy get`.
-type policyVersion struct {
-	Version  string `json:"version"`
-	Default  bool   `json:"default"` // this version is in effect
-	Created  string `json:"created"`
-	Document string `json:"document"` // JSON, exactly as it was stored
-}
-
-// ramVersion is the PolicyVersion object of RAM's responses.
-type ramVersion struct {
-	VersionId                  string
-	IsDefaultVersion           bool
-	CreateDate, PolicyDocument string
-}
-
-func (v ramVersion) view() policyVersion {
-	return policyVersion{v.VersionId, v.IsDefaultVersion, v.CreateDate, v.PolicyDocument}
-}
-
-// getPolicy returns a policy and its default version.
-func getPolicy(ctx context.Context, s *cli.Session, p policyRef) (policySummary, policyVersion, error) {
-	var body struct {
-		Policy               ramPolicy
-		DefaultPolicyVersion ramVersion
-	}
-	_, err := s.CallRAM(ctx, protocol.ActionGetPolicy, p.params(), &body)
-	return body.Policy.view(), body.DefaultPolicyVersion.view(), err
-}
-
 // getPolicyVersion returns the version of a policy with the given id, or the default version if id is empty.
-func getPolicyVersion(ctx context.Context, s *cli.Session, p policyRef, id string) (policyVersion, error) {
+func getPolicyVersion(
+	ctx context.Context, s *cli.Session, p ramclient.PolicyRef, id string,
+) (ramclient.PolicyVersion, error) {
 	if id == "" {
-		_, v, err := getPolicy(ctx, s, p)
+		_, v, err := ramclient.GetPolicy(ctx, s, p)
 		return v, err
 	}
-	var body struct{ PolicyVersion ramVersion }
-	params := p.params()
+	var body struct{ PolicyVersion ramclient.VersionResponse }
+	params := p.Params()
 	params["VersionId"] = id
 	_, err := s.CallRAM(ctx, protocol.ActionGetPolicyVersion, params, &body)
-	return body.PolicyVersion.view(), err
+	return body.PolicyVersion.View(), err
 }
 
-func listPolicies(ctx context.Context, s *cli.Session) ([]policySummary, error) {
+func listPolicies(ctx context.Context, s *cli.Session) ([]ramclient.PolicySummary, error) {
 	type response struct {
-		Policies struct{ Policy []ramPolicy }
+		Policies struct{ Policy []ramclient.PolicyResponse }
 		pagination
 	}
-	all := []policySummary{}
+	all := []ramclient.PolicySummary{}
 	err := eachPage(ctx, s, protocol.ActionListPolicies, func(a response) {
-		all = append(all, mapSlice(a.Policies.Policy, ramPolicy.view)...)
+		all = append(all, mapSlice(a.Policies.Policy, ramclient.PolicyResponse.View)...)
 	})
 	return all, err
 }
 
 func completePolicies(v *cli.APICommand) cobra.CompletionFunc {
-	return completeNames(v, listPolicies, func(p policySummary) string { return p.Name })
+	return completeNames(v, listPolicies, func(p ramclient.PolicySummary) string { return p.Name })
 }
 
 func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
@@ -181,7 +113,7 @@ func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 	id := c.Flags().String("version", "", "policy `VERSION`, such as v1 (default: the current version)")
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
 		version, err := getPolicyVersion(ctx, s, p, *id)
 		if err != nil {
 			return err
@@ -195,8 +127,8 @@ func newPolicyGetCommand(v *cli.APICommand) *cobra.Command {
 
 // policyList is the result of `meridian policy list`.
 type policyList struct {
-	Policies []policySummary `json:"policies"`
-	Total    int             `json:"total"`
+	Policies []ramclient.PolicySummary `json:"policies"`
+	Total    int                       `json:"total"`
 }
 
 func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
@@ -211,7 +143,7 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 				return err
 			}
 			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
-			return printRows(s, policyList{all, len(all)}, all, header, func(p policySummary) []string {
+			return printRows(s, policyList{all, len(all)}, all, header, func(p ramclient.PolicySummary) []string {
 				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cliout.FormatDate(p.Updated), p.Description}
 			})
 		}),
@@ -220,7 +152,7 @@ func newPolicyListCommand(v *cli.APICommand) *cobra.Command {
 
 // versionList is the result of `meridian policy versions`.
 type versionList struct {
-	Versions []policyVersion `json:"versions"`
+	Versions []ramclient.PolicyVersion `json:"versions"`
 }
 
 func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
@@ -231,15 +163,16 @@ func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 	}
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
 		var body struct {
-			PolicyVersions struct{ PolicyVersion []ramVersion }
+			PolicyVersions struct{ PolicyVersion []ramclient.VersionResponse }
 		}
-		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.params(), &body); err != nil {
+		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.Params(), &body); err != nil {
 			return err
 		}
-		all := mapSlice(body.PolicyVersions.PolicyVersion, ramVersion.view)
-		err := printRows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
+		all := mapSlice(body.PolicyVersions.PolicyVersion, ramclient.VersionResponse.View)
+		header := []string{"VERSION", "CREATED", ""}
+		err := printRows(s, versionList{all}, all, header, func(v ramclient.PolicyVersion) []string {
 			if v.Default {
 				return []string{v.Version, v.Created, "default"}
 			}
@@ -248,7 +181,7 @@ func newPolicyVersionsCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		documents := mapSlice(all, func(v policyVersion) cli.PolicyDocument {
+		documents := mapSlice(all, func(v ramclient.PolicyVersion) cli.PolicyDocument {
 			return cli.PolicyDocument{Name: p.Name + " " + v.Version, Text: v.Document}
 		})
 		return lint.Check(ctx, s, documents...)

@@ -12,25 +12,32 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // listAttachedPolicies returns the policies that are attached to a user. Under --explain-api it returns one placeholder
 // policy.
-func listAttachedPolicies(ctx context.Context, s *cli.Session, user string) ([]policyRef, error) {
-	var body struct{ Policies struct{ Policy []ramPolicy } }
-	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, userParams(user, nil), &body)
-	if s.Explain {
-		return []policyRef{{cli.Placeholder("PolicyName", protocol.ActionListPoliciesForUser), policyTypeCustom}}, err
+func listAttachedPolicies(ctx context.Context, s *cli.Session, user string) ([]ramclient.PolicyRef, error) {
+	var body struct {
+		Policies struct{ Policy []ramclient.PolicyResponse }
 	}
-	return mapSlice(body.Policies.Policy, func(p ramPolicy) policyRef { return p.view().policyRef }), err
+	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, ramclient.UserParams(user, nil), &body)
+	if s.Explain {
+		name := cli.Placeholder("PolicyName", protocol.ActionListPoliciesForUser)
+		return []ramclient.PolicyRef{{Name: name, Type: ramclient.PolicyTypeCustom}}, err
+	}
+	ref := func(p ramclient.PolicyResponse) ramclient.PolicyRef { return p.View().PolicyRef }
+	return mapSlice(body.Policies.Policy, ref), err
 }
 
 // listPolicyUsers returns the names of the users to whom a custom policy is attached.
 func listPolicyUsers(ctx context.Context, s *cli.Session, policy string) ([]string, error) {
-	var body struct{ Users struct{ User []ramUser } }
-	params := policyRef{policy, policyTypeCustom}.params()
+	var body struct {
+		Users struct{ User []ramclient.UserResponse }
+	}
+	params := ramclient.PolicyRef{Name: policy, Type: ramclient.PolicyTypeCustom}.Params()
 	_, err := s.CallRAM(ctx, protocol.ActionListEntitiesForPolicy, params, &body)
-	return mapSlice(body.Users.User, func(u ramUser) string { return u.UserName }), err
+	return mapSlice(body.Users.User, func(u ramclient.UserResponse) string { return u.UserName }), err
 }
 
 // withPolicyAndUserArgs sets up c to take the arguments POLICY and USER. The command runs do with the resolved policy,
@@ -38,7 +45,7 @@ func listPolicyUsers(ctx context.Context, s *cli.Session, policy string) ([]stri
 func withPolicyAndUserArgs(
 	v *cli.APICommand,
 	c *cobra.Command,
-	do func(ctx context.Context, s *cli.Session, p policyRef, user string, isAttached bool) error,
+	do func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool) error,
 ) *cobra.Command {
 	c.Args = cobra.ExactArgs(2)
 	c.ValidArgsFunction = completeByPosition(completePolicies(v), completeUsers(v))
@@ -47,7 +54,7 @@ func withPolicyAndUserArgs(
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(attached, func(a policyRef) bool { return a.Name == args[0] }); i >= 0 {
+		if i := slices.IndexFunc(attached, func(a ramclient.PolicyRef) bool { return a.Name == args[0] }); i >= 0 {
 			return do(ctx, s, attached[i], args[1], true)
 		}
 		p, err := resolvePolicy(ctx, s, args[0])
@@ -61,8 +68,8 @@ func withPolicyAndUserArgs(
 
 // checkPolicyParams returns the parameters with which CheckPolicy previews a change to policy p for user. change is
 // "Attach", "Detach" or "PolicyVersion".
-func checkPolicyParams(change string, p policyRef, user string) map[string]string {
-	params := userParams(user, p.params())
+func checkPolicyParams(change string, p ramclient.PolicyRef, user string) map[string]string {
+	params := ramclient.UserParams(user, p.Params())
 	params["Change"] = change
 	return params
 }
@@ -80,7 +87,7 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	return withPolicyAndUserArgs(v, c, func(
-		ctx context.Context, s *cli.Session, p policyRef, user string, isAttached bool,
+		ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool,
 	) error {
 		if err := checkReasonIfConfirmed(s, &f); err != nil {
 			return err
@@ -96,7 +103,7 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 			return result.report(s, subject, false)
 		}
 		if skipsWrite(s, f.DryRun) {
-			if _, _, err := getPolicy(ctx, s, p); err != nil {
+			if _, _, err := ramclient.GetPolicy(ctx, s, p); err != nil {
 				return err
 			}
 		}
@@ -106,7 +113,7 @@ func newPolicyAttachCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		params := f.Params(userParams(user, p.params()))
+		params := f.Params(ramclient.UserParams(user, p.Params()))
 		return result.apply(ctx, s, protocol.ActionAttachPolicyToUser, params, subject, f.DryRun)
 	})
 }
@@ -120,7 +127,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 	}
 	f.AddTo(c)
 	return withPolicyAndUserArgs(v, c, func(
-		ctx context.Context, s *cli.Session, p policyRef, user string, isAttached bool,
+		ctx context.Context, s *cli.Session, p ramclient.PolicyRef, user string, isAttached bool,
 	) error {
 		policy := p.Name
 		if err := f.Check(s); err != nil {
@@ -151,7 +158,7 @@ func newPolicyDetachCommand(v *cli.APICommand) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		params := f.Params(userParams(user, p.params()))
+		params := f.Params(ramclient.UserParams(user, p.Params()))
 		subject := "policy " + policy + " of user " + user
 		return result.apply(ctx, s, protocol.ActionDetachPolicyFromUser, params, subject, f.DryRun)
 	})

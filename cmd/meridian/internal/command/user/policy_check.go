@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // checkResult is the result of `meridian policy check` for a change.
@@ -190,7 +191,7 @@ func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) 
 	if err != nil && !cli.IsPermissionDenied(err) { // CheckPolicy works without permission to describe the key
 		return nil, err
 	}
-	params := userParams(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
+	params := ramclient.UserParams(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
 	return params, f.lint.Check(ctx, s, document)
 }
 

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // policyDiff is the result of `meridian policy diff`.
@@ -67,7 +68,7 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 		return d, err
 	}
 	fromFile := from == "" || in != ""
-	after := policyVersion{Version: cmp.Or(in, "stdin")}
+	after := ramclient.PolicyVersion{Version: cmp.Or(in, "stdin")}
 	if fromFile {
 		after.Document, err = readDocument(s, in)
 	} else {

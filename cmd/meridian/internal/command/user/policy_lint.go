@@ -8,11 +8,12 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // lintStored lints the default versions of the custom policies among policies, except under --explain-api. Without
 // --strict, a missing permission to read a policy ends the fetching with a warning, not an error.
-func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...policyRef) error {
+func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...ramclient.PolicyRef) error {
 	if s.Explain {
 		return nil
 	}
@@ -31,13 +32,13 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 func fetchCustomDocuments(
 	ctx context.Context,
 	s *cli.Session,
-	policies []policyRef,
+	policies []ramclient.PolicyRef,
 ) (all []cli.PolicyDocument, _ error) {
 	for _, p := range policies {
-		if p.Type != policyTypeCustom {
+		if p.Type != ramclient.PolicyTypeCustom {
 			continue
 		}
-		_, version, err := getPolicy(ctx, s, p)
+		_, version, err := ramclient.GetPolicy(ctx, s, p)
 		if err != nil {
 			return all, err
 		}
@@ -60,7 +61,7 @@ func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error 
 	if err != nil {
 		return err
 	}
-	refs := mapSlice(policies, func(p policySummary) policyRef { return p.policyRef })
+	refs := mapSlice(policies, func(p ramclient.PolicySummary) ramclient.PolicyRef { return p.PolicyRef })
 	documents, err := fetchCustomDocuments(ctx, s, refs)
 	if err != nil {
 		return err

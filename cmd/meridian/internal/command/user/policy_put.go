@@ -14,17 +14,18 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 var policyNamePattern = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
 
 // checkCustomPolicyName rejects a malformed policy name and the name of a system policy.
-func checkCustomPolicyName(p policyRef) error {
+func checkCustomPolicyName(p ramclient.PolicyRef) error {
 	name := p.Name
 	switch {
 	case !policyNamePattern.MatchString(name):
 		return clierr.UsageError("%q is not a valid policy name: use 1 to 128 letters, digits and -", name)
-	case p.Type == policyTypeSystem:
+	case p.Type == ramclient.PolicyTypeSystem:
 		return clierr.UsageError(
 			"%s is a system policy and cannot be changed. To create an editable copy: meridian policy get %[1]s | "+
 				"meridian policy put NAME",
@@ -53,7 +54,7 @@ they were last used, and asks for confirmation.`,
 	f.AddTo(c)
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
 		if err := cmp.Or(checkCustomPolicyName(p), checkReasonIfConfirmed(s, &f)); err != nil {
 			return err
 		}
@@ -74,7 +75,7 @@ they were last used, and asks for confirmation.`,
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
-	_, stored, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
+	_, stored, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
 	switch {
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
@@ -98,7 +99,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	}
 	params["SetAsDefault"] = "true"
 	params["RotateStrategy"] = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
-	var body struct{ PolicyVersion ramVersion }
+	var body struct{ PolicyVersion ramclient.VersionResponse }
 	resp, err := s.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, &body)
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func newPolicyDeleteCommand(v *cli.APICommand) *cobra.Command {
   meridian policy delete payments-app --yes --reason "no longer used"`,
 	}
 	f.AddTo(c)
-	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p ramclient.PolicyRef) error {
 		name := p.Name
 		if err := cmp.Or(checkCustomPolicyName(p), f.Check(s)); err != nil {
 			return err

@@ -2,7 +2,6 @@ package user
 
 import (
 	"context"
-	"maps"
 
 	"github.com/spf13/cobra"
 
@@ -47,17 +46,6 @@ func eachPage[P interface{ next() (string, bool) }](
 		}
 		params["Marker"] = marker
 	}
-}
-
-// userParams returns a copy of more with UserName added. If name is empty, UserName is omitted, which RAM takes to mean
-// the caller.
-func userParams(name string, more map[string]string) map[string]string {
-	params := map[string]string{}
-	if name != "" {
-		params["UserName"] = name
-	}
-	maps.Copy(params, more)
-	return params
 }
 
 // ignoreNotFound returns nil for a not-found error, and any other error unchanged.

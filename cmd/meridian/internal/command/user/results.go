@@ -7,6 +7,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
@@ -21,10 +22,10 @@ func Results() map[string]any {
 		"policy check without arguments": regionFindings{},
 		"ak list":                        accessKeyList{},
 		"policy list":                    policyList{},
-		"policy get":                     policyVersion{},
+		"policy get":                     ramclient.PolicyVersion{},
 		"policy versions":                versionList{},
 		"policy diff":                    policyDiff{},
-		"explain":                        explanation{},
+		"explain":                        ramclient.Explanation{},
 		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; " +
 			"their --dry-run, and that of user create, user export and ak create": changeResult{},
 	}

@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // NewCommand returns `meridian user` with its subcommands.
@@ -37,74 +38,32 @@ from its policies ("meridian policy").`,
 	return c
 }
 
-// user is a user as the command line shows it.
-type user struct {
-	Name        string `json:"user"`
-	ID          string `json:"user_id"`
-	Status      string `json:"status"` // Active, Inactive
-	DisplayName string `json:"display_name,omitempty"`
-	Comments    string `json:"comments,omitempty"`
-	Created     string `json:"created"`
-	// Rate limits in calls per second on each node; 0 means unlimited.
-	SymmetricRate  int `json:"symmetric_rate"`
-	AsymmetricRate int `json:"asymmetric_rate"`
-	KeyMakingRate  int `json:"key_making_rate"`
-	WriteRate      int `json:"write_rate"`
-
-	ImportedFrom []string `json:"imported_from,omitempty"` // regions
-	originalID   string   // the id in the region where the user was first created
+func getUser(ctx context.Context, s *cli.Session, name string) (ramclient.User, error) {
+	var body struct{ User ramclient.UserResponse }
+	_, err := s.CallRAM(ctx, protocol.ActionGetUser, ramclient.UserParams(name, nil), &body)
+	return body.User.View(), err
 }
 
-// ramUser is the User object of RAM's responses.
-type ramUser struct {
-	UserName, UserId, Status, DisplayName, Comments, CreateDate string
-	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
-	ImportedFrom, OriginalUserId                                string
-}
-
-func (u ramUser) view() user {
-	return user{
-		Name:           u.UserName,
-		ID:             u.UserId,
-		Status:         u.Status,
-		DisplayName:    u.DisplayName,
-		Comments:       u.Comments,
-		Created:        u.CreateDate,
-		SymmetricRate:  u.SymmetricRate,
-		AsymmetricRate: u.AsymmetricRate,
-		KeyMakingRate:  u.KeyMakingRate,
-		WriteRate:      u.WriteRate,
-		originalID:     cmp.Or(u.OriginalUserId, u.UserId),
-		ImportedFrom:   strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
-	}
-}
-
-func getUser(ctx context.Context, s *cli.Session, name string) (user, error) {
-	var body struct{ User ramUser }
-	_, err := s.CallRAM(ctx, protocol.ActionGetUser, userParams(name, nil), &body)
-	return body.User.view(), err
-}
-
-func listUsers(ctx context.Context, s *cli.Session) ([]user, error) {
+func listUsers(ctx context.Context, s *cli.Session) ([]ramclient.User, error) {
 	type response struct {
-		Users struct{ User []ramUser }
+		Users struct{ User []ramclient.UserResponse }
 		pagination
 	}
-	all := []user{}
+	all := []ramclient.User{}
 	err := eachPage(ctx, s, protocol.ActionListUsers, func(a response) {
-		all = append(all, mapSlice(a.Users.User, ramUser.view)...)
+		all = append(all, mapSlice(a.Users.User, ramclient.UserResponse.View)...)
 	})
 	return all, err
 }
 
 func completeUsers(v *cli.APICommand) cobra.CompletionFunc {
-	return completeNames(v, listUsers, func(u user) string { return u.Name })
+	return completeNames(v, listUsers, func(u ramclient.User) string { return u.Name })
 }
 
 // userList is the result of `meridian user list`.
 type userList struct {
-	Users []user `json:"users"`
-	Total int    `json:"total"`
+	Users []ramclient.User `json:"users"`
+	Total int              `json:"total"`
 }
 
 func newUserListCommand(v *cli.APICommand) *cobra.Command {
@@ -119,8 +78,8 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 				return err
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
-			return printRows(s, userList{all, len(all)}, all, header, func(u user) []string {
-				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.limitsText(), u.Comments}
+			return printRows(s, userList{all, len(all)}, all, header, func(u ramclient.User) []string {
+				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), limitsText(u), u.Comments}
 			})
 		}),
 	}
@@ -128,14 +87,14 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 
 // userDetails is the result of `meridian user describe`.
 type userDetails struct {
-	user
-	Policies   []policyRef `json:"policies"`
-	AccessKeys []accessKey `json:"access_keys"`
+	ramclient.User
+	Policies   []ramclient.PolicyRef `json:"policies"`
+	AccessKeys []ramclient.AccessKey `json:"access_keys"`
 }
 
 // describeUser fetches a user, its policies, and its access keys with their last use.
 func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
-	d.user, err = getUser(ctx, s, name)
+	d.User, err = getUser(ctx, s, name)
 	if err != nil {
 		return d, err
 	}
@@ -152,7 +111,7 @@ func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetai
 
 // write prints the user's details, followed by the label and value pairs in more.
 func (d userDetails) write(w io.Writer, more ...string) {
-	policies := strings.Join(mapSlice(d.Policies, func(a policyRef) string { return a.Name }), ", ")
+	policies := strings.Join(mapSlice(d.Policies, func(a ramclient.PolicyRef) string { return a.Name }), ", ")
 	pairs := []string{
 		"user", d.Name,
 		"id", d.ID,
@@ -161,18 +120,18 @@ func (d userDetails) write(w io.Writer, more ...string) {
 		"comments", d.Comments,
 		"created", d.Created,
 		"imported from", strings.Join(d.ImportedFrom, ", "),
-		"limits", d.limitsText(),
+		"limits", limitsText(d.User),
 		"policies", cmp.Or(policies, "none"),
 	}
 	for _, k := range d.AccessKeys {
-		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUseText()))
+		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.LastUseText()))
 	}
 	cliout.Fields(w, append(pairs, more...)...)
 }
 
 // otherRegions returns the sorted regions that may hold a copy of one of the user's access keys.
 func (d userDetails) otherRegions() []string {
-	regions := slices.Concat(mapSlice(d.AccessKeys, accessKey.otherRegions)...)
+	regions := slices.Concat(mapSlice(d.AccessKeys, ramclient.AccessKey.OtherRegions)...)
 	return slices.Compact(slices.Sorted(slices.Values(regions)))
 }
 

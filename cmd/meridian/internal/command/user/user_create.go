@@ -13,6 +13,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 var userNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
@@ -34,8 +35,8 @@ type userCreation struct {
 	dryRun         bool
 	lint           cli.LintFlags
 
-	document string      // the user's own policy; empty if it gets none
-	attached []policyRef // the resolved form of policies
+	document string                // the user's own policy; empty if it gets none
+	attached []ramclient.PolicyRef // the resolved form of policies
 }
 
 // newUserCreateCommand returns `meridian user create`, which also creates the user's own policy, if the flags ask for
@@ -85,7 +86,7 @@ func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	params := userParams(uc.name, map[string]string{"Comments": uc.comments})
+	params := ramclient.UserParams(uc.name, map[string]string{"Comments": uc.comments})
 	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
 		if isOutcomeUnknown(err) {
 			return clierr.Wrap(err,
@@ -152,7 +153,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	for _, name := range uc.policies {
 		p, err := resolvePolicy(ctx, s, name)
 		if err == nil {
-			_, _, err = getPolicy(ctx, s, p)
+			_, _, err = ramclient.GetPolicy(ctx, s, p)
 		}
 		if err != nil {
 			return err
@@ -167,7 +168,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	}
 	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
 	if err == nil {
-		_, _, err = getPolicy(ctx, s, ownPolicy)
+		_, _, err = ramclient.GetPolicy(ctx, s, ownPolicy)
 	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf(
@@ -191,10 +192,10 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {
 			return err
 		}
-		policies = append([]policyRef{{ownPolicy, policyTypeCustom}}, policies...)
+		policies = append([]ramclient.PolicyRef{{ownPolicy, ramclient.PolicyTypeCustom}}, policies...)
 	}
 	for _, p := range policies {
-		params := userParams(uc.name, p.params())
+		params := ramclient.UserParams(uc.name, p.Params())
 		if _, err := s.CallRAM(ctx, protocol.ActionAttachPolicyToUser, params, nil); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 func newUserDeleteCommand(v *cli.APICommand) *cobra.Command {
@@ -66,7 +67,7 @@ granted to the deleted user.`,
 // policy, or if another user has it attached.
 func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
 	ownPolicy := ownPolicyName(name)
-	p, _, err := getPolicy(ctx, s, policyRef{ownPolicy, policyTypeCustom})
+	p, _, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: ownPolicy, Type: ramclient.PolicyTypeCustom})
 	if err != nil || p.Description != ownPolicyDescription(name) {
 		return "", ignoreNotFound(err)
 	}
@@ -84,8 +85,8 @@ func removeUser(
 	ctx context.Context,
 	s *cli.Session,
 	name string,
-	keys []accessKey,
-	policies []policyRef,
+	keys []ramclient.AccessKey,
+	policies []ramclient.PolicyRef,
 	ownPolicy string,
 	f *cli.ConfirmFlags,
 ) (cli.ResponseInfo, error) {
@@ -95,10 +96,10 @@ func removeUser(
 	}
 	var calls []call
 	for _, k := range keys {
-		calls = append(calls, call{protocol.ActionDeleteAccessKey, k.params()})
+		calls = append(calls, call{protocol.ActionDeleteAccessKey, k.Params()})
 	}
 	for _, a := range policies {
-		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, userParams(name, a.params())})
+		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, ramclient.UserParams(name, a.Params())})
 	}
 	if ownPolicy != "" {
 		calls = append(calls, call{protocol.ActionDeletePolicy, deletePolicyParams(ownPolicy)})
@@ -108,6 +109,6 @@ func removeUser(
 			return cli.ResponseInfo{}, err
 		}
 	}
-	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(userParams(name, nil)), nil)
+	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(ramclient.UserParams(name, nil)), nil)
 	return cli.NewResponseInfo(resp), err
 }

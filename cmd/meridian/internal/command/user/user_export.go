@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // exportFormat identifies the format of an exportFile. A changed format gets a new number, and this one must stay
@@ -100,7 +101,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
 		var body struct{ Parcel []byte }
-		resp, err := s.CallMeridian(ctx, protocol.ActionExportUser, userParams(name, map[string]string{
+		resp, err := s.CallMeridian(ctx, protocol.ActionExportUser, ramclient.UserParams(name, map[string]string{
 			"To":                  f.to,
 			"TransportKey":        key.PublicKey,
 			"TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion),
@@ -125,7 +126,7 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	file.SourceUsers = mapSlice(all, func(u user) string { return u.originalID })
+	file.SourceUsers = mapSlice(all, func(u ramclient.User) string { return u.OriginalID })
 	text, err := json.Marshal(file)
 	if err != nil {
 		return err
@@ -154,7 +155,7 @@ func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]st
 		err = clierr.Fail(clierr.ExitNotFound, errors.New(
 			"this region has no users; to create one: meridian user create"))
 	}
-	return mapSlice(all, func(u user) string { return u.Name }), err
+	return mapSlice(all, func(u ramclient.User) string { return u.Name }), err
 }
 
 type transportKey struct {

@@ -209,7 +209,7 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 	}
 	here, err := listUsers(ctx, s)
 	for _, u := range here {
-		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.originalID) {
+		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.OriginalID) {
 			names = append(names, u.Name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/ramclient"
 )
 
 // takesEffect is the text with which previews say when a change takes effect.
@@ -25,14 +26,14 @@ func restrictUser(
 	name string,
 	params map[string]string,
 	dryRun bool,
-) (u user, origin cli.ResponseInfo, err error) {
+) (u ramclient.User, origin cli.ResponseInfo, err error) {
 	if skipsWrite(s, dryRun) {
 		u, err = getUser(ctx, s, name)
 		return u, origin, err
 	}
-	var body struct{ User ramUser }
-	resp, err := s.CallMeridian(ctx, protocol.ActionRestrictUser, userParams(name, params), &body)
-	return body.User.view(), cli.NewResponseInfo(resp), err
+	var body struct{ User ramclient.UserResponse }
+	resp, err := s.CallMeridian(ctx, protocol.ActionRestrictUser, ramclient.UserParams(name, params), &body)
+	return body.User.View(), cli.NewResponseInfo(resp), err
 }
 
 func newUserEnableCommand(v *cli.APICommand) *cobra.Command {
@@ -140,13 +141,13 @@ A value of 0 removes a limit. Limits that you do not specify stay unchanged.`,
 			return result.report(s, "user "+name, dryRun)
 		}
 		return printResult(s, result, func(w io.Writer) {
-			fmt.Fprintf(w, "limits of user %s: %s\n", name, u.limitsText())
+			fmt.Fprintf(w, "limits of user %s: %s\n", name, limitsText(u))
 		})
 	})
 }
 
 // limitsText lists the user's rate limits, or returns "none".
-func (u user) limitsText() string {
+func limitsText(u ramclient.User) string {
 	var set []string
 	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate, u.WriteRate} {
 		if rate > 0 {

@@ -1,8 +1,7 @@
-package region
+package regionstatus
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,28 +9,23 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
-	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
-// statusView is the result of `meridian status`.
-type statusView struct {
-	Regions []regionStatus `json:"regions"`
-}
-
-// regionStatus is the health of one region.
-type regionStatus struct {
+// Status is the health of one region.
+type Status struct {
 	ID     string `json:"id"`
 	Source string `json:"source"` // "ops" if a node reported on all members; "api" if endpoints were probed
 
-	Healthy bool   `json:"healthy"`   // State is not stateUnavailable
-	State   string `json:"state"`     // stateOK, stateDegraded or stateUnavailable
+	Healthy bool   `json:"healthy"`   // State is not StateUnavailable
+	State   string `json:"state"`     // StateOK, StateDegraded or StateUnavailable
 	Reads   string `json:"reads"`     // which nodes serve reads and cryptographic calls: all, some or none
 	Writes  string `json:"writes"`    // writesAccepted, writesRejected or writesUnknown
 	Serving int    `json:"answering"` // the number of nodes that serve reads and cryptographic calls
 
-	FailureTolerance *failureTolerance `json:"may_fail,omitempty"` // nil if unknown
+	FailureTolerance *FailureTolerance `json:"may_fail,omitempty"` // nil if unknown
 	Unknown          []string          `json:"unknown,omitempty"`  // facts that Source cannot provide
 
 	ClusterID    string `json:"cluster_id,omitempty"`
@@ -43,28 +37,28 @@ type regionStatus struct {
 	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's current level
 	NewestLevel  uint32 `json:"newest_level,omitempty"`  // the highest level that any node's build supports
 
-	Backups  *backupsStatus    `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
+	Backups  *Backups          `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
 	Root     *cli.RootKeyUsage `json:"root_access_key,omitempty"` // nil if unknown
-	Nodes    []nodeStatus      `json:"nodes"`
+	Nodes    []Node            `json:"nodes"`
 	Peers    []string          `json:"peer_regions,omitempty"`
-	Problems []string          `json:"problems"` // each with advice; the worst first
+	Problems []Problem         `json:"problems"` // each with advice; the worst first
 
-	Replication *replicationStatus `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
-	Keyring     *keyringStatus     `json:"keyring,omitempty"`     // nil if unknown
+	Replication *Replication `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
+	Keyring     *Keyring     `json:"keyring,omitempty"`     // nil if unknown
 
 	hasLeader bool // a quorum follows a leader
 	electing  bool // there is no such leader, but an election may produce one soon
 }
 
-// failureTolerance is how many more nodes may fail, whichever they are, before the region stops serving reads or
+// FailureTolerance is how many more nodes may fail, whichever they are, before the region stops serving reads or
 // accepting writes.
-type failureTolerance struct {
+type FailureTolerance struct {
 	Reads  int `json:"reads"`
 	Writes int `json:"writes"`
 }
 
-// nodeStatus is one node of a regionStatus.
-type nodeStatus struct {
+// nodeStatus is one node of a Status.
+type Node struct {
 	ID string `json:"id"`
 	// Role is leader, voter, non-voter, forming or down. It is "node" if only the API was probed.
 	Role          string  `json:"role"`
@@ -79,13 +73,15 @@ type nodeStatus struct {
 	DiskLow    bool   `json:"disk_low"`
 	Build      string `json:"build,omitempty"` // the first release does not report it
 	Error      string `json:"error,omitempty"`
+
+	Certificates *protocol.CertificateStatus `json:"-"` // nil if unknown
 }
 
 // Values of State, Reads and Writes.
 const (
-	stateOK          = "ok"
-	stateDegraded    = "reduced"
-	stateUnavailable = "refused"
+	StateOK          = "ok"
+	StateDegraded    = "reduced"
+	StateUnavailable = "refused"
 
 	readsAll  = "all"
 	readsSome = "some"
@@ -96,49 +92,29 @@ const (
 	writesUnknown  = "unknown"
 )
 
-// print prints the status of all regions. It returns an error if any region rejects reads or writes.
-func (view statusView) print(p *cliout.Printer) error {
-	err := p.Value(view, func(w io.Writer) {
-		for i, r := range view.Regions {
-			if i > 0 {
-				fmt.Fprintln(w)
-			}
-			r.write(w, p)
-		}
-	})
-	if err != nil {
-		return err
-	}
-	for _, r := range view.Regions {
-		if r.State == stateUnavailable {
-			return clierr.Fail(clierr.ExitUnavailable, errors.New("region "+r.name()+": "+r.worstProblem()))
-		}
-	}
-	return nil
-}
-
 // milliseconds converts d to milliseconds with two decimal places.
 func milliseconds(d time.Duration) float64 {
 	return float64(d.Round(10*time.Microsecond)) / float64(time.Millisecond)
 }
 
-func (r *regionStatus) name() string {
+// Name returns the region's id, or a placeholder if no node has reported it.
+func (r *Status) Name() string {
 	if r.ID == "" {
 		return "(unknown)"
 	}
 	return r.ID
 }
 
-// worstProblem returns the first problem, or the region's state if there is none.
-func (r *regionStatus) worstProblem() string {
+// WorstProblem returns the first problem, or the region's state if there is none.
+func (r *Status) WorstProblem() string {
 	if len(r.Problems) == 0 {
 		return r.State
 	}
-	return r.Problems[0]
+	return r.Problems[0].Text
 }
 
 // countDown returns the number of nodes that did not respond.
-func (r *regionStatus) countDown() int {
+func (r *Status) countDown() int {
 	n := 0
 	for i := range r.Nodes {
 		if r.Nodes[i].NotServing == reasonDown {
@@ -148,9 +124,9 @@ func (r *regionStatus) countDown() int {
 	return n
 }
 
-// serviceSummary returns short phrases on the availability of reads and writes and on the failure tolerance. It returns
+// ServiceSummary returns short phrases on the availability of reads and writes and on the failure tolerance. It returns
 // nil if the status lists no nodes.
-func (r *regionStatus) serviceSummary() []string {
+func (r *Status) ServiceSummary() []string {
 	if len(r.Nodes) == 0 {
 		return nil
 	}
@@ -179,20 +155,21 @@ func (r *regionStatus) serviceSummary() []string {
 
 // toleranceText says how many more nodes may fail before reads or writes stop, for those that still work. It returns ""
 // if that is unknown, or if the region has no leader or serves no reads.
-func (r *regionStatus) toleranceText() string {
+func (r *Status) toleranceText() string {
 	switch m := r.FailureTolerance; {
 	case m == nil || !r.hasLeader || r.Reads == readsNone:
 		return ""
 	case r.Writes != writesAccepted:
-		return mayFailText(m.Reads) + " before reads stop"
+		return MayFailText(m.Reads) + " before reads stop"
 	case m.Reads != m.Writes:
-		return mayFailText(m.Writes) + " before writes stop, " + strconv.Itoa(m.Reads) + " before reads do"
+		return MayFailText(m.Writes) + " before writes stop, " + strconv.Itoa(m.Reads) + " before reads do"
 	default:
-		return mayFailText(m.Writes)
+		return MayFailText(m.Writes)
 	}
 }
 
-func mayFailText(n int) string {
+// MayFailText says that n more nodes may fail.
+func MayFailText(n int) string {
 	switch n {
 	case 0:
 		return "no more nodes may fail"
@@ -209,22 +186,22 @@ func votersText(n int) string {
 	return strconv.Itoa(n) + " voters"
 }
 
-// write prints the region's status screen.
-func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
-	head := []string{"region   " + cliout.Printable(r.name())}
+// Write prints the region's status screen.
+func (r *Status) Write(w io.Writer, p *cliout.Printer) {
+	head := []string{"region   " + cliout.Printable(r.Name())}
 	if r.Voters > 0 {
 		head = append(head, votersText(r.Voters))
 	}
-	fmt.Fprintln(w, strings.Join(append(head, r.serviceSummary()...), "   "))
+	fmt.Fprintln(w, strings.Join(append(head, r.ServiceSummary()...), "   "))
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
-		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.summary()))
+		fmt.Fprintf(w, "backup   %s\n", cliout.Printable(r.Backups.Summary()))
 	}
 	if r.Keyring != nil {
-		fmt.Fprintf(w, "keyring  %s\n", r.Keyring.summary())
+		fmt.Fprintf(w, "keyring  %s\n", r.Keyring.Summary())
 	}
 	if r.Replication != nil {
-		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.summary()))
+		fmt.Fprintf(w, "replicas %s\n", cliout.Printable(r.Replication.Summary()))
 	}
 	if r.Root != nil {
 		fmt.Fprintf(w, "root     access key %s\n", cliout.Printable(rootUseText(r.Root)))
@@ -246,11 +223,11 @@ func (r *regionStatus) write(w io.Writer, p *cliout.Printer) {
 	if len(r.Peers) > 0 {
 		fmt.Fprintf(w, "\nregions  %s\n", cliout.Printable(strings.Join(r.Peers, ", ")))
 	}
-	for i, text := range r.Problems {
+	for i, problem := range r.Problems {
 		if i == 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintf(w, "! %s\n", cliout.Printable(text))
+		fmt.Fprintf(w, "! %s\n", cliout.Printable(problem.Text))
 	}
 }
 
@@ -266,7 +243,7 @@ func rootUseText(use *cli.RootKeyUsage) string {
 	return text
 }
 
-func (r *regionStatus) writeNodes(w io.Writer, p *cliout.Printer) {
+func (r *Status) writeNodes(w io.Writer, p *cliout.Printer) {
 	var cells [][]string
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
@@ -297,17 +274,37 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cliout.Printer) {
 }
 
 // stateText returns the node's entry in the STATE column.
-func (n *nodeStatus) stateText() string {
-	var labels []string
-	if n.NotServing != "" {
-		labels = append(labels, reasonLabels[n.NotServing])
+func (n *Node) stateText() string {
+	if n.Trouble() == "" {
+		return "ok"
 	}
+	return "! " + n.Trouble()
+}
+
+// Trouble says in a few words what is wrong with the node, or returns "".
+func (n *Node) Trouble() string {
+	labels := []string{reasonLabels[n.NotServing]}
 	if n.DiskLow {
 		labels = append(labels, "disk nearly full")
 	}
 	labels = slices.DeleteFunc(labels, func(text string) bool { return text == "" })
-	if len(labels) == 0 {
-		return "ok"
+	return strings.Join(labels, ", ")
+}
+
+// CheckSummary returns the region's part of the --check line: its state and name and, unless short is set, its
+// availability and its worst problem.
+func (r *Status) CheckSummary(short bool) string {
+	text := r.State + " " + r.Name()
+	if short {
+		return cliout.Printable(text)
 	}
-	return "! " + strings.Join(labels, ", ")
+	parts := []string{strings.Join(r.ServiceSummary(), ", ")}
+	if len(r.Problems) > 0 {
+		parts = append(parts, r.Problems[0].Text)
+	}
+	text += ": " + strings.TrimPrefix(strings.Join(parts, ". "), ". ")
+	if more := len(r.Problems) - 1; more > 0 {
+		text += fmt.Sprintf(" (and %d more: meridian status)", more)
+	}
+	return cliout.Printable(text)
 }

@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"fmt"
@@ -128,15 +128,15 @@ func summarizeMembers(members []*member) memberSummary {
 // failureTolerance returns how many more nodes may fail. Reads need a quorum, on which leases depend, and one serving
 // node. Writes need a quorum, which must have free disk space once any voter's disk is nearly full. Without a leader
 // both numbers are zero.
-func (summary *memberSummary) failureTolerance() *failureTolerance {
+func (summary *memberSummary) failureTolerance() *FailureTolerance {
 	if !summary.hasLeader() {
-		return &failureTolerance{}
+		return &FailureTolerance{}
 	}
 	writes := summary.reliableVoters
 	if summary.lowDiskVoter != nil {
 		writes = summary.votersWithSpace
 	}
-	return &failureTolerance{
+	return &FailureTolerance{
 		Reads:  max(0, min(summary.reliableVoters-summary.quorum(), summary.serving-1)),
 		Writes: max(0, writes-summary.quorum()),
 	}
@@ -158,46 +158,48 @@ func (summary *memberSummary) nodeBlockingWrites() string {
 
 // evaluate sets the region's availability, failure tolerance and state, and records why writes are rejected if they
 // are. noQuorumText describes how the region behaves without a quorum.
-func (r *regionStatus) evaluate(summary *memberSummary, noQuorumText string) {
+func (r *Status) evaluate(summary *memberSummary, noQuorumText string) {
 	r.Voters = summary.voters
 	r.Quorum = summary.quorum()
 	r.Serving = summary.serving
 	r.hasLeader = summary.hasLeader()
-	if problem := r.evaluateWrites(summary, noQuorumText); problem != "" {
-		r.Problems = append(r.Problems, problem)
+	runbook, problem := r.evaluateWrites(summary, noQuorumText)
+	if problem != "" {
+		r.addProblem(runbook, problem)
 	}
 	r.Reads = readAvailability(summary.serving, summary.nodes)
 	r.FailureTolerance = summary.failureTolerance()
 	r.setState()
 	fullTolerance := summary.voters - summary.quorum() // the tolerance when all voters are healthy
-	if r.State == stateOK && min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
-		r.State = stateDegraded
+	if r.State == StateOK && min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
+		r.State = StateDegraded
 	}
 }
 
-const recoverHint = ". If quorum is permanently lost, run: meridian recover"
+// RecoverHint ends a message about a lost quorum.
+const RecoverHint = ". If quorum is permanently lost, run: meridian recover"
 
-// evaluateWrites sets r.Writes and returns why writes are rejected, or "" if they are accepted. It also sets r.electing
-// if an election may resolve the problem.
-func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText string) string {
+// evaluateWrites sets r.Writes and returns a runbook and why writes are rejected, or "" if they are accepted. It also
+// sets r.electing if an election may resolve the problem.
+func (r *Status) evaluateWrites(summary *memberSummary, noQuorumText string) (Runbook, string) {
 	r.Writes = writesRejected
 	switch {
 	case summary.voters == 0:
-		return "the region is still bootstrapping, or the queried nodes have not joined it yet: start every node in " +
-			"bootstrap.voters, or query another node (--ops)"
+		return runbookNotReady, "the region is still bootstrapping, or the queried nodes have not joined it yet: " +
+			"start every node in bootstrap.voters, or query another node (--ops)"
 	case summary.activeVoters < summary.quorum() && summary.notAdmitted != nil:
-		return fmt.Sprintf(
-			"no quorum: %d of %d voters are needed, and %s is not admitted: %s"+recoverHint,
+		return runbookNotAdmitted, fmt.Sprintf(
+			"no quorum: %d of %d voters are needed, and %s is not admitted: %s"+RecoverHint,
 			summary.quorum(),
 			summary.voters,
 			summary.notAdmitted.ID,
 			noQuorumText,
 		)
 	case summary.activeVoters < summary.quorum():
-		return fmt.Sprintf(
+		return runbookNoLeader, fmt.Sprintf(
 			"no quorum: %d of %d voters responding (need %d): %s. Start the voters that are down; "+
 				"if they are running, "+
-				"this node may be partitioned, so query another node (--ops)"+recoverHint,
+				"this node may be partitioned, so query another node (--ops)"+RecoverHint,
 			summary.activeVoters,
 			summary.voters,
 			summary.quorum(),
@@ -205,33 +207,33 @@ func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText strin
 		)
 	case summary.leader == nil:
 		r.electing = true
-		return "no leader is elected: writes wait and are then rejected. If this persists, check the network between " +
-			"the nodes (listen.cluster), their certificates and their disks"
+		return runbookNoLeader, "no leader is elected: writes wait and are then rejected. If this persists, " +
+			"check the network between the nodes (listen.cluster), their certificates and their disks"
 	}
 	if l := summary.leader.Status.Leading; l != nil && !l.Commits {
 		r.electing = true
-		return summary.leader.ID + " is the leader, but no quorum confirms it" + summary.leaderErrorNote +
-			": writes wait and are then rejected. If this persists, " +
+		return runbookNoLeader, summary.leader.ID + " is the leader, but no quorum confirms it" +
+			summary.leaderErrorNote + ": writes wait and are then rejected. If this persists, " +
 			"check the network between the nodes (listen.cluster)"
 	}
 	if isForming(summary.leader.Status) {
-		return "writes are rejected until the region has been created"
+		return runbookNotReady, "writes are rejected until the region has been created"
 	}
 	switch full := summary.nodeBlockingWrites(); full {
 	case "":
 		r.Writes = writesAccepted
-		return ""
+		return "", ""
 	case summary.leader.ID:
-		return "writes are rejected: the disk of " + full +
+		return runbookDiskLow, "writes are rejected: the disk of " + full +
 			", the leader, is nearly full. Free up space there; if the other voters form a quorum with enough free " +
 			"space, one of them becomes the leader within seconds"
 	default:
-		return "writes are rejected: too many disks are nearly full, including that of " + full +
+		return runbookDiskLow, "writes are rejected: too many disks are nearly full, including that of " + full +
 			", so no quorum has enough free space. Free up space there, or start the voters that are down"
 	}
 }
 
-// readAvailability returns the value of regionStatus.Reads for a region in which serving of nodes members serve reads.
+// readAvailability returns the value of Status.Reads for a region in which serving of nodes members serve reads.
 func readAvailability(serving, nodes int) string {
 	switch serving {
 	case 0:
@@ -243,14 +245,14 @@ func readAvailability(serving, nodes int) string {
 }
 
 // setState derives State and Healthy from Reads and Writes alone.
-func (r *regionStatus) setState() {
+func (r *Status) setState() {
 	switch {
 	case r.Reads == readsNone || r.Writes == writesRejected:
-		r.State = stateUnavailable
+		r.State = StateUnavailable
 	case r.Reads == readsSome:
-		r.State = stateDegraded
+		r.State = StateDegraded
 	default:
-		r.State = stateOK
+		r.State = StateOK
 	}
-	r.Healthy = r.State != stateUnavailable
+	r.Healthy = r.State != StateUnavailable
 }

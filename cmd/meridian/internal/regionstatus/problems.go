@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
 // reasonLabels maps each reason for not serving to its text in the STATE column of the status screen.
@@ -27,26 +28,25 @@ var reasonLabels = map[string]string{
 	protocol.NotReadyUnreachable: "unreachable",
 }
 
-// problems returns one message for each thing that is wrong with a member, with advice on what to do. duplicates are
-// the processes that members have rejected for claiming a member's id.
-func (m *member) problems(summary *memberSummary, duplicates []protocol.DuplicateNode) []string {
-	var all []string
+// addMemberProblems reports each thing that is wrong with a member, with advice on what to do. duplicates are the
+// processes that members have rejected for claiming a member's id.
+func (r *Status) addMemberProblems(m *member, summary *memberSummary, duplicates []protocol.DuplicateNode) {
 	// A member that seems down may be running at another address. Advice to start it would then be wrong.
 	runsElsewhere := m.Status == nil && slices.ContainsFunc(duplicates, m.hasMovedTo)
-	if text := m.notServingProblem(summary.hasLeader()); text != "" && !runsElsewhere {
-		all = append(all, m.ID+" "+text)
+	text := m.notServingProblem(summary.hasLeader())
+	if text != "" && !runsElsewhere {
+		r.addProblem(notServingRunbook(m.notServingReason(summary.hasLeader())), m.ID+" "+text)
 	}
 	if m.Status != nil && m.Status.Disk.Low {
 		d := m.Status.Disk
-		all = append(all, fmt.Sprintf(
+		r.addProblem(runbookDiskLow, fmt.Sprintf(
 			"%s has a nearly full disk: %d MiB are free and disk.min_free is %d MiB. Free up space on the volume of %s",
 			m.ID, d.Free>>20, d.LowWater>>20, d.Dir,
 		))
 	}
 	if m.Status != nil && m.Status.Certificates != nil && m.Status.Certificates.Error != "" {
-		all = append(all, renewalFailureText(m.ID, m.Status.Certificates.Error))
+		r.addProblem(runbookCertificate, RenewalFailureText(m.ID, m.Status.Certificates.Error))
 	}
-	return all
 }
 
 // notServingProblem explains why a member does not serve, as a sentence without its subject, or returns "". A missing
@@ -58,7 +58,7 @@ func (m *member) notServingProblem(hasLeader bool) string {
 			"). Start it; if it exits, check its log; if it is running, " +
 			"check the network connection to it (listen.cluster)"
 		if hasLeader {
-			text += ". " + replaceNodeHint(m.ID)
+			text += ". " + ReplaceNodeHint(m.ID)
 		}
 		return text
 	case reasonRebuilding:
@@ -119,17 +119,16 @@ func duplicateNodes(members []*member) []protocol.DuplicateNode {
 }
 
 // addDuplicateNodes adds a problem for each duplicate, except for a moved member that reports the rejection itself.
-func addDuplicateNodes(problems []string, members []*member, duplicates []protocol.DuplicateNode) []string {
+func (r *Status) addDuplicateNodes(members []*member, duplicates []protocol.DuplicateNode) {
 	for _, duplicate := range duplicates {
 		reportsItself := func(m *member) bool {
 			return m.hasMovedTo(duplicate) && !duplicate.Foreign &&
 				m.notServingReason(true) == protocol.NotReadyUnreachable && m.Status.Address == duplicate.Address
 		}
 		if !slices.ContainsFunc(members, reportsItself) {
-			problems = append(problems, duplicate.String())
+			r.addProblem(duplicateRunbook(duplicate), duplicate.String())
 		}
 	}
-	return problems
 }
 
 // leaderErrorSuffix returns ": " and the node's last error in reaching a leader, or "" if it reports none.
@@ -171,4 +170,17 @@ func rootCause(text string) string {
 		return "timed out"
 	}
 	return text
+}
+
+// ReplaceNodeHint says how to replace a lost node.
+func ReplaceNodeHint(id string) string {
+	return "If it is lost, run meridian cluster token, then on a new host: meridian join TOKEN --replace " + id
+}
+
+// RenewalFailureText says that a node failed to renew a certificate, and what to do.
+func RenewalFailureText(id, reason string) string {
+	return fmt.Sprintf(
+		"%s failed to renew a certificate: %s. Fix the cause, then run: meridian cluster renew %[1]s",
+		id, cliout.Printable(reason),
+	)
 }

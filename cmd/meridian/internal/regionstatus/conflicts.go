@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 // addConflicts marks a region as degraded if it serves requests but is inconsistent: a second region has the same name,
 // its data was rolled back, or its nodes accept different secrets for root. Only the last case adds a problem here; the
 // others are reported with the duplicate nodes and the backups. r.State must already be set.
-func (r *regionStatus) addConflicts(members []*member) {
+func (r *Status) addConflicts(members []*member) {
 	conflict := false
 	byRootKeys := map[string][]string{}
 	for _, m := range members {
@@ -31,11 +31,11 @@ func (r *regionStatus) addConflicts(members []*member) {
 		}
 		slices.Sort(groups)
 		conflict = true
-		r.Problems = append(r.Problems, "the nodes accept different secrets for root's access key ("+
+		r.addProblem(runbookRootSecrets, "the nodes accept different secrets for root's access key ("+
 			strings.Join(groups, " versus ")+
 			"), so a retired secret may still work. Make access.root the same on every host, and reload the nodes")
 	}
-	if conflict && r.State == stateOK {
-		r.State = stateDegraded
+	if conflict && r.State == StateOK {
+		r.State = StateDegraded
 	}
 }

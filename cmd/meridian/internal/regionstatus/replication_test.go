@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"strings"
@@ -18,7 +18,7 @@ func linkedMembers(role string) []protocol.MemberStatus {
 	return all
 }
 
-func statusFromFollower(all []protocol.MemberStatus) regionStatus {
+func statusFromFollower(all []protocol.MemberStatus) Status {
 	return statusFromOps(&cli.OpsStatus{Ready: true, Status: all[1].Status, Members: all})
 }
 
@@ -34,18 +34,18 @@ func TestOnlyLastingReplicaProblemsDegradeARegion(t *testing.T) {
 		state      string
 		first      string // part of the first problem; empty if there must be none
 	}{
-		"healthy":          {state: stateOK},
-		"a rotation":       {pendingAge: time.Second, state: stateOK},
-		"a stuck rotation": {pendingAge: time.Hour, state: stateDegraded, first: "1 new key version waits"},
+		"healthy":          {state: StateOK},
+		"a rotation":       {pendingAge: time.Second, state: StateOK},
+		"a stuck rotation": {pendingAge: time.Hour, state: StateDegraded, first: "1 new key version waits"},
 		"a short outage": {
 			problems: problems{problem(protocol.ReplicaUnreachable, 59*time.Second)},
-			state:    stateOK,
+			state:    StateOK,
 			first:    "key k1 and 2 more, for 59s: unreachable",
 		},
-		"an alias conflict": {problems: problems{alias}, state: stateOK, first: "alias_conflict"},
+		"an alias conflict": {problems: problems{alias}, state: StateOK, first: "alias_conflict"},
 		"a long outage comes before a warning": {
 			problems: problems{alias, problem(protocol.ReplicaUnreachable, time.Minute)},
-			state:    stateDegraded,
+			state:    StateDegraded,
 			first:    "--lost sh",
 		},
 	} {
@@ -58,8 +58,8 @@ func TestOnlyLastingReplicaProblemsDegradeARegion(t *testing.T) {
 		}
 		view := statusFromFollower(all)
 		if view.State != c.state || (c.first == "") != (len(view.Problems) == 0) ||
-			!strings.Contains(view.checkSummary(false), c.first) {
-			t.Errorf("%s: got %q, want state %s and %q", name, view.checkSummary(false), c.state, c.first)
+			!strings.Contains(view.CheckSummary(false), c.first) {
+			t.Errorf("%s: got %q, want state %s and %q", name, view.CheckSummary(false), c.state, c.first)
 		}
 		if len(view.Replication.Problems) != len(c.problems) {
 			t.Errorf("%s: the JSON result has %+v, want %+v", name, view.Replication.Problems, c.problems)
@@ -75,14 +75,14 @@ func TestStatusWarnsOfExportKeysOnlyInAPrimaryRegion(t *testing.T) {
 	}
 	all[0].Status.Replication.HasReplicas = true
 	view := statusFromFollower(all)
-	if view.State != stateOK || !strings.HasPrefix(view.worstProblem(), "export.keys is off on c,") {
-		t.Errorf("got %q, want only a warning about c", view.checkSummary(false))
+	if view.State != StateOK || !strings.HasPrefix(view.WorstProblem(), "export.keys is off on c,") {
+		t.Errorf("got %q, want only a warning about c", view.CheckSummary(false))
 	}
 }
 
 func TestStatusShowsLinksWithoutALeader(t *testing.T) {
 	view := statusFromFollower(linkedMembers("candidate"))
-	if got, want := view.Replication.summary(), "linked with sh; not compared without a leader"; got != want {
+	if got, want := view.Replication.Summary(), "linked with sh; not compared without a leader"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

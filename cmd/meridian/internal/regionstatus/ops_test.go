@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"encoding/json"
@@ -31,15 +31,15 @@ func TestNodesAreAskedAtOnce(t *testing.T) {
 	var asked sync.WaitGroup
 	asked.Add(3)
 	members := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
-	var region statusTarget
+	var region Target
 	for _, m := range members {
-		region.opsURLs = append(region.opsURLs, opsListener(t, func() cli.OpsStatus {
+		region.OpsURLs = append(region.OpsURLs, opsListener(t, func() cli.OpsStatus {
 			asked.Done()
 			asked.Wait()
 			return cli.OpsStatus{Ready: true, Status: m.Status, Members: members}
 		}))
 	}
-	if view := region.fetchSettledStatus(t.Context()); view.State != stateOK || len(view.Problems) != 0 {
+	if view := region.Fetch(t.Context()); view.State != StateOK || len(view.Problems) != 0 {
 		t.Errorf("%+v", view)
 	}
 }
@@ -57,8 +57,8 @@ func TestElectionIsWaitedFor(t *testing.T) {
 		}
 		return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}}
 	})
-	view := statusTarget{opsURLs: []string{url}}.fetchSettledStatus(t.Context())
-	if view.State != stateOK || view.Leader != "c" || asked.Load() != 3 {
+	view := Target{OpsURLs: []string{url}}.Fetch(t.Context())
+	if view.State != StateOK || view.Leader != "c" || asked.Load() != 3 {
 		t.Errorf("asked %d times: %+v", asked.Load(), view)
 	}
 }
@@ -77,8 +77,8 @@ func TestAddressesThatDoNotAnswer(t *testing.T) {
 		url := opsListener(t, func() cli.OpsStatus {
 			return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, tc.third}}
 		})
-		view := statusTarget{opsURLs: []string{gone.URL, url}}.fetchSettledStatus(t.Context())
-		if told := strings.Contains(strings.Join(view.Problems, "\n"), gone.URL); told != tc.told {
+		view := Target{OpsURLs: []string{gone.URL, url}}.Fetch(t.Context())
+		if told := strings.Contains(problemLines(view), gone.URL); told != tc.told {
 			t.Errorf("%s: %q", tc.name, view.Problems)
 		}
 	}
@@ -93,7 +93,7 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 	screen := func() string {
 		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		var out strings.Builder
-		view.write(&out, &cliout.Printer{Out: &out})
+		view.Write(&out, &cliout.Printer{Out: &out})
 		return out.String()
 	}
 	text := screen()

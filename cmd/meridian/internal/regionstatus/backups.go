@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 )
 
 // backupsStatus describes the scheduled backups of a region.
-type backupsStatus struct {
+type Backups struct {
 	IntervalSeconds float64              `json:"every_seconds"`
 	Newest          *protocol.BackupInfo `json:"newest,omitempty"` // the newest verified backup
 	// Unbacked counts the key versions that are not in any backup yet.
@@ -25,7 +25,7 @@ const backupGracePeriod = 10 * time.Minute
 
 // addBackupStatus reports members whose backups fail and, if backups are scheduled, sets r.Backups and reports an
 // overdue backup.
-func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
+func (r *Status) addBackupStatus(members []*member, now time.Time) {
 	all := make(map[string]protocol.BackupStatus)
 	interval := time.Duration(0)
 	for _, m := range members {
@@ -36,13 +36,13 @@ func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 		all[m.ID] = s
 		interval = max(interval, s.Every)
 		if s.Error != "" {
-			r.Problems = append(r.Problems, m.ID+" has a backup failure: "+s.Error)
+			r.addProblem(runbookBackups, m.ID+" has a backup failure: "+s.Error)
 		}
 	}
 	if interval == 0 {
 		return
 	}
-	r.Backups = &backupsStatus{IntervalSeconds: interval.Seconds()}
+	r.Backups = &Backups{IntervalSeconds: interval.Seconds()}
 	if newest := backup.Newest(all, now); newest.File != "" {
 		r.Backups.Newest = &newest
 		r.Backups.age = max(0, now.Sub(newest.Time)).Round(time.Second)
@@ -54,15 +54,15 @@ func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 		}
 	}
 	if r.Backups.age > 2*interval+backupGracePeriod {
-		r.Problems = append(r.Problems, fmt.Sprintf(
+		r.addProblem(runbookBackups, fmt.Sprintf(
 			"the newest backup is %v old, but one is scheduled every %v. To take one now: meridian backup save FILE",
 			r.Backups.age, interval,
 		))
 	}
 }
 
-// summary returns the backup line of the status screen. b is nil if no backups are scheduled.
-func (b *backupsStatus) summary() string {
+// Summary returns the backup line of the status screen. b is nil if no backups are scheduled.
+func (b *Backups) Summary() string {
 	switch {
 	case b == nil:
 		return "not scheduled (backups.to)"

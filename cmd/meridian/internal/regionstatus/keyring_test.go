@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"strings"
@@ -43,8 +43,8 @@ func TestKeyringProblemsLeaveTheRegionHealthy(t *testing.T) {
 		}
 		all[1].Status.Keyring = &c.leader
 		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
-		got := strings.Join(view.Problems, "\n")
-		if view.State != stateOK || !strings.Contains(got, c.problem) || (got == "") != (c.problem == "") {
+		got := problemLines(view)
+		if view.State != StateOK || !strings.Contains(got, c.problem) || (got == "") != (c.problem == "") {
 			t.Errorf("%s: state %s with the problems %q, want %q", name, view.State, got, c.problem)
 		}
 	}

@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 )
 
 // keyringStatus describes who opens a region's keyring.
-type keyringStatus struct {
+type Keyring struct {
 	SharedKey      bool                      `json:"shared_key"`               // the keyring has a shared key
 	OnEveryHost    bool                      `json:"on_every_host"`            // all reporting nodes have it on disk
 	RecoveryProved time.Time                 `json:"recovery_proved,omitzero"` // zero without a recovery key
@@ -24,7 +24,7 @@ const slowRotationAfter = time.Minute
 
 // addKeyringStatus sets r.Keyring from the newest keyring that a member has opened, and reports problems with keys and
 // with a rotation. They do not change the region's state, because callers are not affected. leader may be nil.
-func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now time.Time) {
+func (r *Status) addKeyringStatus(members []*member, leader *member, now time.Time) {
 	var newest *protocol.KeyringStatus
 	var failing []string // the members that cannot replace their node keys
 	onEveryHost := true
@@ -41,12 +41,12 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 		if k.NodeKeyError != "" {
 			failing = append(failing, m.ID)
 		}
-		r.Problems = append(r.Problems, hostKeyProblems(m.ID, k)...)
+		r.addHostKeyProblems(m.ID, k)
 	}
 	if newest == nil {
 		return
 	}
-	r.Keyring = &keyringStatus{
+	r.Keyring = &Keyring{
 		SharedKey:      newest.SharedKey,
 		OnEveryHost:    onEveryHost,
 		RecoveryProved: newest.RecoveryProved,
@@ -65,7 +65,7 @@ func (r *regionStatus) addKeyringStatus(members []*member, leader *member, now t
 	}
 	isDamaged := rotation.Damaged > 0 && !rotation.GiveUpDamaged
 	if isDamaged || rotation.Error != "" || slices.ContainsFunc(rotation.WaitingFor, isBlocking) {
-		r.Problems = append(r.Problems,
+		r.addProblem(runbookSlowRotation,
 			"the rotation of the keyring is held up ("+cli.RotationText(&rotation)+"): see meridian seal status")
 	}
 }
@@ -76,29 +76,28 @@ func hasSharedKey(k *protocol.KeyringStatus) bool {
 	return k.Generation == 0 || h != nil && h.Kind == protocol.HolderShared && h.Removed.IsZero()
 }
 
-// hostKeyProblems returns the problems of the keys on a member's host.
-func hostKeyProblems(id string, k *protocol.KeyringStatus) (problems []string) {
+// addHostKeyProblems reports the problems of the keys on a member's host.
+func (r *Status) addHostKeyProblems(id string, k *protocol.KeyringStatus) {
 	if k.NodeKeyError != "" {
-		problems = append(problems, fmt.Sprintf(
+		r.addProblem(runbookNodeKey, fmt.Sprintf(
 			"%s cannot read or replace its node key (seal.type %s): %s. Fix that before the node restarts, or it may "+
 				"stay sealed", id, k.Provider, strings.TrimSuffix(k.NodeKeyError, ".")))
 	}
 	switch h := k.PathHolder; {
 	case h == nil:
 	case !h.Removed.IsZero():
-		problems = append(problems, fmt.Sprintf(
+		r.addProblem(runbookKeyOnHost, fmt.Sprintf(
 			"%s has the removed key %s at seal.path, and that key opens older backups: keep a copy offline until "+
 				"they expire, then delete the file", id, h.Name))
 	case h.Kind == protocol.HolderRecovery:
-		problems = append(problems, fmt.Sprintf(
+		r.addProblem(runbookKeyOnHost, fmt.Sprintf(
 			"%s has the recovery key %s at seal.path, and that key opens all backups: once meridian seal status "+
 				"shows a working node key, delete the file", id, h.Name))
 	}
-	return problems
 }
 
-// summary returns the keyring's line of the status screen.
-func (k *keyringStatus) summary() string {
+// Summary returns the keyring's line of the status screen.
+func (k *Keyring) Summary() string {
 	var parts []string
 	if k.OnEveryHost {
 		parts = append(parts, "every host holds a key that opens all backups (meridian seal status)")

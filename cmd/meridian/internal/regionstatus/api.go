@@ -1,9 +1,10 @@
-package region
+package regionstatus
 
 import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,17 +20,17 @@ const probeTimeout = 4 * time.Second
 
 // endpointProbe is the result of probing one API endpoint.
 type endpointProbe struct {
-	node      nodeStatus
+	node      Node
 	region    string
 	peers     []string
 	hasLeader bool // a linearizable read did not fail as unavailable
-	problems  []string
+	problems  []Problem
 }
 
 // statusFromAPI probes all endpoints of the session concurrently and derives the region's status from the results. id
 // is the region's id in case no endpoint reports it.
-func statusFromAPI(ctx context.Context, s *cli.Session, id string) regionStatus {
-	view := regionStatus{ID: id, Source: "api", Problems: []string{}, Nodes: []nodeStatus{}}
+func statusFromAPI(ctx context.Context, s *cli.Session, id string) Status {
+	view := Status{ID: id, Source: "api", Problems: []Problem{}, Nodes: []Node{}}
 	probes := make([]endpointProbe, len(s.Target.Endpoints))
 	var wg sync.WaitGroup
 	for i, e := range s.Target.Endpoints {
@@ -60,24 +61,20 @@ func statusFromAPI(ctx context.Context, s *cli.Session, id string) regionStatus 
 // evaluateProbes sets the region's read and write availability from API probes alone. hasLeader says that an endpoint
 // found a leader with a quorum, and reached that any endpoint responded. Writes are at best unknown, because the API
 // does not show free disk space.
-func (r *regionStatus) evaluateProbes(hasLeader, reached bool) {
+func (r *Status) evaluateProbes(hasLeader, reached bool) {
 	r.Unsealed = r.Serving
 	r.Reads = readAvailability(r.Serving, len(r.Nodes))
 	r.Writes = writesRejected
-	problem := ""
 	switch {
 	case hasLeader:
 		r.Writes = writesUnknown
 		r.Unknown = []string{"whether the disks have free space for writes", "how many more nodes may fail"}
 	case reached:
-		problem = "no leader with a quorum is responding: writes are rejected. " +
-			"Start the nodes that are down; to find " +
-			"them, query a node's listen.ops (--ops URL)"
+		text := "no leader with a quorum is responding: writes are rejected. " +
+			"Start the nodes that are down; to find them, query a node's listen.ops (--ops URL)"
+		r.Problems = slices.Insert(r.Problems, 0, Problem{text, runbookNoLeader})
 	default:
-		problem = "no endpoint could be queried"
-	}
-	if problem != "" {
-		r.Problems = append([]string{problem}, r.Problems...)
+		r.Problems = slices.Insert(r.Problems, 0, Problem{"no endpoint could be queried", runbookRegionDown})
 	}
 	r.setState()
 }
@@ -85,7 +82,7 @@ func (r *regionStatus) evaluateProbes(hasLeader, reached bool) {
 // probeEndpoint makes three concurrent calls to one endpoint. DescribeRegions identifies the node, GetTransportKey
 // needs a read lease and the keyring, and a linearizable ListKeys needs a leader with a quorum.
 func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointProbe {
-	probe := endpointProbe{node: nodeStatus{ID: endpoint, Role: "node", Address: endpoint}}
+	probe := endpointProbe{node: Node{ID: endpoint, Role: "node", Address: endpoint}}
 	t := *s.Target
 	t.Endpoints = []string{endpoint}
 	t.Timeout = min(t.Timeout, probeTimeout)
@@ -121,7 +118,8 @@ func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpoin
 		if probe.node.Sealed {
 			probe.node.NotServing = protocol.NotReadySealed
 		}
-		probe.problems = append(probe.problems, probe.node.ID+" rejects requests: "+reason)
+		text := probe.node.ID + " rejects requests: " + reason
+		probe.problems = append(probe.problems, Problem{text, notServingRunbook(probe.node.NotServing)})
 	}
 	return probe
 }
@@ -164,7 +162,7 @@ func (probe endpointProbe) asDown(err error) endpointProbe {
 	if !strings.Contains(text, probe.node.Address) {
 		text = probe.node.Address + ": " + text
 	}
-	probe.problems = append(probe.problems, text)
+	probe.problems = append(probe.problems, Problem{text, runbookNodeDown})
 	return probe
 }
 

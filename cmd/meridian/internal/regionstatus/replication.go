@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"fmt"
@@ -11,17 +11,17 @@ import (
 )
 
 // replicationStatus describes a region's links and multi-region keys.
-type replicationStatus struct {
+type Replication struct {
 	Linked            []string         `json:"linked_regions"`
-	Problems          []replicaProblem `json:"problems"`
+	Problems          []ReplicaProblem `json:"problems"`
 	Pending           int              `json:"pending_versions"`    // key versions that wait for other regions
 	PendingAgeSeconds float64          `json:"pending_age_seconds"` // of the oldest one
 
 	hasLeader bool // without a leader, problems and pending versions are unknown
 }
 
-// replicaProblem counts the keys that have one kind of problem in one other region.
-type replicaProblem struct {
+// ReplicaProblem counts the keys that have one kind of problem in one other region.
+type ReplicaProblem struct {
 	Region string `json:"region"`
 	// Kind is unreachable, refused, other_primary, lacks_key, lacks_version, extra_version, alias_conflict, unusable or
 	// local_fault.
@@ -48,7 +48,7 @@ const resendAdvice = "If this persists, run meridian status in the key's primary
 
 // addReplicationStatus sets r.Replication if any member reports on multi-region keys, and reports the leader's
 // findings. leader may be nil. r.State must already be set.
-func (r *regionStatus) addReplicationStatus(members []*member, leader *member) {
+func (r *Status) addReplicationStatus(members []*member, leader *member) {
 	source := leader
 	if source == nil {
 		i := slices.IndexFunc(members, func(m *member) bool { return m.Status != nil && m.Status.Replication != nil })
@@ -61,42 +61,45 @@ func (r *regionStatus) addReplicationStatus(members []*member, leader *member) {
 	if report == nil {
 		return
 	}
-	r.Replication = &replicationStatus{
+	r.Replication = &Replication{
 		Linked:            append([]string{}, report.Linked...),
-		Problems:          []replicaProblem{},
+		Problems:          []ReplicaProblem{},
 		Pending:           report.Pending,
 		PendingAgeSeconds: report.PendingAge.Round(time.Second).Seconds(),
 		hasLeader:         leader != nil,
 	}
-	var lasting, warnings []string
+	var lasting, warnings []Problem
 	for _, p := range report.Problems {
-		r.Replication.Problems = append(r.Replication.Problems, replicaProblem{
+		r.Replication.Problems = append(r.Replication.Problems, ReplicaProblem{
 			Region: p.Region, Kind: string(p.Kind), Keys: p.Keys, Key: p.Key,
 			AgeSeconds: p.Age.Round(time.Second).Seconds(),
 		})
+		problem := Problem{replicaProblemText(p), replicaRunbook(p.Kind)}
 		// An operator may have chosen to keep an alias conflict.
 		if p.Age >= replicationGracePeriod && p.Kind != protocol.ReplicaAliasConflict {
-			lasting = append(lasting, replicaProblemText(p))
+			lasting = append(lasting, problem)
 		} else {
-			warnings = append(warnings, replicaProblemText(p))
+			warnings = append(warnings, problem)
 		}
 	}
 	if report.PendingAge >= replicationGracePeriod {
-		lasting = append(lasting, fmt.Sprintf(
+		text := fmt.Sprintf(
 			"%s for other regions, for up to %v; the previous versions stay in use. To find the regions, run: "+
 				"meridian key replica list",
 			cliout.FormatCount(uint64(report.Pending), "new key version waits", "new key versions wait"),
 			report.PendingAge.Round(time.Second),
-		))
+		)
+		lasting = append(lasting, Problem{text, runbookVersionPending})
 	}
 	if nodes := nodesWithoutKeyExport(members); report.HasReplicas && len(nodes) > 0 {
-		warnings = append(warnings, "export.keys is off on "+strings.Join(nodes, ", ")+", which cannot send new key "+
-			"versions to replicas. Set it to on, and reload")
+		text := "export.keys is off on " + strings.Join(nodes, ", ") + ", which cannot send new key " +
+			"versions to replicas. Set it to on, and reload"
+		warnings = append(warnings, Problem{text, runbookReplica})
 	}
 	r.Problems = append(r.Problems, lasting...)
 	r.Problems = append(r.Problems, warnings...)
-	if len(lasting) > 0 && r.State == stateOK {
-		r.State = stateDegraded
+	if len(lasting) > 0 && r.State == StateOK {
+		r.State = StateDegraded
 	}
 }
 
@@ -124,8 +127,8 @@ func nodesWithoutKeyExport(members []*member) []string {
 	return ids
 }
 
-// summary returns the replicas line of the status screen.
-func (s *replicationStatus) summary() string {
+// Summary returns the replicas line of the status screen.
+func (s *Replication) Summary() string {
 	text := "no linked region"
 	if len(s.Linked) > 0 {
 		text = "linked with " + strings.Join(s.Linked, ", ")

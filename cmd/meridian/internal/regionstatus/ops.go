@@ -1,4 +1,4 @@
-package region
+package regionstatus
 
 import (
 	"context"
@@ -153,17 +153,17 @@ func countReached(o *cli.OpsStatus) int {
 }
 
 // statusFromOps evaluates a region's status from the reports of one or more of its nodes.
-func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
+func statusFromOps(statuses ...*cli.OpsStatus) Status {
 	base, members, nonMembers := mergeMembers(statuses)
 	baseNode := base.Status
-	view := regionStatus{
+	view := Status{
 		ID:        baseNode.Region,
 		Source:    "ops",
 		ClusterID: baseNode.ClusterID,
 		Leader:    baseNode.LeaderID,
 		Term:      baseNode.Term,
-		Problems:  []string{},
-		Nodes:     []nodeStatus{},
+		Problems:  []Problem{},
+		Nodes:     []Node{},
 	}
 	view.Root = base.Root
 	summary := summarizeMembers(members)
@@ -189,15 +189,15 @@ func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
 	view.evaluate(&summary, cli.NoQuorumText(baseNode.Lease, baseNode.Hold))
 	duplicates := duplicateNodes(members)
 	for _, m := range members {
-		view.Problems = append(view.Problems, m.problems(&summary, duplicates)...)
+		view.addMemberProblems(m, &summary, duplicates)
 	}
-	view.Problems = addDuplicateNodes(view.Problems, members, duplicates)
+	view.addDuplicateNodes(members, duplicates)
 	view.addBackupStatus(members, time.Now())
 	view.addConflicts(members)
 	view.addReplicationStatus(members, summary.leader)
 	view.addKeyringStatus(members, summary.leader, time.Now())
 	for _, s := range nonMembers {
-		view.Problems = append(view.Problems, fmt.Sprintf(
+		view.addProblem("", fmt.Sprintf(
 			"--ops: %s of region %s is not a member of region %s: query nodes of one region at a time",
 			s.Status.NodeID, s.Status.Region, view.ID,
 		))
@@ -207,8 +207,8 @@ func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
 
 // nodeStatus returns the member's row in the result. maxApplied is the highest index that any member has applied, from
 // which the lag is computed.
-func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) nodeStatus {
-	n := nodeStatus{
+func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
+	n := Node{
 		ID:            m.ID,
 		Role:          "non-voter",
 		Address:       m.Address,
@@ -221,6 +221,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) nodeStatu
 	}
 	if m.Status != nil {
 		n.Build = m.Status.Build
+		n.Certificates = m.Status.Certificates
 	}
 	switch {
 	case m.Status == nil:

@@ -1,0 +1,99 @@
+package regionstatus
+
+import "meridian/cluster/api/protocol"
+
+// Problem is one thing that is wrong with a region. In JSON it is only its text.
+type Problem struct {
+	Text    string  // the cause, with advice
+	Runbook Runbook // empty if the problem is in the query and not in the region
+}
+
+// MarshalText returns the problem's text.
+func (p Problem) MarshalText() ([]byte, error) { return []byte(p.Text), nil }
+
+func (r *Status) addProblem(runbook Runbook, text string) {
+	r.Problems = append(r.Problems, Problem{Text: text, Runbook: runbook})
+}
+
+// Runbook is the name of a file in docs/runbooks, without its extension.
+type Runbook string
+
+// The runbooks of the problems that this package reports.
+const (
+	runbookAliasConflict  Runbook = "alias-conflict"
+	runbookBackups        Runbook = "backups-fail"
+	runbookCertificate    Runbook = "certificate-ends"
+	runbookDiskLow        Runbook = "disk-low"
+	runbookExtraVersion   Runbook = "primary-lacks-version"
+	runbookForeignNode    Runbook = "foreign-node"
+	runbookKeyOnHost      Runbook = "key-left-on-host"
+	runbookNoLeader       Runbook = "no-leader"
+	runbookNoLease        Runbook = "no-lease"
+	runbookNodeBehind     Runbook = "node-behind"
+	runbookNodeCopied     Runbook = "node-copied"
+	runbookNodeDown       Runbook = "node-down"
+	runbookNodeKey        Runbook = "node-key-failing"
+	runbookNodeRemoved    Runbook = "node-removed"
+	runbookNodeSealed     Runbook = "node-sealed"
+	runbookNotAdmitted    Runbook = "node-not-let-in"
+	runbookNotReady       Runbook = "node-not-ready"
+	runbookOldDisk        Runbook = "old-disk"
+	runbookOtherPrimary   Runbook = "primary-region-differs"
+	runbookRebuilding     Runbook = "state-seeding"
+	runbookRegionDown     Runbook = "region-refuses"
+	runbookReplica        Runbook = "replica-incomplete"
+	runbookRootSecrets    Runbook = "root-secrets-differ"
+	runbookSlowRotation   Runbook = "keyring-rotation-slow"
+	runbookStorageFault   Runbook = "storage-fault"
+	runbookUnreachable    Runbook = "replica-unreachable"
+	runbookVersionPending Runbook = "version-pending"
+)
+
+// notServingRunbook returns the runbook for a reason why a node does not serve.
+func notServingRunbook(reason string) Runbook {
+	switch reason {
+	case reasonDown:
+		return runbookNodeDown
+	case reasonRebuilding:
+		return runbookRebuilding
+	case protocol.NotReadyWaiting, protocol.NotReadyUnreachable:
+		return runbookNotAdmitted
+	case protocol.NotReadyOldDisk:
+		return runbookOldDisk
+	case protocol.NotReadyFatalError:
+		return runbookStorageFault
+	case protocol.NotReadyRemoved:
+		return runbookNodeRemoved
+	case protocol.NotReadyNoLease:
+		return runbookNoLease
+	case protocol.NotReadyBehind:
+		return runbookNodeBehind
+	case protocol.NotReadySealed:
+		return runbookNodeSealed
+	}
+	return runbookNotReady
+}
+
+func duplicateRunbook(duplicate protocol.DuplicateNode) Runbook {
+	switch {
+	case duplicate.Copy:
+		return runbookNodeCopied
+	case duplicate.Foreign:
+		return runbookForeignNode
+	}
+	return runbookNotAdmitted
+}
+
+func replicaRunbook(kind protocol.ReplicaProblem) Runbook {
+	switch kind {
+	case protocol.ReplicaUnreachable:
+		return runbookUnreachable
+	case protocol.ReplicaOtherPrimary:
+		return runbookOtherPrimary
+	case protocol.ReplicaExtraVersion:
+		return runbookExtraVersion
+	case protocol.ReplicaAliasConflict:
+		return runbookAliasConflict
+	}
+	return runbookReplica
+}
