@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/command/audit"
 	"meridian/cmd/meridian/internal/command/backup"
 	"meridian/cmd/meridian/internal/command/bench"
+	"meridian/cmd/meridian/internal/command/console"
 	"meridian/cmd/meridian/internal/command/dev"
 	"meridian/cmd/meridian/internal/command/key"
 	"meridian/cmd/meridian/internal/command/keyring"
@@ -93,6 +94,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 	)
 	addGroup(root, "Operate a region",
 		region.NewStatusCommand(),
+		console.NewCommand(),
 		server.NewHealthCommand(),
 		region.NewClusterCommand(),
 		backup.NewCommand(setup.NewRestoreCommand(server.Run)),

@@ -5,8 +5,11 @@ package e2e
 import (
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +78,7 @@ func runScripts(t *testing.T, dir string) {
 			"setenv": func(ts *testscript.TestScript, _ bool, args []string) { // NAME, from the last output
 				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 			},
+			"browse": browse,
 			"lapse":  lapse,
 			"gone":   gone,
 			"signed": signedBy,
@@ -158,5 +162,21 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 	waitFile(ts, false, args[1:])
 	if !clitest.Eventually(func() bool { return strings.Contains(ts.ReadFile(args[1]), args[0]) }) {
 		ts.Fatalf("no %q in:\n%s", args[0], ts.ReadFile(args[1]))
+	}
+}
+
+// browse opens the one-time URL of a console, and prints the page that it leads to: browse FILE. With !, it wants the
+// URL to be rejected.
+func browse(ts *testscript.TestScript, neg bool, args []string) {
+	until(ts, false, []string{"\n", args[0]})
+	jar, err := cookiejar.New(nil)
+	ts.Check(err)
+	resp, err := (&http.Client{Jar: jar}).Get(strings.TrimSpace(ts.ReadFile(args[0])))
+	ts.Check(err)
+	defer resp.Body.Close()
+	_, err = io.Copy(ts.Stdout(), resp.Body)
+	ts.Check(err)
+	if neg && resp.StatusCode != http.StatusForbidden || !neg && resp.StatusCode != http.StatusOK {
+		ts.Fatalf("the console responded with status %d", resp.StatusCode)
 	}
 }

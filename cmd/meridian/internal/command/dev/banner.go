@@ -38,6 +38,7 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, to
   In another terminal:
     eval "$(meridian dev env)"    # repeat after each start
     meridian encrypt alias/demo hello
+    meridian console              # look at it in a browser
 
   Official Alibaba Cloud tools work unmodified, for example:
     aliyun kms Encrypt --KeyId alias/demo --Plaintext aGVsbG8= --endpoint %s --insecure

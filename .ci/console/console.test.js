@@ -1,0 +1,294 @@
+// Walks the pages of meridian console. The tests share two regions and run in order: the last ones kill nodes.
+'use strict';
+
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const http = require('node:http');
+const path = require('node:path');
+const { after, before, test } = require('node:test');
+const { Tab, launch } = require('./browser');
+const { MARKUP, SHELL_TEXT, World, eventually, stop } = require('./world');
+
+const world = new World();
+let browser;
+let root; // a tab of root's console, with its URL and process
+let viewer;
+
+async function openConsole(flags, user) {
+  const { url, child } = await world.startConsole(flags, user);
+  return Object.assign(await Tab.open(browser, world, url), { url, child });
+}
+
+before(async () => {
+  await world.start();
+  world.populate();
+  browser = await launch();
+  root = await openConsole();
+  viewer = await openConsole(['--region', 'cn-local-1'], 'auditor');
+});
+
+after(async () => {
+  await browser?.close();
+  await world.close();
+});
+
+// statusOf sends a GET request with exactly these headers.
+function statusOf(url, headers = {}) {
+  return new Promise((resolve, reject) => {
+    http.get(url, { headers }, (response) => resolve(response.resume().statusCode)).on('error', reject);
+  });
+}
+
+test('a request without the cookie, with another Host or with the used URL gets 403', async () => {
+  const [{ name, value }] = await root.page.context().cookies();
+  const cookie = `${name}=${value}`;
+  assert.equal(await statusOf(root.home, { cookie }), 200);
+  assert.equal(await statusOf(root.home), 403);
+  assert.equal(await statusOf(root.home, { cookie, host: 'rebound.example' }), 403);
+  assert.equal(await statusOf(root.url), 403);
+  assert.equal(await statusOf(viewer.home, { cookie }), 403);
+});
+
+test('the overview shows both regions and their link', async () => {
+  await eventually('both regions have a backup', async () => {
+    await root.goto('');
+    return (await root.text()).match(/The newest was verified/g)?.length === 2;
+  });
+  await root.shows(/cn-local-1 Healthy.*1 more node may fail.*cn-local-2 Healthy/, /cn-local-2-n\d leader/);
+  await root.shows('root shared', 'cn-local-2 may hold replicas');
+  assert.equal(await root.page.locator('.wide .link.replicas').count(), 1);
+  await root.inspect('overview');
+});
+
+test('keys are found by alias, tag and state', async () => {
+  await root.follow('Keys');
+  await root.shows(/alias\/customer-files.*cn-local-1 primary cn-local-2 \d+ (s|min) ago/, /alias\/releases.*never/);
+  await root.inspect('keys');
+  await root.search({ 'Alias or key id': 'BILL' });
+  await root.shows('1 found', 'alias/legacy-billing');
+  await root.search({ 'Alias or key id': '', 'Tag name': 'team', 'Tag value': 'payments', State: 'PendingImport' });
+  await root.shows('1 found', 'alias/partner-bank');
+  await root.follow('team=payments');
+  await root.shows('3 found');
+  await root.follow('cn-local-2');
+  await root.shows(/alias\/payments.*never in this region/);
+});
+
+test('a key shows its versions, replicas, users and uses', async () => {
+  await root.goto('keys');
+  await root.follow(/alias\/payments/);
+  await root.shows('checkout 820', 'payouts 260', /2 primary.* ago 1 .* ago/, 'cn-local-2 replica Enabled 2');
+  await root.shows('refunds kms:Decrypt if kms:EncryptionContext:app', 'every 90d');
+  assert.doesNotMatch(await root.text(), /uploads/);
+  assert.ok((await root.page.locator('.chart rect').count()) >= 2);
+  await root.inspect('key');
+  await root.goto('key?id=alias/partner-bank');
+  await root.shows('Pending import', 'The key has no material', 'only in this region');
+});
+
+test('users show their access keys, and policies their findings', async () => {
+  await root.follow('Users');
+  await root.shows(
+    new RegExp(`${world.users.checkout.ALIBABA_CLOUD_ACCESS_KEY_ID} under a day old · last used: \\d+ (s|min) ago`),
+    new RegExp(`${world.users.refunds.ALIBABA_CLOUD_ACCESS_KEY_ID} under a day old · last used: never`),
+    /reporting.*1 finding.*kms:Decrpyt/,
+  );
+  await root.inspect('users');
+});
+
+test('a denied call links to its explanation', async () => {
+  await root.follow('Audit');
+  await root.search({ Key: 'payments' });
+  await root.shows(/checkout BatchEncrypt alias\/payments OK/, 'uploads Encrypt alias/payments Denied');
+  await root.inspect('audit');
+  await root.search({ User: 'uploads', Action: 'Encrypt', Since: '2026-01-01 08:00' });
+  await root.follow('Why?');
+  await root.shows(world.deniedRequest, 'statement 1 of policy uploads: it applies to other resources');
+  await root.inspect('request');
+  await root.goto('audit?since=2h&until=1h');
+  await root.shows('No call matches');
+});
+
+test('the pages of the audit log have the calls that the command finds, once each', async () => {
+  for (const endpoint of world.regions[0].endpoints) {
+    const rows = Array.from({ length: 70 }, (_, i) => JSON.stringify({ plaintext: 'YQ==', context: { i: `${i}` } }));
+    world.run(`encrypt alias/demo --batch --endpoint ${endpoint}`, { input: rows.join('\n') });
+  }
+  const records = world.run('audit search --action BatchEncrypt --since 1h --output jsonl').trim().split('\n');
+  const expected = records.map((text) => JSON.parse(text)).map(({ request, time }) => `${request} ${time}`);
+  assert.ok(expected.length > 200, `${expected.length} records`);
+  await root.goto('audit?action=BatchEncrypt');
+  const shown = [];
+  for (;;) {
+    for (const href of await root.page.locator('tbody th a').evaluateAll((links) => links.map((a) => a.href))) {
+      const query = new URL(href).searchParams;
+      shown.push(`${query.get('id')} ${query.get('time')}`);
+    }
+    if (!(await root.page.getByRole('link', { name: 'Later calls' }).count())) {
+      break;
+    }
+    await root.follow('Later calls');
+  }
+  assert.deepEqual(shown, expected);
+});
+
+test('a command is copied with the keyboard alone, and does what its label says', async () => {
+  const { page } = root;
+  const tabTo = async (label) => {
+    const isFocused = () => page.evaluate((text) => document.activeElement.ariaLabel === text, label);
+    for (let presses = 0; !(await isFocused()); presses++) {
+      assert.ok(presses < 30, `the Tab key does not reach "${label}"`);
+      await page.keyboard.press('Tab');
+    }
+  };
+  await root.goto('key?region=cn-local-2&id=alias/customer-files');
+  await tabTo('Commands for alias/customer-files');
+  await page.keyboard.press('Enter');
+  await root.inspect('commands');
+  await tabTo('Copy: Disable in this region');
+  await page.keyboard.press('Enter');
+  await page.getByText('Copied').waitFor();
+  await page.keyboard.press('Escape');
+  assert.equal(await page.locator(':popover-open').count(), 0);
+  world.paste(`${await page.evaluate(() => navigator.clipboard.readText())} --yes --reason test`);
+  assert.equal(world.json('key describe alias/customer-files --region cn-local-2').state, 'Disabled');
+  assert.equal(world.json('key describe alias/customer-files').state, 'Enabled');
+  await page.reload();
+  world.paste(await root.command('Enable in this region'));
+  assert.equal(world.json('key describe alias/customer-files --region cn-local-2').state, 'Enabled');
+});
+
+test('every command that a page offers exists, with its flags', async () => {
+  const forms = new Map(); // one line for each subcommand and set of flags
+  const keys = ['key?id=alias/payments', 'key?id=alias/payments&region=cn-local-2', 'key?id=alias/partner-bank'];
+  for (const url of ['', 'keys', 'users', ...keys]) {
+    await root.goto(url);
+    for (const line of await root.page.locator('.command code').allTextContents()) {
+      const bare = line.replace('(umask 077; ', '').replace(/ > \S+$/, '');
+      forms.set(bare.match(/^meridian \S+ \S+( (add|remove|get|put))?| --\S+/g).join(), bare);
+    }
+  }
+  assert.ok(forms.size > 40, `${forms.size} forms`);
+  for (const line of forms.values()) {
+    const subcommand = line.split(' ').slice(0, 3).join(' ');
+    assert.ok(world.paste(`${line} --help`).includes(`Usage:\n  ${subcommand}`), line);
+  }
+});
+
+test('markup stays text, and shell syntax stays one word', async () => {
+  world.addHostileText();
+  for (const url of ['keys', 'users', 'audit?key=hostile&action=DisableKey', 'key?id=alias/hostile']) {
+    await root.goto(url);
+    await root.shows(MARKUP);
+    assert.equal(await root.page.locator('main script, main img').count(), 0, url);
+  }
+  await root.inspect('markup');
+  world.paste(await root.command('Remove a b \\c'));
+  assert.deepEqual(world.json('key tag alias/hostile').tags, []);
+  await root.goto(`keys?alias=${encodeURIComponent(`">${MARKUP}`)}`);
+  assert.equal(await root.page.getByLabel('Alias or key id').inputValue(), `">${MARKUP}`);
+
+  await root.goto('key?id=alias/shell');
+  const line = await root.command('Change the description');
+  world.run('key update alias/shell --description other');
+  world.paste(line);
+  assert.equal(world.json('key describe alias/shell').description, SHELL_TEXT);
+  assert.ok(!fs.existsSync(path.join(world.dir, 'injected')));
+  await root.goto('users');
+  world.paste(await root.command('Create an access key')); // of the user -dash, who is listed first
+  assert.equal(JSON.parse(world.run('ak list --output json -- -dash')).access_keys.length, 2);
+  assert.equal(fs.statSync(path.join(world.dir, 'next.env')).mode & 0o777, 0o600);
+});
+
+test('the viewer policy allows every page, and the audit log has its calls', async () => {
+  for (const url of ['', 'keys', 'key?id=alias/payments', 'users', 'audit?outcome=refused&user=uploads']) {
+    await viewer.goto(url);
+    assert.doesNotMatch(await viewer.text(), /Missing permission|you lack|could not check|request failed/i, url);
+  }
+  await viewer.follow('Why?');
+  await viewer.shows('it applies to other resources');
+  await viewer.goto('');
+  await viewer.shows('viewed as auditor', 'Not in this console');
+  assert.match(world.run('audit search --user auditor --action SearchKeys --since 1h'), /auditor.*SearchKeys/);
+});
+
+test('a user with few permissions is told in place what is missing', async () => {
+  const intern = await openConsole(['--region', 'cn-local-1'], 'intern');
+  await intern.shows(/Missing permission.*meridian:DescribeCluster/, 'meridian:DescribeKeyring', 'cn-local-1-n3');
+  await intern.inspect('intern-overview');
+  await intern.follow('Keys');
+  await intern.shows('Signs release artifacts', 'You lack kms:DescribeKey on this key.');
+  assert.doesNotMatch(await intern.text(), /Card numbers|team=/);
+  await intern.inspect('intern-keys');
+  await intern.goto('key?id=alias/releases');
+  await intern.shows('EC_P256', /Missing permission.*kms:ListResourceTags/);
+  await intern.inspect('intern-key');
+  for (const [url, permission] of [
+    ['key?id=alias/payments', 'kms:DescribeKey'],
+    ['audit', 'meridian:SearchAuditTrail'],
+    ['users', 'ram:ListUsers'],
+  ]) {
+    await intern.goto(url);
+    await intern.shows('Missing permission', permission);
+  }
+  await intern.inspect('intern-users');
+});
+
+test('the overview notices a killed node by itself, and every page still works', async () => {
+  const leader = world.json('status').regions[0].leader;
+  await root.page.clock.install();
+  await root.goto('');
+  await root.page.getByRole('button', { name: 'Commands for backups' }).last().focus();
+  process.kill(world.regions[0].nodes.find((node) => node.id === leader).pid, 'SIGKILL');
+  await eventually('the overview shows the new leader', async () => {
+    await root.page.clock.fastForward(10_000);
+    return /Degraded.*writes ok, no more nodes may fail/.test(await root.text());
+  });
+  await root.shows(`${leader} is not responding`);
+  assert.equal(await root.page.evaluate(() => document.activeElement.ariaLabel), 'Commands for backups');
+  await root.page.reload(); // The next refresh is then ten seconds away.
+  await root.inspect('node-down');
+  await root.page.locator('p code.line').evaluateAll((paths, dir) => {
+    paths.forEach((element) => (element.textContent = element.textContent.replace(`${dir}/`, '')));
+  }, world.dir); // The README's picture leaves out the temporary directory.
+  await root.photograph('readme', { clip: { x: 0, y: 0, width: 1280, height: 735 } });
+  await root.follow('Runbook: node-down');
+  await root.shows('A node is down or keeps restarting');
+  assert.doesNotMatch(await root.text(), /A node is sealed/);
+  await root.inspect('runbook');
+  world.useKey('checkout', 'payments', 1); // The earlier calls may all be on the killed node.
+  for (const url of ['keys', 'key?id=alias/payments', 'users', 'audit?key=payments']) {
+    await viewer.goto(url);
+    await viewer.shows(new RegExp(`(no response from|uses on) ${leader}`), /payments|checkout/);
+  }
+  await viewer.inspect('node-down-audit');
+});
+
+test('a lost region is explained in place, and the other region stays visible', async () => {
+  for (const node of world.regions[1].nodes) {
+    process.kill(node.pid, 'SIGKILL');
+  }
+  await eventually('the region is shown as lost', async () => {
+    await root.goto('');
+    return /cn-local-2 Unavailable.*No endpoint could be queried/.test(await root.text());
+  });
+  await root.shows('cn-local-1 Degraded', 'Runbook: region-refuses');
+  await root.inspect('region-lost');
+  await root.goto('key?id=alias/payments');
+  await root.shows('cn-local-2 replica unknown', 'checkout');
+  await root.inspect('region-lost-key');
+  await root.goto('keys?region=cn-local-2');
+  await root.shows('The region is unreachable');
+  await root.inspect('region-lost-keys');
+  const late = await openConsole();
+  await late.shows('cn-local-2 Unavailable');
+});
+
+test('the overview says so when the console has stopped', async () => {
+  await root.goto('');
+  assert.equal(await stop(root.child), 0);
+  await eventually('the page is marked as out of date', async () => {
+    await root.page.clock.fastForward(10_000);
+    return (await root.text()).includes('This page is out of date');
+  });
+});

@@ -1,0 +1,19 @@
+// Package console serves the read-only web pages of `meridian console`.
+//
+// A [Console] runs on the user's own machine. It renders each page from API calls that it signs with the command line's
+// access key, so the nodes serve no pages, and policies and the audit log apply as they do to commands. It fetches
+// through the same packages as the commands: cli, regionstatus, keyinfo, ramclient and auditclient.
+//
+// # Pages
+//
+// Each page has a Go file with a loader, and a template of the same name. A loader never fails: it keeps each part of
+// the page as a [result], and the template shows a [failure] in the place of that part. The number of API calls of a
+// page must not depend on the size of the region. All pages are in one directory, so links are relative.
+//
+// Text from a region reaches a page only through html/template, and a shell command only through [shell].
+//
+// # Access
+//
+// Every user of the machine can connect to a loopback port, and every web page can make the browser do so. [guard]
+// keeps both out.
+package console

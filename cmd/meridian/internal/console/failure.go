@@ -1,0 +1,50 @@
+package console
+
+import (
+	"errors"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+)
+
+// result is one part of a page, or the reason why that part is missing.
+type result[T any] struct {
+	Value   T
+	Failure *failure
+}
+
+func newResult[T any](value T, err error) result[T] {
+	return result[T]{Value: value, Failure: newFailure(err)}
+}
+
+// failure explains an error in the place of the data that the error prevented.
+type failure struct {
+	Title    string
+	Text     string
+	Denied   bool // a permission is missing, so nothing is wrong with the region
+	Rejected bool // the access key does not work, so every call fails
+}
+
+// newFailure returns nil for a nil error.
+func newFailure(err error) *failure {
+	if err == nil {
+		return nil
+	}
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && cli.IsPermissionCode(apiErr.Code) {
+		return &failure{Title: "Missing permission", Text: cli.PlainMessage(apiErr), Denied: true}
+	}
+	f := &failure{Title: "The request failed", Text: err.Error()}
+	switch clierr.ExitCode(err) {
+	case clierr.ExitUnavailable:
+		f.Title = "The region is unreachable or not serving"
+	case clierr.ExitDenied:
+		f.Title = "The access key was rejected"
+		f.Rejected = true
+	case clierr.ExitNotFound:
+		f.Title = "Not found"
+	case clierr.ExitUsage:
+		f.Title = "Invalid input"
+	}
+	return f
+}

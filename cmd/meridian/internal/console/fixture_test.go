@@ -1,0 +1,180 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api"
+	"meridian/cluster/api/client"
+	"meridian/cluster/clustertest"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+const (
+	regionID   = "cn-test-1"
+	rootSecret = "theSecretOfTheConsoleTests"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// testRegion is a real region of one node, without an audit log, behind a proxy that counts the calls.
+type testRegion struct {
+	*cli.Session
+	proxy *httptest.Server
+	calls atomic.Int64
+	edit  atomic.Pointer[strings.Replacer] // if set, it is applied to each response
+}
+
+func startRegion(t *testing.T) *testRegion {
+	t.Helper()
+	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID})
+	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: "root", Secret: []byte(rootSecret)})
+	check(t, err)
+	server, err := api.New(api.Config{
+		Backend:    nodes.Node(0),
+		RegionID:   regionID,
+		Account:    clustertest.Account,
+		NodeID:     "n1",
+		Identities: root,
+		FirstStart: true,
+	})
+	check(t, err)
+	t.Cleanup(server.Close)
+	node := httptest.NewUnstartedServer(nil)
+	node.Config = server.HTTPServer()
+	node.Start()
+	t.Cleanup(node.Close)
+
+	r := new(testRegion)
+	address, err := url.Parse(node.URL)
+	check(t, err)
+	proxy := httputil.NewSingleHostReverseProxy(address)
+	proxy.ModifyResponse = r.countAndEdit
+	r.proxy = httptest.NewServer(proxy)
+	t.Cleanup(r.proxy.Close)
+	cfg := client.Config{Endpoints: []string{r.proxy.URL}, AccessKeyID: "root", Secret: []byte(rootSecret)}
+	r.Session, err = new(cli.Session).WithTarget(&cli.Target{Config: cfg})
+	check(t, err)
+	t.Cleanup(r.Client.Close)
+	return r
+}
+
+func (r *testRegion) countAndEdit(resp *http.Response) error {
+	r.calls.Add(1)
+	edit := r.edit.Load()
+	if edit == nil {
+		return nil
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	resp.Body = io.NopCloser(bytes.NewBufferString(edit.Replace(string(body))))
+	resp.Header.Del("Content-Length")
+	resp.ContentLength = -1
+	return err
+}
+
+// params converts names and values in turn to the parameters of a call.
+func params(pairs ...string) map[string]string {
+	all := map[string]string{}
+	for i := 0; i < len(pairs); i += 2 {
+		all[pairs[i]] = pairs[i+1]
+	}
+	return all
+}
+
+func (r *testRegion) kms(t *testing.T, action string, pairs ...string) {
+	t.Helper()
+	_, err := r.Send(t.Context(), action, params(pairs...), nil)
+	check(t, err)
+}
+
+func (r *testRegion) ram(t *testing.T, action string, pairs ...string) {
+	t.Helper()
+	_, err := r.CallRAM(t.Context(), action, params(pairs...), nil)
+	check(t, err)
+}
+
+func (r *testRegion) createKey(t *testing.T, description string) (id string) {
+	t.Helper()
+	created, err := r.Client.CreateKey(t.Context(), client.CreateKeyRequest{Description: description})
+	check(t, err)
+	return created.KeyMetadata.KeyID
+}
+
+// startConsole serves a console on a free port until the test ends.
+func startConsole(t *testing.T, regions ...Region) *Console {
+	t.Helper()
+	address, err := ParseAddress("127.0.0.1:0")
+	check(t, err)
+	c, err := Listen(address, regions)
+	check(t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	served := make(chan error, 1)
+	go func() { served <- c.Serve(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		check(t, <-served)
+	})
+	return c
+}
+
+// browser is a client that has opened a console's one-time URL.
+type browser struct {
+	*http.Client
+	home string // the URL of the overview
+}
+
+func logIn(t *testing.T, c *Console) browser {
+	t.Helper()
+	jar, err := cookiejar.New(nil)
+	check(t, err)
+	b := browser{Client: &http.Client{Jar: jar}}
+	resp, err := b.Get(c.URL())
+	check(t, err)
+	check(t, resp.Body.Close())
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("the one-time URL led to status %d", resp.StatusCode)
+	}
+	b.home = resp.Request.URL.String()
+	return b
+}
+
+// page returns a page, which must have the given status.
+func (b browser) page(t *testing.T, path string, status int) string {
+	t.Helper()
+	resp, err := b.Get(b.home + path)
+	check(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	check(t, err)
+	if resp.StatusCode != status {
+		t.Fatalf("%s has status %d, want %d:\n%s", path, resp.StatusCode, status, body)
+	}
+	return string(body)
+}
+
+// shows checks that a page has all the texts, however its white space is laid out.
+func (b browser) shows(t *testing.T, path string, status int, texts ...string) {
+	t.Helper()
+	page := strings.Join(strings.Fields(b.page(t, path, status)), " ")
+	for _, text := range texts {
+		if !strings.Contains(page, text) {
+			t.Errorf("%s lacks %q:\n%s", path, text, page)
+		}
+	}
+}

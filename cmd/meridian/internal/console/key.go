@@ -1,0 +1,141 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/keyinfo"
+)
+
+const (
+	versionsPerPage = 10
+	maxShownAliases = 50
+	maxShownUsers   = 1000 // all that a region can have
+)
+
+// keyPage is the body of the page of one key.
+type keyPage struct {
+	Key          cli.Key
+	AliasFailure *failure
+	MoreAliases  bool // the key has more than maxShownAliases
+	Tags         result[[]keyinfo.Tag]
+	Usage        result[*cli.KeyUsage]
+	Chart        usageChart
+	Versions     result[[]keyVersion]
+	Pager        pager // of Versions
+	Replicas     result[[]keyinfo.ReplicaRow]
+	Users        result[keyinfo.Users]
+	Policy       result[lintedPolicy]
+}
+
+// keyVersion is a row of the table of versions.
+type keyVersion struct {
+	cli.KeyVersion
+	Number   int // 1 is the oldest
+	Pending  bool
+	LastUsed string
+}
+
+func loadKey(ctx context.Context, f *frame) (page keyPage) {
+	number, err := f.pageNumber()
+	if err == nil && f.Param("id") == "" {
+		err = clierr.UsageError("the address names no key")
+	}
+	if err == nil {
+		page.Key, err = f.session.Describe(ctx, f.Param("id"))
+	}
+	if err != nil {
+		f.fail(err)
+		return page
+	}
+	s := f.session
+	k := page.Key
+	concurrently(
+		func() { page.loadAliases(ctx, s, k.ID) },
+		func() { page.Tags = newResult(keyinfo.FetchTags(ctx, s, k.ID)) },
+		func() { page.Usage = newResult(fetchUsage(ctx, s, k)) },
+		func() { page.loadVersions(ctx, f, k, number) },
+		func() { page.Replicas = newResult(fetchReplicas(ctx, s, k)) },
+		func() { page.Users = newResult(keyinfo.FetchUsers(ctx, s, k.ID, maxShownUsers)) },
+		func() { page.Policy = newResult(fetchKeyPolicy(ctx, s, k.ID)) },
+	)
+	if usage := page.Usage.Value; usage != nil {
+		page.Chart = drawUsage(usage, time.Now())
+		page.addLastUses(usage)
+	}
+	f.Title = keyName(page.Key)
+	return page
+}
+
+func (page *keyPage) loadAliases(ctx context.Context, s *cli.Session, id string) {
+	add := func(alias cli.Alias) bool {
+		page.MoreAliases = len(page.Key.Aliases) == maxShownAliases
+		if !page.MoreAliases {
+			page.Key.Aliases = append(page.Key.Aliases, alias.Name)
+		}
+		return !page.MoreAliases
+	}
+	err := s.EachAliasFrom(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, add)
+	page.AliasFailure = newFailure(err)
+}
+
+func fetchUsage(ctx context.Context, s *cli.Session, k cli.Key) (*cli.KeyUsage, error) {
+	usage, err := s.KeyUsageByDay(ctx, k)
+	if usage.Unknown != "" {
+		return nil, errors.New(usage.Unknown)
+	}
+	return usage, err
+}
+
+func (page *keyPage) loadVersions(ctx context.Context, f *frame, k cli.Key, number int) {
+	found, total, err := f.session.VersionPage(ctx, k.ID, number, versionsPerPage)
+	page.Pager = f.newPager(number, versionsPerPage, total)
+	var versions []keyVersion
+	for i, version := range found {
+		version.Primary = version.ID == k.PrimaryVersion
+		versions = append(versions, keyVersion{
+			KeyVersion: version,
+			Number:     total - (number-1)*versionsPerPage - i,
+			Pending:    k.MultiRegion != nil && k.MultiRegion.PendingVersion == version.ID,
+			LastUsed:   "unknown",
+		})
+	}
+	page.Versions = newResult(versions, err)
+}
+
+func (page *keyPage) addLastUses(usage *cli.KeyUsage) {
+	for i := range page.Versions.Value {
+		version := &page.Versions.Value[i]
+		at := slices.IndexFunc(usage.Versions, func(v cli.VersionUsage) bool { return v.ID == version.ID })
+		if at >= 0 {
+			version.LastUsed = usage.FormatLastUse(usage.Versions[at].LastUse)
+		}
+	}
+}
+
+// fetchReplicas returns nothing for a key that has never been replicated.
+func fetchReplicas(ctx context.Context, s *cli.Session, k cli.Key) ([]keyinfo.ReplicaRow, error) {
+	if k.MultiRegion == nil {
+		return nil, nil
+	}
+	replicated, info, err := s.DescribeReplicas(ctx, k.ID)
+	if err != nil {
+		return nil, err
+	}
+	return keyinfo.ReplicaRows(replicated, info.Region), nil
+}
+
+func fetchKeyPolicy(ctx context.Context, s *cli.Session, id string) (lintedPolicy, error) {
+	document, _, err := s.KeyPolicy(ctx, id)
+	if err != nil {
+		return lintedPolicy{}, err
+	}
+	policy := lintedPolicy{Document: document.Text}
+	policy.Findings, policy.Unchecked = lint(ctx, s, document)
+	return policy, nil
+}

@@ -1,0 +1,163 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"html"
+	"net/http"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cluster/clustertest"
+)
+
+// policyOnKeys returns a policy that names count keys which do not exist, so that the linter looks each up.
+func policyOnKeys(first, count int) string {
+	var arns []string
+	for i := range count {
+		arns = append(arns, fmt.Sprintf(`"acs:kms:%s:%s:key/00000000-0000-4000-8000-%012d"`,
+			regionID, clustertest.Account, first+i))
+	}
+	return `{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:Decrypt","Resource":[` +
+		strings.Join(arns, ",") + `]}]}`
+}
+
+// repeat calls do with the numbers below count, concurrently, so that the writes share their syncs.
+func repeat(t *testing.T, count int, do func(i int) error) {
+	t.Helper()
+	var group errgroup.Group
+	group.SetLimit(16)
+	for i := range count {
+		group.Go(func() error { return do(i) })
+	}
+	check(t, group.Wait())
+}
+
+// Each list is one item longer than a page.
+func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
+	r := startRegion(t)
+	key := r.createKey(t, "the first key")
+	repeat(t, keysPerPage, func(i int) error {
+		_, err := r.Send(t.Context(), protocol.ActionCreateKey, nil, nil)
+		return err
+	})
+	repeat(t, maxShownAliases+1, func(i int) error {
+		_, err := r.Send(t.Context(), "CreateAlias", params("KeyId", key, "AliasName", fmt.Sprintf("alias/a%02d", i)), nil)
+		return err
+	})
+	repeat(t, usersPerPage+1, func(i int) error {
+		user := params("UserName", fmt.Sprintf("user%02d", i))
+		_, errUser := r.CallRAM(t.Context(), protocol.ActionCreateUser, user, nil)
+		_, errKey := r.CallRAM(t.Context(), protocol.ActionCreateAccessKey, user, nil)
+		return errors.Join(errUser, errKey)
+	})
+	repeat(t, policiesPerPage+1, func(i int) error {
+		policy := params("PolicyName", fmt.Sprintf("policy%02d", i), "PolicyDocument", policyOnKeys(100*i, maxLintLookups))
+		_, err := r.CallRAM(t.Context(), protocol.ActionCreatePolicy, policy, nil)
+		return err
+	})
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	for _, c := range []struct {
+		path  string
+		calls int64
+		texts []string
+	}{
+		{"", 3, []string{"Healthy", "This region trusts no other region."}},
+		{"keys", 1, []string{"1 to 50 of 51", "and 46 more", `rel="next" href="?page=2"`}},
+		{"keys?page=2", 1, []string{"51 to 51 of 51", `rel="prev" href="?page=1"`}},
+		{"keys?page=9", 1, []string{"past the end", `rel="prev" href="?page=2"`}},
+		{"keys?alias=A50", 1, []string{"1 found", ">alias/a50,"}},
+		{"keys?state=Disabled", 1, []string{"No key matches"}},
+		{"key?id=" + key, 8, []string{"the first key", "alias/a49", "and more:", "No use in the last 30 days"}},
+		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
+		{"users?user=user25&policy=policy10", 45, []string{"user25", "40 findings"}},
+	} {
+		r.calls.Store(0)
+		b.shows(t, c.path, http.StatusOK, c.texts...)
+		if got := r.calls.Load(); got != c.calls {
+			t.Errorf("%q made %d API calls, want %d", c.path, got, c.calls)
+		}
+	}
+	if page := b.page(t, "users?policy=policy10", http.StatusOK); strings.Contains(page, "could not check") {
+		t.Error("a policy with exactly the maximum of lookups is reported as not fully checked")
+	}
+}
+
+// The API rejects markup in aliases, tags and names, so the proxy puts it there.
+func TestMarkupFromTheRegionStaysText(t *testing.T) {
+	const markup = `'><script>alert(1)</script>&amp;`
+	r := startRegion(t)
+	key := r.createKey(t, "description-MARK")
+	r.kms(t, "CreateAlias", "KeyId", key, "AliasName", "alias/alias-MARK")
+	r.kms(t, "TagResource", "KeyId", key, "Tags", `[{"TagKey":"name-MARK","TagValue":"value-MARK"}]`)
+	r.kms(t, "SetDeletionProtection", "ProtectedResourceArn", "acs:kms:"+regionID+":"+clustertest.Account+":key/"+key,
+		"EnableDeletionProtection", "true", "DeletionProtectionDescription", "reason-MARK")
+	r.ram(t, "CreateUser", "UserName", "user-MARK", "Comments", "comments-MARK")
+	r.ram(t, "AttachPolicyToUser", "UserName", "user-MARK", "PolicyType", "System", "PolicyName", "AdministratorAccess")
+	r.edit.Store(strings.NewReplacer("MARK", markup))
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}))
+	for path, fields := range map[string][]string{
+		"keys":          {"description", "alias", "name", "value"},
+		"key?id=" + key: {"description", "alias", "name", "value", "reason", "user"},
+		"users":         {"user", "comments"},
+	} {
+		page := b.page(t, path, http.StatusOK)
+		if strings.Contains(page, "<script>") {
+			t.Errorf("%s contains the markup:\n%s", path, page)
+		}
+		for _, field := range fields {
+			if !strings.Contains(html.UnescapeString(page), field+"-"+markup) {
+				t.Errorf("%s does not show the %s unchanged", path, field)
+			}
+		}
+	}
+}
+
+func TestProblemsAreExplainedInPlace(t *testing.T) {
+	r := startRegion(t)
+	other := Region{ID: "cn-test-2", Err: errors.New("no access key for region cn-test-2")}
+	b := logIn(t, startConsole(t, Region{ID: regionID, Session: r.Session}, other))
+	for _, c := range []struct {
+		path   string
+		status int
+		text   string
+	}{
+		{"", 200, "No access key for region cn-test-2."},
+		{"keys?region=cn-test-2", 200, "No access key for region cn-test-2."},
+		{"keys", 200, "This region has no keys yet."},
+		{"users", 200, "This region has only root."},
+		{"audit", 200, "this node has no audit log"},
+		{"runbooks", 200, `id="node-down"`},
+		{"nothing", 404, "no page at this address"},
+		{"keys?region=elsewhere", 404, "does not show a region"},
+		{"key?id=alias/missing", 404, "alias/missing"},
+		{"key", 400, "names no key"},
+		{"request?id=1", 400, "needs the id and the time"},
+		{"keys?page=0", 400, "a number from 1 to 1000000"},
+		{"keys?page=1000000", 200, "no keys yet"},
+		{"keys?page=1000001", 400, "a number from 1 to 1000000"},
+		{"keys?alias=%zz", 400, "The address is malformed"},
+		{"keys?value=prod", 200, "also needs the tag&#39;s name"},
+		{"keys?state=Sleeping", 200, "Invalid input"},
+		{"audit?since=yesterday", 200, "Since: &#34;yesterday&#34; is neither"},
+		{"audit?since=1h&until=2h", 200, "must be later than Since"},
+		{"audit?action=Decrpyt", 200, "Decrypt"},
+	} {
+		b.shows(t, c.path, c.status, c.text)
+	}
+	wrongKey := *r.Target
+	wrongKey.Secret = []byte("not the secret")
+	session, err := r.WithTarget(&wrongKey)
+	check(t, err)
+	defer session.Client.Close()
+	logIn(t, startConsole(t, Region{ID: regionID, Session: session})).
+		shows(t, "", http.StatusOK, `class="badge plain">Unknown<`, "The access key was rejected")
+	r.proxy.Close()
+	b.shows(t, "", http.StatusOK, "Unavailable", "runbooks#region-refuses")
+	for _, path := range []string{"keys", "key?id=alias/a", "users", "audit"} {
+		b.shows(t, path, http.StatusOK, "The region is unreachable")
+	}
+}

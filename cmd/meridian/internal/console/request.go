@@ -1,0 +1,61 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"meridian/cluster/audit/auditlog"
+	"meridian/cmd/meridian/internal/auditclient"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/ramclient"
+)
+
+// requestWindow is how far before and after the time in its link the records of a request are looked for.
+const requestWindow = time.Minute
+
+// requestPage is the body of the page of one request.
+type requestPage struct {
+	ID          string
+	Rows        result[auditclient.Rows]
+	Explanation *result[explanation] // nil if the records show that the request was not denied
+}
+
+// explanation says why a request was denied.
+type explanation struct {
+	Fields    [][]string // label and value
+	Statement string
+}
+
+func loadRequest(ctx context.Context, f *frame) requestPage {
+	page := requestPage{ID: f.Param("id")}
+	at, err := time.Parse(time.RFC3339, f.Param("time"))
+	if err != nil || page.ID == "" {
+		f.fail(clierr.UsageError("the address needs the id and the time of a request"))
+		return page
+	}
+	pager := auditclient.NewPager(f.session, map[string]string{
+		"Request":    page.ID,
+		"Since":      at.Add(-requestWindow).UTC().Format(auditlog.TimeLayout),
+		"Until":      at.Add(requestWindow).UTC().Format(auditlog.TimeLayout),
+		"BestEffort": "true",
+	})
+	page.Rows = newResult(pager.ReadRows(ctx, auditLimits, func(*auditclient.Record) bool { return false }))
+	records := page.Rows.Value.Records
+	if len(records) == 0 || slices.ContainsFunc(records, isDenied) {
+		page.Explanation = new(newResult(explain(ctx, f, page.ID)))
+	}
+	return page
+}
+
+func explain(ctx context.Context, f *frame, id string) (explanation, error) {
+	e, err := ramclient.FetchExplanation(ctx, f.session, id)
+	if err != nil {
+		return explanation{}, err
+	}
+	shown := explanation{Fields: slices.Collect(slices.Chunk(e.Fields(), 2))}
+	if e.Permission != nil {
+		shown.Statement = e.Permission.Statement
+	}
+	return shown, nil
+}

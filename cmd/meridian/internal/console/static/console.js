@@ -1,0 +1,76 @@
+// Copies commands, and refreshes the overview. The pages are complete without this script.
+'use strict';
+
+const REFRESH_MILLISECONDS = 10_000;
+
+async function copyCommand(button) {
+  const code = button.closest('.command').querySelector('code');
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    button.textContent = 'Copied';
+  } catch {
+    getSelection().selectAllChildren(code); // The browser denies the clipboard, so the user copies the selection.
+    button.textContent = 'Selected';
+  }
+  button.addEventListener('blur', () => (button.textContent = 'Copy'), { once: true });
+}
+
+// isBusy reports whether replacing the content would interrupt the user.
+function isBusy() {
+  return document.querySelector(':popover-open') !== null || !getSelection().isCollapsed;
+}
+
+// identify names a control by its region and its label, which stay the same when warnings come and go.
+function identify(element) {
+  return `${element.closest('section')?.ariaLabel} ${element.ariaLabel ?? element.textContent}`;
+}
+
+// replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus in its place.
+function replaceOverview(page) {
+  const live = document.getElementById('live');
+  const focusable = () => [...live.querySelectorAll('a, button, [tabindex]')];
+  const focused = live.contains(document.activeElement) ? identify(document.activeElement) : null;
+  live.replaceChildren(...page.getElementById('live').childNodes);
+  focusable().find((element) => identify(element) === focused)?.focus({ preventScroll: true });
+  document.getElementById('updated').textContent = page.getElementById('updated').textContent;
+}
+
+async function refreshOverview() {
+  const stale = document.getElementById('stale');
+  try {
+    const response = await fetch(location.href);
+    if (!response.ok) {
+      throw new Error(`status ${response.status}`);
+    }
+    const page = new DOMParser().parseFromString(await response.text(), 'text/html');
+    if (!isBusy()) {
+      replaceOverview(page);
+    }
+    stale.hidden = true;
+  } catch {
+    stale.hidden = false;
+  }
+}
+
+// keepRefreshing makes no calls while the tab is hidden, because each call is a record in the audit log.
+function keepRefreshing(checkbox) {
+  setTimeout(async () => {
+    if (checkbox.checked && !document.hidden && !isBusy()) {
+      await refreshOverview();
+    }
+    keepRefreshing(checkbox);
+  }, REFRESH_MILLISECONDS);
+}
+
+document.addEventListener('click', (event) => {
+  const button = event.target.closest('[data-copy]');
+  if (button) {
+    copyCommand(button);
+  }
+});
+
+const refreshCheckbox = document.getElementById('refresh');
+if (refreshCheckbox) {
+  refreshCheckbox.parentElement.hidden = false;
+  keepRefreshing(refreshCheckbox);
+}

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"context"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/ramclient"
+)
+
+const (
+	usersPerPage      = 25
+	policiesPerPage   = 10
+	maxSystemPolicies = 100
+	// maxLintLookups limits the requests that check whether the keys and users in a page's policies exist.
+	maxLintLookups = 40
+)
+
+// usersPage is the body of the page of users and policies.
+type usersPage struct {
+	Users  result[ramclient.UserPage]
+	Custom result[customPolicies]
+	System result[ramclient.PolicyPage]
+}
+
+// customPolicies is one page of custom policies.
+type customPolicies struct {
+	Policies  []customPolicy
+	Next      string // the first name of the next page
+	Unchecked string // why the findings may be incomplete
+}
+
+type customPolicy struct {
+	ramclient.PolicySummary
+	Linted result[lintedPolicy]
+}
+
+// lintedPolicy is a policy document with the linter's findings.
+type lintedPolicy struct {
+	Document  string
+	Findings  []cli.PolicyFinding
+	Unchecked string // why the findings may be incomplete
+}
+
+func loadUsers(ctx context.Context, f *frame) (page usersPage) {
+	s := f.session
+	firstSystemPolicy := ramclient.PolicyRef{Type: ramclient.PolicyTypeSystem}
+	concurrently(
+		func() { page.Users = newResult(ramclient.DescribeUsers(ctx, s, f.Param("user"), usersPerPage)) },
+		func() { page.Custom = newResult(fetchCustomPolicies(ctx, s, f.Param("policy"))) },
+		func() {
+			page.System = newResult(ramclient.ListPolicyPage(ctx, s, firstSystemPolicy, maxSystemPolicies))
+		},
+	)
+	return page
+}
+
+// fetchCustomPolicies fetches and lints one page of policies, starting at the name from.
+func fetchCustomPolicies(ctx context.Context, s *cli.Session, from string) (customPolicies, error) {
+	first := ramclient.PolicyRef{Name: from, Type: ramclient.PolicyTypeCustom}
+	listed, err := ramclient.ListPolicyPage(ctx, s, first, policiesPerPage)
+	if err != nil {
+		return customPolicies{}, err
+	}
+	page := customPolicies{Next: listed.Next}
+	var documents []cli.PolicyDocument
+	for _, p := range listed.Policies {
+		_, version, err := ramclient.GetPolicy(ctx, s, p.PolicyRef)
+		page.Policies = append(page.Policies, customPolicy{p, newResult(lintedPolicy{Document: version.Document}, err)})
+		if err == nil {
+			documents = append(documents, cli.PolicyDocument{Name: p.Name, Text: version.Document})
+		}
+	}
+	var findings []cli.PolicyFinding
+	findings, page.Unchecked = lint(ctx, s, documents...)
+	for i := range page.Policies {
+		p := &page.Policies[i]
+		for _, finding := range findings {
+			if finding.Policy == p.Name {
+				p.Linted.Value.Findings = append(p.Linted.Value.Findings, finding)
+			}
+		}
+	}
+	return page, nil
+}
+
+// lint returns the linter's findings, and the reason if they may be incomplete.
+func lint(
+	ctx context.Context, s *cli.Session, documents ...cli.PolicyDocument,
+) (findings []cli.PolicyFinding, unchecked string) {
+	findings, err := s.LintWithin(ctx, documents, maxLintLookups)
+	if err != nil {
+		unchecked = newFailure(err).Text
+	}
+	return findings, unchecked
+}

@@ -1,0 +1,58 @@
+package repo
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"io"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/russross/blackfriday/v2"
+)
+
+const runbooksDir = "docs/runbooks"
+
+// The console shows the runbooks without a network, and a Go file can embed nothing outside its own directory.
+func TestConsoleHasTheRunbooks(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join(repoRoot, runbooksDir, "*.md"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d runbooks: %v", len(files), err)
+	}
+	var sections bytes.Buffer
+	for _, file := range files {
+		name := filepath.Base(file)
+		source := readFile(t, path.Join(runbooksDir, name))
+		fmt.Fprintf(&sections, "\n<section class=\"card runbook\" id=%q>\n", strings.TrimSuffix(name, ".md"))
+		renderer := runbookRenderer{blackfriday.NewHTMLRenderer(blackfriday.HTMLRendererParameters{HeadingLevelOffset: 1})}
+		sections.Write(blackfriday.Run([]byte(source), blackfriday.WithRenderer(renderer)))
+		sections.WriteString("</section>\n")
+	}
+	checkGenerated(t, "cmd/meridian/internal/console/templates/runbooks.html",
+		"{{/* Generated from "+runbooksDir+" by go test ./cmd/meridian/tests/repo -update. DO NOT EDIT. */}}\n"+
+			"{{define \"content\"}}\n<h1>Runbooks</h1>\n"+
+			strings.ReplaceAll(sections.String(), "{{", "&#123;{")+"{{end}}\n")
+}
+
+// runbookRenderer turns a link to another runbook into an anchor, and a link to any other page into that page's path.
+type runbookRenderer struct{ *blackfriday.HTMLRenderer }
+
+func (r runbookRenderer) RenderNode(w io.Writer, node *blackfriday.Node, entering bool) blackfriday.WalkStatus {
+	if node.Type != blackfriday.Link {
+		return r.HTMLRenderer.RenderNode(w, node, entering)
+	}
+	file, _, _ := strings.Cut(string(node.Destination), "#")
+	target := path.Join(runbooksDir, file)
+	switch {
+	case file == "": // a section of the same runbook, which is short
+	case path.Dir(target) == runbooksDir && entering:
+		fmt.Fprintf(w, `<a href="#%s">`, strings.TrimSuffix(file, ".md"))
+	case path.Dir(target) == runbooksDir:
+		fmt.Fprint(w, "</a>")
+	case !entering:
+		fmt.Fprintf(w, ` <span class="muted">(%s)</span>`, html.EscapeString(target))
+	}
+	return blackfriday.GoToNext
+}
