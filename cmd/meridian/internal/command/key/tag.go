@@ -39,7 +39,7 @@ func parseTags(pairs []string) ([]keyinfo.Tag, error) {
 		case slices.ContainsFunc(tags, func(t keyinfo.Tag) bool { return t.Name == name }):
 			return nil, clierr.UsageError("tag %q is given twice", name)
 		}
-		tags = append(tags, keyinfo.Tag{name, value})
+		tags = append(tags, keyinfo.Tag{Name: name, Value: value})
 	}
 	return tags, nil
 }

@@ -192,7 +192,7 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {
 			return err
 		}
-		policies = append([]ramclient.PolicyRef{{ownPolicy, ramclient.PolicyTypeCustom}}, policies...)
+		policies = append([]ramclient.PolicyRef{{Name: ownPolicy, Type: ramclient.PolicyTypeCustom}}, policies...)
 	}
 	for _, p := range policies {
 		params := ramclient.UserParams(uc.name, p.Params())
