@@ -12,7 +12,7 @@ import (
 
 var awkwardTexts = []string{
 	"", "plain", "two words", "it's", `"$HOME" $(id) ` + "`id`", `back\slash\`, "a;b|c&d>e", "*", "~", "#", "!!", "密钥",
-	"line\nbreak\r", "\x1b[201~ id", "it's \u202e \\ ! 7", "\t1",
+	"line\nbreak\r", "\x1b[201~ id", "it's \u202e \\ ! 7", "\t1", `x\' ; echo second command #`, "=ls",
 }
 
 func TestShellReadsBackEachWord(t *testing.T) {
@@ -48,6 +48,15 @@ func TestCommandsNameTheirRegionAndProtectLeadingHyphens(t *testing.T) {
 	} {
 		if got := s.line(c); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+// The test cannot rely on fish and zsh being installed. Both read these forms as bash does.
+func TestQuotingSuitsFishAndZsh(t *testing.T) {
+	for text, want := range map[string]string{`x\' ; id #`: `'x'\\''\'' ; id #'`, "=ls": "'=ls'", "a=b": "a=b"} {
+		if got := quote(text); got != want {
+			t.Errorf("%s is quoted as %s, want %s", text, got, want)
 		}
 	}
 }

@@ -6,13 +6,17 @@ import (
 	"time"
 )
 
-// ShellQuote quotes text, if necessary, so that a POSIX shell reads it as one word.
+// shellEscapes writes quotes and backslashes outside the single quotes. Inside them, fish takes a backslash as an
+// escape, so that a text could end the quoting early.
+var shellEscapes = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
+
+// ShellQuote quotes text, if necessary, so that a POSIX shell, zsh and fish read it as one word.
 func ShellQuote(text string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%"
-	if text != "" && strings.Trim(text, plain) == "" {
+	if text != "" && strings.Trim(text, plain) == "" && text[0] != '=' { // zsh expands =NAME
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return "'" + shellEscapes.Replace(text) + "'"
 }
 
 // FormatDate returns the date part of an RFC 3339 time.
