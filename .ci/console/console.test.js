@@ -158,7 +158,7 @@ test('a command is copied with the keyboard alone, and does what its label says'
   assert.equal(world.json('key describe alias/customer-files --region cn-local-2').state, 'Enabled');
 });
 
-test('every command that a page offers exists, with its flags', async () => {
+test('every command that a page offers has valid flags and arguments', async () => {
   const forms = new Map(); // one line for each subcommand and set of flags
   const keys = ['key?id=alias/payments', 'key?id=alias/payments&region=cn-local-2', 'key?id=alias/partner-bank'];
   for (const url of ['', 'keys', 'users', ...keys]) {
@@ -170,8 +170,8 @@ test('every command that a page offers exists, with its flags', async () => {
   }
   assert.ok(forms.size > 40, `${forms.size} forms`);
   for (const line of forms.values()) {
-    const subcommand = line.split(' ').slice(0, 3).join(' ');
-    assert.ok(world.paste(`${line} --help`).includes(`Usage:\n  ${subcommand}`), line);
+    // The flag keeps the command from sending anything. It may still fail for a file that the user has to name.
+    assert.doesNotMatch(world.paste(`${line} --explain-api 2>&1 </dev/null || true`), /--help|Usage:/, line);
   }
 });
 
@@ -259,7 +259,7 @@ test('the overview notices a killed node by itself, and every page still works',
   world.useKey('checkout', 'payments', 1); // The earlier calls may all be on the killed node.
   for (const url of ['keys', 'key?id=alias/payments', 'users', 'audit?key=payments']) {
     await viewer.goto(url);
-    await viewer.shows(new RegExp(`(no response from|uses on) ${leader}`), /payments|checkout/);
+    await viewer.shows(new RegExp(`(no response from|uses on) ${leader}`, 'i'), /payments|checkout/);
   }
   await viewer.inspect('node-down-audit');
 });

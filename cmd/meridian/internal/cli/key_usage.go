@@ -97,7 +97,9 @@ type KeyUsage struct {
 	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
 	UsageCoverage
 
-	Days []DailyCalls `json:"-"` // set only by KeyUsageByDay, and nil if the node is too old to report it
+	// Only KeyUsageByDay sets these. Days is empty if the responding node runs an older build.
+	Days             []DailyCalls `json:"-"`
+	NodesWithoutDays []string     `json:"-"` // their calls are in Calls, but not in Days
 }
 
 // DailyCalls counts the calls of a principal on one day.
@@ -145,10 +147,18 @@ func NewKeyUsage(k Key, last LastUse, coverage UsageCoverageResponse) *KeyUsage 
 // KeyUsage fetches a key's usage, which the region collects from all of its nodes. A request that fails or exceeds
 // PreviewTimeout is reported in the result's Unknown field. The error is non-nil only if ctx is done.
 func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyUsage, error) {
-	return s.fetchKeyUsage(ctx, k, map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)})
+	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
+	defer cancel()
+	params := map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}
+	u, err := s.fetchKeyUsage(previewCtx, k, params)
+	if err != nil {
+		return &KeyUsage{Unknown: PreviewErrorText(err)}, ctx.Err()
+	}
+	return u, nil
 }
 
-// KeyUsageByDay is like KeyUsage with policies, and also fetches the calls of each day.
+// KeyUsageByDay fetches a key's usage with its policies and the calls of each day. Unlike KeyUsage, it returns every
+// error.
 func (s *Session) KeyUsageByDay(ctx context.Context, k Key) (*KeyUsage, error) {
 	return s.fetchKeyUsage(ctx, k, map[string]string{"KeyId": k.ID, "WithPolicies": "true", "WithDays": "true"})
 }
@@ -179,20 +189,20 @@ func (s *Session) fetchKeyUsage(ctx context.Context, k Key, params map[string]st
 				ByPattern  bool
 			}
 		}
-		Withheld struct{ Permission []string }
-		Days     struct{ Day []DailyCalls }
+		Withheld         struct{ Permission []string }
+		Days             struct{ Day []DailyCalls }
+		NodesWithoutDays struct{ NodeId []string }
 		UsageCoverageResponse
 	}
-	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
-	defer cancel()
-	if _, err := s.CallMeridian(previewCtx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
-		return &KeyUsage{Unknown: PreviewErrorText(err)}, ctx.Err()
+	if _, err := s.CallMeridian(ctx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
+		return nil, err
 	}
 	u := NewKeyUsage(k, LastUse{resp.LastUsedDate, resp.NeverUsed}, resp.UsageCoverageResponse)
 	u.Calls = resp.Calls
 	u.KeyPolicyUsers = resp.KeyPolicyUsers.UserName
 	u.Withheld = resp.Withheld.Permission
 	u.Days = resp.Days.Day
+	u.NodesWithoutDays = resp.NodesWithoutDays.NodeId
 	for _, c := range resp.Callers.Caller {
 		u.Callers = append(u.Callers, Caller(c))
 	}

@@ -94,7 +94,8 @@ func (s *Session) LintWithin(
 		return func(name string) bool {
 			if _, known := found[name]; !known {
 				if lookups == maxLookups {
-					incomplete = cmp.Or(incomplete, fmt.Errorf("there are more than %d to look up", maxLookups))
+					incomplete = cmp.Or(incomplete, fmt.Errorf(
+						"there are more than %d to look up; meridian policy check has no limit", maxLookups))
 					return true
 				}
 				lookups++

@@ -104,7 +104,7 @@ func isSuccessfulRead(r *auditclient.Record) bool {
 	return r.Outcome == auditsearch.OutcomeOK && !isBackup && slices.ContainsFunc(protocol.Actions(), isThisRead)
 }
 
-// IsDenied reports whether the region may be able to explain the record's call.
+// IsDenied reports whether the record's call lacked a permission or failed authentication.
 func (auditPage) IsDenied(r auditclient.Record) bool { return isDenied(r) }
 
-func isDenied(r auditclient.Record) bool { return ramclient.IsDenial(r.Outcome) || r.HasRejectedRows() }
+func isDenied(r auditclient.Record) bool { return ramclient.IsDenial(r.Outcome) }

@@ -61,8 +61,6 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "The console is read-only.", http.StatusMethodNotAllowed)
-	case !strings.HasPrefix(r.URL.Path, g.directory+"/"):
-		http.Redirect(w, r, g.directory+"/", http.StatusSeeOther)
 	default:
 		g.pages.ServeHTTP(w, r)
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -58,7 +57,7 @@ func loadKey(ctx context.Context, f *frame) (page keyPage) {
 	concurrently(
 		func() { page.loadAliases(ctx, s, k.ID) },
 		func() { page.Tags = newResult(keyinfo.FetchTags(ctx, s, k.ID)) },
-		func() { page.Usage = newResult(fetchUsage(ctx, s, k)) },
+		func() { page.Usage = newResult(s.KeyUsageByDay(ctx, k)) },
 		func() { page.loadVersions(ctx, f, k, number) },
 		func() { page.Replicas = newResult(fetchReplicas(ctx, s, k)) },
 		func() { page.Users = newResult(keyinfo.FetchUsers(ctx, s, k.ID, maxShownUsers)) },
@@ -84,14 +83,6 @@ func (page *keyPage) loadAliases(ctx context.Context, s *cli.Session, id string)
 	page.AliasFailure = newFailure(err)
 }
 
-func fetchUsage(ctx context.Context, s *cli.Session, k cli.Key) (*cli.KeyUsage, error) {
-	usage, err := s.KeyUsageByDay(ctx, k)
-	if usage.Unknown != "" {
-		return nil, errors.New(usage.Unknown)
-	}
-	return usage, err
-}
-
 func (page *keyPage) loadVersions(ctx context.Context, f *frame, k cli.Key, number int) {
 	found, total, err := f.session.VersionPage(ctx, k.ID, number, versionsPerPage)
 	page.Pager = f.newPager(number, versionsPerPage, total)
@@ -108,6 +99,7 @@ func (page *keyPage) loadVersions(ctx context.Context, f *frame, k cli.Key, numb
 	page.Versions = newResult(versions, err)
 }
 
+// addLastUses sets the last use of each version. The page names the uses that are not counted once, under the chart.
 func (page *keyPage) addLastUses(usage *cli.KeyUsage) {
 	for i := range page.Versions.Value {
 		version := &page.Versions.Value[i]

@@ -55,6 +55,19 @@ func loadOverview(ctx context.Context, f *frame) overview {
 	return page
 }
 
+// RefreshSeconds returns how often the page reloads. It does so less often if a permission is missing, because each
+// reload adds the same denied calls to the audit log.
+func (page overview) RefreshSeconds() int {
+	for _, r := range page.Regions {
+		for _, f := range []*failure{r.StatusFailure, r.Holders.Failure, r.Trust.Failure} {
+			if f != nil && (f.Denied || f.Rejected) {
+				return 120
+			}
+		}
+	}
+	return 10
+}
+
 // loadStatus asks the API. A region without a quorum cannot authorize a user, and an older build lacks the action, so
 // after an error it uses the sources of `meridian status`. If the permission is missing, it only probes the endpoints.
 func (r *regionOverview) loadStatus(ctx context.Context) {

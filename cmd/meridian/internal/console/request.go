@@ -18,7 +18,7 @@ const requestWindow = time.Minute
 type requestPage struct {
 	ID          string
 	Rows        result[auditclient.Rows]
-	Explanation *result[explanation] // nil if the records show that the request was not denied
+	Explanation *result[explanation] // nil if nothing shows that the request was denied
 }
 
 // explanation says why a request was denied.
@@ -42,8 +42,13 @@ func loadRequest(ctx context.Context, f *frame) requestPage {
 	})
 	page.Rows = newResult(pager.ReadRows(ctx, auditLimits, func(*auditclient.Record) bool { return false }))
 	records := page.Rows.Value.Records
-	if len(records) == 0 || slices.ContainsFunc(records, isDenied) {
-		page.Explanation = new(newResult(explain(ctx, f, page.ID)))
+	mayBeDenied := len(records) == 0 || records[0].HasRejectedRows() // A row is also rejected for a bad ciphertext.
+	if !mayBeDenied && !slices.ContainsFunc(records, isDenied) {
+		return page
+	}
+	found, err := explain(ctx, f, page.ID)
+	if !mayBeDenied || clierr.ExitCode(err) != clierr.ExitNotFound {
+		page.Explanation = new(newResult(found, err))
 	}
 	return page
 }

@@ -72,6 +72,8 @@ func (k AccessKey) LastUseText() string {
 		return "unknown"
 	case k.KnownSince > k.Created:
 		text = "not since " + k.KnownSince
+	case len(k.UnreachableNodes) > 0:
+		text = "no known use"
 	default:
 		text = "never"
 	}

@@ -61,7 +61,7 @@ func (r Target) fetchStatus(ctx context.Context) Status {
 		view := statusFromOps(statuses...)
 		// Report failed listeners only if the members that are down cannot account for them all.
 		if len(failed) > view.countDown() {
-			view.addFailedQueries(failed)
+			view.addProblems("", failed)
 		}
 		return view
 	case r.Session != nil:
@@ -84,12 +84,12 @@ func (r Target) fetchStatusWithoutOps(ctx context.Context) Status {
 	if len(statuses) > 0 {
 		return statusFromOps(statuses...)
 	}
-	view.addFailedQueries(failed)
+	view.addProblems(runbookNodeDown, failed)
 	return view
 }
 
-func (r *Status) addFailedQueries(texts []string) {
+func (r *Status) addProblems(runbook Runbook, texts []string) {
 	for _, text := range texts {
-		r.addProblem(runbookNodeDown, text)
+		r.addProblem(runbook, text)
 	}
 }

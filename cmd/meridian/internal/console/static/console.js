@@ -1,8 +1,6 @@
 // Copies commands, and refreshes the overview. The pages are complete without this script.
 'use strict';
 
-const REFRESH_MILLISECONDS = 10_000;
-
 async function copyCommand(button) {
   const code = button.closest('.command').querySelector('code');
   try {
@@ -30,7 +28,9 @@ function replaceOverview(page) {
   const live = document.getElementById('live');
   const focusable = () => [...live.querySelectorAll('a, button, [tabindex]')];
   const focused = live.contains(document.activeElement) ? identify(document.activeElement) : null;
-  live.replaceChildren(...page.getElementById('live').childNodes);
+  const next = page.getElementById('live');
+  live.dataset.refreshSeconds = next.dataset.refreshSeconds;
+  live.replaceChildren(...next.childNodes);
   focusable().find((element) => identify(element) === focused)?.focus({ preventScroll: true });
   document.getElementById('updated').textContent = page.getElementById('updated').textContent;
 }
@@ -59,7 +59,7 @@ function keepRefreshing(checkbox) {
       await refreshOverview();
     }
     keepRefreshing(checkbox);
-  }, REFRESH_MILLISECONDS);
+  }, 1000 * document.getElementById('live').dataset.refreshSeconds);
 }
 
 document.addEventListener('click', (event) => {
