@@ -24,12 +24,12 @@ func (b StatementSet) When(action string) string {
 	for _, s := range b {
 		switch {
 		case s.Deny && needsDecrypt && s.actions.match(ActionDecrypt): // see Request.DecryptAction
-			denies = append(denies, s.describeRequestConditions())
+			denies = append(denies, s.conditionText)
 		case !s.actions.match(action):
 		case s.Deny:
-			denies = append(denies, s.describeRequestConditions())
+			denies = append(denies, s.conditionText)
 		default:
-			allows = append(allows, s.describeRequestConditions())
+			allows = append(allows, s.conditionText)
 		}
 	}
 	if len(allows) == 0 || slices.Contains(denies, "") {

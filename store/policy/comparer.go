@@ -186,6 +186,6 @@ var sumSeed = maphash.MakeSeed()
 
 // computeSum sets s.sum to a hash of everything that [StatementSet.When] reads of the statement.
 func (s *Statement) computeSum() {
-	text := fmt.Sprintf("%t %t %q %s", s.Deny, s.actions.not, s.actions.entries, s.describeRequestConditions())
+	text := fmt.Sprintf("%t %t %q %s", s.Deny, s.actions.not, s.actions.entries, s.conditionText)
 	s.sum = maphash.String(sumSeed, text)
 }

@@ -150,6 +150,7 @@ func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
 	if err != nil {
 		return err
 	}
+	s.conditionText = s.describeRequestConditions()
 	s.computeSum()
 	return checkSid(o["Sid"])
 }

@@ -33,6 +33,7 @@ type Statement struct {
 	allUsers           bool     // the statement applies to every user for whom the policy is evaluated
 	users              []string // otherwise, the ids of the users that it applies to
 	deniedNames        []string // a Deny also applies to any later user of the same name
+	conditionText      string   // the result of describeRequestConditions
 	sum                uint64   // see computeSum
 }
 

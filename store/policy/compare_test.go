@@ -1,0 +1,22 @@
+package policy
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestWhenDoesNotDescribeEachConditionAgain(t *testing.T) {
+	const count = 50
+	var texts []string
+	for i := range count {
+		texts = append(texts, allowAll+when("StringEquals", "kms:EncryptionContext:app", fmt.Sprintf("'%d'", i)))
+	}
+	p := own(texts...)[0]
+	var statements StatementSet
+	for i := range p.Statements {
+		statements = append(statements, &p.Statements[i])
+	}
+	if allocations := testing.AllocsPerRun(10, func() { statements.When(ActionDecrypt) }); allocations >= count {
+		t.Errorf("%v allocations for %d statements", allocations, count)
+	}
+}
