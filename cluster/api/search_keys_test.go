@@ -217,7 +217,7 @@ func TestKeyUseByDay(t *testing.T) {
 	if r := h.ok(t, "DescribeKeyUse", question); !strings.Contains(r.raw, `"Days":{"Day":[]}`) {
 		t.Errorf("no empty list of days: %s", r.raw)
 	}
-	if r := h.ok(t, "DescribeKeyUse", params{"KeyId": key}); r.body["Days"] != nil {
+	if r := h.ok(t, "DescribeKeyUse", params{"KeyId": key}); r.body["Days"] != nil || r.body["NodesWithoutDays"] != nil {
 		t.Errorf("days without WithDays: %s", r.raw)
 	}
 	h.encrypt(t, key, "x")
@@ -236,11 +236,12 @@ func TestKeyUseByDay(t *testing.T) {
 	}
 	wantTexts(t, h.ok(t, "DescribeKeyUse", question), "Days.Day[].Principal", append([]string{""}, names...)...)
 
-	silent, _ := h.addIncompletePeers(usage.Topic, "WithDays")
+	peers, _ := h.addIncompletePeers(usage.Topic, "WithDays")
 	r := h.newUser(t, allow("kms:DescribeKey", "*")).ok(t, "DescribeKeyUse", question)
 	wantTexts(t, r, "Days.Day[].Date", "2026-11-24", "2026-11-25")
 	wantTexts(t, r, "Days.Day[].Principal", "", "")
 	wantTexts(t, r, "Days.Day[].Calls", "1", "16")
-	wantTexts(t, r, "Calls", "17")
-	wantTexts(t, r, "SilentNodes.NodeId[]", silent...)
+	wantTexts(t, r, "Calls", "34") // the older node reports the same 17 calls as the first
+	wantTexts(t, r, "SilentNodes.NodeId[]", peers[0])
+	wantTexts(t, r, "NodesWithoutDays.NodeId[]", peers[1])
 }

@@ -15,7 +15,8 @@ type DayUsage struct {
 }
 
 // Days returns the calls in r.Uses by day and principal, sorted in that order. Only the principals with the most calls
-// keep their name, and named is their number. The result is empty unless the query had WithDays.
+// keep their name, and named is their number. The result is empty unless the query had WithDays, and omits the
+// calls on the nodes in r.WithoutDays.
 func (r *Report) Days(named int) (all []DayUsage) {
 	busiest := slices.SortedFunc(slices.Values(r.Uses), func(a, b KeyUsage) int {
 		return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Who, b.Who))
@@ -85,9 +86,9 @@ func (c callsByDay) addTable(t *dayTable, uses []KeyUsage) {
 	}
 }
 
-// hasRows reports whether t is a table of n complete rows. t may be nil.
+// hasRows reports whether t is a table of n complete rows.
 func (t *dayTable) hasRows(n int) bool {
-	if t == nil || len(t.Calls) != n {
+	if len(t.Calls) != n {
 		return false
 	}
 	return !slices.ContainsFunc(t.Calls, func(row []uint64) bool { return len(row) != len(t.Days) })

@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,16 +43,30 @@ func TestDaysAndLastUsesOfAllNodes(t *testing.T) {
 func TestIncompleteResponseCountsAsUnreachable(t *testing.T) {
 	days := Query{Key: &key, WithDays: true}
 	for response, q := range map[string]Query{
-		`{"Since":1}`:                        {Keys: []crypto.KeyID{key}},
-		`{"LastUses":[1]}`:                   {Keys: []crypto.KeyID{key, other}},
-		`{"Uses":null}`:                      days,
-		`{"Uses":[{}],"ByDay":{"Days":[1]}}`: days,
+		`{"Since":1}`:                                     {Keys: []crypto.KeyID{key}},
+		`{"LastUses":[1]}`:                                {Keys: []crypto.KeyID{key, other}},
+		`{"Uses":[{}],"ByDay":{"Days":[1]}}`:              days,
 		`{"Uses":[{}],"ByDay":{"Days":[1],"Calls":[[]]}}`: days,
 	} {
 		report := mergeResponses(q, []cluster.PeerResponse{{Node: "n", Answer: []byte(response)}})
 		if len(report.Unreachable) != 1 || len(report.Uses) != 0 {
 			t.Errorf("%s counts as an answer to %+v", response, q)
 		}
+	}
+}
+
+func TestResponseWithoutDaysKeepsItsTotals(t *testing.T) {
+	response, err := json.Marshal(queryResponse{
+		Uses:     []KeyUsage{{Who: "app", Key: key, Calls: 5000, Last: began.Unix()}},
+		Versions: []versionUse{{v1[:], began.Unix()}},
+	})
+	must(t, err)
+	r := mergeResponses(Query{Key: &key, WithDays: true}, []cluster.PeerResponse{{Node: "old", Answer: response}})
+	if len(r.Uses) != 1 || r.Uses[0].Calls != 5000 || r.Last.Unix() != began.Unix() || !r.LastUse(v1).Equal(r.Last) {
+		t.Errorf("the totals are lost: %+v", r)
+	}
+	if len(r.Unreachable) != 0 || !slices.Equal(r.WithoutDays, []string{"old"}) || len(r.Days(1)) != 0 {
+		t.Errorf("unreachable %v, without days %v, days %v", r.Unreachable, r.WithoutDays, r.Days(1))
 	}
 }
 

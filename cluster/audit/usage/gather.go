@@ -26,6 +26,7 @@ type Report struct {
 	// Since is the time from which no use is missing, except for those on the Unreachable nodes.
 	Since       time.Time
 	Unreachable []string // nodes whose counts are missing
+	WithoutDays []string // nodes of an older build, whose counts are missing only from Days
 
 	versions     statsRows
 	lastUses     map[crypto.KeyID]int64
@@ -56,7 +57,7 @@ func (r *Report) IsCompleteSince(created time.Time) bool {
 }
 
 // Gather queries all members and merges their counts. A member that does not respond, or whose build does not
-// understand the query, is listed in Unreachable, and is not an error. Gather fails only if it cannot read the local
+// understand Query.Keys, is listed in Unreachable, and is not an error. Gather fails only if it cannot read the local
 // state.
 func Gather(ctx context.Context, region Region, q Query) (*Report, error) {
 	request, _ := json.Marshal(q) // cannot fail for this type
@@ -110,7 +111,10 @@ func mergeResponses(q Query, replies []cluster.PeerResponse) *Report {
 		for i, key := range q.Keys {
 			s.addLastUse(key, resp.LastUses[i])
 		}
-		if q.WithDays {
+		switch {
+		case q.WithDays && resp.ByDay == nil:
+			r.WithoutDays = append(r.WithoutDays, reply.Node)
+		case q.WithDays:
 			s.days.addTable(resp.ByDay, resp.Uses)
 		}
 		for _, v := range resp.Versions {

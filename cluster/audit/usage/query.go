@@ -60,9 +60,10 @@ type queryResponse struct {
 	ByDay       *dayTable `json:",omitempty"` // only for Query.WithDays
 }
 
-// answers reports whether the response has every part that q asks for. That of an older build may not.
+// answers reports whether the response is usable for q. That of an older build has no LastUses, so it says nothing
+// about Query.Keys. It has no ByDay either, but its totals are valid without.
 func (r *queryResponse) answers(q Query) bool {
-	return len(r.LastUses) == len(q.Keys) && (!q.WithDays || r.ByDay.hasRows(len(r.Uses)))
+	return len(r.LastUses) == len(q.Keys) && (r.ByDay == nil || r.ByDay.hasRows(len(r.Uses)))
 }
 
 type principalKey struct {

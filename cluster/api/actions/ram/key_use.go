@@ -67,6 +67,11 @@ var describeKeyUseAction = actions.Action{
 		},
 		{Path: "Days.Day[].Calls", Type: "integer"},
 		{
+			Path: "NodesWithoutDays.NodeId[]",
+			Type: "string",
+			Note: "only with WithDays; nodes of an older build, whose calls count in every field except Days",
+		},
+		{
 			Path: "KeyVersions.KeyVersion[].KeyVersionId",
 			Type: "string",
 			Note: "newest first, " + actions.Decimal(usage.MaxRows) + " at most; requires kms:ListKeyVersions",
@@ -178,6 +183,7 @@ func (u *keyUsageWriter) writeDays(named int) {
 		u.Response.Text("Principal", day.Who)
 		u.Response.Number("Calls", int64(day.Calls))
 	})
+	u.WriteNodeIDs("NodesWithoutDays", u.report.WithoutDays)
 }
 
 func writeUse(c *actions.Call, use usage.KeyUsage) {
