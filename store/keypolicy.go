@@ -93,12 +93,16 @@ func (v *View) KeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 	case err != nil:
 		return KeyAttributes{}, err
 	}
-	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(k) })
+	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(k, nil) })
 }
 
+// PolicyFilter reports whether the policy of a key with the given tags is worth parsing, which can take milliseconds.
+type PolicyFilter func(tags map[string]string, r *storepb.PolicyRecord) bool
+
 // PeekKeyAttributes is like KeyAttributes, but adds nothing to the caches, so that a search of many keys does not evict
-// the keys that are in use. The key must exist.
-func (v *View) PeekKeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
+// the keys that are in use. The key must exist. It asks isNeeded before it parses a policy, and omits the policy if
+// the answer is false. A nil filter accepts every policy.
+func (v *View) PeekKeyAttributes(id crypto.KeyID, isNeeded PolicyFilter) (KeyAttributes, error) {
 	if cached, ok := v.caches.attributes.get(id, v.state.AppliedIndex); ok {
 		return cached, nil
 	}
@@ -107,13 +111,13 @@ func (v *View) PeekKeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 		if err != nil || k.tagCount == 0 && !k.hasPolicy {
 			return KeyAttributes{}, err
 		}
-		return v.readKeyAttributes(k)
+		return v.readKeyAttributes(k, isNeeded)
 	})
 }
 
-// readKeyAttributes reads a key's tags and, if its policy is enforced, parses the policy and binds its principals to
-// user ids. The caller must run it inside catchCorruption.
-func (v *View) readKeyAttributes(k *Key) (t KeyAttributes, err error) {
+// readKeyAttributes reads a key's tags and, if its policy is enforced and needed, parses the policy and binds its
+// principals to user ids. isNeeded may be nil. The caller must run it inside catchCorruption.
+func (v *View) readKeyAttributes(k *Key, isNeeded PolicyFilter) (t KeyAttributes, err error) {
 	tags, errTags := v.readTags(k)
 	t.Tags = make(map[string]string, len(tags))
 	for _, tag := range tags {
@@ -122,6 +126,9 @@ func (v *View) readKeyAttributes(k *Key) (t KeyAttributes, err error) {
 	r, err := v.readPolicy(k)
 	if err = cmp.Or(errTags, err); err != nil || r.GetPrincipals() == nil {
 		return t, err
+	}
+	if isNeeded != nil && !isNeeded(t.Tags, r) {
+		return t, nil
 	}
 	t.Policy, err = policy.ParseKey(r.Policy)
 	if err != nil {

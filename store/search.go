@@ -36,35 +36,36 @@ func (q KeySearch) MatchesAlias(name string) bool {
 	return strings.Contains(strings.ToLower(name), strings.ToLower(q.Text))
 }
 
-// SearchKeys examines up to scan keys, starting at from and in the order of [View.Keys], and returns those that match.
-// next is nil if no key remains. scan must be positive. SearchKeys adds nothing to the caches, and reads the record of
-// a key only to test its state.
+// SearchKeys examines up to scan keys, starting at from and in the order of [View.Keys], and passes those that match to
+// visit. It stops early if visit returns false. next is nil if no key remains. scan must be positive. SearchKeys adds
+// nothing to the caches, and reads the record of a key only to test its state.
 func (v *View) SearchKeys(
-	q KeySearch, from SearchPosition, scan int,
-) (found []KeyMatch, next SearchPosition, err error) {
+	q KeySearch, from SearchPosition, scan int, visit func(KeyMatch) (more bool, _ error),
+) (next SearchPosition, err error) {
 	q.Text = strings.ToLower(q.Text)
+	more := true
 	err = catchCorruption(func() error {
 		created, err := v.table(record.Created)
 		if err != nil {
 			return err
 		}
 		return created.scanFrom(from, nil, func(row, _ []byte) (bool, error) {
-			if scan == 0 {
+			if scan == 0 || !more {
 				next = bytes.Clone(row)
 				return false, nil
 			}
 			scan--
 			match, matches, err := v.matchCreatedRow(q, row)
-			if matches {
-				found = append(found, match)
+			if err == nil && matches {
+				more, err = visit(match)
 			}
 			return true, err
 		})
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return found, next, nil
+	return next, nil
 }
 
 // matchCreatedRow tests the key that a row of the Created index refers to. q.Text must be in lower case.

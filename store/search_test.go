@@ -36,15 +36,25 @@ func TestSearchResumesAndFillsNoCache(t *testing.T) {
 	r.reopen()
 	q := KeySearch{Text: "PAY", Tag: &TagMatch{Tag: Tag{Key: "team", Value: "a"}}, State: "Enabled", Now: time.Now()}
 	r.read(func(v *View) {
-		first, next, errFirst := v.SearchKeys(q, nil, total-1)
-		rest, end, errRest := v.SearchKeys(q, next, 1)
-		if errFirst != nil || errRest != nil || len(first) != total-1 || end != nil {
-			t.Fatalf("%d matches, end %x: %v, %v", len(first), end, errFirst, errRest)
+		var matches []KeyMatch
+		var next SearchPosition
+		for i, step := range []struct {
+			scan, found int
+			more        bool
+		}{{total, 1, false}, {total - 2, total - 1, true}, {1, total, false}} {
+			var err error
+			next, err = v.SearchKeys(q, next, step.scan, func(m KeyMatch) (bool, error) {
+				matches = append(matches, m)
+				return step.more, nil
+			})
+			if err != nil || len(matches) != step.found || (next == nil) != (step.found == total) {
+				t.Fatalf("%d matches after step %d, next %x: %v", len(matches), i, next, err)
+			}
 		}
 		var found []crypto.KeyID
-		for _, m := range slices.Concat(first, rest) {
+		for _, m := range matches {
 			found = append(found, m.ID)
-			attributes, err := v.PeekKeyAttributes(m.ID)
+			attributes, err := v.PeekKeyAttributes(m.ID, nil)
 			if err != nil || attributes.Tags["team"] != "a" || !m.ByAlias {
 				t.Errorf("%+v has %+v, %v", m, attributes, err)
 			}

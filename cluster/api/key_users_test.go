@@ -92,7 +92,7 @@ func TestListKeyUsersLimitsAndHiddenPolicies(t *testing.T) {
 	question := params{"KeyId": h.newKey(t)}
 	h.userNamed(t, "ann").may(t, allow("kms:Encrypt", "*", forApp("confidential")))
 	bob := h.userNamed(t, "bob")
-	bob.may(t, allow("kms:GetKeyPolicy ram:*", "*"), deny("ram:GetPolicy", ramARN+"policy/ann"))
+	bob.may(t, allow("kms:GetKeyPolicy kms:ListResourceTags ram:*", "*"), deny("ram:GetPolicy", ramARN+"policy/ann"))
 	h.ok(t, "RestrictUser", params{"UserName": "ann", "Status": "Inactive"})
 	for maxItems, want := range map[string][]string{
 		"1": {"Inactive"}, "2": {"Inactive", "Active"}, "1000": {"Inactive", "Active"},
@@ -109,4 +109,25 @@ func TestListKeyUsersLimitsAndHiddenPolicies(t *testing.T) {
 	wantTexts(t, r, "Users.User[].UserName", "bob")
 	wantTexts(t, r, "TotalCount", "1")
 	wantTexts(t, r, "Withheld.Permission[]", "ram:GetPolicy")
+}
+
+func TestListKeyUsersRevealsNeitherAttachmentsNorTags(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.namedKey(t, "pay", "pay")
+	question := params{"KeyId": "alias/pay"}
+	h.userNamed(t, "ann").may(t, allow("kms:Decrypt", "*", when("StringEquals", "kms:tag/team", "pay")))
+	bob := h.userNamed(t, "bob")
+	bob.may(t, allow("kms:GetKeyPolicy ram:*", "*"))
+	r := bob.fails(t, forbidden, "ListKeyUsers", question)
+	if !strings.Contains(r.message(), "kms:ListResourceTags") || strings.Contains(r.raw, key) {
+		t.Errorf("the denial lacks the permission, or reveals the key behind the alias: %s", r.raw)
+	}
+
+	// If Withheld named ram:GetPolicy, it would reveal that ann has this policy.
+	bob.may(t, allow("kms:GetKeyPolicy kms:ListResourceTags ram:*", "*"),
+		deny("ram:ListPoliciesForUser", ramARN+"user/ann"), deny("ram:GetPolicy", ramARN+"policy/ann"))
+	r = bob.ok(t, "ListKeyUsers", question)
+	wantTexts(t, r, "Users.User[].UserName", "bob")
+	wantTexts(t, r, "TotalCount", "1")
+	wantTexts(t, r, "Withheld.Permission[]", "ram:ListPoliciesForUser")
 }

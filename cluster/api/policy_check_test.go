@@ -79,7 +79,7 @@ func TestCheckSaysWhoGainsAndLoses(t *testing.T) {
 		`ann kms:Encrypt alias/a: always > if kms:EncryptionContext:app StringEquals "x"`)
 	h.check(t, version(allow("kms:Encrypt kms:Decrypt", a), allow("kms:CreateKey meridian:*", "*"), allow("kms:CreateAlias", kmsARN+"alias/ann-*"), allow("ram:CreateAccessKey", ramARN+"user/bob")),
 		"ann kms:CreateAlias alias/ann-*: never > always", "ann kms:CreateKey key: never > always",
-		"ann meridian:DescribeCluster,meridian:DescribeKeyring,meridian:GetAuditCheckpoints,meridian:SaveBackup,meridian:SearchAuditTrail *: never > always",
+		"ann meridian:DescribeCluster,meridian:DescribeKeyring,meridian:DescribeStatus,meridian:GetAuditCheckpoints,meridian:SaveBackup,meridian:SearchAuditTrail *: never > always",
 		"ann meridian:ReplicateKey alias/a,alias/b,alias/c,key/*: never > always", "ann ram:CreateAccessKey user/bob: never > always")
 
 	admins := h.userNamed(t, "team-admin")

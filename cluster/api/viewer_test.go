@@ -71,6 +71,7 @@ func TestDescribeStatus(t *testing.T) {
 			}
 		}
 		expect(viewer, 3)
+		h.newUser(t, allow("meridian:DescribeCluster", "*")).fails(t, forbidden, "DescribeStatus", nil)
 		region.Kill(1)
 		region.Kill(2)
 		time.Sleep(time.Minute) // on the simulated clock: the lease of the remaining node ends

@@ -147,16 +147,16 @@ func (c *Call) AuthorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	return c.errDenied(action, r.Resource)
 }
 
-// IsAllowedOnKey is like AuthorizeKey, but reports a denial as false, within the limits of DenialAsFalse. It is for
-// parts of a response that are omitted if the caller may not see them.
+// IsAllowedOnKey is like AuthorizeKey, so it refreshes the caller from v, but it reports a denial as false, within the
+// limits of DenialAsFalse. It is for parts of a response that are omitted if the caller may not see them.
 func (c *Call) IsAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bool, error) {
 	return c.DenialAsFalse(c.AuthorizeKey(v, action, id, ""))
 }
 
-// IsAllowedOn reports whether the caller has a permission on a resource with the given attributes, which are zero for
-// anything but a key. It records no denial and builds no error, so it is cheap enough for each row of a search. It must
-// run inside Read, which refreshes the caller.
-func (c *Call) IsAllowedOn(action, resource string, attributes store.KeyAttributes) bool {
+// LoadedPoliciesAllow reports whether the policies in c.Identity grant a permission on a resource with the given
+// attributes, which are zero for anything but a key. Unlike IsAllowedOnKey, it reads no state and does not refresh the
+// caller, so its answer is as of the latest Read. It builds no error, so it is cheap enough for each row of a search.
+func (c *Call) LoadedPoliciesAllow(action, resource string, attributes store.KeyAttributes) bool {
 	if c.Identity.Root {
 		return true
 	}

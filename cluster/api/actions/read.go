@@ -38,8 +38,12 @@ func (c *Call) ReadKey(ctx context.Context, f func(*store.View, *store.Key) erro
 }
 
 // RunLargeRead runs work, which reads a lot or writes megabytes, in a slot of the asymmetric queue. It calls
-// AwaitConsistency first, and leaves it to work to open a view.
+// AwaitConsistency first, and leaves it to work to open a view. It runs nothing once ctx is done, so a read that works
+// in steps stops when its caller has gone.
 func (c *Call) RunLargeRead(ctx context.Context, work func() error) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
 	if err := c.AwaitConsistency(ctx); err != nil {
 		return err
 	}

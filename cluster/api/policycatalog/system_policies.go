@@ -32,11 +32,11 @@ var (
 		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
 		UpdatePolicyDescription UpdateUser`)
 	auditActions   = quotedActions("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
-	clusterActions = quotedActions("meridian:", `DescribeCluster DescribeKeyring SaveBackup`)
+	clusterActions = quotedActions("meridian:", `DescribeCluster DescribeKeyring DescribeStatus SaveBackup`)
 	// regionReadActions show the state of the region. None of them writes or returns a backup.
 	regionReadActions = slices.Concat(
 		quotedActions("kms:", `DescribeFeatureLevel GetTransportKey ListTrustedRegions`),
-		quotedActions("meridian:", `DescribeCluster DescribeKeyring SearchAuditTrail`))
+		quotedActions("meridian:", `DescribeCluster DescribeKeyring DescribeStatus SearchAuditTrail`))
 )
 
 // SystemPolicies are the built-in policies, sorted by name. They must not be modified.

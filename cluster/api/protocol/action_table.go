@@ -242,7 +242,7 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"kms:ListTrustedRegions", ResourceAll}},
 	},
 	{Name: ActionDescribeCluster, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
-	{Name: ActionDescribeStatus, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
+	{Name: ActionDescribeStatus, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeStatus", ResourceAll}}},
 	{Name: ActionSaveBackup, Kind: KindRead, Permissions: []Permission{{"meridian:SaveBackup", ResourceAll}}},
 	{
 		Name: ActionCreateJoinToken, Kind: KindWrite,
@@ -295,7 +295,8 @@ var meridianActions = []Action{
 	{
 		Name: ActionListKeyUsers, Kind: KindRead,
 		Permissions: []Permission{
-			{"kms:GetKeyPolicy", ResourceKey}, {"ram:ListUsers", ResourceUsers}, {"ram:GetPolicy", ResourcePolicies},
+			{"kms:GetKeyPolicy", ResourceKey}, {"kms:ListResourceTags", ResourceKey},
+			{"ram:ListUsers", ResourceUsers}, {"ram:GetPolicy", ResourcePolicies},
 		},
 	},
 	{Name: ActionDescribeUsers, Kind: KindRead, Permissions: []Permission{{"ram:ListUsers", ResourceUsers}}},

@@ -7,17 +7,12 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
 )
 
-const (
-	// maxSearchChars bounds the parameter Text. It is the length of the longest alias.
-	maxSearchChars = 261
-	// keysPerSearchStep is the number of keys that a search examines on one view, and in one slot of the queue.
-	keysPerSearchStep = 1000
-)
+// maxSearchChars bounds the parameter Text. It is the length of the longest alias.
+const maxSearchChars = 261
 
 // The permissions on a key that reveal the parts of a row of SearchKeys.
 const (
@@ -58,6 +53,7 @@ type keySearch struct {
 	page  listPage
 	ids   []crypto.KeyID // the keys of the page
 	total int
+	rows  []searchRow
 }
 
 func handleSearchKeys(ctx context.Context, c *actions.Call) error {
@@ -74,17 +70,16 @@ func handleSearchKeys(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	report := new(usage.Report)
-	if len(s.ids) > 0 {
-		report, err = usage.Gather(ctx, c.Config().Backend, usage.Query{Keys: s.ids})
-		if err != nil {
-			return err
-		}
+	if err := s.readRows(ctx); err != nil {
+		return err
+	}
+	report, err := s.gatherLastUses(ctx)
+	if err != nil {
+		return err
 	}
 	return c.RunLargeRead(ctx, func() error {
-		return c.Read(ctx, func(v *store.View) error {
-			return (&searchWriter{keySearch: s, view: v, report: report}).write()
-		})
+		s.write(report)
+		return nil
 	})
 }
 
@@ -107,16 +102,14 @@ func (s *keySearch) list(ctx context.Context) error {
 	if s.query.State != "" {
 		filter = &store.KeyFilter{States: []string{s.query.State}, Now: s.query.Now}
 	}
-	return s.RunLargeRead(ctx, func() error {
-		return s.Read(ctx, func(v *store.View) error {
-			keys, total, err := v.Keys(s.page.offset(), int(s.page.size), filter)
-			s.total = total
-			s.ids = nil
-			for _, k := range keys {
-				s.ids = append(s.ids, k.ID)
-			}
-			return err
-		})
+	return s.runStep(ctx, func(step *searchStep) error {
+		keys, total, err := step.view.Keys(s.page.offset(), int(s.page.size), filter)
+		s.total = total
+		s.ids = nil
+		for _, k := range keys {
+			s.ids = append(s.ids, k.ID)
+		}
+		return err
 	})
 }
 
@@ -127,11 +120,9 @@ func (s *keySearch) scan(ctx context.Context) error {
 	for {
 		var found []crypto.KeyID
 		var next store.SearchPosition
-		err := s.RunLargeRead(ctx, func() error {
-			return s.Read(ctx, func(v *store.View) (err error) {
-				found, next, err = s.scanStep(v, from)
-				return err
-			})
+		err := s.runStep(ctx, func(step *searchStep) (err error) {
+			found, next, err = step.findMatches(from)
+			return err
 		})
 		if err != nil {
 			return err
@@ -149,38 +140,22 @@ func (s *keySearch) scan(ctx context.Context) error {
 	}
 }
 
-// scanStep examines keysPerSearchStep keys, and returns the matches that the caller may see.
-func (s *keySearch) scanStep(
-	v *store.View, from store.SearchPosition,
-) (found []crypto.KeyID, next store.SearchPosition, _ error) {
-	matches, next, err := v.SearchKeys(s.query, from, keysPerSearchStep)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, m := range matches {
-		visible, err := s.maySeeMatch(v, m)
+// findMatches examines keys until the step is full, and returns the matches by an alias or a tag that the caller may
+// list.
+func (s *searchStep) findMatches(
+	from store.SearchPosition,
+) (found []crypto.KeyID, next store.SearchPosition, err error) {
+	next, err = s.view.SearchKeys(s.query, from, keysPerSearchStep, func(m store.KeyMatch) (bool, error) {
+		missing, err := s.missingPermissions(m.ID, s.permissionsToMatch(m.ByAlias)...)
 		if err != nil {
-			return nil, nil, err
+			return false, err
 		}
-		if visible {
+		if len(missing) == 0 {
 			found = append(found, m.ID)
 		}
-	}
-	return found, next, nil
-}
-
-// maySeeMatch reports whether the caller may list the alias and the tag by which a key matched.
-func (s *keySearch) maySeeMatch(v *store.View, m store.KeyMatch) (bool, error) {
-	needed := s.permissionsToMatch(m.ByAlias)
-	if s.Identity.Root || len(needed) == 0 {
-		return true, nil
-	}
-	attributes, err := v.PeekKeyAttributes(m.ID)
-	if err != nil {
-		return false, err
-	}
-	lacks := func(permission string) bool { return !s.IsAllowedOn(permission, s.KeyARN(m.ID), attributes) }
-	return !slices.ContainsFunc(needed, lacks), nil
+		return !s.isFull(), nil
+	})
+	return found, next, err
 }
 
 // permissionsToMatch returns the permissions that the caller needs on a key to find it with the query.

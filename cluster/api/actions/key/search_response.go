@@ -1,7 +1,7 @@
 package key
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"math"
 	"slices"
@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/audit/usage"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -34,101 +35,130 @@ var searchRowFields = []actions.ResponseField{
 	{Path: "Keys.Key[].Tags.Tag[].TagValue", Type: "string"},
 }
 
-// searchWriter writes the response of SearchKeys from one view.
-type searchWriter struct {
-	*keySearch
-	view      *store.View
-	report    *usage.Report
-	withheld  actions.Withheld
-	showsUses bool // the caller may see the last use of at least one key
+// searchRow is a key of the page, with the parts that the caller may see. It stays valid after its view is closed.
+type searchRow struct {
+	key        *store.Key // nil if the key was deleted after the search found it
+	missing    []string   // the permissions that the caller lacks on the key
+	aliases    []string
+	aliasCount int
+	tags       []store.Tag
 }
 
-func (w *searchWriter) write() error {
-	// A hidden match must not add to Withheld, which would reveal it. So the search is reported as incomplete if the
-	// caller lacks a permission on keys in general, whatever the keys are.
-	for _, permission := range w.permissionsToMatch(w.query.Text != "") {
-		if !w.IsAllowedOn(permission, w.ARN(actions.KeyPrefix, "*"), store.KeyAttributes{}) {
-			w.withheld.Add(permission)
-		}
-	}
-	w.Response.List("Keys", "Key")
-	for _, id := range w.ids {
-		k, err := w.view.Key(id)
-		if errors.Is(err, store.ErrKeyNotFound) { // it was deleted after the search found it
-			continue
-		}
+func (r searchRow) shows(permission string) bool {
+	return r.key != nil && !slices.Contains(r.missing, permission)
+}
+
+// readRows reads a row for each of s.ids, in steps. Each row is authorized on the view that it is read from.
+func (s *keySearch) readRows(ctx context.Context) error {
+	for len(s.rows) < len(s.ids) {
+		done := len(s.rows)
+		err := s.runStep(ctx, func(step *searchStep) error {
+			s.rows = s.rows[:done]
+			for len(s.rows) < len(s.ids) && !step.isFull() {
+				row, err := step.readRow(s.ids[len(s.rows)])
+				if err != nil {
+					return err
+				}
+				s.rows = append(s.rows, row)
+			}
+			return nil
+		})
 		if err != nil {
 			return err
 		}
-		if err := w.writeKey(k); err != nil {
-			return err
-		}
-	}
-	w.Response.EndList()
-	writePage(w.Call, w.page, w.total)
-	w.WriteWithheld(w.withheld)
-	if w.showsUses {
-		w.WriteUsageCoverage(w.report)
-	} else {
-		w.WriteUsageCoverage(new(usage.Report))
 	}
 	return nil
 }
 
-// writeKey writes one row, with the parts that the caller may see.
-func (w *searchWriter) writeKey(k *store.Key) error {
-	attributes, err := w.view.PeekKeyAttributes(k.ID)
+func (s *searchStep) readRow(id crypto.KeyID) (searchRow, error) {
+	k, err := s.view.Key(id)
+	if errors.Is(err, store.ErrKeyNotFound) {
+		return searchRow{}, nil
+	}
 	if err != nil {
-		return err
+		return searchRow{}, err
 	}
-	isAllowed := func(permission string) bool {
-		allowed := w.IsAllowedOn(permission, w.KeyARN(k.ID), attributes)
-		if !allowed {
-			w.withheld.Add(permission)
+	row := searchRow{key: k}
+	row.missing, err = s.missingPermissions(id, permissionMetadata, permissionAliases, permissionTags)
+	if err == nil && row.shows(permissionAliases) {
+		row.aliases, row.aliasCount, err = s.shownAliases(k)
+	}
+	if err == nil && row.shows(permissionTags) {
+		row.tags, err = s.view.Tags(id)
+	}
+	return row, err
+}
+
+// gatherLastUses asks each node once for the last use of all keys for which the caller may see it.
+func (s *keySearch) gatherLastUses(ctx context.Context) (*usage.Report, error) {
+	var q usage.Query
+	for _, row := range s.rows {
+		if row.shows(permissionMetadata) {
+			q.Keys = append(q.Keys, row.key.ID)
 		}
-		return allowed
 	}
-	w.Response.Item()
-	if isAllowed(permissionMetadata) {
-		w.showsUses = true
-		writeKeyMetadata(w.Call, k)
-		w.WriteLastUse(w.report, w.report.LastUseOfKey(k.ID), k.Created)
+	if len(q.Keys) == 0 {
+		return new(usage.Report), nil
+	}
+	return usage.Gather(ctx, s.Config().Backend, q)
+}
+
+// write writes the response of SearchKeys.
+func (s *keySearch) write(report *usage.Report) {
+	// A hidden match must not add to Withheld, which would reveal it. So the search is reported as incomplete if the
+	// caller lacks a permission on keys in general, whatever the keys are.
+	var withheld actions.Withheld
+	for _, permission := range s.permissionsToMatch(s.query.Text != "") {
+		if !s.LoadedPoliciesAllow(permission, s.ARN(actions.KeyPrefix, "*"), store.KeyAttributes{}) {
+			withheld.Add(permission)
+		}
+	}
+	s.Response.List("Keys", "Key")
+	for _, row := range s.rows {
+		if row.key == nil {
+			continue
+		}
+		for _, permission := range row.missing {
+			withheld.Add(permission)
+		}
+		s.writeRow(row, report)
+	}
+	s.Response.EndList()
+	writePage(s.Call, s.page, s.total)
+	s.WriteWithheld(withheld)
+	s.WriteUsageCoverage(report)
+}
+
+func (s *keySearch) writeRow(row searchRow, report *usage.Report) {
+	s.Response.Item()
+	if row.shows(permissionMetadata) {
+		writeKeyMetadata(s.Call, row.key)
+		s.WriteLastUse(report, report.LastUseOfKey(row.key.ID), row.key.Created)
 	} else {
-		writeKeyIdentity(w.Call, k)
-		w.Response.Time("LastUsedDate", time.Time{})
-		w.Response.Bool("NeverUsed", false)
+		writeKeyIdentity(s.Call, row.key)
+		s.Response.Time("LastUsedDate", time.Time{})
+		s.Response.Bool("NeverUsed", false)
 	}
-	var aliases []string
-	var aliasCount int
-	var tags []store.Tag
-	var errAliases, errTags error
-	if isAllowed(permissionAliases) {
-		aliases, aliasCount, errAliases = w.shownAliases(k)
-	}
-	if isAllowed(permissionTags) {
-		tags, errTags = w.view.Tags(k.ID)
-	}
-	w.WriteStrings("Aliases", "AliasName", aliases)
-	w.Response.Number("AliasCount", int64(aliasCount))
-	actions.WriteList(w.Call, "Tags", "Tag", tags, func(tag store.Tag) {
-		w.Response.Text("TagKey", tag.Key)
-		w.Response.Text("TagValue", tag.Value)
+	s.WriteStrings("Aliases", "AliasName", row.aliases)
+	s.Response.Number("AliasCount", int64(row.aliasCount))
+	actions.WriteList(s.Call, "Tags", "Tag", row.tags, func(tag store.Tag) {
+		s.Response.Text("TagKey", tag.Key)
+		s.Response.Text("TagValue", tag.Value)
 	})
-	w.Response.EndItem()
-	return cmp.Or(errAliases, errTags)
+	s.Response.EndItem()
 }
 
 // shownAliases returns up to maxShownAliases aliases of a key, those that match the query first, and the number of all
 // its aliases.
-func (w *searchWriter) shownAliases(k *store.Key) (names []string, total int, err error) {
+func (s *searchStep) shownAliases(k *store.Key) (names []string, total int, err error) {
 	limit := maxShownAliases
-	if w.query.Text != "" {
+	if s.query.Text != "" {
 		limit = math.MaxInt
 	}
-	aliases, total, err := w.view.AliasesOf(k.ID, 0, limit)
+	aliases, total, err := s.view.AliasesOf(k.ID, 0, limit)
 	var matching, others []string
 	for _, alias := range aliases {
-		if w.query.MatchesAlias(alias.Name) {
+		if s.query.MatchesAlias(alias.Name) {
 			matching = append(matching, alias.Name)
 		} else {
 			others = append(others, alias.Name)

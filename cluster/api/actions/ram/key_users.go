@@ -2,8 +2,6 @@ package ram
 
 import (
 	"context"
-	"math"
-	"slices"
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
@@ -12,6 +10,15 @@ import (
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
+)
+
+// usersPerStep is how many users ListKeyUsers reads from one view and evaluates in one slot of the queue.
+const usersPerStep = 10
+
+// The permissions that reveal which policies a user has, and the content of a custom policy.
+const (
+	permissionAttachments = "ram:ListPoliciesForUser"
+	permissionDocument    = "ram:GetPolicy"
 )
 
 var listKeyUsersAction = actions.Action{
@@ -36,107 +43,164 @@ var listKeyUsersAction = actions.Action{
 		{
 			Path: actions.WithheldField.Path,
 			Type: "string",
-			Note: "ram:GetPolicy if users are left out because the caller may not read one of their custom policies",
+			Note: permissionAttachments + " if the caller lacks it on a user, and " + permissionDocument + " if the " +
+				"caller may not read one of a user's custom policies; such users are neither listed nor counted",
 		},
 	},
 	Errors: actions.AliasOrKeyErrors,
 	Handle: handleListKeyUsers,
 }
 
-// keyAccess holds everything that decides who may use a key. It stays valid after its view is closed.
-type keyAccess struct {
-	key        crypto.KeyID
-	attributes store.KeyAttributes
-	users      []keyUser
-	withheld   actions.Withheld
+// keyUserSearch is the state of one call of ListKeyUsers.
+type keyUserSearch struct {
+	*actions.Call
+	key       crypto.KeyID // zero before the first step
+	evaluated map[policy.Sums][]policy.Difference
+	found     []keyUser
+	withheld  actions.Withheld
 }
 
-// keyUser is a user with its policies and, once they are evaluated, its permissions on the key.
+// keyUser is a user who has at least one permission on the key.
 type keyUser struct {
-	*storepb.User
-	policies []*policy.Policy
+	name     string
+	disabled bool
 	grants   []policy.Difference // from having no permission, so After says when the actions are allowed
 }
 
+// userBatch holds everything that decides whether some users may use a key. It stays valid after its view is closed.
+type userBatch struct {
+	key        crypto.KeyID
+	attributes store.KeyAttributes
+	users      []userPolicies
+	withheld   actions.Withheld
+	next       string // the name at which the next batch starts; empty if no user remains
+}
+
+type userPolicies struct {
+	*storepb.User
+	policies []*policy.Policy
+}
+
+// handleListKeyUsers evaluates users in small steps, so that it holds neither a view nor a processor for long.
 func handleListKeyUsers(ctx context.Context, c *actions.Call) error {
-	return c.RunLargeRead(ctx, func() error {
-		var a *keyAccess
-		err := c.ReadKey(ctx, func(v *store.View, k *store.Key) (err error) {
-			a, err = readKeyAccess(c, v, k.ID)
+	s := &keyUserSearch{Call: c, evaluated: map[policy.Sums][]policy.Difference{}}
+	from := ""
+	for {
+		err := c.RunLargeRead(ctx, func() (err error) {
+			from, err = s.step(ctx, from)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		return a.write(c, a.usersWithGrants(c))
-	})
+		if from == "" {
+			return c.RunLargeRead(ctx, s.write)
+		}
+	}
 }
 
-// readKeyAccess reads a key's attributes and all users with their policies. It leaves out the users with a custom
-// policy that the caller may not read, because their grants would reveal its content.
-func readKeyAccess(c *actions.Call, v *store.View, id crypto.KeyID) (*keyAccess, error) {
-	const permission = "ram:GetPolicy"
+// step evaluates the batch of users that starts at a name, and returns the start of the next batch.
+func (s *keyUserSearch) step(ctx context.Context, from string) (next string, _ error) {
+	var b *userBatch
+	err := s.ReadKey(ctx, func(v *store.View, k *store.Key) error {
+		// The grants reveal the key's tags, through the conditions on them.
+		_, err := s.FindKey(v, actions.ParamKeyID, s.Action.Permissions[1])
+		if err != nil {
+			return err
+		}
+		b, err = s.readBatch(v, k.ID, from)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	if from != "" && b.key != s.key { // the alias was moved meanwhile
+		return "", actions.ErrConflict
+	}
+	s.key = b.key
+	for _, permission := range b.withheld {
+		s.withheld.Add(permission)
+	}
+	s.evaluate(b)
+	return b.next, nil
+}
+
+// readBatch reads a key's attributes, and up to usersPerStep users with their policies.
+func (s *keyUserSearch) readBatch(v *store.View, id crypto.KeyID, from string) (*userBatch, error) {
 	attributes, err := v.KeyAttributes(id)
 	if err != nil {
 		return nil, err
 	}
-	users, err := v.Users("", math.MaxInt)
+	users, err := v.Users(from, usersPerStep+1)
 	if err != nil {
 		return nil, err
 	}
-	isHidden := func(p *storepb.Attachment) bool {
-		return !p.System && !c.IsAllowedOn(permission, c.PolicyARN(p.Name, false), store.KeyAttributes{})
+	b := &userBatch{key: id, attributes: attributes}
+	if len(users) > usersPerStep {
+		b.next = users[usersPerStep].Name
+		users = users[:usersPerStep]
 	}
-	a := &keyAccess{key: id, attributes: attributes}
 	for _, u := range users {
-		if slices.ContainsFunc(u.Policies, isHidden) {
-			a.withheld.Add(permission)
+		if missing := s.missingPermission(u); missing != "" {
+			b.withheld.Add(missing)
 			continue
 		}
 		policies, err := access.Policies(v, u)
 		if err != nil {
 			return nil, err
 		}
-		a.users = append(a.users, keyUser{User: u, policies: policies})
+		b.users = append(b.users, userPolicies{u, policies})
 	}
-	return a, nil
+	return b, nil
 }
 
-// usersWithGrants returns the users who have at least one permission on the key. Users to whom the same statements
+// missingPermission returns a permission that the caller lacks to see a user's grants, or the empty string. The grants
+// reveal which policies the user has, and their content.
+func (s *keyUserSearch) missingPermission(u *storepb.User) string {
+	if !s.LoadedPoliciesAllow(permissionAttachments, s.UserARN(u.Name), store.KeyAttributes{}) {
+		return permissionAttachments
+	}
+	for _, p := range u.Policies {
+		if !p.System && !s.LoadedPoliciesAllow(permissionDocument, s.PolicyARN(p.Name, false), store.KeyAttributes{}) {
+			return permissionDocument
+		}
+	}
+	return ""
+}
+
+// evaluate adds the users who have at least one permission on the key to s.found. Users to whom the same statements
 // apply are evaluated once.
-func (a *keyAccess) usersWithGrants(c *actions.Call) (found []keyUser) {
+func (s *keyUserSearch) evaluate(b *userBatch) {
 	var comparer policy.Comparer
-	comparer.SetResource(c.KeyARN(a.key), a.attributes.Tags, nil, a.attributes.Policy)
-	evaluated := map[policy.Sums][]policy.Difference{}
-	for _, u := range a.users {
+	comparer.SetResource(s.KeyARN(b.key), b.attributes.Tags, nil, b.attributes.Policy)
+	for _, u := range b.users {
 		subject := comparer.AddSubject(u.Id, u.Name, nil, u.policies)
 		sums, _ := comparer.Sums(subject) // the sums are zero if no statement applies
-		grants, known := evaluated[sums]
+		grants, known := s.evaluated[sums]
 		if !known {
 			none, statements := comparer.Statements(subject)
-			grants = policy.Compare(none, statements, c.PermissionsOn(protocol.ResourceKey))
+			grants = policy.Compare(none, statements, s.PermissionsOn(protocol.ResourceKey))
 			for i := range grants {
 				grants[i].After = actions.Excerpt(grants[i].After)
 			}
-			evaluated[sums] = grants
+			s.evaluated[sums] = grants
 		}
 		if len(grants) > 0 {
-			u.grants = grants
-			found = append(found, u)
+			s.found = append(s.found, keyUser{u.Name, u.Disabled, grants})
 		}
 	}
-	return found
 }
 
 // write writes the response of ListKeyUsers. Long conditions can make it megabytes, so it charges the caller for the
 // memory as it goes.
-func (a *keyAccess) write(c *actions.Call, users []keyUser) error {
-	c.Response.Text(actions.ParamKeyID, a.key.String())
+func (s *keyUserSearch) write() error {
+	c := s.Call
+	c.Response.Text(actions.ParamKeyID, s.key.String())
 	c.Response.List("Users", "User")
-	for _, u := range users[:min(len(users), maxItems(c))] {
+	for _, u := range s.found[:min(len(s.found), maxItems(c))] {
 		c.Response.Item()
-		c.Response.Text(actions.ParamUserName, u.Name)
-		c.Response.Text(actions.ParamStatus, activeStatus(u.Disabled))
+		c.Response.Text(actions.ParamUserName, u.name)
+		c.Response.Text(actions.ParamStatus, activeStatus(u.disabled))
 		actions.WriteList(c, "Grants", "Grant", u.grants, func(grant policy.Difference) { writeGrant(c, grant) })
 		c.Response.EndItem()
 		if rejection := c.ReserveMemory(cap(c.Response.Bytes())); rejection != nil {
@@ -144,9 +208,9 @@ func (a *keyAccess) write(c *actions.Call, users []keyUser) error {
 		}
 	}
 	c.Response.EndList()
-	c.Response.Number("TotalCount", int64(len(users)))
-	c.Response.Bool("IsTruncated", len(users) > maxItems(c))
-	c.WriteWithheld(a.withheld)
+	c.Response.Number("TotalCount", int64(len(s.found)))
+	c.Response.Bool("IsTruncated", len(s.found) > maxItems(c))
+	c.WriteWithheld(s.withheld)
 	return nil
 }
 

@@ -100,13 +100,13 @@ func handleDescribeUsers(ctx context.Context, c *actions.Call) error {
 func describeUser(c *actions.Call, u *storepb.User) describedUser {
 	d := describedUser{User: u}
 	isAllowed := func(permission string) bool {
-		allowed := c.IsAllowedOn(permission, c.UserARN(u.Name), store.KeyAttributes{})
+		allowed := c.LoadedPoliciesAllow(permission, c.UserARN(u.Name), store.KeyAttributes{})
 		if !allowed {
 			d.withheld.Add(permission)
 		}
 		return allowed
 	}
-	if isAllowed("ram:ListPoliciesForUser") {
+	if isAllowed(permissionAttachments) {
 		d.policies = u.Policies
 	}
 	if isAllowed("ram:ListAccessKeys") {

@@ -1,0 +1,127 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// countViews returns the response to a call that must succeed, and the number of views that the call read.
+func (h *harness) countViews(t *testing.T, action string, p params) (r reply, views int) {
+	t.Helper()
+	h.ok(t, "GetCallerIdentity", nil) // loads the caller, which takes views of its own
+	steps := h.stepsOf(func() { r = h.ok(t, action, p) })
+	return r, len(steps)
+}
+
+// addKeysWithLargePolicies adds n keys whose aliases start with "large". Four of their policies fit into the 128 KiB
+// that end a step, and the fifth exceeds it. Each policy has the given statement.
+func (h *harness) addKeysWithLargePolicies(t *testing.T, n int, statement string) (keys []string) {
+	t.Helper()
+	padding := allow("kms:Decrypt", "*", whom("root"), forApp(strings.Repeat("x", 1000)))
+	statements := append(slices.Repeat([]string{padding}, 25), statement)
+	for i := range n {
+		key := h.namedKey(t, "pay", fmt.Sprint("large-", i))
+		h.setKeyPolicy(t, key, statements...)
+		keys = append(keys, key)
+	}
+	return keys
+}
+
+func TestSearchKeysBoundsThePoliciesThatAStepParses(t *testing.T) {
+	h := newHarness(t, Limits{})
+	named := h.newUser(t, allow("kms:ListKeys", "*"))
+	lister := h.newUser(t, allow("kms:ListKeys", "*"))
+	viewer := h.newViewer(t)
+	h.namedKey(t, "pay", "small")
+	_, fewest := viewer.countViews(t, "SearchKeys", params{"Text": "small"})
+	keys := h.addKeysWithLargePolicies(t, 11, allow("kms:*", "*", whom("user/"+named.user)))
+	h.again = func() {} // every step runs twice, as it does after a stale view
+
+	for name, caller := range map[string]*harness{"a viewer": viewer, "a user in the key policies": named} {
+		for size, rowSteps := range map[int]int{5: 1, 6: 2, 11: 3} {
+			r, views := caller.countViews(t, "SearchKeys", params{"Text": "large", "PageSize": fmt.Sprint(size)})
+			wantTexts(t, r, foundKeys, keys[:size]...)
+			wantTexts(t, r, "Keys.Key[].AliasCount", slices.Repeat([]string{"1"}, size)...)
+			wantTexts(t, r, "TotalCount", "11")
+			// The scan takes three steps instead of one.
+			if want := fewest + 2 + rowSteps - 1; views != want {
+				t.Errorf("a page of %d keys for %s takes %d views, want %d", size, name, views, want)
+			}
+		}
+	}
+
+	// No policy can give this caller a permission, so none is parsed.
+	_, want := lister.countViews(t, "SearchKeys", params{"Text": "absent"})
+	r, views := lister.countViews(t, "SearchKeys", params{"Text": "large"})
+	if views != want || r.number("TotalCount") != 0 {
+		t.Errorf("a search for hidden keys takes %d views, want %d: %s", views, want, r.raw)
+	}
+}
+
+// addKeyUsers adds n users who may use every key, and returns their names in order.
+func (h *harness) addKeyUsers(t *testing.T, prefix string, n int) (names []string) {
+	t.Helper()
+	for i := range n {
+		name := fmt.Sprintf("%s%02d", prefix, i)
+		h.ok(t, "CreateUser", params{"UserName": name})
+		h.ok(t, "AttachPolicyToUser",
+			params{"UserName": name, "PolicyName": "AliyunKMSCryptoUserAccess", "PolicyType": "System"})
+		names = append(names, name)
+	}
+	return names
+}
+
+func TestListKeyUsersEvaluatesTenUsersInAStep(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	question := params{"KeyId": h.newKey(t)}
+	_, fewest := h.countViews(t, "ListKeyUsers", question)
+	var names []string
+	for i, tt := range []struct{ added, steps int }{{10, 1}, {1, 2}, {10, 3}} {
+		names = append(names, h.addKeyUsers(t, fmt.Sprint("u", i), tt.added)...)
+		h.again = func() {} // every step runs twice, as it does after a stale view
+		r, views := h.countViews(t, "ListKeyUsers", question)
+		h.again = nil
+		wantTexts(t, r, "Users.User[].UserName", names...)
+		if want := fewest + tt.steps - 1; views != want {
+			t.Errorf("%d users take %d views, want %d", len(names), views, want)
+		}
+	}
+}
+
+func TestListKeyUsersStartsAgainIfTheAliasMoves(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	h.namedKey(t, "pay", "pay")
+	closed := h.newKey(t)
+	h.setKeyPolicy(t, closed, deny("kms:*", "*", whom("root")))
+	h.addKeyUsers(t, "u", 11)
+	h.between = func() {
+		h.between = nil
+		h.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": closed})
+	}
+	r := h.ok(t, "ListKeyUsers", params{"KeyId": "alias/pay"})
+	wantTexts(t, r, "KeyId", closed)
+	wantTexts(t, r, "TotalCount", "0")
+}
+
+func TestReadsInStepsStopWhenTheCallerHasGone(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	h.addKeyUsers(t, "u", 11)
+	h.addKeys(t, 1001)
+	style := requestStyle{method: http.MethodPost}
+	for action, p := range map[string]params{"SearchKeys": {"Text": "key"}, "ListKeyUsers": {"KeyId": "alias/key-0"}} {
+		ctx, cancel := context.WithCancel(t.Context())
+		h.between = cancel // runs after the first view
+		var r reply
+		steps := h.stepsOf(func() { r = h.send(t, h.server, style, h.request(style, action, p).WithContext(ctx)) })
+		if r.code == "" || len(steps) != 1 {
+			t.Errorf("%s reads %q although it is canceled after the first step: %.200s", action, steps, r.raw)
+		}
+	}
+}
