@@ -94,6 +94,10 @@ test('users show their access keys, and policies their findings', async () => {
     /reporting.*1 finding.*kms:Decrpyt/,
   );
   await root.inspect('users');
+  world.run(`ak disable ${world.users.refunds.ALIBABA_CLOUD_ACCESS_KEY_ID} --yes --reason leaked`);
+  assert.throws(() => world.run('encrypt alias/payments hello', { user: 'refunds' }), /not active/);
+  await root.follow('Audit records of refunds');
+  await root.shows('Denied');
 });
 
 test('a denied call links to its explanation', async () => {
@@ -155,6 +159,12 @@ test('a command is copied with the keyboard alone, and does what its label says'
   assert.equal(world.json('key describe alias/customer-files').state, 'Enabled');
   await page.reload();
   world.paste(await root.command('Enable in this region'));
+  await page.reload();
+  world.paste(`${await root.command('Disable in all its regions')} --yes --reason test`);
+  assert.equal(world.json('key describe alias/customer-files').state, 'Disabled');
+  await page.reload();
+  assert.equal(await page.getByText('Enable in this region').count(), 0);
+  world.paste(await root.command('Enable in all its regions'));
   assert.equal(world.json('key describe alias/customer-files --region cn-local-2').state, 'Enabled');
 });
 
@@ -164,7 +174,7 @@ test('every command that a page offers has valid flags and arguments', async () 
   for (const url of ['', 'keys', 'users', ...keys]) {
     await root.goto(url);
     for (const line of await root.page.locator('.command code').allTextContents()) {
-      const bare = line.replace('(umask 077; ', '').replace(/ > \S+$/, '');
+      const bare = line.replace(/^\(.*; /, '').replace(/ > \S+$/, '').replace('NUMBER', '1');
       forms.set(bare.match(/^meridian \S+ \S+( (add|remove|get|put))?| --\S+/g).join(), bare);
     }
   }
@@ -180,11 +190,10 @@ test('markup stays text, and shell syntax stays one word', async () => {
   for (const url of ['keys', 'users', 'audit?key=hostile&action=DisableKey', 'key?id=alias/hostile']) {
     await root.goto(url);
     await root.shows(MARKUP);
-    assert.equal(await root.page.locator('main script, main img').count(), 0, url);
+    await root.inspect(`markup-${url.split('?')[0]}`);
   }
-  await root.inspect('markup');
   world.paste(await root.command('Remove a b \\c'));
-  assert.deepEqual(world.json('key tag alias/hostile').tags, []);
+  assert.equal(world.json('key tag alias/hostile').tags.length, 1); // the long one
   await root.goto(`keys?alias=${encodeURIComponent(`">${MARKUP}`)}`);
   assert.equal(await root.page.getByLabel('Alias or key id').inputValue(), `">${MARKUP}`);
 
@@ -195,9 +204,11 @@ test('markup stays text, and shell syntax stays one word', async () => {
   assert.equal(world.json('key describe alias/shell').description, SHELL_TEXT);
   assert.ok(!fs.existsSync(path.join(world.dir, 'injected')));
   await root.goto('users');
-  world.paste(await root.command('Create an access key')); // of the user -dash, who is listed first
+  const createAccessKey = await root.command('Create an access key'); // of the user -dash, who is listed first
+  world.paste(createAccessKey);
+  assert.throws(() => world.paste(createAccessKey), /cannot overwrite/);
   assert.equal(JSON.parse(world.run('ak list --output json -- -dash')).access_keys.length, 2);
-  assert.equal(fs.statSync(path.join(world.dir, 'next.env')).mode & 0o777, 0o600);
+  assert.equal(fs.statSync(path.join(world.dir, '-dash.next.env')).mode & 0o777, 0o600);
 });
 
 test('the viewer policy allows every page, and the audit log has its calls', async () => {

@@ -155,6 +155,9 @@ class World {
     this.run(['key', 'disable', 'alias/hostile', '--yes', '--reason', MARKUP]);
     this.run(['key', 'create', '--alias', 'alias/shell', '--description', SHELL_TEXT]);
     this.createUser('-dash', '--comments', MARKUP, '--policy', 'AliyunKMSReadOnlyAccess');
+    this.run(`alias create alias/${'w'.repeat(200)} alias/hostile`);
+    this.run(`key tag alias/hostile ${'w'.repeat(128)}=${'w'.repeat(128)}`);
+    this.createUser('w'.repeat(64), '--key', 'alias/hostile', '--allow', 'decrypt');
     const statement = { Effect: 'Allow', Action: 'kms:Encrypt', Resource: '*' };
     statement.Condition = { StringEquals: { 'kms:EncryptionContext:app': MARKUP } };
     this.run('policy put hostile', { input: JSON.stringify({ Version: '1', Statement: [statement] }) });

@@ -114,8 +114,8 @@ func ErrorReason(err error) protocol.Reason {
 	return ""
 }
 
-// isUnknownAction reports whether the service does not have the action that was called.
-func isUnknownAction(err error) bool {
+// IsUnknownAction reports whether the service does not have the action that was called.
+func IsUnknownAction(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
 }

@@ -221,7 +221,7 @@ func (s *Session) fetchKeyUsage(ctx context.Context, k Key, params map[string]st
 
 // PreviewErrorText describes the failure of a request that was made only for a preview.
 func PreviewErrorText(err error) string {
-	if isUnknownAction(err) {
+	if IsUnknownAction(err) {
 		return "the responding node does not support this query: it runs an older build, or is not Meridian"
 	}
 	return err.Error()

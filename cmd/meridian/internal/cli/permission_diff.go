@@ -119,7 +119,7 @@ func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, chan
 		return new(body.Diff()), nil
 	}
 	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !cliout.IsTerminal(s.In)
-	if onlyGuard && !IsPermissionDenied(err) && !isUnknownAction(err) {
+	if onlyGuard && !IsPermissionDenied(err) && !IsUnknownAction(err) {
 		return nil, clierr.Wrap(err, "nothing was changed, because the check for lost permissions failed (pass --yes "+
 			"--reason TEXT to make the change without the check): ")
 	}

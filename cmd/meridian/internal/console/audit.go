@@ -84,7 +84,8 @@ func parseBound(field, text string) (string, error) {
 	t, ok := auditclient.ParseTime(text, time.Now())
 	if !ok {
 		return "", clierr.UsageError(
-			"%s: %q is neither an age, such as 90m, 24h or 30d, nor a time in UTC, such as 2026-12-25 08:00", field, text)
+			"%s: %q is neither an age, such as 90m, 24h or 30d, nor a time in UTC, such as 2026-12-25 08:00",
+			field, text)
 	}
 	return t.UTC().Format(auditlog.TimeLayout), nil
 }

@@ -25,7 +25,8 @@ type Region struct {
 	Session *cli.Session // nil if Err is set
 	Err     error        // why the command line cannot call the region
 	Caller  string       // the user that the session signs as, for display
-	// Flags make a command call this region in the same way. They are names and values in turn.
+	// Flags make a command call this region in the same way. They are names and values in turn, and the first
+	// is --region or --endpoint.
 	Flags []string
 }
 

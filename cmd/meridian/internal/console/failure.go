@@ -34,6 +34,9 @@ func newFailure(err error) *failure {
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && cli.IsPermissionCode(apiErr.Code) {
 		return &failure{Title: "Missing permission", Text: cli.PlainMessage(apiErr), Denied: true}
 	}
+	if cli.IsUnknownAction(err) {
+		return &failure{Title: "The region runs an older build", Text: "upgrade all its nodes to see this part"}
+	}
 	f := &failure{Title: "The request failed", Text: err.Error()}
 	switch clierr.ExitCode(err) {
 	case clierr.ExitUnavailable:

@@ -21,6 +21,7 @@ var templateFuncs = template.FuncMap{
 	"count":       formatCount,
 	"date":        cliout.FormatDate,
 	"day":         func(t time.Time) string { return t.UTC().Format(time.DateOnly) },
+	"excerpt":     excerpt,
 	"expiresSoon": expiresSoon,
 	"shortID":     func(id string) string { return id[:min(len(id), 8)] + "…" },
 	"has":         slices.Contains[[]string],
@@ -60,6 +61,15 @@ func formatTime(at string) string {
 		return at
 	}
 	return t.UTC().Format(time.DateTime)
+}
+
+// excerpt shortens a long description for a list.
+func excerpt(text string) string {
+	const maxChars = 160
+	if chars := []rune(text); len(chars) > maxChars {
+		return string(chars[:maxChars]) + "…"
+	}
+	return text
 }
 
 // sentence capitalizes a message that starts with an ordinary word, and ends it with a period.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"strings"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/keyinfo"
@@ -9,8 +10,16 @@ import (
 
 const keysPerPage = 50
 
+// The states of a key, as the API names them.
+const (
+	stateEnabled         = "Enabled"
+	stateDisabled        = "Disabled"
+	statePendingImport   = "PendingImport"
+	statePendingDeletion = "PendingDeletion"
+)
+
 // keyStates are the choices of the search form.
-var keyStates = []string{"Enabled", "Disabled", "PendingImport", "PendingDeletion"}
+var keyStates = []string{stateEnabled, stateDisabled, statePendingImport, statePendingDeletion}
 
 // keysPage is the body of the list of keys.
 type keysPage struct {
@@ -28,7 +37,7 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 		return keysPage{}
 	}
 	q := keyinfo.Query{
-		Text:     f.Param("alias"),
+		Text:     withoutARN(f.Param("alias")),
 		TagName:  f.Query.Get("tag"), // A tag may start or end with a space.
 		TagValue: f.Query.Get("value"),
 		State:    f.Param("state"),
@@ -44,4 +53,13 @@ func loadKeys(ctx context.Context, f *frame) keysPage {
 	page.Found = newResult(keyinfo.Search(ctx, f.session, q))
 	page.Pager = f.newPager(number, keysPerPage, page.Found.Value.Total)
 	return page
+}
+
+// withoutARN returns the key id or the alias in an ARN, and any other text unchanged. An alias has no colon.
+func withoutARN(text string) string {
+	if !strings.Contains(text, ":kms:") {
+		return text
+	}
+	resource := text[strings.LastIndexByte(text, ':')+1:]
+	return strings.TrimPrefix(resource, "key/")
 }

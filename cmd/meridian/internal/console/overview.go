@@ -16,7 +16,7 @@ const certificateWarning = 14 * 24 * time.Hour
 type overview struct {
 	Regions []regionOverview
 	Wide    regionMap
-	Tall    regionMap // for narrow screens
+	Tall    *regionMap // for narrow screens; nil if there are too many regions
 	Updated string
 }
 
@@ -50,7 +50,9 @@ func loadOverview(ctx context.Context, f *frame) overview {
 	}
 	concurrently(loaders...)
 	page.Wide = drawRegions(page.Regions, wideLayout)
-	page.Tall = drawRegions(page.Regions, tallLayout)
+	if len(page.Wide.Boxes) <= 2 {
+		page.Tall = new(drawRegions(page.Regions, tallLayout))
+	}
 	page.Updated = time.Now().UTC().Format(time.TimeOnly)
 	return page
 }
@@ -125,7 +127,7 @@ func (r regionOverview) Health() health {
 // HasDetails reports whether a member reported on the region, so that lag, backups and certificates are known.
 func (r regionOverview) HasDetails() bool { return r.Status.Voters > 0 }
 
-// Repeats reports whether a failure says only what the region's problems already say.
+// Repeats reports whether the region's problems already explain a failure.
 func (r regionOverview) Repeats(f *failure) bool {
 	return !f.Denied && r.Status.State == regionstatus.StateUnavailable
 }

@@ -70,6 +70,7 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys?page=2", 1, []string{"51 to 51 of 51", `rel="prev" href="?page=1"`}},
 		{"keys?page=9", 1, []string{"past the end", `rel="prev" href="?page=2"`}},
 		{"keys?alias=A50", 1, []string{"1 found", ">alias/a50,"}},
+		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
 		{"keys?state=Disabled", 1, []string{"No key matches"}},
 		{"key?id=" + key, 8, []string{"the first key", "alias/a49", "and more:", "No use in the last 30 days"}},
 		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},

@@ -25,7 +25,7 @@ type mapLayout struct {
 
 var (
 	wideLayout = mapLayout{stepX: 460, stepY: 220, pairAngle: math.Pi}
-	tallLayout = mapLayout{stepX: 320, stepY: 200, pairAngle: -math.Pi / 2}
+	tallLayout = mapLayout{stepY: 200, pairAngle: -math.Pi / 2} // for at most two regions
 )
 
 // regionMap is a picture of the regions and their links.
@@ -61,11 +61,14 @@ type regionLink struct {
 	Mutual         bool // each trusts the other; otherwise only from trusts to
 	Replicas       bool // keys can be replicated
 	Troubled       bool // a region is unavailable, or reports a problem with the other
+	OneSided       bool // only one region has the link, so keys cannot be replicated
 }
 
 // Label names the kind of link.
 func (l regionLink) Label() string {
 	switch {
+	case l.OneSided:
+		return "linked on one side only"
 	case l.Troubled:
 		return "link has problems"
 	case l.Replicas:
@@ -86,9 +89,21 @@ func drawRegions(regions []regionOverview, layout mapLayout) regionMap {
 	}
 	m.placeBoxes(layout)
 	for i := range m.Links {
-		m.Links[i].place(m.Boxes)
+		link := &m.Links[i]
+		link.OneSided = link.Replicas && (lacksLink(regions, link.from, m.Boxes[link.to].ID) ||
+			lacksLink(regions, link.to, m.Boxes[link.from].ID))
+		link.place(m.Boxes)
 	}
 	return m
+}
+
+// lacksLink reports whether the region of the box with this index is known to have no link to another region.
+func lacksLink(regions []regionOverview, index int, other string) bool {
+	if index >= len(regions) {
+		return false
+	}
+	trust := regions[index].Trust
+	return trust.Value != nil && trust.Failure == nil && !trust.Value.IsLinked(other)
 }
 
 func newRegionBox(r regionOverview) regionBox {

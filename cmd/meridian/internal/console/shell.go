@@ -34,6 +34,7 @@ type call struct {
 	subcommand string // such as "key disable"
 	args       []string
 	flags      []string
+	region     string // if set, it replaces the value of the shell's --region
 	output     string // a file that receives the output, if any
 	isSecret   bool   // the output contains a secret
 }
@@ -54,11 +55,15 @@ func (c call) into(file string) call {
 	return c
 }
 
-// intoSecret redirects the output to a file that only its owner can read.
+// intoSecret redirects the output to a new file that only its owner can read. An existing file may hold the only copy
+// of another secret, so the shell does not overwrite it.
 func (c call) intoSecret(file string) call {
 	c.isSecret = true
 	return c.into(file)
 }
+
+// canChangeRegion reports whether a call may name another region.
+func (s shell) canChangeRegion() bool { return len(s.flags) > 0 && s.flags[0] == "--region" }
 
 func (s shell) menu(subject string, calls ...call) menu {
 	*s.menus++
@@ -72,6 +77,9 @@ func (s shell) menu(subject string, calls ...call) menu {
 // line returns the call as a shell command. The name of a user or policy may start with a hyphen, so such arguments
 // follow "--", where they cannot be taken for flags.
 func (s shell) line(c call) string {
+	if c.region != "" {
+		s.flags = slices.Concat([]string{"--region", c.region}, s.flags[2:])
+	}
 	words := slices.Concat(c.args, c.flags, s.flags)
 	if slices.ContainsFunc(c.args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = slices.Concat(c.flags, s.flags, []string{"--"}, c.args)
@@ -84,7 +92,7 @@ func (s shell) line(c call) string {
 		line += " > " + quote(c.output)
 	}
 	if c.isSecret {
-		return "(umask 077; " + line + ")"
+		return "(umask 077; set -C; " + line + ")"
 	}
 	return line
 }

@@ -135,7 +135,8 @@ func (chart *usageChart) addGrid(highest int64) float64 {
 	step := gridStep(highest)
 	top := (highest + step - 1) / step * step
 	for value := int64(0); value <= top; value += step {
-		chart.Grid = append(chart.Grid, chartLabel{At: percent(1 - float64(value)/float64(top)), Text: shortNumber(value)})
+		at := percent(1 - float64(value)/float64(top))
+		chart.Grid = append(chart.Grid, chartLabel{At: at, Text: shortNumber(value)})
 	}
 	return float64(top)
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"strings"
 
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/ramclient"
@@ -52,6 +53,16 @@ func loadUsers(ctx context.Context, f *frame) (page usersPage) {
 		},
 	)
 	return page
+}
+
+// Callers returns the value with which an audit search finds a user's calls. It includes the access keys, because the
+// record of a call that fails authentication names no user.
+func (usersPage) Callers(u ramclient.UserAccess) string {
+	callers := []string{"user/" + u.Name}
+	for _, k := range u.AccessKeys {
+		callers = append(callers, k.ID)
+	}
+	return strings.Join(callers, ",")
 }
 
 // fetchCustomPolicies fetches and lints one page of policies, starting at the name from.

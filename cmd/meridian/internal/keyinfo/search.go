@@ -69,7 +69,8 @@ func Search(ctx context.Context, s *cli.Session, q Query) (Found, error) {
 	for _, item := range body.Keys.Key {
 		k := item.KeyMetadata.View(resp)
 		k.Aliases = item.Aliases.AliasName
-		k.Use = cli.NewKeyUsage(k, cli.LastUse{LastUsed: item.LastUsedDate, Never: item.NeverUsed}, body.UsageCoverageResponse)
+		last := cli.LastUse{LastUsed: item.LastUsedDate, Never: item.NeverUsed}
+		k.Use = cli.NewKeyUsage(k, last, body.UsageCoverageResponse)
 		found.Keys = append(found.Keys, FoundKey{Key: k, AliasCount: item.AliasCount, Tags: item.Tags.view()})
 	}
 	return found, nil

@@ -3,6 +3,7 @@ package ramclient
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,25 @@ type User struct {
 
 	ImportedFrom []string `json:"imported_from,omitempty"` // regions
 	OriginalID   string   `json:"-"`                       // the id in the region where the user was first created
+}
+
+// LimitsText lists the user's rate limits under the names of the flags of `user limit`, or returns "none".
+func (u User) LimitsText() string {
+	var set []string
+	for _, limit := range []struct {
+		flag string
+		rate int
+	}{
+		{"symmetric", u.SymmetricRate},
+		{"asymmetric", u.AsymmetricRate},
+		{"key-making", u.KeyMakingRate},
+		{"writes", u.WriteRate},
+	} {
+		if limit.rate > 0 {
+			set = append(set, fmt.Sprintf("%s %d/s", limit.flag, limit.rate))
+		}
+	}
+	return cmp.Or(strings.Join(set, ", "), "none")
 }
 
 // UserResponse is the User object of RAM's responses.

@@ -221,6 +221,7 @@ func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) Node {
 	}
 	if m.Status != nil {
 		n.Build = m.Status.Build
+		n.Endpoint = m.Status.Endpoint
 		n.Certificates = m.Status.Certificates
 	}
 	switch {

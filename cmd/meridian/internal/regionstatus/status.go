@@ -74,6 +74,7 @@ type Node struct {
 	Build      string `json:"build,omitempty"` // the first release does not report it
 	Error      string `json:"error,omitempty"`
 
+	Endpoint     string                      `json:"-"` // the URL of the node's API; empty if unknown
 	Certificates *protocol.CertificateStatus `json:"-"` // nil if unknown
 }
 

@@ -4,15 +4,19 @@ package console
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/console"
 )
+
+// attemptTimeout is the default of --timeout. It is short, so that a node that hangs delays a page little, but longer
+// than the six seconds for which an audit search waits for such a node.
+const attemptTimeout = 8 * time.Second
 
 // NewCommand returns `meridian console`.
 func NewCommand() *cobra.Command {
@@ -62,7 +66,7 @@ get another. To use the console of a server, forward the same port with ssh -L.`
 		}
 		return server.Serve(ctx)
 	})
-	api.AddConnectionFlagsTo(c, client.DefaultTimeout)
+	api.AddConnectionFlagsTo(c, attemptTimeout)
 	c.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback `HOST:PORT` to serve on; port 0 picks a free one")
 	c.Flags().BoolVar(&noOpen, "no-open", false, "only print the URL, and do not start a browser")
 	return c

@@ -3,6 +3,8 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -14,6 +16,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/console"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // startTimeout limits each step of the start that calls a region. The console also starts while regions are down.
@@ -30,30 +33,55 @@ func openRegions(
 	}
 	if api.Flags.Region == "" && len(api.Flags.Endpoints) == 0 {
 		for _, id := range otherRegionIDs(ctx, s) {
-			stepCtx, cancel := context.WithTimeout(ctx, startTimeout)
-			other, err := api.OtherRegion(stepCtx, s, id)
-			cancel()
+			other, err := openOtherRegion(ctx, api, s, id)
 			regions = append(regions, console.Region{ID: id, Session: other, Err: err})
 		}
 	}
-	shared, err := connectionFlags(flags)
-	if err != nil {
+	targetFlags, errTarget := givenFlags(flags, "regions", "ca", "signature")
+	keyFlags, errKey := givenFlags(flags, "access-key-id", "access-key-secret-file", "config", "profile")
+	if err := errors.Join(errTarget, errKey); err != nil {
 		return regions, err
 	}
 	var wg sync.WaitGroup
 	for i := range regions {
 		r := &regions[i]
 		// A command always names its region, so that it cannot change another one in a terminal with other settings.
-		r.Flags = append([]string{"--region", r.ID}, shared...)
+		r.Flags = []string{"--region", r.ID}
 		if r.ID == "" || len(api.Flags.Endpoints) > 0 {
-			r.Flags = append([]string{"--endpoint", strings.Join(s.Target.Endpoints, ",")}, shared...)
+			r.Flags = []string{"--endpoint", strings.Join(s.Target.Endpoints, ",")}
 		}
-		if r.Err == nil {
-			wg.Go(func() { introduce(ctx, r) })
+		r.Flags = append(r.Flags, targetFlags...)
+		if r.Err != nil {
+			continue
 		}
+		if r.Session.Target.AccessKeyID == s.Target.AccessKeyID {
+			r.Flags = append(r.Flags, keyFlags...)
+		}
+		wg.Go(func() {
+			addMemberEndpoints(ctx, r)
+			introduce(ctx, r)
+		})
 	}
 	wg.Wait()
 	return regions, ctx.Err()
+}
+
+// openOtherRegion returns a session for a region from otherRegionIDs. If the user has chosen another access key than
+// the one in the dev instance or regions file, that choice holds for every region, so that none is viewed as root.
+func openOtherRegion(ctx context.Context, api *cli.APICommand, s *cli.Session, id string) (*cli.Session, error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	t := s.Target
+	if t.File == nil || t.Known.AccessKeyID == "" || t.Known.AccessKeyID == t.AccessKeyID {
+		return api.OtherRegion(ctx, s, id)
+	}
+	listed, err := cli.PickRegion(t.File, id, "the regions file")
+	if err != nil {
+		return nil, err
+	}
+	withoutKey := *listed
+	withoutKey.AccessKeyID = ""
+	return api.InRegion(ctx, s, &withoutKey)
 }
 
 func closeRegions(regions []console.Region) {
@@ -88,8 +116,26 @@ func otherRegionIDs(ctx context.Context, s *cli.Session) (ids []string) {
 	return ids
 }
 
-// introduce finds out who the session signs as, and the region's id if only endpoints are known. This host's node is
-// only one endpoint, so it also adds those of the other members. The pages explain a call that fails here.
+// addMemberEndpoints makes the session for this host's node also call the other members, so that the pages work while
+// that node is down. If the members cannot be found, the session stays as it is.
+func addMemberEndpoints(ctx context.Context, r *console.Region) {
+	if !r.Session.Target.IsHostNode() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var members cli.Members
+	for _, n := range regionstatus.NewTarget(r.Session).Fetch(ctx).Nodes {
+		members.Nodes = append(members.Nodes, cli.Member{ID: n.ID, Endpoint: n.Endpoint})
+	}
+	withMembers, err := r.Session.WithMemberEndpoints(&members, r.Session.Target.HostNode().Node.ID)
+	if err == nil {
+		r.Session = withMembers
+	}
+}
+
+// introduce finds out who the session signs as, and the region's id if only endpoints are known. If the call fails, the
+// pages will explain why.
 func introduce(ctx context.Context, r *console.Region) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -97,42 +143,37 @@ func introduce(ctx context.Context, r *console.Region) {
 	var caller struct{ Arn string }
 	resp, err := s.Client.CallVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
 	r.ID = cmp.Or(r.ID, resp.Region, s.Target.Endpoints[0])
-	if err != nil {
-		r.Caller = "access key " + s.Target.AccessKeyID
-		return
-	}
-	r.Caller = cli.CallerName(caller.Arn)
-	if !s.Target.IsHostNode() {
-		return
-	}
-	members, err := s.Members(ctx)
+	r.Caller = "access key " + s.Target.AccessKeyID
 	if err == nil {
-		s, err = s.WithMemberEndpoints(members, s.Target.HostNode().Node.ID)
-	}
-	if err == nil {
-		r.Session = s
+		r.Caller = cli.CallerName(caller.Arn)
 	}
 }
 
-// connectionFlags returns the flags of this command that another command needs to reach a region with the same access
-// key, except for --region and --endpoint. None of them has a secret as its value. Paths become absolute, for use in
-// any directory.
-func connectionFlags(flags *pflag.FlagSet) (words []string, err error) {
-	for _, name := range []string{"access-key-id", "profile", "signature"} {
-		if flags.Changed(name) {
-			words = append(words, "--"+name, flags.Lookup(name).Value.String())
-		}
-	}
-	for _, name := range []string{"regions", "ca", "config", "access-key-secret-file"} {
-		path := flags.Lookup(name).Value.String()
-		if path == "" || path == "-" { // Without stdin, a command prompts for the secret.
+// givenFlags returns those of the named flags that the user gave, with their values, for use in other commands. None of
+// them has a secret as its value.
+func givenFlags(flags *pflag.FlagSet, names ...string) (words []string, err error) {
+	for _, name := range names {
+		flag := flags.Lookup(name)
+		if !flag.Changed {
 			continue
 		}
-		path, err = filepath.Abs(path)
-		if err != nil {
-			return nil, err
+		value := flag.Value.String()
+		if placeholder, _ := pflag.UnquoteUsage(flag); placeholder == "FILE" {
+			value, err = reusablePath(value)
+			if err != nil {
+				return nil, err
+			}
 		}
-		words = append(words, "--"+name, path)
+		words = append(words, "--"+name, value)
 	}
 	return words, nil
+}
+
+// reusablePath returns a path that works in any directory. For stdin or a pipe, it returns a placeholder.
+func reusablePath(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || strings.HasPrefix(path, "/dev/") {
+		return "FILE", nil
+	}
+	return filepath.Abs(path)
 }

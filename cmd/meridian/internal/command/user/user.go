@@ -79,7 +79,7 @@ func newUserListCommand(v *cli.APICommand) *cobra.Command {
 			}
 			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
 			return printRows(s, userList{all, len(all)}, all, header, func(u ramclient.User) []string {
-				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), limitsText(u), u.Comments}
+				return []string{u.Name, u.Status, cliout.FormatDate(u.Created), u.LimitsText(), u.Comments}
 			})
 		}),
 	}
@@ -120,7 +120,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 		"comments", d.Comments,
 		"created", d.Created,
 		"imported from", strings.Join(d.ImportedFrom, ", "),
-		"limits", limitsText(d.User),
+		"limits", d.User.LimitsText(),
 		"policies", cmp.Or(policies, "none"),
 	}
 	for _, k := range d.AccessKeys {

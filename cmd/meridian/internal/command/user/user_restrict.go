@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -89,8 +88,7 @@ func newUserDisableCommand(v *cli.APICommand) *cobra.Command {
 // maxRate is the highest rate limit that RestrictUser accepts.
 const maxRate = 1_000_000
 
-// rateFlags lists the flags of `user limit`, each with its API parameter and the calls that it limits. limitsText
-// relies on this order.
+// rateFlags lists the flags of `user limit`, each with its API parameter and the calls that it limits.
 var rateFlags = []struct{ flag, param, calls string }{
 	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and similar requests"},
 	{"asymmetric", "AsymmetricRate", "requests that use a key pair, including migration batches"},
@@ -141,21 +139,7 @@ A value of 0 removes a limit. Limits that you do not specify stay unchanged.`,
 			return result.report(s, "user "+name, dryRun)
 		}
 		return printResult(s, result, func(w io.Writer) {
-			fmt.Fprintf(w, "limits of user %s: %s\n", name, limitsText(u))
+			fmt.Fprintf(w, "limits of user %s: %s\n", name, u.LimitsText())
 		})
 	})
-}
-
-// limitsText lists the user's rate limits, or returns "none".
-func limitsText(u ramclient.User) string {
-	var set []string
-	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate, u.WriteRate} {
-		if rate > 0 {
-			set = append(set, fmt.Sprintf("%s %d/s", rateFlags[i].flag, rate))
-		}
-	}
-	if set == nil {
-		return "none"
-	}
-	return strings.Join(set, ", ")
 }

@@ -1,6 +1,9 @@
 // Copies commands, and refreshes the overview. The pages are complete without this script.
 'use strict';
 
+// How long a refresh may take before the page says that it may be out of date.
+const SLOW_MILLISECONDS = 3000;
+
 async function copyCommand(button) {
   const code = button.closest('.command').querySelector('code');
   try {
@@ -37,6 +40,8 @@ function replaceOverview(page) {
 
 async function refreshOverview() {
   const stale = document.getElementById('stale');
+  const waiting = document.getElementById('waiting');
+  const timer = setTimeout(() => (waiting.hidden = false), SLOW_MILLISECONDS);
   try {
     const response = await fetch(location.href);
     if (!response.ok) {
@@ -50,6 +55,8 @@ async function refreshOverview() {
   } catch {
     stale.hidden = false;
   }
+  clearTimeout(timer);
+  waiting.hidden = true;
 }
 
 // keepRefreshing makes no calls while the tab is hidden, because each call is a record in the audit log.

@@ -1,0 +1,164 @@
+package console
+
+import (
+	"strings"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/keyinfo"
+)
+
+// KeysMenu has the command that creates a key.
+func (s shell) KeysMenu() menu {
+	return s.menu("keys", newCall("Create a key", "key create").with("--alias", "alias/NAME", "--description", "TEXT"))
+}
+
+// KeyMenu has the commands that change a key's state and description.
+func (s shell) KeyMenu(k cli.Key) menu {
+	var calls []call
+	switch k.State {
+	case statePendingDeletion:
+		return s.menu(keyName(k), s.stateChange(k, newCall("Cancel the deletion", "key undelete", k.ID))...)
+	case statePendingImport:
+		calls = []call{newCall("Import the key material", "key import", k.ID).with("--in", "FILE")}
+	case stateDisabled:
+		calls = s.stateChange(k, newCall("Enable", "key enable", k.ID))
+	default:
+		calls = s.stateChange(k, newCall("Disable", "key disable", k.ID))
+	}
+	calls = append(calls, newCall("Change the description", "key update", k.ID).with("--description", k.Description))
+	if k.DeletionProtection == "Enabled" {
+		calls = append(calls, newCall("Remove the deletion protection", "key protect", k.ID).with("--off"))
+	} else {
+		calls = append(calls, newCall("Protect from deletion", "key protect", k.ID))
+		calls = append(calls, s.stateChange(k, newCall("Schedule the deletion", "key delete", k.ID))...)
+	}
+	return s.menu(keyName(k), calls...)
+}
+
+// stateChange returns the forms of a change of state that a key allows. A replicated key changes either in one region
+// or, through its primary region, in all of them.
+func (s shell) stateChange(k cli.Key, change call) (calls []call) {
+	if !k.IsShared() {
+		return []call{change}
+	}
+	regions := k.MultiRegion
+	undoesOrder := change.subcommand == "key enable" && regions.LastOrder == "disable" ||
+		change.subcommand == "key undelete" && regions.LastOrder == "delete"
+	deletesPrimary := change.subcommand == "key delete" && isPrimary(k)
+	if !undoesOrder && !deletesPrimary {
+		here := change.with("--here")
+		here.label += " in this region"
+		calls = append(calls, here)
+	}
+	everywhere := change.with("--everywhere")
+	everywhere.label += " in all its regions"
+	switch {
+	case isPrimary(k):
+		calls = append(calls, everywhere)
+	case regions.Primary != "" && s.canChangeRegion():
+		everywhere.region = regions.Primary
+		calls = append(calls, everywhere)
+	}
+	return calls
+}
+
+// keyName returns a key's first alias, or else its id.
+func keyName(k cli.Key) string {
+	if len(k.Aliases) > 0 {
+		return k.Aliases[0]
+	}
+	return k.ID
+}
+
+// isPrimary reports whether the region that described a key decides on its versions and replicas.
+func isPrimary(k cli.Key) bool { return k.MultiRegion == nil || k.MultiRegion.Primary == k.Region }
+
+// VersionsMenu has the commands that change a key's material.
+func (s shell) VersionsMenu(k cli.Key) menu {
+	var calls []call
+	switch {
+	case k.Origin == cli.OriginExternal && k.State == statePendingImport:
+		calls = append(calls, newCall("Import the key material", "key import", k.ID).with("--in", "FILE"))
+	case k.Origin == cli.OriginExternal:
+		calls = append(calls, newCall("Delete the imported material", "key delete-material", k.ID))
+	case isPrimary(k) && k.State == stateEnabled:
+		calls = append(calls, newCall("Add a version now", "key rotate", k.ID))
+		if strings.HasPrefix(k.Spec, "Aliyun_") { // only symmetric keys rotate automatically
+			calls = append(calls, newCall("Rotate automatically", "key rotate", k.ID).with("--every", "90d"))
+		}
+		if k.Rotation == "Enabled" {
+			calls = append(calls, newCall("Stop rotating automatically", "key rotate", k.ID).with("--off"))
+		}
+	}
+	return s.menu("versions", calls...)
+}
+
+// AliasesMenu has the commands that change a key's aliases.
+func (s shell) AliasesMenu(k cli.Key) menu {
+	var calls []call
+	if k.State != statePendingDeletion {
+		calls = append(calls, newCall("Add an alias", "alias create", "alias/NAME", k.ID))
+	}
+	for _, alias := range k.Aliases {
+		calls = append(calls,
+			newCall("Point "+alias+" to another key", "alias retarget", alias, "KEY"),
+			newCall("Delete "+alias, "alias delete", alias),
+		)
+	}
+	return s.menu("aliases", calls...)
+}
+
+// TagsMenu has the commands that change a key's tags.
+func (s shell) TagsMenu(k cli.Key, tags []keyinfo.Tag) menu {
+	if k.State == statePendingDeletion {
+		return menu{}
+	}
+	calls := []call{newCall("Set a tag", "key tag", k.ID, "NAME=VALUE")}
+	for _, tag := range tags {
+		calls = append(calls, newCall("Remove "+tag.Name, "key tag", k.ID).with("--remove", tag.Name))
+	}
+	return s.menu("tags", calls...)
+}
+
+// ReplicasMenu has the commands that change a key's regions.
+func (s shell) ReplicasMenu(k cli.Key) menu {
+	regions := k.MultiRegion
+	if !isPrimary(k) {
+		promote := newCall("Make this region the primary one", "key promote", k.ID)
+		if regions.Primary == "" { // this region has been restored
+			return s.menu("replicas", promote)
+		}
+		takeOver := newCall("Take over because "+regions.Primary+" is lost", "key promote", k.ID)
+		return s.menu("replicas", promote, takeOver.with("--lost", regions.Primary))
+	}
+	var calls []call
+	if k.State == stateEnabled || k.State == stateDisabled {
+		calls = append(calls, newCall("Add a replica", "key replica add", k.ID).with("--to", "REGION"))
+	}
+	if regions != nil {
+		for _, region := range regions.Regions {
+			if region != k.Region {
+				calls = append(calls, newCall("Remove the replica in "+region, "key replica remove", k.ID, region))
+			}
+		}
+	}
+	return s.menu("replicas", calls...)
+}
+
+// KeyAccessMenu has the commands that change who may use a key.
+func (s shell) KeyAccessMenu(k cli.Key) menu {
+	if k.State == statePendingDeletion {
+		return menu{}
+	}
+	create := newCall("Create a user who may encrypt and decrypt with this key", "user create", "USER")
+	allow := "encrypt,decrypt"
+	if k.Usage == "SIGN/VERIFY" {
+		create.label = "Create a user who may sign and verify with this key"
+		allow = "sign,verify"
+	}
+	return s.menu("access to the key",
+		create.with("--key", k.ID, "--allow", allow).intoSecret("USER.env"),
+		newCall("Save the key's policy", "key policy get", k.ID).into("policy.json"),
+		newCall("Store the edited policy", "key policy put", k.ID).with("--in", "policy.json"),
+	)
+}
