@@ -225,7 +225,7 @@ test('the viewer policy allows every page, and the audit log has its calls', asy
 
 test('a user with few permissions is told in place what is missing', async () => {
   const intern = await openConsole(['--region', 'cn-local-1'], 'intern');
-  await intern.shows(/Missing permission.*meridian:DescribeCluster/, 'meridian:DescribeKeyring', 'cn-local-1-n3');
+  await intern.shows(/Missing permission.*meridian:DescribeStatus/, 'meridian:DescribeKeyring', 'cn-local-1-n3');
   await intern.inspect('intern-overview');
   await intern.follow('Keys');
   await intern.shows('Signs release artifacts', 'You lack kms:DescribeKey on this key.');

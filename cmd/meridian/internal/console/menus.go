@@ -97,8 +97,10 @@ func (s shell) UserMenu(u ramclient.UserAccess) menu {
 	} else {
 		calls = append(calls, newCall("Enable the user", "user enable", u.Name))
 	}
-	calls = append(calls, newCall("Limit its symmetric calls per second", "user limit", u.Name).with("--symmetric", "NUMBER"))
-	calls = append(calls, newCall("Delete the user", "user delete", u.Name))
+	calls = append(calls,
+		newCall("Limit its symmetric calls per second", "user limit", u.Name).with("--symmetric", "NUMBER"),
+		newCall("Delete the user", "user delete", u.Name),
+	)
 	return s.menu(u.Name, calls...)
 }
 
