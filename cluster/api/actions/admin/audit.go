@@ -31,7 +31,8 @@ const digestChars = 2 * sha256.Size
 func auditRecorder(c *actions.Call) (*audit.Recorder, error) {
 	if c.Config().Audit == nil {
 		return nil, wire.NewError(
-			protocol.CodeUnsupportedOperation, c.Action.Name, "this node has no audit log; send the request to a node that has one",
+			protocol.CodeUnsupportedOperation, c.Action.Name,
+			"this node has no audit log; turn on audit.trail, or send the request to a node that has one",
 		)
 	}
 	return c.Config().Audit, nil
