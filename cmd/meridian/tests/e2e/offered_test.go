@@ -80,6 +80,9 @@ func namesIn(document any, path string) map[string]bool {
 	names := map[string]bool{}
 	object, _ := document.(map[string]any)
 	for name, value := range object {
+		if name == "-" { // Released schemas listed a field with the tag json:"-", which no build has ever printed.
+			continue
+		}
 		under := path + "/" + name
 		if text, ok := value.(string); ok && name == "type" {
 			under += " " + text
