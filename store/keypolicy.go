@@ -100,8 +100,8 @@ func (v *View) KeyAttributes(id crypto.KeyID) (KeyAttributes, error) {
 type PolicyFilter func(tags map[string]string, r *storepb.PolicyRecord) bool
 
 // PeekKeyAttributes is like KeyAttributes, but adds nothing to the caches, so that a search of many keys does not evict
-// the keys that are in use. The key must exist. It asks isNeeded before it parses a policy, and omits the policy if
-// the answer is false. A nil filter accepts every policy.
+// the keys that are in use. The key must exist. It calls isNeeded before it parses a policy, and omits the policy if
+// isNeeded returns false. A nil filter accepts every policy.
 func (v *View) PeekKeyAttributes(id crypto.KeyID, isNeeded PolicyFilter) (KeyAttributes, error) {
 	if cached, ok := v.caches.attributes.get(id, v.state.AppliedIndex); ok {
 		return cached, nil

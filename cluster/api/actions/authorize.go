@@ -155,7 +155,7 @@ func (c *Call) IsAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bo
 
 // LoadedPoliciesAllow reports whether the policies in c.Identity grant a permission on a resource with the given
 // attributes, which are zero for anything but a key. Unlike IsAllowedOnKey, it reads no state and does not refresh the
-// caller, so its answer is as of the latest Read. It builds no error, so it is cheap enough for each row of a search.
+// caller, so it uses the policies of the latest Read. It builds no error, so a search can call it for each row.
 func (c *Call) LoadedPoliciesAllow(action, resource string, attributes store.KeyAttributes) bool {
 	if c.Identity.Root {
 		return true

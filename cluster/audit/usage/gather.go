@@ -93,7 +93,7 @@ func mergeResponses(q Query, replies []cluster.PeerResponse) *Report {
 	var since, removedAt int64
 	for _, reply := range replies {
 		var resp queryResponse
-		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil || !resp.answers(q) {
+		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil || !resp.isValidFor(q) {
 			r.Unreachable = append(r.Unreachable, reply.Node)
 			continue
 		}

@@ -60,9 +60,9 @@ type queryResponse struct {
 	ByDay       *dayTable `json:",omitempty"` // only for Query.WithDays
 }
 
-// answers reports whether the response is usable for q. That of an older build has no LastUses, so it says nothing
-// about Query.Keys. It has no ByDay either, but its totals are valid without.
-func (r *queryResponse) answers(q Query) bool {
+// isValidFor reports whether the response has the data that q needs. An older build sends no LastUses, so its response
+// is not valid for Query.Keys. An older build sends no ByDay either, but its totals are still valid.
+func (r *queryResponse) isValidFor(q Query) bool {
 	return len(r.LastUses) == len(q.Keys) && (r.ByDay == nil || r.ByDay.hasRows(len(r.Uses)))
 }
 
