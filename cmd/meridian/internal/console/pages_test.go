@@ -44,8 +44,9 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		_, err := r.Send(t.Context(), protocol.ActionCreateKey, nil, nil)
 		return err
 	})
+	// A search also matches the start of the random key ids, so the aliases must not be hexadecimal.
 	repeat(t, maxShownAliases+1, func(i int) error {
-		_, err := r.Send(t.Context(), "CreateAlias", params("KeyId", key, "AliasName", fmt.Sprintf("alias/a%02d", i)), nil)
+		_, err := r.Send(t.Context(), "CreateAlias", params("KeyId", key, "AliasName", fmt.Sprintf("alias/n%02d", i)), nil)
 		return err
 	})
 	repeat(t, usersPerPage+1, func(i int) error {
@@ -69,10 +70,11 @@ func TestPagesAreFullAndTheirCallsAreBounded(t *testing.T) {
 		{"keys", 1, []string{"1 to 50 of 51", "and 46 more", `rel="next" href="?page=2"`}},
 		{"keys?page=2", 1, []string{"51 to 51 of 51", `rel="prev" href="?page=1"`}},
 		{"keys?page=9", 1, []string{"past the end", `rel="prev" href="?page=2"`}},
-		{"keys?alias=A50", 1, []string{"1 found", ">alias/a50,"}},
+		{"keys?alias=N50", 1, []string{"1 found", ">alias/n50,"}},
+		{"keys?alias=" + key[:18], 1, []string{"1 found", "the first key"}},
 		{"keys?alias=acs:kms:" + regionID + ":1:key/" + key, 1, []string{"1 found", "the first key"}},
 		{"keys?state=Disabled", 1, []string{"No key matches"}},
-		{"key?id=" + key, 8, []string{"the first key", "alias/a49", "and more:", "No use in the last 30 days"}},
+		{"key?id=" + key, 8, []string{"the first key", "alias/n49", "and more:", "No use in the last 30 days"}},
 		{"users", 54, []string{"user24", `href="?user=user25"`, "policy=policy10#", "more than 40 to look up"}},
 		{"users?user=user25&policy=policy10", 45, []string{"user25", "40 findings"}},
 	} {
