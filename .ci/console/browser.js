@@ -92,9 +92,18 @@ class Tab {
     }
     assert.equal(await this.page.locator('main script, main img').count(), 0, `${name} contains injected markup`);
     await this.page.evaluate(axe.source);
+    await this.setRefresh(false); // The overview must not change while axe-core reads it.
     await this.inspectAs(`${name}-narrow`, 'dark', NARROW);
     await this.inspectAs(name, 'light', WIDE);
+    await this.setRefresh(true);
     assert.deepEqual(this.problems, [], name);
+  }
+
+  // setRefresh sets the overview's checkbox, without moving the focus. Other pages have none.
+  async setRefresh(checked) {
+    await this.page.locator('#refresh').evaluateAll((boxes, value) => {
+      boxes.forEach((box) => (box.checked = value));
+    }, checked);
   }
 
   // photograph saves a screenshot, if they are wanted.

@@ -50,12 +50,13 @@ test('a request without the cookie, with another Host or with the used URL gets 
 });
 
 test('the overview shows both regions and their link', async () => {
-  await eventually('both regions have a backup', async () => {
+  await eventually('both regions are healthy and have a backup', async () => {
     await root.goto('');
-    return (await root.text()).match(/The newest was verified/g)?.length === 2;
+    const text = await root.text();
+    const isHealthy = /cn-local-1 Healthy.*1 more node may fail.*cn-local-2 Healthy/.test(text);
+    return isHealthy && text.match(/The newest was verified/g)?.length === 2;
   });
-  await root.shows(/cn-local-1 Healthy.*1 more node may fail.*cn-local-2 Healthy/, /cn-local-2-n\d leader/);
-  await root.shows('root shared', 'cn-local-2 may hold replicas');
+  await root.shows(/cn-local-2-n\d leader/, 'root shared', 'cn-local-2 may hold replicas');
   assert.equal(await root.page.locator('.wide .link.replicas').count(), 1);
   await root.inspect('overview');
 });
@@ -97,7 +98,7 @@ test('users show their access keys, and policies their findings', async () => {
   world.run(`ak disable ${world.users.refunds.ALIBABA_CLOUD_ACCESS_KEY_ID} --yes --reason leaked`);
   assert.throws(() => world.run('encrypt alias/payments hello', { user: 'refunds' }), /not active/);
   await root.follow('Audit records of refunds');
-  await root.shows('Denied');
+  await root.shows('Denied Why?');
 });
 
 test('a denied call links to its explanation', async () => {

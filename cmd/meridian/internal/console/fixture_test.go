@@ -12,7 +12,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/client"
@@ -42,7 +44,12 @@ type testRegion struct {
 
 func startRegion(t *testing.T) *testRegion {
 	t.Helper()
-	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID})
+	// If the lease ran out on a busy machine, the overview would repeat a call and the tests would count it.
+	keepLease := func(_ int, c *cluster.Config) {
+		c.Timing.Lease = time.Minute
+		c.Timing.LeaseRenewal = 100 * time.Millisecond
+	}
+	nodes := clustertest.New(t, clustertest.Options{Nodes: 1, Region: regionID, Configure: keepLease})
 	root, err := access.NewRoot(clustertest.Account, access.RootKey{ID: "root", Secret: []byte(rootSecret)})
 	check(t, err)
 	server, err := api.New(api.Config{
