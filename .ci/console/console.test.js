@@ -276,6 +276,27 @@ test('the overview notices a killed node by itself, and every page still works',
   await viewer.inspect('node-down-audit');
 });
 
+test('a region that hangs does not hide the other', async () => {
+  for (const node of world.regions[1].nodes) {
+    process.kill(node.pid, 'SIGSTOP');
+  }
+  try {
+    await root.goto('');
+    await root.shows('cn-local-1 Degraded', 'cn-local-2 No response yet');
+    await root.inspect('region-awaited');
+    if (process.env.tier === 'full') {
+      await eventually('the page shows the result of the calls', async () => {
+        return /cn-local-2 Unavailable.*slow to respond. This report arrived at/.test(await root.text());
+      });
+      await root.inspect('region-hangs');
+    }
+  } finally {
+    for (const node of world.regions[1].nodes) {
+      process.kill(node.pid, 'SIGCONT');
+    }
+  }
+});
+
 test('a lost region is explained in place, and the other region stays visible', async () => {
   for (const node of world.regions[1].nodes) {
     process.kill(node.pid, 'SIGKILL');

@@ -35,6 +35,7 @@ type Console struct {
 	regions  []Region
 	listener net.Listener
 	guard    *guard
+	cancel   context.CancelFunc // ends the calls that outlast their page
 }
 
 // ParseAddress parses HOST:PORT, and fails unless HOST is a loopback address or localhost. Port 0 picks a free port.
@@ -57,9 +58,10 @@ func Listen(address netip.AddrPort, regions []Region) (*Console, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Console{regions: regions, listener: listener}
+	lifetime, cancel := context.WithCancel(context.Background())
+	c := &Console{regions: regions, listener: listener, cancel: cancel}
 	host := strings.TrimSuffix(listener.Addr().String(), ":80") // browsers leave out the default port
-	c.guard = newGuard(host, c.routes())
+	c.guard = newGuard(host, c.routes(lifetime))
 	return c, nil
 }
 
@@ -68,6 +70,7 @@ func (c *Console) URL() string { return c.guard.loginURL() }
 
 // Serve serves the pages until ctx is done. The pages change nothing, so it does not wait for those that are loading.
 func (c *Console) Serve(ctx context.Context) error {
+	defer c.cancel()
 	server := &http.Server{
 		Handler:           c.guard,
 		ReadHeaderTimeout: readHeaderTimeout,
@@ -85,9 +88,9 @@ func (c *Console) Serve(ctx context.Context) error {
 	}
 }
 
-func (c *Console) routes() http.Handler {
+func (c *Console) routes(lifetime context.Context) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/{$}", pageHandler(c, "overview", loadOverview))
+	mux.Handle("/{$}", pageHandler(c, "overview", overviewLoader(lifetime, c.regions)))
 	mux.Handle("/keys", pageHandler(c, "keys", inRegion(loadKeys)))
 	mux.Handle("/key", pageHandler(c, "key", inRegion(loadKey)))
 	mux.Handle("/users", pageHandler(c, "users", inRegion(loadUsers)))

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"meridian/cluster/api/protocol"
@@ -20,33 +21,41 @@ type overview struct {
 	Updated string
 }
 
-// regionOverview is the health of one region.
+// regionOverview is the section of one region.
 type regionOverview struct {
 	Region
 	shell
+	regionReport
+}
+
+// regionReport is the health of one region.
+type regionReport struct {
 	// Status comes from other sources than DescribeStatus if StatusFailure is set, and may then have fewer details.
 	Status        regionstatus.Status
 	StatusFailure *failure
 	Holders       result[[]protocol.KeyHolder]
 	Trust         result[*cli.Trust]
+	Time          time.Time // when the report was complete; zero if there is none yet
+	Slow          bool      // the page stopped waiting for a current report
 }
 
-func loadOverview(ctx context.Context, f *frame) overview {
+// overviewLoader returns the loader of the overview. Its calls may outlast a page, and end with lifetime.
+func overviewLoader(lifetime context.Context, regions []Region) func(context.Context, *frame) overview {
+	pollers := make([]poller, len(regions))
+	for i, region := range regions {
+		pollers[i].fetch = func() regionReport { return fetchReport(lifetime, region) }
+	}
+	return func(ctx context.Context, f *frame) overview { return loadOverview(ctx, f, pollers) }
+}
+
+func loadOverview(ctx context.Context, f *frame, pollers []poller) overview {
 	page := overview{Regions: make([]regionOverview, len(f.Regions))}
 	var loaders []func()
 	for i, region := range f.Regions {
 		r := &page.Regions[i]
 		r.Region = region
 		r.shell = shell{flags: region.Flags, menus: f.menus}
-		if region.Err != nil {
-			r.StatusFailure = newFailure(region.Err)
-			continue
-		}
-		loaders = append(loaders,
-			func() { r.loadStatus(ctx) },
-			func() { r.Holders = newResult(fetchHolders(ctx, r.Session)) },
-			func() { r.Trust = newResult(r.Session.Trust(ctx)) },
-		)
+		loaders = append(loaders, func() { r.regionReport = pollers[i].report(ctx) })
 	}
 	concurrently(loaders...)
 	page.Wide = drawRegions(page.Regions, wideLayout)
@@ -57,9 +66,12 @@ func loadOverview(ctx context.Context, f *frame) overview {
 	return page
 }
 
-// RefreshSeconds returns how often the page reloads. It does so less often if a permission is missing, because each
-// reload adds the same denied calls to the audit log.
+// RefreshSeconds returns when the page reloads. It does so soon while it lacks a region's report. It does so seldom if
+// a permission is missing, because each reload adds the same denied calls to the audit log.
 func (page overview) RefreshSeconds() int {
+	if slices.ContainsFunc(page.Regions, regionOverview.IsAwaited) {
+		return 2
+	}
 	for _, r := range page.Regions {
 		for _, f := range []*failure{r.StatusFailure, r.Holders.Failure, r.Trust.Failure} {
 			if f != nil && (f.Denied || f.Rejected) {
@@ -70,11 +82,27 @@ func (page overview) RefreshSeconds() int {
 	return 10
 }
 
+func fetchReport(ctx context.Context, region Region) (r regionReport) {
+	if region.Err != nil {
+		r.StatusFailure = newFailure(region.Err)
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	s := region.Session
+	concurrently(
+		func() { r.loadStatus(ctx, s) },
+		func() { r.Holders = newResult(fetchHolders(ctx, s)) },
+		func() { r.Trust = newResult(s.Trust(ctx)) },
+	)
+	return r
+}
+
 // loadStatus asks the API. A region without a quorum cannot authorize a user, and an older build lacks the action, so
 // after an error it uses the sources of `meridian status`. If the permission is missing, it only probes the endpoints.
-func (r *regionOverview) loadStatus(ctx context.Context) {
+func (r *regionReport) loadStatus(ctx context.Context, s *cli.Session) {
 	var err error
-	r.Status, err = regionstatus.Describe(ctx, r.Session)
+	r.Status, err = regionstatus.Describe(ctx, s)
 	if err == nil {
 		return
 	}
@@ -82,7 +110,7 @@ func (r *regionOverview) loadStatus(ctx context.Context) {
 	if r.StatusFailure.Rejected {
 		return
 	}
-	target := regionstatus.NewTarget(r.Session)
+	target := regionstatus.NewTarget(s)
 	if r.StatusFailure.Denied {
 		target.OpsURLs = nil
 	}
@@ -105,8 +133,14 @@ type health struct {
 
 var unavailable = health{"Unavailable", "bad"}
 
+// IsAwaited reports whether the page has no report of the region yet.
+func (r regionOverview) IsAwaited() bool { return r.Time.IsZero() }
+
 // Health returns the region's state.
 func (r regionOverview) Health() health {
+	if r.IsAwaited() {
+		return health{"No response yet", "warn"}
+	}
 	switch r.Status.State {
 	case regionstatus.StateOK:
 		if len(r.Status.Problems) > 0 {

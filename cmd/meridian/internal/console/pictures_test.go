@@ -17,7 +17,7 @@ func trusting(id string, others ...string) regionOverview {
 	for _, other := range others {
 		trust.Trusted = append(trust.Trusted, cli.RegionDescriptor{ID: other})
 	}
-	return regionOverview{Region: Region{ID: id}, Trust: result[*cli.Trust]{Value: trust}}
+	return regionOverview{Region: Region{ID: id}, regionReport: regionReport{Trust: result[*cli.Trust]{Value: trust}}}
 }
 
 func TestLinksShowDirectionAndKind(t *testing.T) {

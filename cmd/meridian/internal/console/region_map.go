@@ -110,6 +110,8 @@ func newRegionBox(r regionOverview) regionBox {
 	box := regionBox{ID: r.ID, Health: r.Health()}
 	tolerance := r.Status.FailureTolerance
 	switch {
+	case r.IsAwaited():
+		box.Caption = "still waiting"
 	case r.Status.State == "":
 		box.Caption = "cannot be called"
 	case tolerance == nil || r.Status.State == regionstatus.StateUnavailable:

@@ -1,8 +1,9 @@
 // Copies commands, and refreshes the overview. The pages are complete without this script.
 'use strict';
 
-// How long a refresh may take before the page says that it may be out of date.
-const SLOW_MILLISECONDS = 3000;
+// How long a refresh may take before the page says that it may be out of date. The console itself waits three
+// seconds for a region.
+const SLOW_MILLISECONDS = 5000;
 
 async function copyCommand(button) {
   const code = button.closest('.command').querySelector('code');

@@ -1,0 +1,81 @@
+package console
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// delayedRegion is a poller whose reports take a chosen time. Each report has its number as the name of the leader.
+type delayedRegion struct {
+	poller
+	delay   atomic.Int64
+	fetches atomic.Int64
+}
+
+func newDelayedRegion(ctx context.Context) *delayedRegion {
+	r := new(delayedRegion)
+	r.fetch = func() (report regionReport) {
+		report.Status.Leader = strconv.FormatInt(r.fetches.Add(1), 10)
+		select {
+		case <-time.After(time.Duration(r.delay.Load())):
+		case <-ctx.Done():
+		}
+		return report
+	}
+	return r
+}
+
+func TestOverviewDoesNotWaitForASlowRegion(t *testing.T) {
+	const quick = regionPatience - time.Nanosecond
+	const hanging = 20 * time.Second
+	const rest = hanging - regionPatience // until a hanging fetch ends
+	synctest.Test(t, func(t *testing.T) {
+		r := newDelayedRegion(t.Context())
+		for _, step := range []struct {
+			name         string
+			pause, delay time.Duration
+			report       string
+			slow         bool
+		}{
+			{"a quick report is shown", 0, quick, "1", false},
+			{"a quick report is not reused", 0, hanging, "", true},
+			{"a running fetch is not repeated", 0, hanging, "", true},
+			{"a slow report is shown later", rest - regionPatience + maxReportAge - regionPatience, hanging, "2", true},
+			{"an old report is not shown", rest + maxReportAge - regionPatience + time.Nanosecond, hanging, "", true},
+			{"the region is back", hanging, 0, "5", false},
+			{"a quick report replaces a slow one", 0, hanging, "", true},
+		} {
+			time.Sleep(step.pause)
+			r.delay.Store(int64(step.delay))
+			start := time.Now()
+			got := r.report(t.Context())
+			if got.Status.Leader != step.report || got.Slow != step.slow {
+				t.Errorf("%s: got report %q, slow: %v", step.name, got.Status.Leader, got.Slow)
+			}
+			if waited := time.Since(start); waited != min(step.delay, regionPatience) {
+				t.Errorf("%s: the page waited %v", step.name, waited)
+			}
+		}
+	})
+}
+
+func TestConcurrentOverviewsShareTheirCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDelayedRegion(t.Context())
+		r.delay.Store(int64(2 * time.Second))
+		var pages sync.WaitGroup
+		for range 3 {
+			pages.Go(func() {
+				if got := r.report(t.Context()); got.Status.Leader != "1" || got.Slow {
+					t.Errorf("got report %q, slow: %v", got.Status.Leader, got.Slow)
+				}
+			})
+		}
+		pages.Wait()
+	})
+}
