@@ -42,11 +42,18 @@ class Tab {
     });
     await tab.page.goto(url);
     tab.home = tab.page.url();
+    await tab.awaitRegions();
     return tab;
   }
 
   async goto(relativeURL) {
     await this.page.goto(this.home + relativeURL);
+    await this.awaitRegions();
+  }
+
+  // awaitRegions waits until the overview has a report of each region. On a busy machine, that may take a refresh.
+  async awaitRegions() {
+    await this.page.getByText('No response yet').first().waitFor({ state: 'detached' });
   }
 
   // follow clicks the first link with this name, and waits for its page.

@@ -277,12 +277,15 @@ test('the overview notices a killed node by itself, and every page still works',
 });
 
 test('a region that hangs does not hide the other', async () => {
-  for (const node of world.regions[1].nodes) {
-    process.kill(node.pid, 'SIGSTOP');
-  }
+  await root.goto('');
+  await root.page.getByRole('button', { name: 'Commands for backups' }).last().focus();
+  const signalRegion = (signal) => world.regions[1].nodes.forEach((node) => process.kill(node.pid, signal));
+  signalRegion('SIGSTOP');
   try {
-    await root.goto('');
-    await root.shows('cn-local-1 Degraded', 'cn-local-2 No response yet');
+    await eventually('the page shows the other region', async () => {
+      await root.page.clock.fastForward(10_000);
+      return /cn-local-1 Degraded.*cn-local-2 No response yet/.test(await root.text());
+    });
     await root.inspect('region-awaited');
     if (process.env.tier === 'full') {
       await eventually('the page shows the result of the calls', async () => {
@@ -291,10 +294,12 @@ test('a region that hangs does not hide the other', async () => {
       await root.inspect('region-hangs');
     }
   } finally {
-    for (const node of world.regions[1].nodes) {
-      process.kill(node.pid, 'SIGCONT');
-    }
+    signalRegion('SIGCONT');
   }
+  await eventually('the region is back, and its button has the focus again', async () => {
+    await root.page.clock.fastForward(10_000);
+    return (await root.page.evaluate(() => document.activeElement.ariaLabel)) === 'Commands for backups';
+  });
 });
 
 test('a lost region is explained in place, and the other region stays visible', async () => {
@@ -303,9 +308,9 @@ test('a lost region is explained in place, and the other region stays visible', 
   }
   await eventually('the region is shown as lost', async () => {
     await root.goto('');
-    return /cn-local-2 Unavailable.*No endpoint could be queried/.test(await root.text());
+    return /cn-local-1 Degraded.*cn-local-2 Unavailable.*No endpoint could be queried/.test(await root.text());
   });
-  await root.shows('cn-local-1 Degraded', 'Runbook: region-refuses');
+  await root.shows('Runbook: region-refuses');
   await root.inspect('region-lost');
   await root.goto('key?id=alias/payments');
   await root.shows('cn-local-2 replica unknown', 'checkout');

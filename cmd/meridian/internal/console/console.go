@@ -32,10 +32,11 @@ type Region struct {
 
 // Console is the web server.
 type Console struct {
-	regions  []Region
-	listener net.Listener
-	guard    *guard
-	cancel   context.CancelFunc // ends the calls that outlast their page
+	regions    []Region
+	regionWait time.Duration // how long the overview waits for a region
+	listener   net.Listener
+	guard      *guard
+	cancel     context.CancelFunc // ends the calls that outlast their page
 }
 
 // ParseAddress parses HOST:PORT, and fails unless HOST is a loopback address or localhost. Port 0 picks a free port.
@@ -54,12 +55,16 @@ func ParseAddress(text string) (netip.AddrPort, error) {
 // Listen opens the console's port at an address from ParseAddress. regions must not be empty. The caller must call
 // Serve, which closes the port.
 func Listen(address netip.AddrPort, regions []Region) (*Console, error) {
+	return listen(address, regions, regionWait)
+}
+
+func listen(address netip.AddrPort, regions []Region, wait time.Duration) (*Console, error) {
 	listener, err := net.Listen("tcp", address.String())
 	if err != nil {
 		return nil, err
 	}
 	lifetime, cancel := context.WithCancel(context.Background())
-	c := &Console{regions: regions, listener: listener, cancel: cancel}
+	c := &Console{regions: regions, regionWait: wait, listener: listener, cancel: cancel}
 	host := strings.TrimSuffix(listener.Addr().String(), ":80") // browsers leave out the default port
 	c.guard = newGuard(host, c.routes(lifetime))
 	return c, nil
@@ -90,7 +95,7 @@ func (c *Console) Serve(ctx context.Context) error {
 
 func (c *Console) routes(lifetime context.Context) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/{$}", pageHandler(c, "overview", overviewLoader(lifetime, c.regions)))
+	mux.Handle("/{$}", pageHandler(c, "overview", c.overviewLoader(lifetime)))
 	mux.Handle("/keys", pageHandler(c, "keys", inRegion(loadKeys)))
 	mux.Handle("/key", pageHandler(c, "key", inRegion(loadKey)))
 	mux.Handle("/users", pageHandler(c, "users", inRegion(loadUsers)))

@@ -128,7 +128,7 @@ func startConsole(t *testing.T, regions ...Region) *Console {
 	t.Helper()
 	address, err := ParseAddress("127.0.0.1:0")
 	check(t, err)
-	c, err := Listen(address, regions)
+	c, err := listen(address, regions, pageTimeout) // The overview is complete even on a busy machine.
 	check(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)

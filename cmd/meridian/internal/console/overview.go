@@ -40,9 +40,10 @@ type regionReport struct {
 }
 
 // overviewLoader returns the loader of the overview. Its calls may outlast a page, and end with lifetime.
-func overviewLoader(lifetime context.Context, regions []Region) func(context.Context, *frame) overview {
-	pollers := make([]poller, len(regions))
-	for i, region := range regions {
+func (c *Console) overviewLoader(lifetime context.Context) func(context.Context, *frame) overview {
+	pollers := make([]poller, len(c.regions))
+	for i, region := range c.regions {
+		pollers[i].wait = c.regionWait
 		pollers[i].fetch = func() regionReport { return fetchReport(lifetime, region) }
 	}
 	return func(ctx context.Context, f *frame) overview { return loadOverview(ctx, f, pollers) }
@@ -66,8 +67,8 @@ func loadOverview(ctx context.Context, f *frame, pollers []poller) overview {
 	return page
 }
 
-// RefreshSeconds returns when the page reloads. It does so soon while it lacks a region's report. It does so seldom if
-// a permission is missing, because each reload adds the same denied calls to the audit log.
+// RefreshSeconds returns the refresh interval. It is short while a report is missing. It is long if a permission is
+// missing, because each refresh adds the same denied calls to the audit log.
 func (page overview) RefreshSeconds() int {
 	if slices.ContainsFunc(page.Regions, regionOverview.IsAwaited) {
 		return 2
@@ -131,7 +132,13 @@ type health struct {
 	Class string // good, warn, bad or plain
 }
 
-var unavailable = health{"Unavailable", "bad"}
+var (
+	unavailable = health{"Unavailable", "bad"}
+	awaited     = health{"No response yet", "warn"}
+)
+
+// isUnreachable reports whether the links of a region in this state cannot be assumed to work.
+func (h health) isUnreachable() bool { return h == unavailable || h == awaited }
 
 // IsAwaited reports whether the page has no report of the region yet.
 func (r regionOverview) IsAwaited() bool { return r.Time.IsZero() }
@@ -139,10 +146,13 @@ func (r regionOverview) IsAwaited() bool { return r.Time.IsZero() }
 // Health returns the region's state.
 func (r regionOverview) Health() health {
 	if r.IsAwaited() {
-		return health{"No response yet", "warn"}
+		return awaited
 	}
 	switch r.Status.State {
 	case regionstatus.StateOK:
+		if r.Slow { // The region may have failed since its report.
+			return health{"Slow to respond", "warn"}
+		}
 		if len(r.Status.Problems) > 0 {
 			return health{"Serving, with warnings", "warn"}
 		}

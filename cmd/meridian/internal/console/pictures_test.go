@@ -17,7 +17,8 @@ func trusting(id string, others ...string) regionOverview {
 	for _, other := range others {
 		trust.Trusted = append(trust.Trusted, cli.RegionDescriptor{ID: other})
 	}
-	return regionOverview{Region: Region{ID: id}, regionReport: regionReport{Trust: result[*cli.Trust]{Value: trust}}}
+	report := regionReport{Trust: result[*cli.Trust]{Value: trust}, Time: time.Now()}
+	return regionOverview{Region: Region{ID: id}, regionReport: report}
 }
 
 func TestLinksShowDirectionAndKind(t *testing.T) {

@@ -9,29 +9,31 @@ import (
 )
 
 const (
-	// regionPatience is how long the overview waits for a region. A node waits two seconds for a member that hangs.
-	regionPatience = 3 * time.Second
-	// maxReportAge is how long a slow region's report may be shown. It exceeds pageTimeout, so that the next report
-	// arrives in time.
-	maxReportAge = time.Minute
+	// regionWait is how long the overview waits for a region. It exceeds the two seconds that a node waits for a member
+	// that hangs.
+	regionWait = 3 * time.Second
+	// maxReportAge is how long a slow region's report may be shown. It exceeds the longest refresh interval plus
+	// pageTimeout, so that a page that refreshes always has a report.
+	maxReportAge = 3 * time.Minute
 )
 
 // poller gets the reports of one region for the overview. Finding out that a region hangs takes several timeouts, so
 // the calls continue after the page has stopped waiting, and a later page shows their result.
 type poller struct {
 	fetch func() regionReport
+	wait  time.Duration
 	calls singleflight.Group
-	slow  atomic.Pointer[regionReport] // the last report, if it took longer than regionPatience
+	slow  atomic.Pointer[regionReport] // the last report, if it took at least as long as wait
 }
 
-// report returns within regionPatience. If the region has not responded by then, the result has Slow set, and is either
+// report returns within p.wait. If the region has not responded by then, the result has Slow set, and is either
 // an earlier slow report or empty. An earlier report that was quick is never reused, because the region may have failed
 // since.
 func (p *poller) report(ctx context.Context) regionReport {
 	select {
 	case call := <-p.calls.DoChan("", func() (any, error) { return p.poll(), nil }):
 		return call.Val.(regionReport)
-	case <-time.After(regionPatience):
+	case <-time.After(p.wait):
 	case <-ctx.Done():
 	}
 	var report regionReport
@@ -46,7 +48,7 @@ func (p *poller) poll() regionReport {
 	start := time.Now()
 	report := p.fetch()
 	report.Time = time.Now()
-	if report.Time.Sub(start) >= regionPatience {
+	if report.Time.Sub(start) >= p.wait {
 		p.slow.Store(&report)
 	} else {
 		p.slow.Store(nil)

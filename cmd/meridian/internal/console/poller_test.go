@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // delayedRegion is a poller whose reports take a chosen time. Each report has its number as the name of the leader.
@@ -19,6 +21,7 @@ type delayedRegion struct {
 
 func newDelayedRegion(ctx context.Context) *delayedRegion {
 	r := new(delayedRegion)
+	r.wait = regionWait
 	r.fetch = func() (report regionReport) {
 		report.Status.Leader = strconv.FormatInt(r.fetches.Add(1), 10)
 		select {
@@ -31,9 +34,9 @@ func newDelayedRegion(ctx context.Context) *delayedRegion {
 }
 
 func TestOverviewDoesNotWaitForASlowRegion(t *testing.T) {
-	const quick = regionPatience - time.Nanosecond
+	const quick = regionWait - time.Nanosecond
 	const hanging = 20 * time.Second
-	const rest = hanging - regionPatience // until a hanging fetch ends
+	const rest = hanging - regionWait // until a hanging fetch ends
 	synctest.Test(t, func(t *testing.T) {
 		r := newDelayedRegion(t.Context())
 		for _, step := range []struct {
@@ -45,8 +48,8 @@ func TestOverviewDoesNotWaitForASlowRegion(t *testing.T) {
 			{"a quick report is shown", 0, quick, "1", false},
 			{"a quick report is not reused", 0, hanging, "", true},
 			{"a running fetch is not repeated", 0, hanging, "", true},
-			{"a slow report is shown later", rest - regionPatience + maxReportAge - regionPatience, hanging, "2", true},
-			{"an old report is not shown", rest + maxReportAge - regionPatience + time.Nanosecond, hanging, "", true},
+			{"a slow report is shown later", rest - regionWait + maxReportAge - regionWait, hanging, "2", true},
+			{"an old report is not shown", rest + maxReportAge - regionWait + time.Nanosecond, hanging, "", true},
 			{"the region is back", hanging, 0, "5", false},
 			{"a quick report replaces a slow one", 0, hanging, "", true},
 		} {
@@ -57,7 +60,7 @@ func TestOverviewDoesNotWaitForASlowRegion(t *testing.T) {
 			if got.Status.Leader != step.report || got.Slow != step.slow {
 				t.Errorf("%s: got report %q, slow: %v", step.name, got.Status.Leader, got.Slow)
 			}
-			if waited := time.Since(start); waited != min(step.delay, regionPatience) {
+			if waited := time.Since(start); waited != min(step.delay, regionWait) {
 				t.Errorf("%s: the page waited %v", step.name, waited)
 			}
 		}
@@ -78,4 +81,26 @@ func TestConcurrentOverviewsShareTheirCalls(t *testing.T) {
 		}
 		pages.Wait()
 	})
+}
+
+func TestSlowRegionIsNeverShownAsHealthy(t *testing.T) {
+	for state, want := range map[string]health{
+		"":                            awaited,
+		regionstatus.StateOK:          {"Slow to respond", "warn"},
+		regionstatus.StateUnavailable: unavailable,
+	} {
+		slow := trusting("b")
+		slow.Slow = true
+		slow.Status.State = state
+		if state == "" {
+			slow.Time = time.Time{}
+		}
+		m := drawRegions([]regionOverview{trusting("a", "b"), slow}, wideLayout)
+		if got := m.Boxes[1].Health; got != want {
+			t.Errorf("a slow region in state %q is shown as %v", state, got)
+		}
+		if got := m.Links[0].Troubled; got != (state != regionstatus.StateOK) {
+			t.Errorf("the link to a slow region in state %q has problems: %v", state, got)
+		}
+	}
 }

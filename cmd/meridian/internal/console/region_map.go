@@ -152,7 +152,7 @@ func (m *regionMap) addLinks(from int, r regionOverview) {
 		link := m.findLink(from, m.findBox(other.ID))
 		link.Mutual = link.from != from
 		link.Replicas = link.Replicas || r.Trust.Value.IsLinked(other.ID)
-		isCut := m.Boxes[link.from].Health == unavailable || m.Boxes[link.to].Health == unavailable
+		isCut := m.Boxes[link.from].Health.isUnreachable() || m.Boxes[link.to].Health.isUnreachable()
 		link.Troubled = link.Troubled || isCut || r.hasProblemWith(other.ID)
 	}
 }

@@ -27,19 +27,27 @@ function identify(element) {
   return `${element.closest('section')?.ariaLabel} ${element.ariaLabel ?? element.textContent}`;
 }
 
+// The control that had the focus and is missing from the overview, for example while its region is slow.
+let lostFocus = null;
+
 // replaceOverview shows the content of a new copy of the page, and keeps the keyboard focus in its place.
 function replaceOverview(page) {
   const live = document.getElementById('live');
   const focusable = () => [...live.querySelectorAll('a, button, [tabindex]')];
-  const focused = live.contains(document.activeElement) ? identify(document.activeElement) : null;
+  let focused = document.activeElement === document.body ? lostFocus : null;
+  if (live.contains(document.activeElement)) {
+    focused = identify(document.activeElement);
+  }
   const next = page.getElementById('live');
   live.dataset.refreshSeconds = next.dataset.refreshSeconds;
   live.replaceChildren(...next.childNodes);
-  focusable().find((element) => identify(element) === focused)?.focus({ preventScroll: true });
+  const target = focusable().find((element) => identify(element) === focused);
+  target?.focus({ preventScroll: true });
+  lostFocus = target ? null : focused;
   document.getElementById('updated').textContent = page.getElementById('updated').textContent;
 }
 
-async function refreshOverview() {
+async function refreshOverview(checkbox) {
   const stale = document.getElementById('stale');
   const waiting = document.getElementById('waiting');
   const timer = setTimeout(() => (waiting.hidden = false), SLOW_MILLISECONDS);
@@ -49,7 +57,7 @@ async function refreshOverview() {
       throw new Error(`status ${response.status}`);
     }
     const page = new DOMParser().parseFromString(await response.text(), 'text/html');
-    if (!isBusy()) {
+    if (checkbox.checked && !isBusy()) {
       replaceOverview(page);
     }
     stale.hidden = true;
@@ -64,7 +72,7 @@ async function refreshOverview() {
 function keepRefreshing(checkbox) {
   setTimeout(async () => {
     if (checkbox.checked && !document.hidden && !isBusy()) {
-      await refreshOverview();
+      await refreshOverview(checkbox);
     }
     keepRefreshing(checkbox);
   }, 1000 * document.getElementById('live').dataset.refreshSeconds);
