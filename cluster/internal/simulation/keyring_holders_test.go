@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,10 @@ func TestRemovedNodeOpensNothingLater(t *testing.T) {
 				} else {
 					r.must(n1.members().Revoke(r.Context(), n3.id, false, false))
 				}
-				r.await("a rotation", func() bool { return n1.step() != "" })
+				// The rotation may begin and end between two polls, so the test waits for a change that lasts.
+				r.await("the node key is removed", func() bool {
+					return !slices.Contains(holderNames(r.describe(n1).Holders), "node/n3")
+				})
 				wrapped, err := n1.open.Load().Wrap(crypto.Binding{}, []byte("later"))
 				r.must(err)
 				if _, err := before.OpenedKeyring().Unwrap(crypto.Binding{}, wrapped); !errors.Is(err, crypto.ErrUnwrap) {
