@@ -34,6 +34,7 @@ func TestRemovedNodeOpensNothingLater(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			simulate(t, byInit, func(r *region) {
 				n1, _, n3 := r.grownToThree()
+				r.slowDownKeyring() // Otherwise the rotation would add its own KEK before the check below.
 				recovery := r.replaceRootKey(n1)
 				stolen := r.copyOfNodeKey(n3)
 				before := r.mustOpen(r.backupFile(n1), stolen, nil)
@@ -43,7 +44,6 @@ func TestRemovedNodeOpensNothingLater(t *testing.T) {
 				} else {
 					r.must(n1.members().Revoke(r.Context(), n3.id, false, false))
 				}
-				// The rotation may begin and end between two polls, so the test waits for a change that lasts.
 				r.await("the node key is removed", func() bool {
 					return !slices.Contains(holderNames(r.describe(n1).Holders), "node/n3")
 				})
