@@ -27,6 +27,8 @@ import (
 //	6  users with access keys and policies; enforced key policies
 //	7  more conditions and system policies; the history of user imports; write rates; the join secret;
 //	   multi-region keys; key holders and the rotation of the keyring
+//	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
+//	   abandoned version is no rotation
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -47,8 +49,11 @@ const (
 	ReplicaLevel = 7
 	// KeyringLevel is the first level at which the keyring can have several holders and be rotated.
 	KeyringLevel = 7
+	// RejoinLevel is the first level at which a region that returns gets the revocations of its keys, and the version
+	// ids of imported keys.
+	RejoinLevel = 8
 	// FeatureLevel is the highest level that this build supports.
-	FeatureLevel = 7
+	FeatureLevel = 8
 )
 
 // fieldLevels maps each field of a command, result or record that was added after the first release to the feature
@@ -293,6 +298,9 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Rewrap.record_key":                7,
 	"meridian.store.Rewrap.old_hash":                  7,
 	"meridian.store.Rewrap.wrapped":                   7,
+
+	"meridian.store.AddReplica.revoke_copy":  8,
+	"meridian.store.VersionMaterial.same_as": 8,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

@@ -127,11 +127,18 @@ func CheckSync(c *storepb.SyncReplicas) error {
 func ShareAlgorithm(s *storepb.KeyShare) crypto.Algorithm { return specAlgorithm(s.Spec) }
 
 // syncMessage returns one share of a command as package replica needs it.
-func syncMessage(c *storepb.SyncReplicas, s *storepb.KeyShare) replica.Message {
-	m := replica.Message{KeyShare: s, From: c.From, Symmetric: isSymmetric(s.Spec), UseVersions: c.UseVersions}
+func syncMessage(c *storepb.SyncReplicas, s *storepb.KeyShare, featureLevel uint32) replica.Message {
+	m := replica.Message{
+		KeyShare:     s,
+		From:         c.From,
+		Symmetric:    isSymmetric(s.Spec),
+		AdoptsImport: featureLevel >= RejoinLevel,
+		UseVersions:  c.UseVersions,
+	}
 	for _, v := range c.Versions {
 		if bytes.Equal(v.KeyId, s.KeyId) {
 			m.Offered = append(m.Offered, v.VersionId)
+			m.SameAs = v.SameAs
 		}
 	}
 	return m
@@ -181,11 +188,11 @@ func (r stateReader) readAbsentKey(id crypto.KeyID, local *replica.Local) error 
 		local.Awaited = awaited
 	}
 	_, softDeleted, errDeleted := r.tables[record.Region].get(record.SoftDeletedKey(record.Keys, id[:]))
-	local.Deleted = softDeleted
 	errDestroyed := r.tables[record.Tombstones].scan(id[:], func(_, _ []byte) (bool, error) {
-		local.Deleted = true
+		local.Destroyed = true
 		return false, nil
 	})
+	local.Deleted = softDeleted || local.Destroyed
 	return cmp.Or(errAwaited, errDeleted, errDestroyed)
 }
 
@@ -221,9 +228,11 @@ func (v *View) PreviewSync(c *storepb.SyncReplicas, now time.Time) (reports []*s
 			if err != nil {
 				return err
 			}
-			plan := replica.Receive(local, syncMessage(c, s), env)
+			plan := replica.Receive(local, syncMessage(c, s, region.FeatureLevel), env)
 			changes = changes || plan.Changes(local) || plan.Waiting
-			reports = append(reports, reportOf(&plan, region.Region, c.From, now))
+			report := reportOf(&plan, region.Region, c.From, now)
+			report.Final = local.Destroyed
+			reports = append(reports, report)
 		}
 		return nil
 	})
@@ -260,12 +269,13 @@ func (a *applier) syncReplicas(c *storepb.SyncReplicas) (*storepb.Result, error)
 		return nil, err
 	}
 	result := &storepb.Result{Code: storepb.Code_OK}
+	featureLevel := a.featureLevel()
 	for _, s := range c.Keys {
 		local, err := stateReader{&a.tables, a.state}.readLocal(c, s)
 		if err != nil {
 			return nil, fmt.Errorf("store: reading a replica: %w", err)
 		}
-		plan := replica.Receive(local, syncMessage(c, s), a.replicaEnv())
+		plan := replica.Receive(local, syncMessage(c, s, featureLevel), a.replicaEnv())
 		if plan.Changes(local) {
 			a.applyPlan(c, s, local, &plan)
 		}
@@ -288,6 +298,12 @@ func (a *applier) applyPlan(c *storepb.SyncReplicas, s *storepb.KeyShare, local 
 			return bytes.Equal(v.KeyId, s.KeyId) && bytes.Equal(v.VersionId, version)
 		})]
 	}
+	if !bytes.Equal(k.ImportVersion, local.Key.GetImportVersion()) {
+		k.ImportFingerprint = materialOf(k.ImportVersion).Fingerprint
+		for _, version := range local.Versions { // the same material, which plan.Versions has under its new id
+			a.removeVersion(id, record.VersionKey(id, crypto.VersionID(version)))
+		}
+	}
 	for _, v := range plan.Versions {
 		a.putVersionRecord(id, crypto.VersionID(v.Id), &storepb.VersionRecord{
 			CreatedMs:  v.CreatedMs,
@@ -298,9 +314,6 @@ func (a *applier) applyPlan(c *storepb.SyncReplicas, s *storepb.KeyShare, local 
 	}
 	if local.Key == nil {
 		k.Creator = c.Creator
-		if k.Origin == originExternal {
-			k.ImportFingerprint = materialOf(k.ImportVersion).Fingerprint
-		}
 		for _, tag := range s.Initial.Tags {
 			a.put(record.Tags, record.ChildKey(id, tag.Key), &storepb.TagRecord{Value: tag.Value})
 		}

@@ -91,13 +91,18 @@ func (a *applier) linkRegion(c *storepb.LinkRegion) (*storepb.Result, error) {
 	return a.putTrustedRegions(trust.Regions), nil
 }
 
-// addReplica adds a linked region to a key that has material and is not pending deletion.
+// addReplica adds a linked region to a key. A key that lacks material or is pending deletion gets no new copy, so the
+// region must have one already.
 func (a *applier) addReplica(c *storepb.AddReplica) (*storepb.Result, error) {
 	if err := a.requireLink(c.Region); err != nil {
 		return nil, err
 	}
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
-		if state := a.effectiveState(k); state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED {
+		state := a.effectiveState(k)
+		switch {
+		case c.RevokeCopy && k.Replication != nil:
+			replica.RevokeCopy(k, a.replicaEnv())
+		case state != storepb.KeyState_ENABLED && state != storepb.KeyState_DISABLED:
 			return rejectState(state)
 		}
 		return rejectByRule(replica.Add(k, c.Region, a.replicaEnv()))
@@ -106,7 +111,11 @@ func (a *applier) addReplica(c *storepb.AddReplica) (*storepb.Result, error) {
 
 func (a *applier) removeReplica(c *storepb.RemoveReplica) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
-		return rejectByRule(replica.Remove(k, c.Region, a.replicaEnv()))
+		if err := rejectByRule(replica.Remove(k, c.Region, a.replicaEnv())); err != nil {
+			return err
+		}
+		a.discountAbandonedVersion(crypto.KeyID(c.KeyId), k)
+		return nil
 	})
 }
 
@@ -123,6 +132,7 @@ func (a *applier) setPrimaryRegion(c *storepb.SetPrimaryRegion) (*storepb.Result
 		if k.State == storepb.KeyState_PENDING_DELETION && a.isShared(k) && !isOrdered {
 			return rejectState(k.State)
 		}
+		a.discountAbandonedVersion(crypto.KeyID(c.KeyId), k)
 		return nil
 	})
 }

@@ -140,6 +140,32 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 	return r, nil
 }
 
+// discountAbandonedVersion sets the time of the last rotation back to the creation of the newest version in use, unless
+// a version is pending. A version that was abandoned never encrypts, so it must not postpone the next rotation.
+func (a *applier) discountAbandonedVersion(id crypto.KeyID, k *storepb.KeyRecord) {
+	if a.featureLevel() < RejoinLevel || k.Replication == nil || k.Origin == originExternal || len(k.NextVersion) > 0 {
+		return
+	}
+	newest := k.CreatedMs
+	for _, key := range a.recordKeysOf(record.Versions, id) {
+		versionID := key[record.IDBytes:]
+		isInUse := !replica.IsUnused(k.Replication, versionID)
+		if isSymmetric(k.Spec) {
+			isInUse = bytes.Equal(versionID, k.PrimaryVersion)
+		}
+		if version := new(storepb.VersionRecord); isInUse && a.load(record.Versions, key, version) {
+			newest = max(newest, version.CreatedMs)
+		}
+	}
+	if newest == lastRotation(k) {
+		return
+	}
+	k.LastRotationMs = newest
+	if k.RotationIntervalMs != 0 {
+		k.NextRotationMs = newest + k.RotationIntervalMs
+	}
+}
+
 // updateRotationPolicy turns automatic rotation on or off. Either needs an enabled symmetric key that the service
 // generated. The next rotation is scheduled one interval after the last, so it can be due immediately.
 func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storepb.Result, error) {

@@ -120,6 +120,7 @@ var moreFixtures = map[string]fixture{
 	"UpdatePrimaryRegion":  after(linkFixture, "ReplicateKey"),
 	"DescribeKeyReplicas":  keyFixture("Enabled"),
 	"ListReplicatedKeys":   emptyFixture,
+	"ListRemainingCopies":  linkFixture,
 	"DescribeKeys":         emptyFixture,
 	"DescribeFeatureLevel": emptyFixture,
 	"GenerateRandom":       func(testing.TB, *harness) params { return params{"NumberOfBytes": "16"} },

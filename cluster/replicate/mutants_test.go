@@ -40,6 +40,11 @@ var mutants = []struct {
 		mutant.Edit{Path: "store/replica", Old: "Others(r, region)\n\t\tk.NextVersion = nil", New: "Others(r, region)"},
 	},
 	{
+		"a region returns without the revocations", "TestRevocationDuringOutageReachesReturningRegion", revokedReturns, true,
+		mutant.Edit{Path: "cluster/replicate", Old: "returned || replica.IsBlocked(k.Replication)",
+			New: "replica.IsBlocked(k.Replication)"},
+	},
+	{
 		"a replica uses a version with the command that adds it", "TestRestoredReplicaStoresVersionBeforeUsingIt",
 		ciphertextLost, false,
 		mutant.Edit{Path: "store/replica", Old: "isComplete && m.UseVersions", New: "isComplete"},

@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/replica"
@@ -47,108 +46,6 @@ func (s *Service) primarySnapshot(ctx context.Context, id crypto.KeyID) (*snapsh
 		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, k.Replication.PrimaryRegion))
 	}
 	return k, nil
-}
-
-// AddRequest asks for a replica of a key in a region.
-type AddRequest struct {
-	Key    crypto.KeyID
-	Region string
-	// KeepConflicts adds the replica even if some of the key's aliases name other keys in that region. They stay so.
-	KeepConflicts bool
-	DryRun        bool
-}
-
-// Add adds a replica, and returns that region's report once it holds every version and all other replicas know of it.
-// It first asks the region whether it would take the key, so a *RejectedError means that nothing has changed. It is
-// idempotent.
-func (s *Service) Add(ctx context.Context, r AddRequest, propose ProposeFunc) (*storepb.KeyReport, error) {
-	report, err := s.checkAdd(ctx, r)
-	if err != nil || r.DryRun {
-		return report, err
-	}
-	body := &storepb.AddReplica{KeyId: r.Key[:], Region: r.Region}
-	command := &storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: body}}
-	if _, err := s.propose(ctx, propose, command); err != nil {
-		return nil, err
-	}
-	k, err := s.snapshotOf(ctx, r.Key)
-	if err != nil {
-		return nil, &IncompleteError{r.Region + " is listed, but the key could not be sent: " + oneLine(err)}
-	}
-	outcomes := s.ask(ctx, s.others(k), k, modeConfirm)
-	i := slices.IndexFunc(outcomes, func(o Outcome) bool { return o.Region == r.Region })
-	if i < 0 {
-		return nil, &IncompleteError{r.Region + " was removed again by another request"}
-	}
-	isAcknowledged := func(o *Outcome) bool { return o.knowsRevision() && (o.Region != r.Region || o.holdsAllVersions()) }
-	if reason := firstReason(outcomes, isAcknowledged); reason != "" {
-		return nil, &IncompleteError{r.Region + " is listed, but the replica is not confirmed yet: " + reason}
-	}
-	if outcomes[i].Report.Versions == 0 {
-		return nil, &IncompleteError{r.Region + " is listed, but the key's imported material was deleted there: import it " +
-			"again in that region"}
-	}
-	return outcomes[i].Report, nil
-}
-
-// checkAdd returns the report that a region would give as a replica, or the reason why it cannot be one.
-func (s *Service) checkAdd(ctx context.Context, r AddRequest) (*storepb.KeyReport, error) {
-	k, err := s.primarySnapshot(ctx, r.Key)
-	switch {
-	case err != nil:
-		return nil, err
-	case r.Region == s.cfg.RegionID:
-		return nil, reject("%s is the key's primary region: name another region", r.Region)
-	case !s.cfg.ExportKeys():
-		return nil, s.errExportOff()
-	case len(k.share.Versions) == 0:
-		return nil, reject("the key has no material in %s: import it first", s.cfg.RegionID)
-	}
-	secret, _, err := s.Secret(ctx, r.Region) // ask would blame the other region for a fault of this node
-	secret.Wipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := s.checkNotForgotten(ctx, k, r.Region); err != nil {
-		return nil, err
-	}
-	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
-	rejection := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID})
-	if rejection != storepb.Rejection_NOT_REJECTED {
-		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, ""))
-	}
-	k.share.Regions = added.Replication.Regions
-	k.share.Revision = max(k.share.Revision+1, s.cfg.Now().UnixMilli())
-	o := s.ask(ctx, []string{r.Region}, k, modeDryRun)[0]
-	switch problem, text := o.Problem(); {
-	case problem == protocol.ReplicaOtherPrimary:
-		return nil, reject("%s has the key, but does not follow %s: pass --take-over to change that", r.Region, s.cfg.RegionID)
-	case o.Err != nil:
-		return nil, reject("%s", text)
-	case o.Report.Rejection != storepb.Rejection_NOT_REJECTED:
-		return nil, reject("%s", Explain(o.Report.Rejection, r.Region, o.Report.PrimaryRegion))
-	case len(o.Report.AliasConflicts) > 0 && !r.KeepConflicts:
-		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
-	}
-	return o.Report, nil
-}
-
-// checkNotForgotten rejects the first replica of a key if the peer already has one. This region was then restored from
-// before the key was replicated, and its new list of regions would drop the key's other replicas without a removal.
-func (s *Service) checkNotForgotten(ctx context.Context, k *snapshot, peer string) error {
-	if k.Replication != nil {
-		return nil
-	}
-	o := s.ask(ctx, []string{peer}, k.asQuery(), modeCompare)[0]
-	if o.Err != nil {
-		_, text := o.Problem()
-		return reject("%s", text)
-	}
-	if o.Report.Revision > 0 {
-		return reject("%s already has the key, but %s was restored from before it was replicated: run meridian key "+
-			"promote in %s", peer, s.cfg.RegionID, peer)
-	}
-	return nil
 }
 
 // Remove removes a region from a key, and returns once the remaining regions know. It tells the removed region once, and
@@ -257,6 +154,9 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 			return reject("%s", o.reason())
 		case o.Err != nil:
 			return reject("%s; if that region is lost for good, pass --lost %s", strings.TrimSuffix(o.reason(), "."), o.Region)
+		case o.hasRemovedSender() && o.isOutOfUse() && k.StateAt(s.cfg.Now()) == store.Enabled:
+			return reject("%s has removed %s from the key, and has taken the key out of use: run meridian key replica add "+
+				"%s --to %[2]s --take-over --region %[1]s", o.Region, s.cfg.RegionID, id)
 		case o.Report.Revision > revision:
 			return reject("%s has seen a later change of the key than %s: promote that region, or try again once the "+
 				"change has arrived here", o.Region, s.cfg.RegionID)

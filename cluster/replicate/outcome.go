@@ -24,6 +24,15 @@ type Outcome struct {
 
 func (o *Outcome) hasKey() bool { return o.Report.GetState() != storepb.KeyState_KEY_STATE_UNSPECIFIED }
 
+// isOutOfUse reports whether the region has the key, and does not serve it.
+func (o *Outcome) isOutOfUse() bool { return o.hasKey() && o.Report.State != storepb.KeyState_ENABLED }
+
+// hasRemovedSender reports whether the region is the key's primary region by its own account, and does not list this
+// one.
+func (o *Outcome) hasRemovedSender() bool {
+	return o.hasKey() && o.Report.PrimaryRegion == o.Region && o.Report.SenderRemoved
+}
+
 // wantsMaterial reports whether the region lacks versions that it may have and would store.
 func (o *Outcome) wantsMaterial() bool {
 	rejection := o.Report.GetRejection()
@@ -95,9 +104,13 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 	isPeerPrimary := o.hasKey() && r.PrimaryRegion == o.Region
 	rejoin := fmt.Sprintf("meridian key replica add %s --to %s --take-over --region %s", o.key.ID, o.self, o.Region)
 	switch {
-	case isPeerPrimary && r.SenderRemoved:
+	case o.hasRemovedSender():
 		text := fmt.Sprintf("the key's primary region is %s, which has removed %s and sends it no new versions: "+
 			"to add it again, run %s", o.Region, o.self, rejoin)
+		if o.isOutOfUse() && o.key.State == store.Enabled {
+			text = fmt.Sprintf("the key is %s in its primary region %s, which has removed %s, but still serves in %[3]s: "+
+				"to revoke it, run %s", store.KeyState(r.State), o.Region, o.self, rejoin)
+		}
 		if primary == o.Region {
 			return protocol.ReplicaRefused, text
 		}
@@ -105,7 +118,7 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 	case isPeerPrimary && primary == "":
 		return protocol.ReplicaOtherPrimary, fmt.Sprintf("%s is the key's primary region, but %s has not followed it "+
 			"since it was restored: run %s", o.Region, o.self, rejoin)
-	case primary == "":
+	case primary == "" && r.Rejection != storepb.Rejection_KEY_DELETED:
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.self, "")
 	case o.hasKey() && r.PrimaryRegion == "":
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.Region, "")
@@ -128,8 +141,10 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 	hasSameOrder := r.GetOrderRevision() == order.GetRevision()
 	hasOwnState := !isDeleted && hasSameOrder && store.KeyState(r.GetState()) != o.key.State
 	switch {
-	case r.Rejection == storepb.Rejection_KEY_DELETED && isDeleted:
+	case r.Rejection == storepb.Rejection_KEY_DELETED && (isDeleted || o.key.State == store.PendingDeletion):
 		return "", ""
+	case r.Rejection == storepb.Rejection_KEY_DELETED:
+		return protocol.ReplicaRefused, o.describeDeletion()
 	case r.Rejection != storepb.Rejection_NOT_REJECTED:
 		return protocol.ReplicaRefused, Explain(r.Rejection, o.Region, r.PrimaryRegion)
 	case !o.hasKey():
@@ -150,6 +165,18 @@ func (o *Outcome) copyProblem() (protocol.ReplicaProblem, string) {
 		return protocol.ReplicaAliasConflict, o.describeAliasConflicts()
 	}
 	return "", ""
+}
+
+// describeDeletion describes a key that the other region has deleted, but this one has not. The report cannot show
+// whether the whole key was meant, so the advice names both possibilities, and revives neither copy.
+func (o *Outcome) describeDeletion() string {
+	what := "deleted"
+	if o.Report.Final {
+		what = "destroyed"
+	}
+	isPrimary := replica.IsPrimary(o.key.Replication, o.self)
+	return fmt.Sprintf("the key was %s in %s, but not in %s: %s", what, o.Region, o.self,
+		protocol.AdviseOnRemainingCopy(o.key.ID.String(), o.self, o.Region, isPrimary))
 }
 
 func (o *Outcome) describeAliasConflicts() string {

@@ -22,12 +22,14 @@ var seeds = flag.Uint64("replicate.seeds", 4, "the number of random schedules of
 type mix struct {
 	name                 string
 	promotions, restores bool
+	outages              bool // the other regions are removed, the key is revoked, and they are added again
 }
 
 var mixes = []mix{
 	{name: "network"},
 	{name: "promotions", promotions: true},
 	{name: "restores", promotions: true, restores: true},
+	{name: "outages", promotions: true, outages: true},
 }
 
 // TestRandomSchedules runs concurrent operations on a faulty network, then heals it and checks that the regions
@@ -122,6 +124,9 @@ func (run *randomRun) chooseOperation(r *region) func() error {
 		primary = pick(run.rng, primaries)
 	}
 	target := pick(run.rng, primary.peers())
+	if run.mix.outages && run.rng.IntN(8) == 0 {
+		return run.chooseOutage(k, r)
+	}
 	switch n := run.rng.IntN(100); {
 	case n < 6 && run.mix.promotions:
 		return func() error { return r.promote(k) }
@@ -150,6 +155,26 @@ func (run *randomRun) chooseOperation(r *region) func() error {
 		return func() error { return r.apply(&storepb.CancelKeyDeletion{KeyId: k.id[:]}) }
 	}
 	return func() error { return r.apply(&storepb.EnableKey{KeyId: k.id[:]}) }
+}
+
+// chooseOutage returns an operation in which the survivor declares all other regions lost, revokes the key, and takes
+// the way back with one of them.
+func (run *randomRun) chooseOutage(k *trackedKey, survivor *region) func() error {
+	revoke := pick(run.rng, revocations).revoke
+	returning := pick(run.rng, survivor.peers())
+	var lost []string
+	for _, peer := range survivor.peers() {
+		lost = append(lost, peer.name)
+	}
+	return func() error {
+		if err := survivor.promote(k, lost...); err != nil {
+			return err
+		}
+		if err := revoke(survivor, k); err != nil {
+			return err
+		}
+		return survivor.takeOver(k, returning)
+	}
 }
 
 func (w *world) holders(k *trackedKey) []*region {

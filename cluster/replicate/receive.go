@@ -120,7 +120,7 @@ func (s *Service) apply(
 	for i, report := range reports {
 		result := stored.Synced[i]
 		report.Rejection = cmp.Or(result.Rejection, report.Rejection)
-		report.Final = result.Accepted
+		report.Final = report.Final || result.Accepted
 		report.Complete = result.Complete
 	}
 	return reports, err
@@ -156,6 +156,9 @@ func (s *Service) rewrap(ctx context.Context, from string, r *storepb.SyncReques
 	for _, v := range received.Versions {
 		i := slices.IndexFunc(r.Keys, func(share *storepb.KeyShare) bool { return bytes.Equal(share.KeyId, v.KeyId) })
 		version, err := s.wrapVersion(r.Keys[i], v)
+		if err == nil && r.Keys[i].Origin == replica.OriginExternal {
+			version.SameAs, err = s.findSameImport(ctx, from, v)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -183,6 +186,28 @@ func (s *Service) wrapVersion(share *storepb.KeyShare, v *storepb.VersionMateria
 		version.Fingerprint, err = s.cfg.Region.Fingerprint(binding, v.Material)
 	}
 	return version, err
+}
+
+// findSameImport returns the version id under which this region has imported the received material into its copy of
+// the key. It returns nil if that is the received id, or if the region has never had material for the key. It rejects
+// other material.
+func (s *Service) findSameImport(ctx context.Context, from string, v *storepb.VersionMaterial) ([]byte, error) {
+	k, err := s.snapshotOf(ctx, crypto.KeyID(v.KeyId))
+	switch {
+	case errors.Is(err, store.ErrKeyNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case k.ImportVersion.IsZero() || k.ImportVersion == crypto.VersionID(v.VersionId):
+		return nil, nil
+	}
+	binding := crypto.MaterialBinding(s.cfg.RegionID, k.ID, k.ImportVersion, k.Algorithm())
+	isSame, err := s.cfg.Region.SameMaterial(binding, k.ImportFingerprint, v.Material)
+	if err == nil && !isSame {
+		err = reject("%[1]s has imported other material into key %[2]s, so its copy is a different key: run meridian key "+
+			"replica remove %[2]s %[1]s --region %[3]s", s.cfg.RegionID, k.ID, from)
+	}
+	return k.ImportVersion[:], err
 }
 
 func wipeMaterial(m *storepb.SyncMaterial) {

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -127,23 +128,65 @@ func TestPrimaryIsRestoredFromBeforeReplicationWithoutTheList(t *testing.T) {
 	})
 }
 
-func TestOtherMaterialIsImportedAfterRestore(t *testing.T) {
+// lostImport is a key whose primary region a has been restored from before the first import. b has a replica.
+type lostImport struct {
+	*scene
+	material crypto.Secret
+	version  crypto.VersionID // of the first import
+}
+
+func withLostImport(t *testing.T, test func(lostImport)) {
 	simulate(t, 1, func(w *world) {
-		a := w.addRegion("a")
-		b := w.addRegion("b")
-		k := newTrackedKey(imported)
-		w.locked(func() { w.keys = append(w.keys, k) })
-		a.mustApply(&storepb.CreateKey{KeyId: k.id[:], Origin: "EXTERNAL"})
-		w.rejected(a.add(k, b), "import it first")
-		backup := a.backup()
-		w.ok(a.importMaterial(k.id, crypto.NewVersionID(), imported.newMaterial()))
-		w.ok(a.add(k, b))
-		a.stop()
-		a = a.restore(backup, nil)
-		a.linkAll()
-		w.ok(a.importMaterial(k.id, crypto.NewVersionID(), imported.newMaterial()))
-		w.rejected(a.add(k, b), "already has the key")
-		w.ok(b.promote(k))
-		w.rejected(b.add(k, a), "a different key")
+		s := &scene{world: w, a: w.addRegion("a"), b: w.addRegion("b"), k: newTrackedKey(imported)}
+		w.locked(func() { w.keys = append(w.keys, s.k) })
+		s.a.mustApply(&storepb.CreateKey{KeyId: s.k.id[:], Origin: "EXTERNAL"})
+		err := s.a.add(s.k, s.b)
+		w.require(errors.As(err, new(*StateError)), "adding a replica without material gives %v, want a StateError", err)
+		backup := s.a.backup()
+		l := lostImport{s, imported.newMaterial(), crypto.NewVersionID()}
+		w.ok(s.a.importMaterial(s.k.id, l.version, l.material))
+		s.replicate(s.b)
+		s.a.stop()
+		s.a = s.a.restore(backup, nil)
+		s.a.linkAll()
+		test(l)
+	})
+}
+
+func TestRestoredRegionLearnsVersionOfLostImport(t *testing.T) {
+	withLostImport(t, func(s lostImport) {
+		s.ok(s.b.promote(s.k))
+		time.Sleep(time.Second)
+		s.requireState(s.a, store.PendingImport)
+		s.require(s.a.key(s.k).ImportVersion == s.version, "a expects version %s, want %s",
+			s.a.key(s.k).ImportVersion, s.version)
+		err := s.a.importMaterial(s.k.id, s.version, imported.newMaterial())
+		s.require(err != nil, "a accepts other material than b has")
+		s.ok(s.a.importMaterial(s.k.id, s.version, s.material))
+		s.converge(s.b)
+	})
+}
+
+func TestSameMaterialIsImportedAgainBeforePromotion(t *testing.T) {
+	withLostImport(t, func(s lostImport) {
+		s.ok(s.a.importMaterial(s.k.id, crypto.NewVersionID(), s.material))
+		s.ok(s.b.promote(s.k))
+		s.converge(s.b)
+		s.requireUse(true, s.version, s.a)
+		s.ok(s.b.add(s.k, s.a))
+	})
+}
+
+func TestOtherMaterialIsImportedAfterRestore(t *testing.T) {
+	withLostImport(t, func(s lostImport) {
+		other := crypto.NewVersionID()
+		s.ok(s.a.importMaterial(s.k.id, other, imported.newMaterial()))
+		s.rejected(s.a.add(s.k, s.b), "already has the key")
+		s.ok(s.b.promote(s.k))
+		s.incomplete(s.b.add(s.k, s.a), "its copy is a different key")
+		s.requireUse(true, other, s.a)
+		s.mustOrder(s.b, disable, "a done")
+		s.ok(s.b.remove(s.k, s.a)) // as the error advises
+		s.converge(s.b)
 	})
 }

@@ -97,12 +97,13 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 	case storepb.Rejection_LINK_IN_USE:
 		return "the regions are linked under another transport key: pass --both --replicas to link them again"
 	case storepb.Rejection_KEY_DELETED:
-		return fmt.Sprintf("the key has been deleted in %s: undelete it there, or remove that replica", region)
+		return "the key has been deleted in " + region
 	case storepb.Rejection_REVISION_AHEAD:
 		return fmt.Sprintf("the key's last change is more than %v ahead of the clock of %s: correct the clocks",
 			replica.MaxRevisionLead, region)
 	case storepb.Rejection_OTHER_KEY:
-		return region + " has a different key with the same id"
+		return region + " has a different key with the same id: if it has imported the same material again, run " +
+			"meridian cluster upgrade there"
 	case storepb.Rejection_KEY_LIMIT:
 		return region + " has no room for the key: raise limits.keys there"
 	case storepb.Rejection_VERSION_LIMIT:

@@ -17,6 +17,7 @@ import (
 const (
 	ciphertextLost   = "a ciphertext does not open"
 	disabledServes   = "a disabled key serves"
+	revokedReturns   = "a revoked key serves in a region that has returned"
 	removedGetsKey   = "a removed region has a new version"
 	stateGoesBack    = "a key goes back"
 	regionsDisagree  = "the regions have not converged"
@@ -127,6 +128,31 @@ func (k *trackedKey) beginAdd(primary *region, target string) func(confirmed boo
 	}
 }
 
+// beginReturn notes the start of a call that adds a region, and returns the function that checks its success. If the
+// region has been away while the key went out of use, it must not serve the key afterwards, unless someone has enabled
+// the key meanwhile. The caller must hold the mutex during both calls.
+func (w *world) beginReturn(k *trackedKey, primary *region, target string) (checkSuccess func()) {
+	state := primary.fast.keys[k.id]
+	wasAway := w.regions[target].fast.keys[k.id] != nil && state != nil &&
+		!slices.Contains(state.Replication.GetRegions(), target)
+	isPromised := wasAway && state.State != store.Enabled && k.adding[target] == 1
+	countChanges := func() int {
+		return w.enables + k.changes["add "+target] + k.changes["primary"] + k.changes[target]
+	}
+	changes := countChanges()
+	return func() {
+		returned := w.regions[target].slow.keys[k.id]
+		if isPromised && changes == countChanges() && returned != nil && returned.State == store.Enabled {
+			w.violate(revokedReturns, "%s is %s in %s, but Enabled in %s", k.name, state.State, primary.name, target)
+		}
+	}
+}
+
+// enables reports whether a command can put a key back into use.
+func enables(c *storepb.Command) bool {
+	return c.GetGiveOrder().GetKind() == storepb.Order_ENABLE || c.GetEnableKey() != nil || c.GetCancelKeyDeletion() != nil
+}
+
 // beginRemove notes the start of a call that removes a region, and returns the function that notes its end.
 func (k *trackedKey) beginRemove(primary *region, target string) func(known bool) {
 	countChanges := func() int { return k.changes["add "+target] + k.changes["primary"] + k.changes[primary.name] }
@@ -225,7 +251,7 @@ func (w *world) checkForward(r *region, k *trackedKey, old, now *keyState) {
 	}
 }
 
-// checkInvariants checks the three invariants on both nodes of every region. The caller must hold the mutex.
+// checkInvariants checks the first three invariants on both nodes of every region. The caller must hold the mutex.
 func (w *world) checkInvariants() {
 	for _, k := range w.keys {
 		for _, r := range w.regions {
@@ -271,6 +297,9 @@ func (w *world) noteUse(k *trackedKey, r *region) {
 
 func (w *world) checkNode(k *trackedKey, region string, state *keyState) {
 	for version, material := range k.mustOpen[region] {
+		if state != nil && k.kind == imported { // its only version opens the ciphertexts of any version id
+			version = state.PrimaryVersion
+		}
 		if state == nil || state.material[version] != material {
 			w.violate(ciphertextLost, "a node of %s lacks version %s of %s", region, version, k.name)
 		}

@@ -96,7 +96,7 @@ func (r *region) initialize() {
 		Account:      r.cfg.Account,
 		Keyrings:     []*storepb.WrappedKeyring{{Provider: "file", KeyId: "k1", Ciphertext: []byte("keyring")}},
 		Canary:       []byte("canary"),
-		FeatureLevel: store.FeatureLevel,
+		FeatureLevel: r.w.level,
 	})
 	wrapped := must(r.Wrap(store.TransportBinding(r.name, 1), must(r.transportKey.Marshal())))
 	r.mustApply(&storepb.AddTransportKey{Public: r.transportKey.Public().Bytes(), Wrapped: wrapped})
@@ -188,6 +188,9 @@ func (r *region) commit(c *storepb.Command) (*storepb.Result, nodeState) {
 	data := must(proto.Marshal(c))
 	r.largest = max(r.largest, len(data))
 	result := must(r.store.Apply([]store.Entry{{Index: r.fast.index + 1, Term: 1, Data: data}}))[0]
+	if enables(c) {
+		r.w.enables++
+	}
 	before := r.fast
 	r.fast = r.readState()
 	r.w.checkProgress(r, before)

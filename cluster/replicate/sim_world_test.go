@@ -43,7 +43,9 @@ type world struct {
 	mu        sync.Mutex
 	regions   map[string]*region
 	skews     map[string]time.Duration
+	level     uint32 // the feature level of the regions that are added
 	opened    int
+	enables   int // the number of applied commands that can put a key back into use
 	keys      []*trackedKey
 	faults    faults
 	cuts      map[[2]string]bool
@@ -85,6 +87,7 @@ func simulate(t *testing.T, seed uint64, test func(*world)) {
 			ctx:       ctx,
 			regions:   map[string]*region{},
 			skews:     map[string]time.Duration{},
+			level:     store.FeatureLevel,
 			cuts:      map[[2]string]bool{},
 			linkRands: map[string]*rand.Rand{},
 			violated:  map[string]bool{},
@@ -250,9 +253,18 @@ func (r *region) record(k *trackedKey, format string, args ...any) func(error) e
 func (r *region) add(k *trackedKey, target *region) error {
 	done := r.record(k, "add %s", target.name)
 	var finish func(confirmed bool)
-	r.w.locked(func() { finish = k.beginAdd(r, target.name) })
+	var checkReturn func()
+	r.w.locked(func() {
+		finish = k.beginAdd(r, target.name)
+		checkReturn = r.w.beginReturn(k, r, target.name)
+	})
 	_, err := r.Add(r.ctx, AddRequest{Key: k.id, Region: target.name}, r.Propose)
-	r.w.locked(func() { finish(err == nil) })
+	r.w.locked(func() {
+		finish(err == nil)
+		if err == nil {
+			checkReturn()
+		}
+	})
 	return done(err)
 }
 

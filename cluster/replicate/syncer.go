@@ -162,7 +162,7 @@ func (y *Syncer) retry(ctx context.Context) error {
 			continue
 		}
 		state.down = nil
-		ids := slices.SortedFunc(maps.Keys(state.problems), func(a, b crypto.KeyID) int { return bytes.Compare(a[:], b[:]) })
+		ids := slices.SortedFunc(maps.Keys(state.problems), compareIDs)
 		for batch := range slices.Chunk(ids, MaxKeysPerRequest) {
 			if err := y.sync(ctx, batch, func(_ *snapshot, other string) bool { return other == peer }); err != nil {
 				return err
@@ -359,7 +359,7 @@ func (y *Syncer) Status() Status {
 		counts := map[protocol.ReplicaProblem]ProblemCount{}
 		for id, p := range y.peers[peer].problems {
 			count := counts[p.kind]
-			if count.Keys == 0 || bytes.Compare(id[:], count.Key[:]) < 0 {
+			if count.Keys == 0 || compareIDs(id, count.Key) < 0 {
 				count = ProblemCount{Region: peer, Kind: p.kind, Keys: count.Keys, Key: id, Text: p.text, Since: count.Since}
 			}
 			if count.Keys == 0 || p.since.Before(count.Since) {

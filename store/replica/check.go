@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -22,7 +21,7 @@ const (
 	idBytes         = 16
 	minDeletionDays = 7
 	maxTimeMs       = 253402300799999 // the end of the year 9999
-	maxIntervalMs   = int64(3660 * 24 * time.Hour / time.Millisecond)
+	maxIntervalMs   = 3660 * dayMs
 )
 
 var aliasName = regexp.MustCompile(`^alias/[A-Za-z0-9_/-]{1,255}$`)

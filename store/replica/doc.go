@@ -7,7 +7,7 @@
 // aliases and the last order. Every change raises the key's revision, except that an alias has its own time of change.
 // Everything else about a key is regional.
 //
-// The rules keep three invariants:
+// The rules keep four invariants:
 //
 //  1. Every ciphertext opens in every region that has been confirmed as a replica, unless that region was restored or
 //     removed since. So a new version stays pending until all regions hold it, and the switch names the revision at
@@ -15,6 +15,9 @@
 //  2. A region that has acknowledged an order to disable does not serve the key until a later order enables it. So an
 //     order is stored apart from the regional state ([State]), and is applied only if it is newer than the last one.
 //  3. No new version reaches a removed region. So a removal abandons the pending version ([Remove]).
+//  4. A region that is added again does not serve a key that was out of use at that time. So adding it turns the key's
+//     state into an order ([RevokeCopy]), or fails.
 //
-// Key material flows only from the primary region to a replica, and a replica never overwrites or removes a version.
+// Key material flows only from the primary region to a replica, and a replica never overwrites or removes material. The
+// only version of an imported key can get another id, if two regions have imported the same material separately.
 package replica

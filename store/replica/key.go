@@ -14,6 +14,8 @@ import (
 // MaxRegions is the largest number of regions that can hold a key, including its primary region.
 const MaxRegions = 8
 
+const dayMs = int64(24 * time.Hour / time.Millisecond)
+
 // Env is the context of a decision.
 type Env struct {
 	Region    string // this region
@@ -145,6 +147,31 @@ func Add(k *storepb.KeyRecord, region string, env Env) storepb.Rejection {
 	return storepb.Rejection_NOT_REJECTED
 }
 
+// CanRevokeCopy reports whether an order may revoke the copy in a region that returns to a key that is out of use. That
+// is not so if the key was disabled in this region alone while it has replicas, because the order would disable those
+// too. Nor can an order delete imported material.
+func CanRevokeCopy(r *storepb.Replication, state storepb.KeyState, region string) bool {
+	return state != storepb.KeyState_PENDING_IMPORT && (IsBlocked(r) || !IsShared(r, region))
+}
+
+// RevokeCopy gives an order that has the effect of the key's state, before [Add] lists a region that already has a
+// copy. A key without replicas is disabled and deleted by regional commands, which that copy would never hear of. An
+// order that is in force is given again, because the copy may obey a later one from its time as a primary region.
+// RevokeCopy does nothing if the key is in use. The key must have been replicated before.
+func RevokeCopy(k *storepb.KeyRecord, env Env) {
+	r := k.Replication
+	switch {
+	case !IsPrimary(r, env.Region) || !CanRevokeCopy(r, k.State, env.Region):
+	case k.State == storepb.KeyState_PENDING_DELETION:
+		daysLeft := (k.DeleteAtMs - env.Now + dayMs - 1) / dayMs
+		Give(k, storepb.Order_DELETE, uint32(min(max(daysLeft, minDeletionDays), MaxDeletionDays)), env)
+	case IsBlocked(r):
+		Give(k, r.Order.Kind, r.Order.Days, env)
+	case k.State == storepb.KeyState_DISABLED:
+		Give(k, storepb.Order_DISABLE, 0, env)
+	}
+}
+
 // Remove removes a region from a key in its primary region. It abandons the pending version, which that region may
 // already hold: the version stays, but never encrypts.
 func Remove(k *storepb.KeyRecord, region string, env Env) storepb.Rejection {
@@ -233,7 +260,7 @@ func applyOrder(k *storepb.KeyRecord, order *storepb.Order, env Env) {
 	case order.Kind == storepb.Order_DELETE && !isPending && !k.DeletionProtection:
 		r.StateBeforeOrder = k.State
 		k.State = storepb.KeyState_PENDING_DELETION
-		k.DeleteAtMs = env.Now + int64(order.Days)*24*time.Hour.Milliseconds()
+		k.DeleteAtMs = env.Now + int64(order.Days)*dayMs
 	case order.Kind != storepb.Order_DELETE && isPending && r.StateBeforeOrder != 0:
 		k.State = r.StateBeforeOrder
 		if len(k.PrimaryVersion) == 0 { // its imported material has expired or was deleted meanwhile

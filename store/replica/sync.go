@@ -20,12 +20,13 @@ const OriginExternal = "EXTERNAL"
 
 // Local is what a region knows about a key when it receives a share.
 type Local struct {
-	Key      *storepb.KeyRecord  // nil if the region lacks the key
-	Deleted  bool                // the key is soft-deleted or destroyed here
-	Awaited  *storepb.AwaitedKey // set if a restore has lost the key while it was out of use
-	Versions [][]byte
-	Aliases  map[string]LocalAlias // those of the share's aliases that exist
-	Room     Room
+	Key       *storepb.KeyRecord // nil if the region lacks the key
+	Deleted   bool               // the key is soft-deleted or destroyed here
+	Destroyed bool
+	Awaited   *storepb.AwaitedKey // set if a restore has lost the key while it was out of use
+	Versions  [][]byte
+	Aliases   map[string]LocalAlias // those of the share's aliases that exist
+	Room      Room
 }
 
 // LocalAlias is an alias of the receiving region.
@@ -44,6 +45,9 @@ type Message struct {
 	From      string
 	Symmetric bool     // the key's spec is a symmetric one
 	Offered   [][]byte // the versions whose material came with the share
+	SameAs    []byte   // the id under which the region has imported the offered material, if it differs
+	// AdoptsImport is set if the region's feature level lets it take over the version id of imported material.
+	AdoptsImport bool
 	// UseVersions is set if every node of the region is known to hold all versions of the share.
 	UseVersions bool
 }
@@ -102,10 +106,16 @@ func checkSender(local *Local, m Message, env Env) storepb.Rejection {
 		return CheckPrimary(k.Replication, m.From)
 	case k.Spec != m.Spec || k.Origin != m.Origin:
 		return storepb.Rejection_OTHER_KEY
-	case len(k.ImportVersion) > 0 && len(m.PrimaryVersion) > 0 && !bytes.Equal(k.ImportVersion, m.PrimaryVersion):
-		return storepb.Rejection_OTHER_KEY // a restore lost the first import, and one region has imported again
+	case len(k.ImportVersion) > 0 && hasOtherImport(k, m) && !m.AdoptsImport:
+		return storepb.Rejection_OTHER_KEY
 	}
 	return storepb.Rejection_NOT_REJECTED
+}
+
+// hasOtherImport reports whether the share has imported material under a version id that the region does not know. A
+// restore has then lost the first import, and one of the regions may have imported the material again.
+func hasOtherImport(k *storepb.KeyRecord, m Message) bool {
+	return m.Origin == OriginExternal && len(m.PrimaryVersion) > 0 && !bytes.Equal(k.ImportVersion, m.PrimaryVersion)
 }
 
 // create plans a new replica. That needs the initial properties, the primary version, and room for the whole key.
@@ -178,18 +188,13 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	p.Key = proto.CloneOf(local.Key)
 	r := p.Key.Replication
 	applyOrder(p.Key, m.Order, env)
-	// Imported material is sent only once. Deleting it and importing it again are regional.
+	// Imported material is stored only once. Deleting it and importing it again are regional.
 	hasOwnMaterial := m.Origin == OriginExternal
-	if !hasOwnMaterial {
-		p.planVersions(local, m)
-	}
-	if len(p.Versions)+len(p.Missing) > local.Room.Versions {
-		p.Rejection = storepb.Rejection_VERSION_LIMIT
-		p.Missing = append(p.Missing, versionIDs(p.Versions)...)
-		p.Versions = nil
-	}
-	for _, v := range p.Versions {
-		p.addVersion(v.Id, !m.Symmetric)
+	switch {
+	case !hasOwnMaterial:
+		p.addNewVersions(local, m)
+	case m.AdoptsImport && hasOtherImport(p.Key, m):
+		p.adoptImport(m)
 	}
 	// A share of the same revision is applied again, because versions or room may have arrived since. The first share of
 	// a new primary region is applied at any revision, because the former one may have gone on alone. If that share is a
@@ -204,6 +209,36 @@ func (p *Plan) update(local *Local, m Message, env Env) {
 	}
 	if !hasOwnMaterial {
 		p.takeVersionsInUse(m)
+	}
+}
+
+// addNewVersions adds the offered versions to an existing replica, if the region has room for all that it lacks.
+func (p *Plan) addNewVersions(local *Local, m Message) {
+	p.planVersions(local, m)
+	if len(p.Versions)+len(p.Missing) > local.Room.Versions {
+		p.Rejection = storepb.Rejection_VERSION_LIMIT
+		p.Missing = append(p.Missing, versionIDs(p.Versions)...)
+		p.Versions = nil
+	}
+	for _, v := range p.Versions {
+		p.addVersion(v.Id, !m.Symmetric)
+	}
+}
+
+// adoptImport gives the region's imported material the primary region's version id, so that the regions hold one key
+// again. It first asks for the material, which must be the same as any that the region has had. A region without
+// material stays without, because a restore may have lost its deletion. It accepts only that material from then on.
+func (p *Plan) adoptImport(m Message) {
+	k := p.Key
+	if !containsID(m.Offered, m.PrimaryVersion) || !bytes.Equal(m.SameAs, k.ImportVersion) {
+		p.Missing = versionIDs(m.Versions)
+		return
+	}
+	k.ImportVersion = m.PrimaryVersion
+	k.ImportCreatedMs = m.Versions[0].CreatedMs
+	if len(k.PrimaryVersion) > 0 {
+		k.PrimaryVersion = m.PrimaryVersion
+		p.Versions = m.Versions
 	}
 }
 

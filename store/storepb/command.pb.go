@@ -3479,9 +3479,11 @@ func (x *LinkRegion) GetLink() *Link {
 
 // AddReplica adds a linked region to the regions of a key. It is for the key's primary region.
 type AddReplica struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	KeyId  []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// The region already has a copy. If the key is out of use, the command gives an order that revokes that copy.
+	RevokeCopy    bool `protobuf:"varint,3,opt,name=revoke_copy,json=revokeCopy,proto3" json:"revoke_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3528,6 +3530,13 @@ func (x *AddReplica) GetRegion() string {
 		return x.Region
 	}
 	return ""
+}
+
+func (x *AddReplica) GetRevokeCopy() bool {
+	if x != nil {
+		return x.RevokeCopy
+	}
+	return false
 }
 
 // RemoveReplica removes a region from the regions of a key, and abandons a pending version.
@@ -4402,11 +4411,13 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"LinkRegion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
-	"\x04link\x18\x02 \x01(\v2\x14.meridian.store.LinkR\x04link\";\n" +
+	"\x04link\x18\x02 \x01(\v2\x14.meridian.store.LinkR\x04link\"\\\n" +
 	"\n" +
 	"AddReplica\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
-	"\x06region\x18\x02 \x01(\tR\x06region\">\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\x1f\n" +
+	"\vrevoke_copy\x18\x03 \x01(\bR\n" +
+	"revokeCopy\">\n" +
 	"\rRemoveReplica\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\"q\n" +

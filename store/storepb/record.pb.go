@@ -2917,8 +2917,8 @@ func (x *AccessKeyOwner) GetUser() string {
 type Attachment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"` // the policy is built into the program
-	AttachedMs    int64                  `protobuf:"varint,3,opt,name=attached_ms,json=attachedMs,proto3" json:"attached_ms,omitempty"`
+	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"`                                // the policy is built into the program
+	AttachedMs    int64                  `protobuf:"varint,3,opt,name=attached_ms,json=attachedMs,proto3" json:"attached_ms,omitempty"`      // in User.detached: when the policy was detached, or 0 if that is unknown
 	ImportedFrom  string                 `protobuf:"bytes,4,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"` // a region
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -38,7 +38,7 @@ const (
 	Rejection_LINK_IN_USE      Rejection = 8 // the trusted region's transport key would no longer be that of its link
 	Rejection_KEY_DELETED      Rejection = 9
 	Rejection_REVISION_AHEAD   Rejection = 10 // the revision is too far ahead of the region's time
-	Rejection_OTHER_KEY        Rejection = 11 // the region's key with this id has another spec or origin
+	Rejection_OTHER_KEY        Rejection = 11 // the region's key with this id has another spec, origin or imported version
 	Rejection_KEY_LIMIT        Rejection = 12
 	Rejection_VERSION_LIMIT    Rejection = 13
 	Rejection_ALIAS_LIMIT      Rejection = 14
@@ -476,11 +476,13 @@ func (x *InitialProperties) GetMaterialExpiresMs() int64 {
 
 // VersionMaterial is the material of one key version.
 type VersionMaterial struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	VersionId     []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
-	Material      []byte                 `protobuf:"bytes,3,opt,name=material,proto3" json:"material,omitempty"`       // in a command, wrapped by the region's KEK; in SyncMaterial, in plaintext
-	Fingerprint   []byte                 `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // in a command, for imported material
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	KeyId       []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	VersionId   []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Material    []byte                 `protobuf:"bytes,3,opt,name=material,proto3" json:"material,omitempty"`       // in a command, wrapped by the region's KEK; in SyncMaterial, in plaintext
+	Fingerprint []byte                 `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // in a command, for imported material
+	// In a command, for imported material: the id under which this region has imported the same material, if it differs.
+	SameAs        []byte `protobuf:"bytes,5,opt,name=same_as,json=sameAs,proto3" json:"same_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -539,6 +541,13 @@ func (x *VersionMaterial) GetMaterial() []byte {
 func (x *VersionMaterial) GetFingerprint() []byte {
 	if x != nil {
 		return x.Fingerprint
+	}
+	return nil
+}
+
+func (x *VersionMaterial) GetSameAs() []byte {
+	if x != nil {
+		return x.SameAs
 	}
 	return nil
 }
@@ -728,12 +737,14 @@ type KeyReport struct {
 	MissingVersions [][]byte               `protobuf:"bytes,6,rep,name=missing_versions,json=missingVersions,proto3" json:"missing_versions,omitempty"`
 	ExtraVersions   uint32                 `protobuf:"varint,7,opt,name=extra_versions,json=extraVersions,proto3" json:"extra_versions,omitempty"` // the number of versions that the share does not list
 	AliasConflicts  []string               `protobuf:"bytes,8,rep,name=alias_conflicts,json=aliasConflicts,proto3" json:"alias_conflicts,omitempty"`
-	Final           bool                   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`        // the region has accepted the share in a command that all its nodes have applied
-	Complete        bool                   `protobuf:"varint,10,opt,name=complete,proto3" json:"complete,omitempty"` // final, and at that command the region held every version
-	Versions        uint32                 `protobuf:"varint,11,opt,name=versions,proto3" json:"versions,omitempty"`
-	SenderRemoved   bool                   `protobuf:"varint,12,opt,name=sender_removed,json=senderRemoved,proto3" json:"sender_removed,omitempty"` // the region's list of the key's regions lacks the sender
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The region has accepted the share in a command that all its nodes have applied. With KEY_DELETED: the key is
+	// destroyed, so the region will never accept it. Builds before feature level 8 do not report the latter.
+	Final         bool   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
+	Complete      bool   `protobuf:"varint,10,opt,name=complete,proto3" json:"complete,omitempty"` // final, and at that command the region held every version
+	Versions      uint32 `protobuf:"varint,11,opt,name=versions,proto3" json:"versions,omitempty"`
+	SenderRemoved bool   `protobuf:"varint,12,opt,name=sender_removed,json=senderRemoved,proto3" json:"sender_removed,omitempty"` // the region's list of the key's regions lacks the sender
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeyReport) Reset() {
@@ -888,13 +899,14 @@ const file_store_storepb_replica_proto_rawDesc = "" +
 	"\x1fdeletion_protection_description\x18\x06 \x01(\tR\x1ddeletionProtectionDescription\x12'\n" +
 	"\x04tags\x18\a \x03(\v2\x13.meridian.store.TagR\x04tags\x12\x1a\n" +
 	"\bdisabled\x18\b \x01(\bR\bdisabled\x12.\n" +
-	"\x13material_expires_ms\x18\t \x01(\x03R\x11materialExpiresMs\"\x85\x01\n" +
+	"\x13material_expires_ms\x18\t \x01(\x03R\x11materialExpiresMs\"\x9e\x01\n" +
 	"\x0fVersionMaterial\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x02 \x01(\fR\tversionId\x12\x1a\n" +
 	"\bmaterial\x18\x03 \x01(\fR\bmaterial\x12 \n" +
-	"\vfingerprint\x18\x04 \x01(\fR\vfingerprint\"\xe2\x01\n" +
+	"\vfingerprint\x18\x04 \x01(\fR\vfingerprint\x12\x17\n" +
+	"\asame_as\x18\x05 \x01(\fR\x06sameAs\"\xe2\x01\n" +
 	"\vSyncRequest\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12,\n" +
 	"\x04keys\x18\x02 \x03(\v2\x18.meridian.store.KeyShareR\x04keys\x12'\n" +

@@ -99,6 +99,7 @@ const (
 	ActionUpdatePrimaryRegion  = "UpdatePrimaryRegion"
 	ActionDescribeKeyReplicas  = "DescribeKeyReplicas"
 	ActionListReplicatedKeys   = "ListReplicatedKeys"
+	ActionListRemainingCopies  = "ListRemainingCopies"
 	ActionRotateTransportKey   = "RotateTransportKey"
 	ActionExportDataKeys       = "ExportDataKeys"
 	ActionImportDataKeys       = "ImportDataKeys"

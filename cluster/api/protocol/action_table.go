@@ -204,6 +204,7 @@ var meridianActions = []Action{
 	{Name: ActionRemoveKeyReplica, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
 	{Name: ActionUpdatePrimaryRegion, Kind: KindWrite, Permissions: []Permission{{PermissionReplicateKey, ResourceKey}}},
 	{Name: ActionDescribeKeyReplicas, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},
+	{Name: ActionListRemainingCopies, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
 	{Name: ActionListReplicatedKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
 	{Name: ActionGetTransportKey, Kind: KindRead, Permissions: []Permission{{"kms:GetTransportKey", ResourceAll}}},
 	{

@@ -53,3 +53,14 @@ func ExplainRegionalState(key, region, state string) string {
 	}
 	return ""
 }
+
+// AdviseOnRemainingCopy says what to do about the copy of a key in a region, when another region of the key has deleted
+// it. isPrimary is set if the copy regards its own region as the primary one.
+func AdviseOnRemainingCopy(key, region, deletedIn string, isPrimary bool) string {
+	scope := "--here"
+	if isPrimary {
+		scope = "--everywhere"
+	}
+	return fmt.Sprintf("run meridian key delete %s %s --region %s, unless only the copy in %s was meant; in that case, "+
+		"remove %[4]s from the key", key, scope, region, deletedIn)
+}

@@ -99,7 +99,13 @@ func findDecryptionKey(
 	if err := checkSymmetricKey(cc, k); err != nil {
 		return nil, nil, err
 	}
-	version, err := v.Version(k.ID, cc.Blob.VersionID)
+	// An imported key only ever has one material. If a restore loses the first import, the next import gives that
+	// material another version id, so the id in the blob selects nothing. It is still authenticated.
+	versionID := cc.Blob.VersionID
+	if k.Origin == actions.OriginExternal {
+		versionID = k.PrimaryVersion
+	}
+	version, err := v.Version(k.ID, versionID)
 	if errors.Is(err, store.ErrVersionNotFound) {
 		return nil, nil, errMissingVersion(&cc.Blob)
 	}

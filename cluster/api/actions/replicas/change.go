@@ -21,11 +21,11 @@ var changeErrors = slices.Concat(actions.AliasOrKeyErrors, []string{
 	protocol.CodeInvalidParameter, protocol.CodeRejectedReplication, protocol.CodeUnsupportedOperation,
 })
 
-// findKey finds and authorizes the request's key, and checks its state and the region's feature level.
+// findKey finds and authorizes the request's key, and checks the region's feature level.
 func findKey(ctx context.Context, c *actions.Call) (id crypto.KeyID, err error) {
 	err = c.ReadKey(ctx, func(v *store.View, k *store.Key) error {
 		id = k.ID
-		return cmp.Or(actions.RequireFeatureLevel(v, store.ReplicaLevel), c.CheckKeyState(k))
+		return actions.RequireFeatureLevel(v, store.ReplicaLevel)
 	})
 	return id, err
 }
@@ -50,7 +50,9 @@ var replicateKeyAction = actions.Action{
 	DryRun:  true,
 	Summary: "Adds a replica of a key in a linked region. The call succeeds once that region holds every version " +
 		"and all other replicas know of it, and can be repeated. A key can be in " +
-		actions.Decimal(replica.MaxRegions) + " regions.",
+		actions.Decimal(replica.MaxRegions) + " regions. If the region returns with a copy of a key that is disabled " +
+		"or pending deletion, the copy gets that state too, or the call fails. The errors for a key's state apply only " +
+		"if the region has no copy.",
 	Params: []actions.ParamSpec{
 		actions.AnyKeyParam,
 		regionParam,
@@ -73,6 +75,10 @@ var replicateKeyAction = actions.Action{
 		},
 		{Path: "Versions", Type: "integer", Note: "the number of versions that the replica holds"},
 		{Path: "AliasConflicts.AliasName[]", Type: "string"},
+		{
+			Path: "Returned", Type: "boolean",
+			Note: "the region was not listed, but had a copy, which keeps its own key policy and tags",
+		},
 	},
 	Errors: slices.Concat(changeErrors, actions.DryRunErrors, []string{
 		protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport,
@@ -86,18 +92,22 @@ func handleReplicateKey(ctx context.Context, c *actions.Call) error {
 	if err != nil {
 		return err
 	}
-	report, err := c.Config().Replicas.Add(ctx, replicate.AddRequest{
+	added, err := c.Config().Replicas.Add(ctx, replicate.AddRequest{
 		Key:           id,
 		Region:        c.Param("Region"),
 		KeepConflicts: actions.IsTrue(c.Param("KeepAliasConflicts")),
 		DryRun:        c.IsDryRun(),
 	}, c.Proposer(actions.WriteSubject{Key: id}))
+	if stateErr, ok := errors.AsType[*replicate.StateError](err); ok {
+		return cmp.Or(c.CheckKeyState(stateErr.Key), err)
+	}
 	if err := finish(c, id, err); err != nil {
 		return err
 	}
-	c.Response.Text("KeyState", store.KeyState(report.State).String())
-	c.Response.Number("Versions", int64(report.Versions))
-	c.WriteStrings("AliasConflicts", "AliasName", report.AliasConflicts)
+	c.Response.Text("KeyState", store.KeyState(added.Report.State).String())
+	c.Response.Number("Versions", int64(added.Report.Versions))
+	c.WriteStrings("AliasConflicts", "AliasName", added.Report.AliasConflicts)
+	c.Response.Bool("Returned", added.Returned)
 	return nil
 }
 

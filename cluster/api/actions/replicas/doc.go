@@ -15,5 +15,6 @@ func Actions() []actions.Action {
 		updatePrimaryRegionAction,
 		describeKeyReplicasAction,
 		listReplicatedKeysAction,
+		listRemainingCopiesAction,
 	}
 }

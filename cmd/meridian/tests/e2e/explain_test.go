@@ -38,7 +38,7 @@ var explained = []struct{ line, actions string }{
 	{"key retire alias/a --version 1 --census JSON", "DescribeKey ListKeyVersions ListAliasesByKeyId DescribeKeyUse ScheduleKeyDeletion"},
 	{"key disable alias/a --everywhere", "DescribeKey ListAliasesByKeyId DescribeKeyUse DisableKey"},
 	{"key replica add alias/a --to other", "DescribeKey ReplicateKey"},
-	{"key replica add --all --to other", "ListReplicatedKeys ReplicateKey"},
+	{"key replica add --all --to other", "ListReplicatedKeys ReplicateKey ListRemainingCopies"},
 	{"key replica remove alias/a other", "DescribeKey RemoveKeyReplica"},
 	{"key replica list", "ListReplicatedKeys"},
 	{"key replica list alias/a", "DescribeKeyReplicas"},

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,12 +32,13 @@ type addedReplica struct {
 	TakenOver      bool     `json:"taken_over,omitempty"`      // the region had a copy that did not follow this one
 	cli.ResponseInfo
 
-	before cli.Key // in the primary region
+	before  cli.Key // in the primary region
+	hadCopy bool    // the region had the key before, as far as the command knows
 }
 
 type replicaAddFlags struct {
-	to                                 string
-	all, keepAliases, takeOver, dryRun bool
+	to                                                  string
+	all, keepAliases, keepDifferences, takeOver, dryRun bool
 }
 
 func newReplicaAddCommand(v *cli.APICommand) *cobra.Command {
@@ -53,7 +55,11 @@ key with a key policy starts disabled in the new region, as does a disabled key.
 
 To bring back a region that was lost, pass --all --take-over. --all selects every
 key that has ever been replicated, to any region, and whose primary region this
-is. --take-over needs an access key for the other region.`,
+is. --take-over needs an access key for the other region.
+
+A key that was disabled or scheduled for deletion meanwhile gets that state in the
+returning region too. The command fails, and names the key, if that region still
+serves a key that was deleted here, or has another key policy for it.`,
 		Example: `  meridian key replica add alias/payments --to cn-local-2
   meridian key replica add --all --to cn-local-1 --take-over --region cn-local-2 --dry-run`,
 		Args:              keyOrAll(&f.all),
@@ -70,6 +76,8 @@ is. --take-over needs an access key for the other region.`,
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
 		"continue if an alias of the key names another key in that region, and leave that alias as it is")
 	fl.BoolVar(&f.takeOver, "take-over", false, "if that region already has the key, make its copy follow this region")
+	fl.BoolVar(&f.keepDifferences, "keep-differences", false,
+		"succeed even if that region has other key policies or tags, or serves keys that are deleted here")
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("to", v.Complete(otherRegions)) // fails only for an unknown flag
 	return c
@@ -83,19 +91,37 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 	if err != nil {
 		return err
 	}
-	if len(keys) == 0 {
+	if len(keys) > 0 && f.to == keys[0].Region {
+		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
+	}
+	check := newCopyCheck(ctx, s, others, f.to)
+	added, err := forEachKey(ctx, s, keys, func(k cli.Key) (*addedReplica, error) {
+		result, err := f.add(ctx, s, others, k)
+		if err == nil && result != nil {
+			err = f.checkPermissions(ctx, check, result)
+		}
+		return result, err
+	})
+	if f.all && !f.keepDifferences && ctx.Err() == nil {
+		err = joinFailures(s, err, check.deletedKeys(ctx))
+	}
+	if err == nil && len(keys) == 0 {
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region is not the primary region of any replicated "+
 			"key: name a KEY, or see meridian key replica list"))
 	}
-	if f.to == keys[0].Region {
-		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
-	}
-	added, err := forEachKey(ctx, s, keys, func(k cli.Key) (*addedReplica, error) { return f.add(ctx, s, others, k) })
 	view := addedReplicas{f.to, added, f.dryRun}
 	return printEach(s, view, len(added), err, func(w io.Writer) { view.write(w, s.Quiet) })
 }
 
-// add replicates one key.
+// joinFailures returns the first of two errors that is not nil, and prints the second if it is not returned.
+func joinFailures(s *cli.Session, first, second error) error {
+	if first != nil && second != nil {
+		fmt.Fprintf(s.Err, "meridian: %s\n", cliout.Printable(second.Error()))
+	}
+	return cmp.Or(first, second)
+}
+
+// add replicates one key. It returns nil for a key that --all skips.
 func (f *replicaAddFlags) add(
 	ctx context.Context, s *cli.Session, others *regionSessions, k cli.Key,
 ) (*addedReplica, error) {
@@ -104,10 +130,11 @@ func (f *replicaAddFlags) add(
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}
 	if f.takeOver {
-		var err error
-		result.TakenOver, err = f.takeOverCopy(ctx, others, k)
-		if err != nil {
+		if err := f.takeOverCopy(ctx, others, result); err != nil {
 			return nil, err
+		}
+		if f.all && !result.hadCopy && (k.State == "PendingDeletion" || k.State == "PendingImport") {
+			return nil, nil // there is nothing to send, and nothing to revoke
 		}
 		if result.TakenOver && f.dryRun && !s.Explain { // until the copy follows this region, it rejects a dry run
 			return result, nil
@@ -117,6 +144,7 @@ func (f *replicaAddFlags) add(
 		KeyState       string
 		Versions       int
 		AliasConflicts struct{ AliasName []string }
+		Returned       bool
 	}
 	resp, err := s.CallMeridian(ctx, protocol.ActionReplicateKey, map[string]string{
 		"KeyId":              k.ID,
@@ -129,43 +157,72 @@ func (f *replicaAddFlags) add(
 		return nil, clierr.Wrap(err, "the copy in %s now follows %s, but is not a confirmed replica: ", f.to, k.Region)
 	case err != nil:
 		return nil, err
+	case result.TakenOver && k.State == "Disabled" && body.KeyState == "Enabled" && !k.MultiRegion.Has(f.to):
+		// Only a node of an earlier release gives this response.
+		return nil, fmt.Errorf("the key is Disabled in %s, but its copy in %s still serves: run meridian key disable %s "+
+			"--everywhere --region %[1]s", k.Region, f.to, k.ID)
 	}
 	result.State = body.KeyState
 	result.Versions = body.Versions
 	result.AliasConflicts = body.AliasConflicts.AliasName
+	result.hadCopy = result.hadCopy || body.Returned
 	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return result, nil
 }
 
-// takeOverCopy makes the other region's copy of a key follow this region, and reports whether that was necessary.
-func (f *replicaAddFlags) takeOverCopy(ctx context.Context, others *regionSessions, k cli.Key) (bool, error) {
-	if err := cli.RejectStates(k, "adding a replica", "PendingDeletion", "PendingImport"); err != nil {
-		return false, err
-	}
+// takeOverCopy makes the other region's copy of a key follow this region, if it has one, and notes that in result.
+func (f *replicaAddFlags) takeOverCopy(ctx context.Context, others *regionSessions, result *addedReplica) error {
+	k := result.before
 	other, err := others.get(ctx, f.to)
 	if err != nil {
-		return false, err
+		return err
 	}
 	there, err := other.Describe(ctx, k.ID)
-	if isKeyNotFound(err) || there.MultiRegion != nil && there.MultiRegion.Primary == k.Region {
-		return false, nil
+	if isKeyNotFound(err) {
+		return nil
 	}
-	if err == nil {
+	result.hadCopy = true
+	result.TakenOver = there.MultiRegion == nil || there.MultiRegion.Primary != k.Region
+	if err == nil && result.TakenOver {
 		err = others.follow(ctx, f.to, k, f.dryRun)
 	}
 	if err != nil {
-		return false, clierr.Wrap(err, "region %s: ", f.to)
+		return clierr.Wrap(err, "region %s: ", f.to)
 	}
-	return true, nil
+	return nil
+}
+
+// checkPermissions returns an error if a copy that the other region already had may allow more than the key does here.
+// Without --take-over, the caller need not have access to that region, so a comparison that fails is only a warning.
+func (f *replicaAddFlags) checkPermissions(ctx context.Context, check *copyCheck, r *addedReplica) error {
+	if !r.hadCopy || f.keepDifferences || r.before.State == "PendingDeletion" || check.home.Explain {
+		return nil
+	}
+	difference, err := check.comparePermissions(ctx, r.before)
+	switch {
+	case err != nil && f.takeOver:
+		return clierr.Wrap(err, "its key policy and tags could not be compared with those in %s; to do without, pass "+
+			"--keep-differences: ", f.to)
+	case err != nil:
+		check.home.WarnAlways("key %s keeps its earlier key policy and tags in %s, which could not be compared: %v",
+			r.Key, f.to, err)
+	case difference != "":
+		return fmt.Errorf("%s; then check again with --take-over, or pass --keep-differences", difference)
+	}
+	return nil
 }
 
 func (view addedReplicas) write(w io.Writer, quiet bool) {
 	isNew := false
+	hasReturned := false
 	for _, r := range view.Keys {
 		isNew = isNew || !r.before.MultiRegion.Has(view.To)
+		hasReturned = hasReturned || r.hadCopy
 		switch {
 		case quiet:
 			fmt.Fprintln(w, r.Key)
+		case view.DryRun && r.TakenOver && r.before.State != "Enabled":
+			fmt.Fprintf(w, "would take over the copy of key %s in %s; the key is %s\n", r.Key, view.To, r.before.State)
 		case view.DryRun && r.TakenOver:
 			fmt.Fprintf(w, "would take over the copy of key %s in %s\n", r.Key, view.To)
 		case view.DryRun:
@@ -178,12 +235,16 @@ func (view addedReplicas) write(w io.Writer, quiet bool) {
 	case quiet:
 	case view.DryRun:
 		fmt.Fprintln(w, "nothing was done")
+	case hasReturned:
+		fmt.Fprintf(w, "! %s still has its earlier users and permissions. To send it the changes: meridian user export "+
+			"--to %[1]s\n", view.To)
 	case isNew:
 		fmt.Fprintf(w, "applications need a user in %s too; to copy one: meridian user export USER --to %s\n",
 			view.To, view.To)
 	}
 }
 
+// write prints the result for one key. It advises enabling the replica only if nobody has revoked it.
 func (r *addedReplica) write(w io.Writer, region string) {
 	versions := cliout.FormatCount(uint64(r.Versions), "version", "versions")
 	fmt.Fprintf(w, "key %s is replicated to %s: %s, %s\n", r.Key, region, r.State, versions)
@@ -191,22 +252,16 @@ func (r *addedReplica) write(w io.Writer, region string) {
 		fmt.Fprintf(w, "! In %s, these aliases still name other keys: %s\n",
 			region, cliout.Printable(strings.Join(r.AliasConflicts, ", ")))
 	}
-	enable := fmt.Sprintf("meridian key enable %s --here --region %s", r.Key, region)
 	switch {
-	case r.State == "PendingDeletion":
-		fmt.Fprintf(w, "! The replica does not decrypt. To cancel its deletion: "+
-			"meridian key undelete %s --here --region %s\n",
-			r.Key, region)
-	case r.State != "Disabled":
-	case isBlockedByOrder(r.before.MultiRegion):
-		fmt.Fprintln(w, "! The key is disabled everywhere. To enable it:",
-			liftOrderCommand(r.Key, r.before.MultiRegion))
-	case r.before.State == "Disabled", r.before.MultiRegion.Has(region), r.TakenOver:
-		fmt.Fprintln(w, "! The replica is disabled. To enable it:", enable)
+	case r.State == "Enabled":
+	case r.before.State != "Enabled":
+		fmt.Fprintf(w, "  the key is %s in %s, and does not serve in %s either\n", r.before.State, r.before.Region, region)
+	case r.hadCopy, r.before.MultiRegion.Has(region):
+		fmt.Fprintf(w, "! The replica does not decrypt: it was taken out of use in %s itself.\n", region)
 	default:
 		fmt.Fprintln(w, "! The replica starts disabled. That happens if the key has a key policy, "+
 			"because user ids are regional.")
 		fmt.Fprintf(w, "  to review the policy: meridian key policy get %s --region %s\n", r.Key, region)
-		fmt.Fprintln(w, "  to enable the replica:", enable)
+		fmt.Fprintf(w, "  to enable the replica: meridian key enable %s --here --region %s\n", r.Key, region)
 	}
 }

@@ -1,0 +1,213 @@
+package replicate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/replica"
+	"meridian/store/storepb"
+)
+
+// AddRequest asks for a replica of a key in a region.
+type AddRequest struct {
+	Key    crypto.KeyID
+	Region string
+	// KeepConflicts adds the replica even if some of the key's aliases name other keys in that region. They stay so.
+	KeepConflicts bool
+	DryRun        bool
+}
+
+// Added is the result of adding a replica.
+type Added struct {
+	Report   *storepb.KeyReport
+	Returned bool // the region was not listed, but had a copy from an earlier time
+}
+
+// StateError means that a key gets no new copy, because it is pending deletion or lacks its imported material.
+type StateError struct{ Key *store.Key }
+
+func (e *StateError) Error() string {
+	return fmt.Sprintf("key %s is pending deletion or has no material", e.Key.ID)
+}
+
+// Add adds a replica, and returns that region's report once it holds every version and all other replicas know of it.
+// If the region returns with a copy of a key that is out of use here, Add revokes that copy or fails. It first asks the
+// region whether it would take the key, so a *RejectedError or a *StateError means that nothing has changed. It is
+// idempotent.
+func (s *Service) Add(ctx context.Context, r AddRequest, propose ProposeFunc) (Added, error) {
+	k, err := s.primarySnapshot(ctx, r.Key)
+	if err != nil {
+		return Added{}, err
+	}
+	hasCopy, err := s.findCopy(ctx, k, r.Region)
+	if err != nil {
+		return Added{}, err
+	}
+	added := Added{Returned: hasCopy && !slices.Contains(k.Replication.GetRegions(), r.Region)}
+	preview, err := s.previewAdd(ctx, k, r)
+	if err != nil {
+		return Added{}, err
+	}
+	added.Report = preview.Report
+	revokeCopy, err := s.planRevocation(ctx, k, preview, added.Returned)
+	if err != nil || r.DryRun {
+		return added, err
+	}
+	body := &storepb.AddReplica{KeyId: r.Key[:], Region: r.Region, RevokeCopy: revokeCopy}
+	command := &storepb.Command{Body: &storepb.Command_AddReplica{AddReplica: body}}
+	if _, err := s.propose(ctx, propose, command); err != nil {
+		return Added{}, err
+	}
+	added.Report, err = s.confirmAdd(ctx, r)
+	return added, err
+}
+
+// findCopy checks that this region can send a key to the peer, and reports whether the peer already has a copy.
+func (s *Service) findCopy(ctx context.Context, k *snapshot, peer string) (bool, error) {
+	switch {
+	case k.Replication == nil && s.needsExistingCopy(k):
+		return false, &StateError{k.Key}
+	case peer == s.cfg.RegionID:
+		return false, reject("%s is the key's primary region: name another region", peer)
+	case !s.cfg.ExportKeys():
+		return false, s.errExportOff()
+	}
+	secret, _, err := s.Secret(ctx, peer) // ask would blame the other region for a fault of this node
+	secret.Wipe()
+	if err != nil {
+		return false, err
+	}
+	o := s.ask(ctx, []string{peer}, k.asQuery(), modeCompare)[0]
+	switch {
+	case o.Err != nil:
+		return false, reject("%s", o.reason())
+	case s.needsExistingCopy(k) && !o.hasKey():
+		return false, &StateError{k.Key}
+	case o.Report.Rejection == storepb.Rejection_KEY_DELETED:
+		return false, o.errCannotBeAdded()
+	case k.Replication == nil && o.Report.Revision > 0:
+		// The new list of regions would drop the key's other replicas without a removal.
+		return false, reject("%s already has the key, but %s was restored from before it was replicated: run meridian "+
+			"key promote in %s", peer, s.cfg.RegionID, peer)
+	}
+	return o.hasKey(), nil
+}
+
+// previewAdd returns the outcome that a region would have as a replica, or the reason why it cannot be one.
+func (s *Service) previewAdd(ctx context.Context, k *snapshot, r AddRequest) (*Outcome, error) {
+	added := &storepb.KeyRecord{Replication: proto.CloneOf(k.Replication)}
+	rejection := replica.Add(added, r.Region, replica.Env{Region: s.cfg.RegionID})
+	if rejection != storepb.Rejection_NOT_REJECTED {
+		return nil, reject("%s", Explain(rejection, s.cfg.RegionID, ""))
+	}
+	k.share.Regions = added.Replication.Regions
+	k.share.Revision = max(k.share.Revision+1, s.cfg.Now().UnixMilli())
+	o := s.ask(ctx, []string{r.Region}, k, modeDryRun)[0]
+	switch problem, text := o.Problem(); {
+	case problem == protocol.ReplicaOtherPrimary:
+		return nil, reject("%s has the key, but does not follow %s: pass --take-over to change that",
+			r.Region, s.cfg.RegionID)
+	case o.Err != nil:
+		return nil, reject("%s", text)
+	case o.Report.Rejection != storepb.Rejection_NOT_REJECTED:
+		return nil, reject("%s", Explain(o.Report.Rejection, r.Region, o.Report.PrimaryRegion))
+	case len(o.Report.AliasConflicts) > 0 && !r.KeepConflicts:
+		return nil, reject("%s, or pass --keep-aliases", o.describeAliasConflicts())
+	}
+	return &o, nil
+}
+
+// needsExistingCopy reports whether the key's state allows only a region that already has a copy to be added.
+func (s *Service) needsExistingCopy(k *snapshot) bool {
+	state := k.StateAt(s.cfg.Now())
+	return state == store.PendingDeletion || state == store.PendingImport
+}
+
+// errCannotBeAdded explains what is left to do about a region that has deleted its copy.
+func (o *Outcome) errCannotBeAdded() error {
+	const alternative = "to use %[1]s again, create a new key, replicate it, and reencrypt the ciphertexts"
+	if o.Report.Final {
+		return reject("the key was destroyed in %[1]s, which can never hold it again: "+alternative, o.Region)
+	}
+	return reject("the key was deleted in %[1]s: while meridian key deleted lists it there, root can restore it with "+
+		"meridian key undelete %[2]s --here --region %[1]s; otherwise, "+alternative, o.Region, o.key.ID)
+}
+
+// planRevocation reports whether adding a region must revoke its copy, given the outcome of the dry run. It returns an
+// error if that copy would serve a key that is out of use here, and no order can prevent it.
+func (s *Service) planRevocation(ctx context.Context, k *snapshot, o *Outcome, returned bool) (bool, error) {
+	state := k.StateAt(s.cfg.Now())
+	// If the region has not been away from the key, a regional state is meant for this region alone.
+	isMeantForCopy := returned || replica.IsBlocked(k.Replication)
+	mustRevoke := state != store.Enabled && isMeantForCopy && o.Report.State == storepb.KeyState_ENABLED
+	if !mustRevoke && !s.needsExistingCopy(k) {
+		return false, nil
+	}
+	var level uint32
+	err := s.cfg.Region.Read(ctx, func(v *store.View) error {
+		region, _ := v.Region()
+		level = region.FeatureLevel
+		return nil
+	})
+	canRevoke := replica.CanRevokeCopy(k.Replication, storepb.KeyState(state), s.cfg.RegionID)
+	switch {
+	case err != nil:
+		return false, err
+	case mustRevoke && (!canRevoke || level < store.RejoinLevel):
+		return false, reject("%s: first run %s", o.describeUnrevokedCopy(state), o.revokeCommand(state))
+	case level < store.RejoinLevel:
+		return false, reject("the key is %s, and does not serve in %s either; to add that region, first run meridian "+
+			"cluster upgrade in %s", state, o.Region, s.cfg.RegionID)
+	}
+	return true, nil
+}
+
+func (o *Outcome) describeUnrevokedCopy(state store.KeyState) string {
+	return fmt.Sprintf("the key is %s in %s, but its copy in %s still serves", state, o.self, o.Region)
+}
+
+// revokeCommand returns the command that gives the copy in the outcome's region a state.
+func (o *Outcome) revokeCommand(state store.KeyState) string {
+	format := "meridian key disable %s --here --region %s"
+	switch state {
+	case store.PendingDeletion:
+		format = "meridian key delete %s --here --region %s"
+	case store.PendingImport:
+		format = "meridian key delete-material %s --region %s"
+	}
+	return fmt.Sprintf(format, o.key.ID, o.Region)
+}
+
+// confirmAdd delivers a key to all its regions after one has been added, and returns the report of that region.
+func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyReport, error) {
+	k, err := s.snapshotOf(ctx, r.Key)
+	if err != nil {
+		return nil, &IncompleteError{r.Region + " is listed, but the key could not be sent: " + oneLine(err)}
+	}
+	outcomes := s.ask(ctx, s.others(k), k, modeConfirm)
+	i := slices.IndexFunc(outcomes, func(o Outcome) bool { return o.Region == r.Region })
+	if i < 0 {
+		return nil, &IncompleteError{r.Region + " was removed again by another request"}
+	}
+	isAcknowledged := func(o *Outcome) bool {
+		return o.knowsRevision() && (o.Region != r.Region || o.holdsAllVersions())
+	}
+	if reason := firstReason(outcomes, isAcknowledged); reason != "" {
+		return nil, &IncompleteError{r.Region + " is listed, but the replica is not confirmed yet: " + reason}
+	}
+	added := outcomes[i]
+	switch {
+	case replica.IsBlocked(k.Replication) && added.Report.State == storepb.KeyState_ENABLED:
+		return nil, &IncompleteError{added.describeUnrevokedCopy(k.State) + ", because it obeys a later order"}
+	case added.Report.Versions == 0 && k.State == store.Enabled:
+		return nil, &IncompleteError{r.Region + " is listed, but lacks the key's imported material: import it again in " +
+			"that region"}
+	}
+	return added.Report, nil
+}

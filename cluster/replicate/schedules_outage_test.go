@@ -1,0 +1,320 @@
+package replicate
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/protocol"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// revocations are the ways in which a region without replicas takes a key out of use, with the resulting state.
+var revocations = []struct {
+	name   string
+	revoke func(*region, *trackedKey) error
+	want   store.KeyState
+}{
+	{"disable", disableHere, store.Disabled},
+	{"delete", deleteHere, store.PendingDeletion},
+	{"disable everywhere", orderOf(disable), store.Disabled},
+	{"delete everywhere", orderOf(destroy), store.PendingDeletion},
+}
+
+func disableHere(r *region, k *trackedKey) error { return r.apply(&storepb.DisableKey{KeyId: k.id[:]}) }
+
+func deleteHere(r *region, k *trackedKey) error {
+	return r.apply(&storepb.ScheduleKeyDeletion{KeyId: k.id[:], Days: 30})
+}
+
+func orderOf(order *storepb.GiveOrder) func(*region, *trackedKey) error {
+	return func(r *region, k *trackedKey) error {
+		_, err := r.order(k, order)
+		return err
+	}
+}
+
+func (r *region) deleteMaterial(k *trackedKey) {
+	r.w.locked(func() { k.forget(r.name) })
+	r.mustApply(&storepb.DeleteKeyMaterial{KeyId: k.id[:]})
+}
+
+// loseA replicates the key, cuts its primary region off, and promotes b without it.
+func (s *scene) loseA(replicas ...*region) {
+	s.t.Helper()
+	s.replicate(replicas...)
+	s.cut(s.a)
+	s.ok(s.b.promote(s.k, "a"))
+}
+
+// skipDays moves all clocks forward.
+func (w *world) skipDays(days time.Duration) { w.skipped.Add(int64(days * 24 * time.Hour)) }
+
+// deleteAndWait deletes the key in one region, and lets its waiting period pass.
+func (s *scene) deleteAndWait(r *region) {
+	s.t.Helper()
+	s.ok(deleteHere(r, s.k))
+	s.skipDays(31)
+	s.require(r.destroyDue(s.k), "%s keeps the key after its waiting period", r.name)
+}
+
+// purge destroys a key that has been deleted in a region.
+func (s *scene) purge(r *region) {
+	s.skipDays(4)
+	r.mustApply(&storepb.PurgeKeys{KeyIds: [][]byte{s.k.id[:]}})
+}
+
+func TestRevocationDuringOutageReachesReturningRegion(t *testing.T) {
+	for _, revocation := range revocations {
+		t.Run(revocation.name, func(t *testing.T) {
+			schedule(t, allKinds, func(s *scene) {
+				s.loseA(s.b)
+				s.ok(revocation.revoke(s.b, s.k))
+				s.reconnect()
+				s.a.elect()
+				time.Sleep(time.Second)
+				s.requireProblem(s.a, "b", protocol.ReplicaOtherPrimary, "to revoke it, run meridian key replica add")
+				s.ok(s.b.takeOver(s.k, s.a))
+				s.requireState(s.a, revocation.want)
+				s.ok(s.a.promote(s.k))
+				s.converge(s.a)
+				s.requireState(s.a, revocation.want)
+				s.requireState(s.b, revocation.want)
+			})
+		})
+	}
+}
+
+func TestRevocationReachesRemovedReplicaThatReturns(t *testing.T) {
+	for _, revocation := range revocations {
+		t.Run(revocation.name, func(t *testing.T) {
+			schedule(t, []keyKind{symmetric}, func(s *scene) {
+				s.replicate(s.b)
+				s.cut(s.b)
+				s.ok(s.a.remove(s.k, s.b))
+				s.ok(revocation.revoke(s.a, s.k))
+				s.reconnect()
+				s.ok(s.a.add(s.k, s.b))
+				s.requireState(s.b, revocation.want)
+			})
+		})
+	}
+}
+
+func TestReturningRegionKeepsWaitingPeriodAndCanUndelete(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.loseA(s.b)
+		s.ok(deleteHere(s.b, s.k))
+		s.skipDays(10)
+		s.reconnect()
+		s.ok(s.b.takeOver(s.k, s.a))
+		later := s.a.key(s.k).DeleteAt.Sub(s.b.key(s.k).DeleteAt)
+		s.require(later >= 0 && later < 24*time.Hour, "a deletes the key %v later than b, want less than a day", later)
+		s.mustOrder(s.b, undelete, "a done")
+		s.requireState(s.a, store.Enabled)
+		s.requireState(s.b, store.Enabled)
+	})
+}
+
+func TestLaterOrderOfReturningRegionLiftsNoRevocation(t *testing.T) {
+	for _, revocation := range revocations {
+		t.Run(revocation.name, func(t *testing.T) {
+			schedule(t, []keyKind{symmetric}, func(s *scene) {
+				s.loseA(s.b)
+				s.ok(revocation.revoke(s.b, s.k))
+				time.Sleep(time.Second)
+				s.mustOrder(s.a, enable, "b unknown")
+				s.reconnect()
+				s.rejected(s.a.promote(s.k), "has taken the key out of use")
+				s.ok(s.b.takeOver(s.k, s.a))
+				s.requireState(s.a, revocation.want)
+			})
+		})
+	}
+}
+
+func TestOrderOfReturningRegionIsAheadOfTheClock(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.skews["a"] = time.Minute
+		s := &scene{world: w, a: w.addRegion("a"), b: w.addRegion("b")}
+		s.k = s.b.createKey(symmetric)
+		s.ok(s.b.add(s.k, s.a))
+		s.cut(s.a)
+		s.ok(s.b.remove(s.k, s.a))
+		s.ok(s.a.promote(s.k, "b"))
+		s.mustOrder(s.a, enable, "")
+		s.ok(disableHere(s.b, s.k))
+		s.reconnect()
+		s.incomplete(s.b.takeOver(s.k, s.a), "its copy in a still serves")
+		time.Sleep(time.Minute)
+		s.ok(s.b.takeOver(s.k, s.a))
+		s.requireState(s.a, store.Disabled)
+	})
+}
+
+// An order would disable c too, which the operator has left in use.
+func TestReturnFailsIfKeyIsDisabledInOneOfSeveralRegions(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.loseA(s.b, s.c)
+		s.ok(disableHere(s.b, s.k))
+		s.reconnect()
+		s.rejected(s.b.takeOver(s.k, s.a), "meridian key disable "+s.k.id.String()+" --here --region a")
+		s.ok(disableHere(s.a, s.k))
+		s.ok(s.b.takeOver(s.k, s.a))
+		s.requireState(s.c, store.Enabled)
+	})
+}
+
+func TestRepeatedAddKeepsRegionalDisableRegional(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b)
+		s.ok(disableHere(s.a, s.k))
+		s.ok(s.a.add(s.k, s.b))
+		s.requireState(s.b, store.Enabled)
+	})
+}
+
+func TestReturnFailsIfImportedMaterialWasDeleted(t *testing.T) {
+	schedule(t, []keyKind{imported}, func(s *scene) {
+		s.loseA(s.b)
+		s.b.deleteMaterial(s.k)
+		s.reconnect()
+		s.rejected(s.b.takeOver(s.k, s.a), "meridian key delete-material "+s.k.id.String()+" --region a")
+		s.a.deleteMaterial(s.k)
+		s.ok(s.b.takeOver(s.k, s.a))
+		s.converge(s.b)
+	})
+}
+
+func TestReturnFailsBelowFeatureLevelUntilCopyIsRevoked(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.level = store.RejoinLevel - 1
+		s := &scene{world: w, a: w.addRegion("a"), b: w.addRegion("b")}
+		s.k = s.a.createKey(symmetric)
+		s.loseA(s.b)
+		s.ok(deleteHere(s.b, s.k))
+		s.reconnect()
+		s.rejected(s.b.takeOver(s.k, s.a), "meridian key delete "+s.k.id.String()+" --here --region a")
+		s.ok(deleteHere(s.a, s.k))
+		s.rejected(s.b.takeOver(s.k, s.a), "meridian cluster upgrade in b")
+		s.b.mustApply(&storepb.RaiseFeatureLevel{Level: store.RejoinLevel})
+		s.ok(s.b.takeOver(s.k, s.a))
+	})
+}
+
+func TestKeyThatIsPendingDeletionGetsNoNewCopy(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.loseA(s.b)
+		s.ok(deleteHere(s.b, s.k))
+		err := s.b.add(s.k, s.c)
+		s.require(errors.As(err, new(*StateError)), "got the error %v, want a StateError", err)
+		s.require(s.c.key(s.k) == nil, "c has a copy of the key, want none")
+	})
+}
+
+// requireRemainingCopies checks the states of the copies that a region has of the keys that b has deleted.
+func (s *scene) requireRemainingCopies(r *region, want ...store.KeyState) {
+	s.t.Helper()
+	copies, next, err := s.b.RemainingCopies(s.ctx, r.name, crypto.KeyID{})
+	s.ok(err)
+	s.require(len(copies) == len(want) && next == nil, "%s has the copies %v, want %v", r.name, copies, want)
+	for i, c := range copies {
+		s.require(c.Key == s.k.id && store.KeyState(c.Report.State) == want[i], "%s has the copy %v, want %s in state %s",
+			r.name, c, s.k.id, want[i])
+	}
+}
+
+func TestKeyIsDestroyedDuringOutage(t *testing.T) {
+	schedule(t, allKinds, func(s *scene) {
+		s.loseA(s.b)
+		s.deleteAndWait(s.b)
+		_, _, err := s.b.RemainingCopies(s.ctx, "a", crypto.KeyID{})
+		s.rejected(err, "cannot reach a")
+		s.reconnect()
+		s.requireRemainingCopies(s.a, store.Enabled)
+		s.purge(s.b)
+		s.requireRemainingCopies(s.a, store.Enabled)
+		s.requireRemainingCopies(s.c)
+		time.Sleep(retryTime)
+		s.requireProblem(s.a, "b", protocol.ReplicaRefused,
+			"destroyed in b, but not in a: run meridian key delete "+s.k.id.String()+" --everywhere --region a")
+		s.mustOrder(s.a, destroy, "b done")
+		s.requireRemainingCopies(s.a, store.PendingDeletion)
+		time.Sleep(retryTime)
+		s.require(len(s.a.status().Problems) == 0, "a reports %+v, want no problem", s.a.status())
+		s.skipDays(8)
+		s.require(s.a.destroyDue(s.k), "a keeps the key after its waiting period")
+	})
+}
+
+func TestRemainingCopiesAreListedInPages(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		b := w.addRegion("b")
+		w.addRegion("a")
+		var list []store.KeyRevocation
+		for i := range MaxDeletedKeysPerPage + 1 {
+			list = append(list, store.KeyRevocation{Key: crypto.KeyID{1, byte(i >> 8), byte(i)}, State: store.Destroyed})
+		}
+		b.stop()
+		b = b.restore(b.backup(), list)
+		b.linkAll()
+		_, next, err := b.RemainingCopies(w.ctx, "a", crypto.KeyID{})
+		w.ok(err)
+		last := list[MaxDeletedKeysPerPage].Key
+		w.require(next != nil && *next == last, "the second page starts at %v, want %s", next, last)
+		_, next, err = b.RemainingCopies(w.ctx, "a", list[1].Key)
+		w.ok(err)
+		w.require(next == nil, "exactly one page of keys is followed by a page at %v, want none", next)
+	})
+}
+
+func TestRegionThatHasDeletedItsCopyIsAddedAgain(t *testing.T) {
+	schedule(t, []keyKind{symmetric}, func(s *scene) {
+		s.replicate(s.b)
+		s.ok(s.a.remove(s.k, s.b))
+		s.deleteAndWait(s.b)
+		s.requireRemainingCopies(s.a) // only the copy in b was meant
+		s.rejected(s.a.add(s.k, s.b), "meridian key undelete "+s.k.id.String()+" --here --region b")
+		s.b.mustApply(&storepb.UndeleteKey{KeyId: s.k.id[:]})
+		s.ok(s.a.add(s.k, s.b))
+
+		s.ok(s.a.remove(s.k, s.b))
+		s.deleteAndWait(s.b)
+		s.purge(s.b)
+		s.rejected(s.a.add(s.k, s.b), "destroyed in b, which can never hold it again")
+	})
+}
+
+func TestAbandonedVersionIsNoRotation(t *testing.T) {
+	abandon := map[string]func(*scene) (*region, error){
+		"removal":   func(s *scene) (*region, error) { return s.a, s.a.remove(s.k, s.c) },
+		"promotion": func(s *scene) (*region, error) { return s.b, s.b.promote(s.k, "c") },
+	}
+	for name, abandon := range abandon {
+		t.Run(name, func(t *testing.T) {
+			schedule(t, rotatingKinds, func(s *scene) {
+				s.replicate(s.b, s.c)
+				if s.k.kind == symmetric {
+					interval := 90 * 24 * time.Hour
+					s.a.mustApply(&storepb.UpdateRotationPolicy{KeyId: s.k.id[:], IntervalMs: interval.Milliseconds()})
+				}
+				s.mustRotate(s.a)
+				want := s.a.key(s.k)
+				s.skipDays(10)
+				s.cut(s.c)
+				s.stuckRotation(s.a, "cannot reach c")
+				primary, err := abandon(s)
+				s.ok(err)
+				s.converge(primary)
+				for _, r := range []*region{s.a, s.b} {
+					got := r.key(s.k)
+					s.require(got.LastRotation.Equal(want.LastRotation) && got.NextRotation.Equal(want.NextRotation),
+						"%s has the last and next rotation at %v and %v, want %v and %v",
+						r.name, got.LastRotation, got.NextRotation, want.LastRotation, want.NextRotation)
+				}
+			})
+		})
+	}
+}
