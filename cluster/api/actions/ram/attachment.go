@@ -75,7 +75,8 @@ func detachPolicy(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	set.Withdraws = true
 	// Remember the detachment, so that an import from another region does not attach the policy again.
 	if u.Transferred() && actions.HasFeatureLevel(v, store.PolicyLevel) {
-		u.Detached = append(u.Detached, &storepb.Attachment{Name: a.Name, System: a.System})
+		detached := &storepb.Attachment{Name: a.Name, System: a.System, AttachedMs: c.Arrived.UnixMilli()}
+		u.Detached = append(u.Detached, detached)
 		u.Detached = u.Detached[max(0, len(u.Detached)-MaxDetachedPolicies):]
 	}
 	return nil

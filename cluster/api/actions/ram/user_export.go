@@ -62,13 +62,14 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 		WithAccessKeys: actions.IsTrue(c.Param(actions.ParamWithAccessKeys)),
 	}
 	defer wipeBundle(p)
-	// The history of transfers is specific to this region, and an older build would reject it.
+	// The history of transfers is specific to this region, and an older build would reject it. Only a region that the
+	// user came from needs the detachments, because its own attachments are not marked as imported.
+	to := c.Param(actions.ParamTo)
 	p.User.Transfers = nil
-	p.User.Detached = nil
-	if actions.HasFeatureLevel(v, store.PolicyLevel) {
-		set.User.TransferWith(c.Param(actions.ParamTo))
+	if !actions.HasFeatureLevel(v, store.PolicyLevel) || set.User.TransferWith(to).ImportedRevision == 0 {
+		p.User.Detached = nil
 	}
-	if err := cmp.Or(exportAccessKeys(c, p, set.User), exportPolicies(v, p)); err != nil {
+	if err := cmp.Or(exportAccessKeys(c, p, set.User), exportPolicies(v, p, to)); err != nil {
 		return err
 	}
 	plaintext, err := proto.Marshal(p)
@@ -83,7 +84,7 @@ func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {
 	message, err := public.Seal(
 		crypto.TransferContext{
 			From:    c.Config().RegionID,
-			To:      c.Param(actions.ParamTo),
+			To:      to,
 			Version: c.TransportVersion(),
 			Purpose: crypto.CarriesUser,
 		},
@@ -146,8 +147,9 @@ func wipeBundle(p *storepb.Parcel) {
 }
 
 // exportPolicies adds the default version of each of the user's custom policies, and the aliases of the keys that they
-// name. It also calls listKeyPolicies.
-func exportPolicies(v *store.View, p *storepb.Parcel) error {
+// name. If a policy came from the destination and was edited since, it also adds the imported version, from which the
+// destination can tell whether it has edited the policy too. It also calls listKeyPolicies.
+func exportPolicies(v *store.View, p *storepb.Parcel, to string) error {
 	p.Aliases = map[string]*storepb.Aliases{}
 	for _, a := range p.User.Policies {
 		if a.System {
@@ -157,15 +159,20 @@ func exportPolicies(v *store.View, p *storepb.Parcel) error {
 		if err != nil {
 			return err
 		}
-		named.Versions = []*storepb.PolicyVersion{named.Default()}
+		imported := lastImportedVersion(named, to)
+		named.Versions = slices.DeleteFunc(named.Versions, func(version *storepb.PolicyVersion) bool {
+			return version.Number != named.DefaultVersion && version != imported
+		})
 		named.ImportedRevision = 0
 		p.Policies = append(p.Policies, named)
-		compiled, err := v.AttachedPolicy(a.Name)
-		if err == nil {
-			err = exportAliases(v, p, compiled)
-		}
-		if err != nil {
-			return err
+		for _, version := range named.Versions {
+			parsed, err := policy.Parse(a.Name, version.Document)
+			if err == nil {
+				err = exportAliases(v, p, parsed)
+			}
+			if err != nil {
+				return err
+			}
 		}
 	}
 	return listKeyPolicies(v, p)

@@ -47,6 +47,11 @@ var importUserAction = actions.Action{
 		{Path: "Changes.Change[]", Type: "string", Note: "description of a change"},
 		{Path: "LeftOut.Item[]", Type: "string", Note: "items that cannot be mapped or are left unchanged, with the reason"},
 		{
+			Path: "NotRevoked.Item[]",
+			Type: "string",
+			Note: "those items of LeftOut that the source may have revoked, and that still work in this region",
+		},
+		{
 			Path: "Findings.Finding[]",
 			Type: "string",
 			Note: "parts of the user's policies that can never match in this region, and Deny statements on individual " +
@@ -104,6 +109,7 @@ func planImport(ctx context.Context, c *actions.Call) (commands []*storepb.Comma
 		c.Response.Time("ExportDate", time.UnixMilli(imp.bundle.MadeMs))
 		c.WriteStrings("Changes", "Change", imp.changes)
 		c.WriteStrings("LeftOut", "Item", imp.leftOut)
+		c.WriteStrings("NotRevoked", "Item", imp.notRevoked)
 		c.WriteStrings("Findings", "Finding", imp.findings)
 		commands = imp.commands
 		return nil
@@ -121,6 +127,7 @@ type importPlan struct {
 	user             *storepb.User // the user after the import
 	commands         []*storepb.Command
 	changes, leftOut []string
+	notRevoked       []string // the items of leftOut that an operator must settle
 	findings         []string // the linter's findings in the rewritten policies, and the Denies that are lifted
 }
 
@@ -133,6 +140,12 @@ func (imp *importPlan) addLeftOut(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(imp.leftOut, text) {
 		imp.leftOut = append(imp.leftOut, text)
 	}
+}
+
+// addNotRevoked reports something that the source may have revoked, and that the import cannot safely revoke here.
+func (imp *importPlan) addNotRevoked(format string, args ...any) {
+	imp.addLeftOut(format, args...)
+	imp.notRevoked = append(imp.notRevoked, fmt.Sprintf(format, args...))
 }
 
 // decryptBundle decrypts and validates the bundle in the request body. It rejects fields that this build does not know.
@@ -308,27 +321,7 @@ func errImportConflict(code, format string, args ...any) error {
 // source region. It never undoes a revocation made in this region.
 func (imp *importPlan) planAccessKeys() error {
 	for _, k := range imp.user.AccessKeys {
-		exported := imp.bundle.User.AccessKey(k.Id)
-		gone := exported == nil && imp.bundle.WithAccessKeys && k.ImportedFrom == imp.from &&
-			k.CreatedMs < imp.bundle.MadeMs
-		switch {
-		case !k.Inactive && (gone || exported.GetInactive()):
-			k.Inactive = true
-			imp.addChange("access key %s is disabled: it no longer works in %s", k.Id, imp.from)
-		case !k.Inactive && !imp.bundle.WithAccessKeys && k.ImportedFrom == imp.from:
-			imp.addLeftOut(
-				"access key %s keeps working: an export without access keys does not show whether %s still has it",
-				k.Id, imp.from,
-			)
-		case k.Inactive && exported != nil && !exported.Inactive:
-			imp.addLeftOut("access key %s stays disabled", k.Id)
-		case !k.Inactive && exported == nil && imp.bundle.WithAccessKeys && k.ImportedFrom != "" &&
-			k.ImportedFrom != imp.from:
-			imp.addLeftOut(
-				"access key %s keeps working: %s does not have it, but it came from %s", k.Id, imp.from,
-				k.ImportedFrom,
-			)
-		}
+		imp.planExistingAccessKey(k)
 	}
 	for _, exported := range imp.bundle.User.AccessKeys {
 		if imp.user.AccessKey(exported.Id) == nil && !exported.Expired(imp.Arrived) {
@@ -338,6 +331,33 @@ func (imp *importPlan) planAccessKeys() error {
 		}
 	}
 	return nil
+}
+
+// planExistingAccessKey disables one of the user's access keys if the source region has revoked it, and reports it if
+// the export leaves that open.
+func (imp *importPlan) planExistingAccessKey(k *storepb.AccessKey) {
+	exported := imp.bundle.User.AccessKey(k.Id)
+	cameFromSource := k.ImportedFrom == imp.from
+	wentToSource := slices.Contains(k.ExportedTo, imp.from)
+	isAbsent := exported == nil && imp.bundle.WithAccessKeys
+	isGone := isAbsent && k.CreatedMs < imp.bundle.MadeMs
+	switch {
+	case k.Inactive && exported != nil && !exported.Inactive:
+		imp.addLeftOut("access key %s stays disabled", k.Id)
+	case k.Inactive:
+	case exported.GetInactive(), isGone && cameFromSource:
+		k.Inactive = true
+		imp.addChange("access key %s is disabled: it no longer works in %s", k.Id, imp.from)
+	case isGone && wentToSource:
+		imp.addNotRevoked("access key %s keeps working, although %s has deleted it or never imported it: run meridian "+
+			"ak disable %[1]s --region %[3]s", k.Id, imp.from, imp.Config().RegionID)
+	case !imp.bundle.WithAccessKeys && (cameFromSource || wentToSource):
+		imp.addLeftOut("access key %s keeps working: an export without access keys does not show whether %s still "+
+			"has it", k.Id, imp.from)
+	case isAbsent && k.ImportedFrom != "" && !cameFromSource:
+		imp.addLeftOut("access key %s keeps working: %s does not have it, but it came from %s",
+			k.Id, imp.from, k.ImportedFrom)
+	}
 }
 
 // planAccessKey adds an exported access key that the user does not have yet, with its secret wrapped for this region.

@@ -16,15 +16,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// planPolicies attaches the exported policies to imp.user, except those that were detached in this region. It detaches
-// the policies that came from the source region and are no longer attached there; other attachments stay. It fails if a
-// policy cannot be imported, because omitting one with a Deny would widen the user's access.
+// planPolicies attaches the exported policies to imp.user, except those that were detached in this region, and follows
+// the source region's detachments. It fails if a policy cannot be imported, because omitting one with a Deny would
+// widen the user's access.
 func (imp *importPlan) planPolicies() error {
 	u := imp.user
 	for _, at := range slices.Clone(u.Policies) {
-		if at.ImportedFrom == imp.from && imp.bundle.User.Attachment(at.Name, at.System) == nil {
-			u.Policies = without(u.Policies, at)
-			imp.addChange("policy %s is detached, as in %s", at.Name, imp.from)
+		if err := imp.planDetachment(at); err != nil {
+			return err
 		}
 	}
 	for _, exported := range imp.bundle.User.Policies {
@@ -66,10 +65,60 @@ func (imp *importPlan) planPolicies() error {
 	return nil
 }
 
+// planDetachment detaches a policy that came from the source region and is no longer attached there. It also detaches
+// one that the source has detached after importing it, unless that would lift a Deny of this region, or the policy was
+// attached again here. Other attachments stay.
+func (imp *importPlan) planDetachment(at *storepb.Attachment) error {
+	source := imp.bundle.User
+	if source.Attachment(at.Name, at.System) != nil {
+		return nil
+	}
+	if at.ImportedFrom != imp.from {
+		i := slices.IndexFunc(source.Detached, at.SamePolicy)
+		if i < 0 {
+			return nil
+		}
+		allows, denies, err := imp.effectsOf(at)
+		switch detachedMs := source.Detached[i].AttachedMs; {
+		case err != nil:
+			return err
+		case detachedMs != 0 && at.AttachedMs > detachedMs:
+			imp.addLeftOut("policy %s stays attached: it was attached here after %s detached it", at.Name, imp.from)
+			return nil
+		case denies && allows:
+			imp.addNotRevoked("policy %s was detached in %s, but stays attached because it has a Deny: run meridian "+
+				"policy detach %[1]s %[3]s --region %[4]s", at.Name, imp.from, imp.user.Name, imp.Config().RegionID)
+			return nil
+		case denies:
+			imp.addLeftOut("policy %s was detached in %s, but stays attached because it only denies", at.Name, imp.from)
+			return nil
+		}
+	}
+	imp.user.Policies = without(imp.user.Policies, at)
+	imp.addChange("policy %s is detached, as in %s", at.Name, imp.from)
+	return nil
+}
+
+// effectsOf reports whether an attached policy has Allow statements, and whether it has Deny statements.
+func (imp *importPlan) effectsOf(at *storepb.Attachment) (allows, denies bool, _ error) {
+	if at.System {
+		return true, false, nil
+	}
+	p, err := imp.view.AttachedPolicy(at.Name)
+	if err != nil {
+		return false, false, err
+	}
+	for _, s := range p.Statements {
+		allows = allows || !s.Deny
+		denies = denies || s.Deny
+	}
+	return allows, denies, nil
+}
+
 // planPolicy queues the command that creates a custom policy or gives it a new default version; it writes nothing
-// itself. An identical document gets no new version. planPolicy replaces only a default version that is the newest and
-// was imported from the same region. Any other policy of that name is skipped if the user already has it attached, and
-// is a conflict otherwise. An update is also skipped if its revision is older, or is the same and would lift a Deny on
+// itself. An identical document gets no new version. planPolicy replaces a policy only if this region has not edited it
+// since the two regions last exchanged it. Any other policy of that name is skipped if the user already has it attached,
+// and is a conflict otherwise. An update is also skipped if its revision is older, or is the same and would lift a Deny on
 // a key. Users share policies, so even a user's first export can hold an outdated one.
 func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	document, mapped, err := imp.rewrite(exported)
@@ -85,8 +134,11 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	}
 	now := imp.Arrived.UnixMilli()
 	imported := p.Default().GetImportedFrom() == imp.from && p.DefaultVersion == p.LastVersion
+	editedHere, editedThere, err := imp.compareEdits(p, exported, document)
 	switch {
-	case p.Default().GetDocument() == document:
+	case err != nil:
+		return err
+	case isSameDocument(p.Default().GetDocument(), document):
 		if imported && exported.Revision > p.ImportedRevision && actions.HasFeatureLevel(imp.view, store.PolicyLevel) {
 			imp.storePolicy(p, exported)
 		}
@@ -97,9 +149,9 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	case imported && exported.Revision < p.ImportedRevision:
 		imp.addLeftOut("policy %s is unchanged: it came from a newer export", p.Name)
 		return nil
-	case imported:
+	case imported, editedThere && !editedHere:
 		lifted := imp.liftedRestrictions(p.Default().Document, document)
-		if len(lifted) > 0 && exported.Revision == p.ImportedRevision {
+		if imported && len(lifted) > 0 && exported.Revision == p.ImportedRevision {
 			imp.addLeftOut(
 				"policy %s is unchanged: it has not changed in %s, but an alias here points to a different key, so "+
 					"updating it would remove its Deny on %s",
@@ -113,6 +165,10 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 			)
 		}
 		imp.addChange("policy %s gets a new version, which affects every user it is attached to", p.Name)
+	case imp.user.Attachment(exported.Name, false) != nil && editedThere:
+		imp.addNotRevoked("policy %s is unchanged, because both regions have edited it: compare it with meridian policy "+
+			"get %[1]s --region %[2]s, and merge the changes with meridian policy put", exported.Name, imp.from)
+		return nil
 	case imp.user.Attachment(exported.Name, false) != nil:
 		imp.addLeftOut("policy %s is unchanged: it was edited in this region", exported.Name)
 		return nil
@@ -132,6 +188,51 @@ func (imp *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
 	imp.changes = append(imp.changes, mapped...)
 	imp.addChange("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
 	imp.storePolicy(p, exported)
+	return nil
+}
+
+// compareEdits reports which regions have edited a policy since they last exchanged it, in either direction. It assumes
+// an edit where it cannot tell, as when the exchanged version has been deleted. p is this region's policy and may be
+// nil. document is the exported one, rewritten for this region.
+func (imp *importPlan) compareEdits(p, exported *storepb.NamedPolicy, document string) (here, there bool, failed error) {
+	here = true
+	there = true
+	if received := lastImportedVersion(p, imp.from); received != nil {
+		there = received.Document != document && (p.ImportedRevision == 0 || exported.Revision > p.ImportedRevision)
+	}
+	sent := lastImportedVersion(exported, imp.Config().RegionID)
+	if sent == nil {
+		return here, there, nil
+	}
+	original, err := policy.Rewrite(sent.Document, func(resource string, _ bool) string {
+		m, err := imp.mapResource(resource)
+		failed = cmp.Or(failed, err)
+		return cmp.Or(m.resource, resource)
+	})
+	if err != nil {
+		return false, false, wire.NewError(protocol.CodeMalformedPolicyDocument, exported.Name+": "+err.Error())
+	}
+	here = !isSameDocument(original, p.Default().GetDocument())
+	there = there && !isSameDocument(sent.Document, exported.Default().Document)
+	return here, there, failed
+}
+
+// isSameDocument reports whether two policies differ at most in the formatting that an import changes.
+func isSameDocument(a, b string) bool {
+	// Rewrite formats a document only if a resource changes.
+	change := func(resource string, _ bool) string { return resource + " " }
+	formattedA, errA := policy.Rewrite(a, change)
+	formattedB, errB := policy.Rewrite(b, change)
+	return errA == nil && errB == nil && formattedA == formattedB
+}
+
+// lastImportedVersion returns the newest version of a policy that was imported from a region, or nil. p may be nil.
+func lastImportedVersion(p *storepb.NamedPolicy, region string) *storepb.PolicyVersion {
+	for _, version := range slices.Backward(p.GetVersions()) {
+		if version.ImportedFrom == region {
+			return version
+		}
+	}
 	return nil
 }
 

@@ -25,8 +25,9 @@ type User struct {
 	KeyMakingRate  int `json:"key_making_rate"`
 	WriteRate      int `json:"write_rate"`
 
-	ImportedFrom []string `json:"imported_from,omitempty"` // regions
-	OriginalID   string   `json:"-"`                       // the id in the region where the user was first created
+	ImportedFrom    []string `json:"imported_from,omitempty"` // regions
+	OriginalID      string   `json:"-"`                       // the id in the region where the user was first created
+	TransferRegions []string `json:"-"`                       // the regions that the user was exported to or imported from
 }
 
 // LimitsText lists the user's rate limits under the names of the flags of `user limit`, or returns "none".
@@ -52,25 +53,30 @@ func (u User) LimitsText() string {
 type UserResponse struct {
 	UserName, UserId, Status, DisplayName, Comments, CreateDate string
 	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
-	ImportedFrom, OriginalUserId                                string
+	ImportedFrom, TransferRegions, OriginalUserId               string
 }
 
 // View converts the object for display.
 func (u UserResponse) View() User {
 	return User{
-		Name:           u.UserName,
-		ID:             u.UserId,
-		Status:         u.Status,
-		DisplayName:    u.DisplayName,
-		Comments:       u.Comments,
-		Created:        u.CreateDate,
-		SymmetricRate:  u.SymmetricRate,
-		AsymmetricRate: u.AsymmetricRate,
-		KeyMakingRate:  u.KeyMakingRate,
-		WriteRate:      u.WriteRate,
-		OriginalID:     cmp.Or(u.OriginalUserId, u.UserId),
-		ImportedFrom:   strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
+		Name:            u.UserName,
+		ID:              u.UserId,
+		Status:          u.Status,
+		DisplayName:     u.DisplayName,
+		Comments:        u.Comments,
+		Created:         u.CreateDate,
+		SymmetricRate:   u.SymmetricRate,
+		AsymmetricRate:  u.AsymmetricRate,
+		KeyMakingRate:   u.KeyMakingRate,
+		WriteRate:       u.WriteRate,
+		OriginalID:      cmp.Or(u.OriginalUserId, u.UserId),
+		ImportedFrom:    splitRegions(u.ImportedFrom),
+		TransferRegions: splitRegions(u.TransferRegions),
 	}
+}
+
+func splitRegions(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }
 
 // UserPage is one page of users, in order of name.

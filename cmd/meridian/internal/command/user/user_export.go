@@ -153,7 +153,7 @@ func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]st
 	all, err := listUsers(ctx, s)
 	if err == nil && len(all) == 0 && !s.Explain {
 		err = clierr.Fail(clierr.ExitNotFound, errors.New(
-			"this region has no users; to create one: meridian user create"))
+			"this region has no users; if it has deleted users that another region still has, delete them there too"))
 	}
 	return mapSlice(all, func(u ramclient.User) string { return u.Name }), err
 }

@@ -34,7 +34,8 @@ type importResult struct {
 	Done  bool           `json:"done"` // false if nothing was changed
 
 	SHA256 string `json:"sha256"` // of the file
-	// DeletedAtSource names users that were imported earlier and that the source no longer has. They keep working here.
+	// DeletedAtSource names users that were copied from or to the source, and that it no longer has. They keep working
+	// here.
 	DeletedAtSource []string `json:"deleted_at_source,omitempty"`
 }
 
@@ -44,16 +45,19 @@ type importedUser struct {
 	Exported string   `json:"exported,omitempty"`
 	Changes  []string `json:"changes"`
 	Skipped  []string `json:"left_out"`
-	Findings []string `json:"findings,omitempty"` // from linting the user's policies
-	Conflict string   `json:"refused,omitempty"`  // why the user cannot be imported
+	// NotRevoked repeats the skipped items that the source may have revoked, and that still work here.
+	NotRevoked []string `json:"not_revoked,omitempty"`
+	Findings   []string `json:"findings,omitempty"` // from linting the user's policies
+	Conflict   string   `json:"refused,omitempty"`  // why the user cannot be imported
 }
 
 // userImport is one run of `meridian user import`.
 type userImport struct {
-	confirm  cli.ConfirmFlags
-	lint     cli.LintFlags
-	sha256   string
-	recreate bool
+	confirm         cli.ConfirmFlags
+	lint            cli.LintFlags
+	sha256          string
+	recreate        bool
+	keepDifferences bool
 
 	file   exportFile
 	digest string
@@ -73,8 +77,9 @@ region. Only root can import, and an import can be repeated.
 
 An import never restores a user, access key or policy that was deleted, disabled
 or detached in this region, and rejects an export that is older than one already
-imported. It lists users that were deleted in the source region, but does not
-delete them here.
+imported. It carries over what the source region has revoked. Where that would be
+a guess, as for a user that the source has deleted, the command imports the rest,
+names what is left to do, and exits with code 1.
 
 The file is encrypted, but not authenticated: verify it with --sha256.`,
 		Example: `  meridian user import users.json --region cn-shanghai
@@ -87,6 +92,8 @@ The file is encrypted, but not authenticated: verify it with --sha256.`,
 		"fail unless the file has this SHA-256, in `HEX`, as printed by user export")
 	c.Flags().BoolVar(&im.recreate, "recreate", false,
 		"also recreate users that were deleted in this region, with all their exported policies")
+	c.Flags().BoolVar(&im.keepDifferences, "keep-differences", false,
+		"succeed even if something that the source region may have revoked still works here")
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if err := dryRunIfUnconfirmable(s, &im.confirm); err != nil {
 			return err
@@ -188,13 +195,32 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
-	return printResult(s, done, func(w io.Writer) {
+	err = printResult(s, done, func(w io.Writer) {
 		done.write(w)
 		fmt.Fprintln(w, "imported into", done.To)
 	})
+	if err != nil || im.keepDifferences {
+		return err
+	}
+	return done.checkAllRevoked()
 }
 
-// deletedAtSource returns the local users that were imported from the export's source region and no longer existed
+// checkAllRevoked returns an error if something that the source may have revoked still works after the import.
+func (im importResult) checkAllRevoked() error {
+	users := slices.Clone(im.DeletedAtSource)
+	for _, u := range im.Users {
+		if len(u.NotRevoked) > 0 {
+			users = append(users, u.User)
+		}
+	}
+	if len(users) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the import is done, but these users keep access in %s that %s may have revoked: %s. Run the "+
+		"commands above, or pass --keep-differences", im.To, im.From, strings.Join(users, ", "))
+}
+
+// deletedAtSource returns the enabled users that were copied from or to the export's source region, and did not exist
 // there at the time of the export. For a file from an earlier release, it warns and returns none.
 func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (names []string, _ error) {
 	if s.Explain {
@@ -209,7 +235,8 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 	}
 	here, err := listUsers(ctx, s)
 	for _, u := range here {
-		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.OriginalID) {
+		wasCopied := slices.Contains(slices.Concat(u.ImportedFrom, u.TransferRegions), im.file.From)
+		if wasCopied && u.Status != statusInactive && !slices.Contains(im.file.SourceUsers, u.OriginalID) {
 			names = append(names, u.Name)
 		}
 	}
@@ -233,14 +260,14 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 				s.WarnAlways("user %s: %s", u.User, change)
 			}
 		}
-		for _, finding := range u.Findings {
+		for _, finding := range slices.Concat(u.Findings, u.NotRevoked) {
 			s.WarnAlways("user %s: %s", u.User, finding)
 		}
 		findings += len(u.Findings)
 	}
 	for _, name := range plan.DeletedAtSource {
-		s.WarnAlways("user %s was imported from %s, but did not exist there at the time of this export. Unless the "+
-			"export is older than the user, run: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
+		s.WarnAlways("user %s was copied from or to %s, but did not exist there at the time of this export. If it was "+
+			"deleted there, run: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
 	return im.lint.ApplyStrict(s, findings, nil)
 }
@@ -261,16 +288,17 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 		body := struct {
 			UserName, ExportDate string
 			Changes              struct{ Change []string }
-			LeftOut              struct{ Item []string }
+			LeftOut, NotRevoked  struct{ Item []string }
 			Findings             struct{ Finding []string }
 		}{UserName: p.User}
 		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Encrypted), &body)
 		u := importedUser{
-			User:     body.UserName,
-			Exported: body.ExportDate,
-			Changes:  append([]string{}, body.Changes.Change...),
-			Skipped:  append([]string{}, body.LeftOut.Item...),
-			Findings: body.Findings.Finding,
+			User:       body.UserName,
+			Exported:   body.ExportDate,
+			Changes:    append([]string{}, body.Changes.Change...),
+			Skipped:    append([]string{}, body.LeftOut.Item...),
+			NotRevoked: body.NotRevoked.Item,
+			Findings:   body.Findings.Finding,
 		}
 		apiErr, isAPIError := errors.AsType[*client.Error](err)
 		switch {

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"testing"
+	"time"
+)
+
+// userReturn is a user that was copied to a second region, where it is changed while its first region is lost.
+type userReturn struct {
+	out, back *userTransfer
+	home, far *harness // the user in its first and its second region
+}
+
+func newUserReturn(t *testing.T) userReturn {
+	out := newUserTransfer(t)
+	back := &userTransfer{here: out.there, there: out.here, key: out.there.pin(t, out.here)}
+	home := out.here.newUser(t, allow("kms:ListKeys kms:ListAliases", kmsARN+"*"))
+	out.carry(t, home)
+	out.there.clock.advance(time.Hour)
+	return userReturn{out: out, back: back, home: home, far: out.abroad(home)}
+}
+
+const allRevoked = `"NotRevoked":{"Item":[]}`
+
+func TestPolicyEditTravelsBack(t *testing.T) {
+	r := newUserReturn(t)
+	r.back.carry(t, r.far, noChanges, `"LeftOut":{"Item":[]}`)
+	r.far.may(t, allow("kms:ListKeys", farARN+"*"))
+	stale := r.back.export(t, r.far)
+	r.back.carry(t, r.far, "gets a new version", allRevoked)
+	r.home.fails(t, forbidden, "ListAliases", nil)
+	r.home.ok(t, "ListKeys", nil)
+
+	// The next edit at home travels out again, and neither region's earlier document comes back.
+	r.home.may(t, allow("kms:DescribeRegions", "*"))
+	r.back.carry(t, r.far, noChanges, allRevoked)
+	r.out.here.call(t, "ImportUser", stale)
+	r.home.fails(t, forbidden, "ListKeys", nil)
+	r.out.carry(t, r.home, "gets a new version", allRevoked)
+	r.far.fails(t, forbidden, "ListKeys", nil)
+}
+
+func TestPolicyEditOfKeyMappedByAliasTravelsBack(t *testing.T) {
+	r := newUserReturn(t)
+	key := r.out.here.keyCalled(t, "alias/pay")
+	r.out.there.keyCalled(t, "alias/pay")
+	r.home.may(t, allow("kms:Encrypt", kmsARN+"key/"+key))
+	r.out.carry(t, r.home)
+	r.far.may(t, allow("kms:ListKeys", "*"))
+	r.back.carry(t, r.far, "gets a new version", allRevoked)
+	r.home.fails(t, forbidden, "Encrypt", sealing(key))
+}
+
+func TestUneditedCopyDoesNotUndoEditAtHome(t *testing.T) {
+	r := newUserReturn(t)
+	r.home.may(t, allow("kms:ListKeys", "*"))
+	r.back.carry(t, r.far, noChanges, allRevoked)
+	r.home.fails(t, forbidden, "ListAliases", nil)
+}
+
+func TestPolicyEditedInBothRegionsIsReported(t *testing.T) {
+	r := newUserReturn(t)
+	r.home.may(t, allow("kms:ListAliases", "*"))
+	r.far.may(t, allow("kms:ListKeys", "*"))
+	const reported = `"NotRevoked":{"Item":["policy `
+	r.back.carry(t, r.far, noChanges, reported, "both regions have edited it")
+	r.out.carry(t, r.home, noChanges, reported)
+	r.home.may(t, allow("kms:ListKeys", "*"))
+	r.back.carry(t, r.far, noChanges, allRevoked)
+}
+
+func TestDetachmentTravelsBack(t *testing.T) {
+	r := newUserReturn(t)
+	r.out.there.ok(t, "DetachPolicyFromUser", r.far.named())
+	r.back.carry(t, r.far, "is detached", allRevoked)
+	r.home.fails(t, forbidden, "ListKeys", nil)
+
+	r.out.here.clock.advance(2 * time.Hour)
+	r.out.here.ok(t, "AttachPolicyToUser", r.home.named())
+	r.back.carry(t, r.far, noChanges, "it was attached here after", allRevoked)
+	r.home.ok(t, "ListKeys", nil)
+}
+
+func TestDetachmentThatTravelsBackLiftsNoDeny(t *testing.T) {
+	r := newUserReturn(t)
+	r.out.there.ok(t, "DetachPolicyFromUser", r.far.named())
+	r.home.may(t, deny("kms:ListKeys", "*"))
+	r.back.carry(t, r.far, noChanges, "it only denies", allRevoked)
+	r.home.may(t, allow("kms:*", "*"), deny("kms:ListKeys", "*"))
+	r.back.carry(t, r.far, noChanges, `"NotRevoked":{"Item":["policy `, "meridian policy detach")
+}
+
+func TestRevokedAccessKeyOnTheWayBack(t *testing.T) {
+	r := newUserReturn(t)
+	r.out.here.ok(t, "CreateAccessKey", r.home.named()) // the second region has never had this one
+	r.back.carry(t, r.far, noChanges, allRevoked)
+	r.out.there.ok(t, "DeleteAccessKey", r.far.named())
+	r.back.carry(t, r.far, `"NotRevoked":{"Item":["access key `+r.home.accessKey, "meridian ak disable")
+	r.out.here.ok(t, "UpdateAccessKey", r.home.named("Status", "Inactive"))
+	r.back.carry(t, r.far, noChanges, allRevoked)
+}
