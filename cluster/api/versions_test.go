@@ -85,6 +85,17 @@ func TestLimitsOfVersions(t *testing.T) {
 	h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key})
 }
 
+func TestOnlyRootForcesRotationWithinTheInterval(t *testing.T) {
+	h := newHarness(t, Limits{VersionInterval: protocol.DefaultVersionInterval})
+	forced := params{"KeyId": h.newKey(t), "Force": "true"}
+	h.newUser(t, allow("*", "*")).fails(t, forbidden, "CreateKeyVersion", forced)
+	h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", with(forced, "Force", "false"))
+	for range 2 {
+		version := h.ok(t, "CreateKeyVersion", forced).text("KeyVersion.KeyVersionId")
+		wantTexts(t, h.ok(t, "Encrypt", sealing(forced["KeyId"])), "KeyVersionId", version)
+	}
+}
+
 // Imported material has one version for ever.
 func TestImportedKeysAreNotRotated(t *testing.T) {
 	h := newHarness(t, Limits{})

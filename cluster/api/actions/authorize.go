@@ -56,6 +56,15 @@ func (c *Call) RefreshCaller(v *store.View) error {
 	return nil
 }
 
+// RequireRoot denies a permission that no policy can grant, unless the caller is the root user.
+func (c *Call) RequireRoot(permission string) error {
+	if c.Identity.Root {
+		return nil
+	}
+	c.Denial = &access.Denial{Action: permission, Resource: string(protocol.ResourceRegion), RootOnly: true}
+	return c.errDenied(permission, "the region: this action is reserved for root")
+}
+
 // authorizeNonKey checks all permissions of the action that are not on a key.
 func (c *Call) authorizeNonKey(v *store.View) error {
 	if err := c.RefreshCaller(v); err != nil || c.Identity.Root {
@@ -65,8 +74,7 @@ func (c *Call) authorizeNonKey(v *store.View) error {
 		switch permission.Resource {
 		case protocol.ResourceKey:
 		case protocol.ResourceRegion:
-			c.Denial = &access.Denial{Action: permission.Action, Resource: string(permission.Resource), RootOnly: true}
-			return c.errDenied(permission.Action, "the region: this action is reserved for root")
+			return c.RequireRoot(permission.Action)
 		default:
 			if err := c.Authorize(v, permission.Action, c.ResourceARN(permission.Resource)); err != nil {
 				return err

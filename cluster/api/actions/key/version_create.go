@@ -22,13 +22,18 @@ import (
 // maxVersions bounds the versions of a key that CreateKeyVersion accepts (see Alibaba Cloud's page on that action).
 const maxVersions = 50
 
+var forceParam = actions.ParamSpec{
+	Name: "Force", Type: actions.TypeBoolean, Default: "false",
+	Note: "Meridian's own, and only for root: ignore limits.version_interval",
+}
+
 var createKeyVersionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionCreateKeyVersion,
 	Summary: "Adds a key version. A symmetric key encrypts with the new version from then on. For an asymmetric key, " +
 		"callers choose the version in each call. For a multi-region key, the call succeeds once every region has the " +
 		"version; a retry adds no second one.",
-	Params:         []actions.ParamSpec{actions.AnyKeyParam},
+	Params:         []actions.ParamSpec{actions.AnyKeyParam, forceParam},
 	States:         actions.CryptoStates,
 	ResponseFields: versionFields("KeyVersion"),
 	Errors: slices.Concat(actions.AliasOrKeyErrors, actions.CryptoStateErrors,
@@ -43,6 +48,11 @@ var createKeyVersionAction = actions.Action{
 // under the new version before every serving node can decrypt with it. The first command adds the version and is
 // acknowledged once all serving nodes have it. The second makes the version primary.
 func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
+	if isForced(c) {
+		if err := c.RequireRoot(permissionForceRotation); err != nil {
+			return err
+		}
+	}
 	k, err := findKeyToRotate(ctx, c)
 	if err != nil {
 		return err
@@ -58,7 +68,7 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	}
 	command := keys.AddVersion(&k, keys.NewVersion{
 		Place: binding, Wrapped: wrapped, KeyLimit: maxVersions, RegionLimit: c.Config().Limits.KeyVersions,
-		Interval: max(c.Config().Limits.VersionInterval, 0),
+		Interval: versionInterval(c),
 	})
 	result, err := c.Propose(ctx, command, actions.WriteSubject{Key: k.ID, Errors: actions.ResultErrors{
 		storepb.Code_TOO_SOON: errVersionTooRecent(c, k.ID),
@@ -89,6 +99,19 @@ func handleCreateKeyVersion(ctx context.Context, c *actions.Call) error {
 	writeVersion(c, k.ID, version, added.LastRotation)
 	c.Response.End()
 	return nil
+}
+
+// permissionForceRotation names the parameter Force in a denial. No policy can grant it.
+const permissionForceRotation = "meridian:ForceRotation"
+
+func isForced(c *actions.Call) bool { return actions.IsTrue(c.Param(forceParam.Name)) }
+
+// versionInterval returns how old the key's newest version must be for this call to add another.
+func versionInterval(c *actions.Call) time.Duration {
+	if isForced(c) {
+		return 0
+	}
+	return max(c.Config().Limits.VersionInterval, 0)
 }
 
 func isShared(c *actions.Call, k *store.Key) bool {
@@ -123,9 +146,8 @@ func finishRotation(ctx context.Context, c *actions.Call, k *store.Key, isRetry 
 // a key pair costs a hundred thousand times as much as this check.
 func checkKeyVersionLimits(c *actions.Call, k *store.Key) error {
 	const maxClockSkew = 10 * time.Second // clock skew must not cause a rejection that the leader would not make
-	interval := c.Config().Limits.VersionInterval
 	switch {
-	case c.Config().Now().Sub(k.LastRotation) < interval-maxClockSkew:
+	case !isForced(c) && c.Config().Now().Sub(k.LastRotation) < versionInterval(c)-maxClockSkew:
 		return errVersionTooRecent(c, k.ID)
 	case k.Versions >= maxVersions:
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, actions.Decimal(maxVersions), "versions")

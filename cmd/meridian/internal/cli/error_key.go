@@ -44,7 +44,7 @@ func keyErrorText(e *client.Error) (string, bool) {
 		}
 		if e.Details.Reason == protocol.ReasonVersionTooRecent {
 			text += "; the region's limits.version_interval sets the minimum age. " +
-				"To rotate sooner, lower that setting on every node and restart the nodes"
+				"If the key has leaked, root can rotate it at once: meridian key rotate " + id + " --force"
 		}
 	case protocol.CodeRejectedReplication:
 		text = strings.ReplaceAll(text, "(Scope=all)", "(--everywhere)")

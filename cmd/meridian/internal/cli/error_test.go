@@ -77,10 +77,10 @@ func TestRefusals(t *testing.T) {
 			clierr.ExitUsage, "The value of Policy is not allowed: it has no Statement"},
 		{"state", client.Error{Code: "Rejected.StateModifiedFailed", Status: 409, Message: "Key " + id + " is Enabled; CancelKeyDeletion is not possible then."},
 			clierr.ExitFailed, "Key " + id + " is Enabled; CancelKeyDeletion is not possible then"},
-		{"too soon", client.Error{Code: "Rejected.UnsupportedOperation", Status: 400, Details: protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent},
+		{"too soon", client.Error{Code: "Rejected.UnsupportedOperation", Status: 400, Details: protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent, KeyID: id},
 			Message: "CreateKeyVersion is not possible with this key: the newest version of key " + id + " is younger than 168h0m0s."},
 			clierr.ExitFailed, "CreateKeyVersion is not possible with this key: the newest version of key " + id + " is younger than 168h0m0s; the region's limits.version_interval sets the minimum age. " +
-				"To rotate sooner, lower that setting on every node and restart the nodes"},
+				"If the key has leaked, root can rotate it at once: meridian key rotate " + id + " --force"},
 		{"other spec", client.Error{Code: "UnsupportedOperation", Status: 400, Message: "Encrypt is not possible here: key " + id + " is of spec EC_P256."},
 			clierr.ExitFailed, "Encrypt is not possible here: key " + id + " is of spec EC_P256"},
 		{"asymmetric ciphertext", client.Error{Code: "InvalidParameter", Status: 400, Details: protocol.ErrorDetails{Parameter: "CiphertextBlob", Reason: protocol.ReasonInvalidAsymmetricCiphertext},

@@ -41,8 +41,8 @@ func checkRotationInterval(flag, text string) error {
 
 // rotateFlags are the flags of `meridian key rotate`.
 type rotateFlags struct {
-	every       string
-	off, dryRun bool
+	every              string
+	off, force, dryRun bool
 }
 
 // newKeyRotateCommand returns `meridian key rotate`. With --every or --off, the command changes only the rotation
@@ -58,7 +58,8 @@ asymmetric key, the new version becomes the default for "meridian sign" and for
 exporting the public key.
 
 The newest version must be at least 7 days old, even if it is the first one.
-The setting limits.version_interval changes that minimum.
+The setting limits.version_interval changes that minimum. If a key has leaked,
+root can rotate it at once with --force.
 
 A replicated key rotates in its primary region. The new version is pending, and
 the old one stays in use, until every region has it. If a region is away, the
@@ -67,6 +68,7 @@ command exits with code 5, and the rotation finishes when that region returns.
 --every and --off change the automatic rotation schedule and do not create a
 version.`,
 		Example: `  meridian key rotate alias/payments
+  meridian key rotate alias/payments --force
   meridian key rotate alias/payments --every 90d
   meridian key rotate alias/payments --off`,
 	}
@@ -74,6 +76,8 @@ version.`,
 		switch {
 		case f.every == "" && !f.off:
 			return f.rotate(ctx, s, key)
+		case f.force:
+			return clierr.UsageError("--force rotates the key now, and cannot be used with --every or --off")
 		case f.every != "" && f.off:
 			return clierr.UsageError("--every and --off cannot be used together")
 		case f.every != "":
@@ -86,6 +90,7 @@ version.`,
 	fl := c.Flags()
 	fl.StringVar(&f.every, "every", "", "`TIME` between automatic rotations, 7d to 730d")
 	fl.BoolVar(&f.off, "off", false, "turn automatic rotation off")
+	fl.BoolVar(&f.force, "force", false, "rotate even if the newest version is too recent; only for root")
 	cli.CompleteFlag(c, "every", suggestedRotationIntervals)
 	cli.AddDryRun(c, &f.dryRun)
 	return c
@@ -104,29 +109,52 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string)
 		}
 		return printDryRun(s, "rotate", "key "+k.ID, "")
 	}
+	if f.force && !s.Explain {
+		if err := finishPendingRotation(ctx, s, ref); err != nil {
+			return err
+		}
+	}
+	result, err := createVersion(ctx, s, ref, f.force)
+	if err != nil {
+		return err
+	}
+	err = printChange(s, result, fmt.Sprintf("rotated key %s to version %s", result.Key, result.Version))
+	if err == nil && !s.Quiet {
+		warnIfKeyPair(ctx, s, result.Key)
+	}
+	return err
+}
+
+// finishPendingRotation puts a pending version into use. That version may have leaked together with the key, so a
+// forced rotation must add another.
+func finishPendingRotation(ctx context.Context, s *cli.Session, ref string) error {
+	k, err := s.Describe(ctx, ref)
+	if err == nil && k.IsShared() && k.MultiRegion.PendingVersion != "" {
+		_, err = createVersion(ctx, s, ref, true)
+	}
+	return err
+}
+
+// createVersion calls CreateKeyVersion.
+func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) (changeResult, error) {
+	params := map[string]string{"KeyId": ref}
+	if force {
+		params["Force"] = "true"
+	}
 	var body struct {
 		KeyVersion struct{ KeyId, KeyVersionId string }
 	}
-	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
+	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, params, &body)
 	if hasErrorCode(err, protocol.CodeRejectedReplicationPending) {
 		s.Warn("The key keeps working with its current version, and a retry adds no second one. To go on without a "+
 			"region that is lost: meridian key replica remove %s REGION", ref)
 	}
-	if err != nil {
-		return err
-	}
-	version := body.KeyVersion
-	result := changeResult{
+	return changeResult{
 		Done:         "rotated",
-		Key:          version.KeyId,
-		Version:      version.KeyVersionId,
+		Key:          body.KeyVersion.KeyId,
+		Version:      body.KeyVersion.KeyVersionId,
 		ResponseInfo: cli.NewResponseInfo(resp),
-	}
-	err = printChange(s, result, fmt.Sprintf("rotated key %s to version %s", version.KeyId, version.KeyVersionId))
-	if err == nil && !s.Quiet {
-		warnIfKeyPair(ctx, s, version.KeyId)
-	}
-	return err
+	}, err
 }
 
 // warnIfKeyPair says that the rotation of a key pair does not reach clients of the AWS API. It says nothing if the key
