@@ -43,14 +43,22 @@ type Custody struct {
 
 	membersChanged chan struct{} // wakes Lead
 	recheck        chan struct{} // makes KeepNodeKey verify the files now
+	probeFailed    chan struct{} // makes KeepNodeKey repeat the probe
 
-	host     atomic.Pointer[hostStatus]              // never nil
-	progress atomic.Pointer[protocol.RewrapProgress] // nil unless this node leads a rotation
+	probeError atomic.Pointer[string]                  // why the last probe of the node key failed; never nil
+	host       atomic.Pointer[hostStatus]              // never nil
+	progress   atomic.Pointer[protocol.RewrapProgress] // nil unless this node leads a rotation
 }
 
 // New returns the Custody of a node.
 func New(cfg Config) *Custody {
-	c := &Custody{cfg: cfg, membersChanged: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
+	c := &Custody{
+		cfg:            cfg,
+		membersChanged: make(chan struct{}, 1),
+		recheck:        make(chan struct{}, 1),
+		probeFailed:    make(chan struct{}, 1),
+	}
+	c.probeError.Store(new(string))
 	c.host.Store(new(hostStatus))
 	return c
 }

@@ -36,7 +36,8 @@ type nodeKeyError struct{ error }
 func (c *Custody) Recheck() { wait.Signal(c.recheck) }
 
 // KeepNodeKey ensures that the keyring lists a node key that this node can load, until ctx is done. It replaces the
-// key when a rotation asks for that, when its file has become unusable, and when seal.type has changed.
+// key when a rotation asks for that, when its file has become unusable, and when seal.type has changed. It also
+// repeats a probe that has failed, until it passes.
 func (c *Custody) KeepNodeKey(ctx context.Context) {
 	const minRetry, maxRetry = 100 * time.Millisecond, 30 * time.Second
 	keeper := &nodeKeyKeeper{Custody: c, key: c.cfg.Keys.Host().NodeKey, verifyDue: true}
@@ -45,7 +46,8 @@ func (c *Custody) KeepNodeKey(ctx context.Context) {
 	for delay := minRetry; ; {
 		changed := c.cfg.Keys.Changed()
 		var retry <-chan time.Time
-		if keeper.runOnce(ctx) {
+		isProbeOK := *c.probeError.Load() == "" || c.probeNodeKey(ctx) == nil
+		if keeper.runOnce(ctx) && isProbeOK {
 			delay = minRetry
 		} else {
 			retry = time.After(wait.Jitter(delay))
@@ -55,6 +57,26 @@ func (c *Custody) KeepNodeKey(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// probeNodeKey tests that this node can write a node key and read it back, and publishes the result in its status.
+func (c *Custody) probeNodeKey(ctx context.Context) error {
+	err := c.cfg.Keys.Host().NodeKey.Probe(ctx)
+	switch {
+	case err == nil:
+		c.probeError.Store(new(string))
+	case errors.Is(ctx.Err(), context.Canceled): // the caller has left, which says nothing about the provider
+	default:
+		text := oneLine(err)
+		if previous := c.probeError.Swap(&text); *previous != text {
+			c.logNodeKeyError(err)
+		}
+	}
+	return err
+}
+
+func (c *Custody) logNodeKeyError(err error) {
+	c.cfg.Logger.Error("the node key cannot be read or replaced", "event", "node_key_failed", "error", err)
 }
 
 // nodeKeyKeeper holds the state of KeepNodeKey.
@@ -81,6 +103,7 @@ func (k *nodeKeyKeeper) awaitWork(ctx context.Context, changed <-chan struct{}, 
 			continue
 		case <-changed:
 		case <-retry:
+		case <-k.probeFailed:
 		case <-daily:
 			k.verifyDue = true
 		case <-k.recheck:
@@ -132,7 +155,7 @@ func (k *nodeKeyKeeper) runOnce(ctx context.Context) bool {
 		status.nodeKeyError = ""
 	case errors.As(err, new(nodeKeyError)) || errors.As(err, new(*RejectedError)):
 		if status.nodeKeyError != oneLine(err) {
-			k.cfg.Logger.Error("the node key cannot be read or replaced", "event", "node_key_failed", "error", err)
+			k.logNodeKeyError(err)
 		}
 		status.nodeKeyError = oneLine(err)
 	default: // the node reports elsewhere that it cannot read or write
@@ -229,7 +252,7 @@ func (c *Custody) Status() *protocol.KeyringStatus {
 	host := c.host.Load()
 	s := &protocol.KeyringStatus{
 		Generation:   generation,
-		NodeKeyError: host.nodeKeyError,
+		NodeKeyError: cmp.Or(host.nodeKeyError, *c.probeError.Load()),
 		SharedKey:    generation == 0,
 		Rotation:     describeRotation(content, c.cfg.MemberIDs()),
 	}

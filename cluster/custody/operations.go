@@ -242,17 +242,16 @@ func (c *Custody) probe(ctx context.Context, id string) (problem []byte, err err
 }
 
 // ServeProbe tests whether this node could open the next keyring and write a node key. It returns the reason why not,
-// or nothing.
+// or nothing. A failure of the node key stays in the node's status until KeepNodeKey or another probe sees it work.
 func (c *Custody) ServeProbe(ctx context.Context, _ []byte) ([]byte, error) {
-	nodeKey := c.cfg.Keys.Host().NodeKey
-	if nodeKey == nil {
+	if c.cfg.Keys.Host().NodeKey == nil {
 		return []byte("it has no seal.node_key"), nil
 	}
-	err := c.cfg.Keys.TryRootKey(ctx)
-	if err == nil {
-		err = nodeKey.Probe(ctx)
+	if err := c.cfg.Keys.TryRootKey(ctx); err != nil {
+		return []byte(oneLine(err)), nil
 	}
-	if err != nil {
+	if err := c.probeNodeKey(ctx); err != nil {
+		wait.Signal(c.probeFailed)
 		return []byte(oneLine(err)), nil
 	}
 	return nil, nil

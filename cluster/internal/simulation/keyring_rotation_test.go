@@ -191,6 +191,46 @@ func TestProviderFails(t *testing.T) {
 	}
 }
 
+func TestRejectedRotationReportsTheProviderUntilItWorks(t *testing.T) {
+	for name, test := range map[string]struct {
+		behavior    int32
+		hasNodeKeys bool
+	}{
+		"hangs":                     {hangs, true},
+		"returns garbage":           {returnsGarbage, true},
+		"before the first rotation": {returnsGarbage, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				leader, n, _ := r.leaderAndFollowers()
+				provider := new(testProvider)
+				n.protector = provider
+				r.restart(n)
+				r.awaitService(n)
+				if test.hasNodeKeys {
+					r.replaceRootKey(leader)
+				}
+
+				provider.behavior.Store(test.behavior)
+				_, err := leader.custody().Rotate(r.Context(), false, true)
+				r.checkRejected(err, n.id+" cannot replace its node key")
+				for _, delay := range []time.Duration{0, time.Minute} {
+					time.Sleep(delay)
+					if n.status().Keyring.NodeKeyError == "" {
+						r.Errorf("%v after the rejected rotation, the node's status shows no error", delay)
+					}
+				}
+
+				provider.behavior.Store(works)
+				time.Sleep(time.Minute)
+				if got := n.status().Keyring.NodeKeyError; got != "" {
+					r.Errorf("a minute after the provider was repaired, the node's status still shows %q", got)
+				}
+			})
+		})
+	}
+}
+
 func TestNodeWithoutItsKeyIsUnsealedByTheRecoveryKey(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n := r.nodes[0]
