@@ -20,7 +20,8 @@ type Preflight struct {
 	DataEpoch string // of that node; empty if unknown
 	Nodes     []MemberLog
 
-	selfCannotStart bool // Self cannot simply be started, so it does not count towards a quorum even as a voter
+	selfCannotStart bool  // Self cannot simply be started, so it does not count towards a quorum even as a voter
+	errSealed       error // why Self, the only voter, would be sealed after a start; nil if it would not, or if unknown
 }
 
 // MemberLog is the log position and condition of one member.
@@ -157,7 +158,16 @@ func (c *Preflight) checkQuorumLost() error {
 			states = append(states, h.ID+" "+h.State)
 		}
 	}
-	if len(states) == 1 && len(c.Missing()) == 0 && c.countsTowardsQuorum(c.Own()) {
+	isOnlyVoter := len(states) == 1 && len(c.Missing()) == 0 && c.countsTowardsQuorum(c.Own())
+	if isOnlyVoter && c.errSealed != nil {
+		return fmt.Errorf(
+			"%s is the only voter, but would be sealed after a start, because no key opens its keyring (%s). Repair "+
+				"its key or provider and start it, or pass --recovery-key FILE with a recovery key or shared key "+
+				"that the region had when this data was written",
+			c.Self, strings.ReplaceAll(c.errSealed.Error(), "\n", "; "),
+		)
+	}
+	if isOnlyVoter {
 		return fmt.Errorf(
 			"1 of 1 voters is available: just start %s, which loses nothing. If it fails to start because of its log, "+
 				"run: meridian recover --without-log",

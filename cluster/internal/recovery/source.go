@@ -33,6 +33,7 @@ type Source struct {
 	withoutLog  bool
 	resetTime   bool
 	rolledBack  bool
+	keyCheck    keyCheck
 	keyring     *keys.Keyring // nil unless Recover has needed it
 }
 
@@ -51,7 +52,7 @@ func OpenSource(cfg Config, withoutLog bool) (s *Source, err error) {
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	s.detectRollback()
+	s.examineOnlyVoter()
 	return s, nil
 }
 
@@ -176,7 +177,8 @@ func (s *Source) Preflight(ctx context.Context) (*Preflight, error) {
 		}
 	}
 	preflight := NewPreflight(ctx, s.cfg.Dialer, statuses)
-	preflight.selfCannotStart = s.withoutLog || s.resetTime || s.rolledBack
+	preflight.selfCannotStart = s.withoutLog || s.resetTime || s.rolledBack || s.keyCheck.needsRecoveryKey
+	preflight.errSealed = s.keyCheck.err
 	return preflight, ctx.Err()
 }
 

@@ -204,14 +204,45 @@ func (s *Source) fillReport(v *store.View, next *newRegion, later backup.Revocat
 	return nil
 }
 
-// detectRollback sets rolledBack under the same conditions as datadir.Dir.CheckRollback.
-func (s *Source) detectRollback() {
+// keyCheck says which keys open the keyring of a region's only voter. The zero value means that the host's keys do, or
+// that the node was not checked.
+type keyCheck struct {
+	needsRecoveryKey bool  // only the recovery key opens the keyring
+	err              error // why no key opens it
+}
+
+// examineOnlyVoter looks for reasons why starting the region's only voter would not make it serve. It sets keyCheck,
+// and sets rolledBack under the same conditions as datadir.Dir.CheckRollback.
+func (s *Source) examineOnlyVoter() {
 	s.rolledBack = datadir.Exists(s.cfg.DataDir, datadir.RolledBackMarker)
-	if s.rolledBack || len(s.members) > 1 {
+	if slices.ContainsFunc(s.members, func(m protocol.Peer) bool { return m.Voter && m.ID != s.cfg.NodeID }) {
 		return
 	}
+	ctx := context.Background()
 	_ = s.withState(func(state *store.Store) error { // Recover handles a corrupt state
-		s.rolledBack = s.cfg.IsBehindList(context.Background(), state, s.end.Index)
+		region, formed, err := state.Region()
+		if err != nil || !formed {
+			return err
+		}
+		s.keyCheck = s.checkKeys(ctx, region)
+		node := s.cfg.Config
+		if s.keyCheck.needsRecoveryKey {
+			node.HostKeys = keys.HostKeys{Seal: s.cfg.RecoveryKey}
+		}
+		s.rolledBack = s.rolledBack || len(s.members) <= 1 && node.IsBehindList(ctx, state, s.end.Index)
 		return nil
 	})
+}
+
+func (s *Source) checkKeys(ctx context.Context, region store.Region) keyCheck {
+	k, err := s.openKeyring(ctx, region)
+	if err != nil {
+		return keyCheck{err: err}
+	}
+	defer k.Close()
+	if own, err := s.cfg.HostKeys.OpenLoaded(ctx, region); err == nil {
+		own.Close()
+		return keyCheck{}
+	}
+	return keyCheck{needsRecoveryKey: true}
 }

@@ -48,6 +48,23 @@ func (h *host) isResuming(command string, flags ...any) bool {
 	return h.configStartsWith(h.configHeader)
 }
 
+// warnIfFilesInPlaceDiffer warns if a command that resumes names other files to use in place than its configuration
+// has. isResuming does not compare those flags, and the configuration is not written again.
+func (h *host) warnIfFilesInPlaceDiffer() error {
+	if h.rootSecret == "" && !h.inPlace {
+		return nil
+	}
+	_, changed, err := h.reconfigured()
+	if slices.Contains(changed, "access.root.secret") {
+		h.WarnAlways("--root-secret is ignored, because an earlier run has written %s: set access.root.secret there",
+			h.configFile)
+	}
+	if slices.Contains(changed, "seal.path") {
+		h.WarnAlways("--root-key is ignored, because an earlier run has written %s: set seal.path there", h.configFile)
+	}
+	return err
+}
+
 const configHeaderPrefix = "# Written by meridian "
 
 func (h *host) setConfigHeader(command string) {

@@ -9,14 +9,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/backupfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/cmd/meridian/internal/install"
 	"meridian/crypto/seal"
@@ -75,6 +78,25 @@ func (h *host) readRecoveryKey(stdin io.Reader) (seal.Provider, error) {
 		return nil, clierr.UsageError("%w; to create a key, run: meridian seal keygen FILE", err)
 	}
 	return k.Provider, err
+}
+
+// checkResumedRecoveryKey returns an error if --recovery-key names a key that is not a holder of the region that an
+// interrupted restore or recovery has built. A command that resumes does not change the keyring.
+func (h *host) checkResumedRecoveryKey(built *cluster.RecoveryReport, stdin io.Reader) error {
+	if h.recoveryKey == "" {
+		return nil
+	}
+	key, err := h.readRecoveryKey(stdin)
+	if err != nil {
+		return err
+	}
+	defer key.Close()
+	id := keyID(key)
+	if slices.ContainsFunc(built.KeyHolders, func(holder protocol.KeyHolder) bool { return holder.KeyID == id }) {
+		return nil
+	}
+	return clierr.UsageError("--recovery-key: an interrupted run has already built the region without this key. Omit "+
+		"the flag to finish, and then add the key: meridian seal add NAME %s", cliout.ShellQuote(h.recoveryKey))
 }
 
 // checkNewRecoveryKey returns an error unless a new region can be created with the file of --recovery-key, if the flag

@@ -123,7 +123,11 @@ func (j *joiner) checkExistingNode() error {
 // has already done so.
 func (j *joiner) write(ctx context.Context) error {
 	if j.isResuming("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.nodeCert, j.api) {
-		return nil
+		return j.checkResumedFlags()
+	}
+	if j.rejoin && j.node == nil {
+		j.WarnAlways("--rejoin replaces no member, because %s contains no node. If this host was a member, remove its "+
+			"old id afterwards: meridian cluster remove NODE", j.dir)
 	}
 	if err := cmp.Or(j.checkExistingNode(), j.detectAddress()); err != nil {
 		return err
@@ -157,6 +161,16 @@ func (j *joiner) write(ctx context.Context) error {
 	return nil
 }
 
+// checkResumedFlags reports the flags of a resumed join that name other secrets than the node has.
+func (j *joiner) checkResumedFlags() error {
+	if !j.inPlace && install.Exists(j.rootKey) { // the operator may delete the file once it is copied
+		if err := j.checkSameRootKey(); err != nil {
+			return err
+		}
+	}
+	return j.warnIfFilesInPlaceDiffer()
+}
+
 // detectAddress sets j.address to the local address from which the token's member is reached. It does nothing if
 // --address or an old node provides an address.
 func (j *joiner) detectAddress() error {
@@ -178,6 +192,9 @@ func (j *joiner) installNode(ctx context.Context, req *joinRequest, response *jo
 	values = slices.DeleteFunc(values, req.isSetByEnvironment)
 	if response.API.Trusted == nil && req.apiCA == nil {
 		values = append(values, "listen.api.tls.ca=")
+	}
+	if response.API.Trusted != nil && req.apiCA != nil {
+		j.WarnAlways("--api-ca is ignored, because the region has sent its own CA: the flag goes with --api-cert")
 	}
 	l, err := j.buildConfig(response.Node, values...)
 	if err == nil && l.Config.Seal.Type != req.draft.Config.Seal.Type { // the host inherits the region's provider

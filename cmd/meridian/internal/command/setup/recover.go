@@ -61,6 +61,7 @@ in the data directory as ` + cluster.FormerPrefix + `TIME.
 In a region with key holders, the node's own key opens the keyring, and is replaced.
 The region keeps the shared and recovery keys that the list of destroyed keys still
 names. If that leaves none, or if the node's key is lost, pass --recovery-key.
+That also recovers a single-node region whose own key no longer opens its data.
 
 Under systemd, the command stops and starts the unit. Otherwise, stop the node
 first; it then runs in the foreground. If the command is interrupted, run it again
@@ -155,17 +156,27 @@ func (r *recoverer) isResumingRecovery() (bool, error) {
 	if pending == nil || len(r.lost) == 0 || r.confirm.DryRun {
 		return false, err
 	}
-	return !slices.ContainsFunc(r.lost, func(id string) bool { return !slices.Contains(pending.Former, id) }), err
+	if err != nil || slices.ContainsFunc(r.lost, func(id string) bool { return !slices.Contains(pending.Former, id) }) {
+		return false, err
+	}
+	if err := r.checkResumedRecoveryKey(pending, r.in); err != nil {
+		return false, err
+	}
+	if r.destroyed != "" || r.withoutLog || r.resetTime {
+		r.WarnAlways("an interrupted run has already rebuilt the data, so --destroyed, --without-log and " +
+			"--reset-time apply only as they were given to that run")
+	}
+	return true, nil
 }
 
 // stopNode stops the running node through systemd, or returns an error that asks the operator to stop it. It first runs
 // the preflight check and asks for confirmation, so that a node is not stopped for a recovery that would be rejected.
-// It never stops the node in a dry run or with --reset-time.
+// It never stops the node in a dry run, with --reset-time, or if only the node's data can show whether to recover.
 func (r *recoverer) stopNode(ctx context.Context) error {
 	errRunning := fmt.Errorf("%s is running: stop it%s, then run the same command again",
 		r.node.Node.ID, r.systemctlHint("stop"))
 	status, err := r.fetchStatus(ctx)
-	if err != nil || len(status.Members) == 0 || r.resetTime {
+	if err != nil || len(status.Members) == 0 || r.resetTime || isSealedOnlyVoter(status) {
 		return errRunning
 	}
 	preflight := cluster.NewRecoveryPreflight(ctx, &r.cluster, status.Members)
@@ -179,6 +190,12 @@ func (r *recoverer) stopNode(ctx context.Context) error {
 		return err
 	}
 	return r.unit().Stop(ctx)
+}
+
+// isSealedOnlyVoter reports whether a running node leads its region alone, but cannot open the keyring.
+func isSealedOnlyVoter(s *cli.OpsStatus) bool {
+	isOtherVoter := func(m protocol.MemberStatus) bool { return m.Voter && m.ID != s.Status.NodeID }
+	return s.Status.Sealed && !slices.ContainsFunc(s.Members, isOtherVoter)
 }
 
 // rebuild opens the stopped node's data, calls checkAndConfirm, waits for all leases to expire and writes the files of
@@ -243,6 +260,11 @@ func (r *recoverer) checkPreflight(
 		r.lost = preflight.Missing()
 	}
 	if err := preflight.Allows(r.lost); err != nil {
+		if r.recoveryKey != "" && preflight.Allows(preflight.Missing()) != nil { // no --lost would help
+			r.WarnAlways("--recovery-key has changed nothing. To unseal a node that is in a quorum, copy the key to " +
+				"that node's seal.path. To make the key a holder of a region that serves, run: " +
+				"meridian seal add NAME FILE")
+		}
 		return err
 	}
 	if r.lists, err = r.readDestroyedLists(); err != nil {

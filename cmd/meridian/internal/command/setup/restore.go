@@ -88,8 +88,12 @@ leaves none, pass --recovery-key.
 // configuration, it only moves the restored files into place.
 func (r *restorer) write(ctx context.Context) error {
 	if r.isResuming("backup restore", r.path, r.destroyed, r.replace, r.api) && !r.dryRun {
-		if pending, err := cluster.PendingRecoveryReport(r.node.Node.Data); pending != nil || err != nil {
-			return cmp.Or(err, cluster.InstallStaged(r.node.Node.Data))
+		pending, err := cluster.PendingRecoveryReport(r.node.Node.Data)
+		if err != nil {
+			return err
+		}
+		if pending != nil {
+			return r.resume(pending)
 		}
 	}
 	if err := r.checkExistingNode(); err != nil {
@@ -124,6 +128,14 @@ func (r *restorer) write(ctx context.Context) error {
 		return err
 	}
 	return r.restore(ctx, file, checked, source.Recovery)
+}
+
+// resume moves the files into place that an interrupted run has restored.
+func (r *restorer) resume(built *cluster.RecoveryReport) error {
+	if err := cmp.Or(r.checkResumedRecoveryKey(built, r.in), r.warnIfFilesInPlaceDiffer()); err != nil {
+		return err
+	}
+	return cluster.InstallStaged(r.node.Node.Data)
 }
 
 // destroyedListPath returns the file that --destroyed names, or "" if the flag is unset or "none".
