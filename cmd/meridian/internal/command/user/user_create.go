@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,14 +16,6 @@ import (
 )
 
 var userNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
-
-// ownPolicyName returns the name of a user's own policy: the user's name, with "-" in place of the characters that a
-// policy name cannot have.
-func ownPolicyName(user string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(user) }
-
-// ownPolicyDescription returns the description that distinguishes a user's own policy from an unrelated policy with the
-// same name.
-func ownPolicyDescription(user string) string { return "The own policy of user " + user + "." }
 
 // userCreation holds the flags and the state of one run of `meridian user create`.
 type userCreation struct {
@@ -112,7 +103,7 @@ func (uc *userCreation) ownPolicyName() string {
 	if uc.document == "" {
 		return ""
 	}
-	return ownPolicyName(uc.name)
+	return ramclient.OwnPolicyName(uc.name)
 }
 
 // prepare checks everything that can be checked before the first write, and sets uc.document and uc.attached.
@@ -186,7 +177,7 @@ func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *c
 	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
 		params := map[string]string{
 			"PolicyName":     ownPolicy,
-			"Description":    ownPolicyDescription(uc.name),
+			"Description":    ramclient.OwnPolicyDescription(uc.name),
 			"PolicyDocument": uc.document,
 		}
 		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {

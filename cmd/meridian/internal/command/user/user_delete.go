@@ -66,9 +66,9 @@ granted to the deleted user.`,
 // findOwnPolicy returns the name of the policy that `user create` made for a user. It returns "" if there is no such
 // policy, or if another user has it attached.
 func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
-	ownPolicy := ownPolicyName(name)
+	ownPolicy := ramclient.OwnPolicyName(name)
 	p, _, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: ownPolicy, Type: ramclient.PolicyTypeCustom})
-	if err != nil || p.Description != ownPolicyDescription(name) {
+	if err != nil || p.Description != ramclient.OwnPolicyDescription(name) {
 		return "", ignoreNotFound(err)
 	}
 	users, err := listPolicyUsers(ctx, s, ownPolicy)
