@@ -84,7 +84,7 @@ form() {
 # trusting HOST makes a region of one there, which trusts that of hz-1.
 trusting() {
   on "$1" "meridian init --address ${address[$1]} --region cn-shanghai-self --quiet" >/dev/null
-  on hz-1 "meridian region describe --with-access-key" | ssh "root@${address[$1]}" "meridian region trust - --quiet" >/dev/null
+  on hz-1 "meridian region describe --with-access-key" | ssh "root@${address[$1]}" "meridian region trust - --create-user --quiet" >/dev/null
 }
 
 # --- the load, with ca.crt and root.secret as they were copied at the beginning

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,7 +9,11 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/store/durable"
 )
@@ -19,6 +24,32 @@ type AccessKey struct {
 	AccessKeySecret string `json:"access_key_secret,omitempty"`
 }
 
+// StoredAccessKey is the content of an AccessKeyFile. Releases before 0.3.0 set neither User nor Root.
+type StoredAccessKey struct {
+	AccessKey
+	User string `json:"user,omitempty"` // the name of the user that the access key belongs to
+	Root bool   `json:"root,omitempty"` // it is the region's root access key
+}
+
+// OwnAccessKey returns the access key with which the session signs, and asks the region whose it is.
+func (s *Session) OwnAccessKey(ctx context.Context) (StoredAccessKey, error) {
+	key := StoredAccessKey{AccessKey: AccessKey{s.Target.AccessKeyID, string(s.Target.Secret)}}
+	var caller struct{ IdentityType, Arn string }
+	_, err := s.callVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
+	apiErr, ok := errors.AsType[*client.Error](err)
+	switch {
+	case ok && (apiErr.Code == protocol.CodeInvalidVersion || apiErr.Code == protocol.CodeInvalidActionNotFound):
+		key.Root = true // the region's build has no users
+	case err != nil:
+		return StoredAccessKey{}, err
+	case caller.IdentityType == "RAMUser":
+		_, key.User, _ = strings.Cut(caller.Arn, ":user/")
+	default:
+		key.Root = true
+	}
+	return key, nil
+}
+
 // AccessKeyFile is the path of the local file that holds the access key for a trusted region. Such access keys are
 // never stored in the replicated state.
 type AccessKeyFile string
@@ -26,15 +57,38 @@ type AccessKeyFile string
 // AccessKeyFileFor returns the file for the access key with which region home calls region other. The file is next to
 // the configuration of this host's node, or in the first of NodeDirs if no configuration is readable.
 func AccessKeyFileFor(home, other string) AccessKeyFile {
-	dir := NodeDirs()[0]
+	return AccessKeyFile(filepath.Join(accessKeyDir(), url.PathEscape(home+"_to_"+other)+accessKeySuffix))
+}
+
+const accessKeySuffix = ".access-key"
+
+func accessKeyDir() string {
 	if path, err := HostConfig(); err == nil {
-		dir = filepath.Dir(path)
+		return filepath.Dir(path)
 	}
-	return AccessKeyFile(filepath.Join(dir, url.PathEscape(home+"_to_"+other)+".access-key"))
+	return NodeDirs()[0]
+}
+
+// RegionsWithStoredKeys returns the regions for which this host has an access key file of region home, whether or not
+// home still trusts them. It returns none if this user may not list the directory.
+func RegionsWithStoredKeys(home string) ([]string, error) {
+	entries, err := os.ReadDir(accessKeyDir())
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
+		return nil, nil
+	}
+	var regions []string
+	for _, entry := range entries {
+		rest, hasPrefix := strings.CutPrefix(entry.Name(), home+"_to_")
+		other, hasSuffix := strings.CutSuffix(rest, accessKeySuffix)
+		if hasPrefix && hasSuffix {
+			regions = append(regions, other)
+		}
+	}
+	return regions, err
 }
 
 // Write stores an access key atomically, with mode 0600. It creates the directory if necessary.
-func (k AccessKeyFile) Write(key AccessKey) error {
+func (k AccessKeyFile) Write(key StoredAccessKey) error {
 	text, err := json.Marshal(key)
 	if err != nil {
 		return err
@@ -51,13 +105,15 @@ func (k AccessKeyFile) Exists() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (k AccessKeyFile) read() (key AccessKey, err error) {
+// Read returns the stored access key. The error matches fs.ErrNotExist if there is none.
+func (k AccessKeyFile) Read() (key StoredAccessKey, err error) {
 	text, err := config.SecretRef("file://" + k).Read(nil)
 	if err != nil {
 		return key, err
 	}
 	if err := json.Unmarshal(text, &key); err != nil {
-		return key, fmt.Errorf("%s: %s; run meridian region trust to rewrite the file", k, jsonProblem(err))
+		return key, fmt.Errorf("%s: %s; to rewrite the file, run this with a HOST in that region: %s",
+			k, jsonProblem(err), CreateUserCommand)
 	}
 	return key, nil
 }

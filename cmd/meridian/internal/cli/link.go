@@ -13,9 +13,6 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 )
 
-// LinkCommand is the shell command that links two regions, so that they can replicate keys to each other.
-const LinkCommand = TrustCommand + " --replicas"
-
 // TrustRegion makes the session's region trust the region that d describes. A dry run that passes returns nil.
 func (s *Session) TrustRegion(ctx context.Context, d RegionDescriptor, dryRun bool) error {
 	_, err := s.CallMeridian(ctx, protocol.ActionTrustRegion, map[string]string{

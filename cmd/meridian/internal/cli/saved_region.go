@@ -18,7 +18,7 @@ import (
 // savedRegionPath returns the file in which this host keeps the descriptor of a region that home trusts. It is next to
 // that region's access key file.
 func savedRegionPath(home, other string) string {
-	return strings.TrimSuffix(string(AccessKeyFileFor(home, other)), ".access-key") + ".region"
+	return strings.TrimSuffix(string(AccessKeyFileFor(home, other)), accessKeySuffix) + ".region"
 }
 
 // SaveTrustedRegion stores the descriptor of a region that home trusts on this host, without any access key. The

@@ -69,8 +69,33 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 	return trust, err
 }
 
-// TrustCommand is the shell command that makes two regions trust each other.
-const TrustCommand = "ssh HOST meridian region describe --with-access-key | meridian region trust - --both"
+// OtherRegionIDs returns the ids of the regions that the session's region trusts or has as peers. The request needs no
+// permission.
+func (s *Session) OtherRegionIDs(ctx context.Context) ([]string, error) {
+	var body struct {
+		Regions struct{ Region []struct{ RegionId string } }
+	}
+	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
+	var ids []string
+	for _, r := range body.Regions.Region {
+		if r.RegionId != resp.Region {
+			ids = append(ids, r.RegionId)
+		}
+	}
+	return ids, err
+}
+
+const trustPipeline = "ssh HOST meridian region describe --with-access-key | meridian region trust -"
+
+// Shell commands for messages. Each leaves a user's access key on this host, and not root's.
+const (
+	// CreateUserCommand makes this region trust another, and stores or replaces this host's access key for it.
+	CreateUserCommand = trustPipeline + " --create-user"
+	// TrustCommand also makes the other region trust this one.
+	TrustCommand = trustPipeline + " --both --create-user"
+	// LinkCommand also links the two regions, so that they can replicate keys to each other.
+	LinkCommand = trustPipeline + " --both --replicas --create-user"
+)
 
 // resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home
 // itself, or that of a region that home trusts. If home is this host's node and another region has no access key file,
@@ -126,18 +151,19 @@ func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io
 	}
 	d := *pinned
 	keyFile := AccessKeyFileFor(trust.Region, id)
-	var err error
 	if !f.hasKeyFlags() {
-		d.AccessKey, err = keyFile.read()
+		stored, err := keyFile.Read()
+		d.AccessKey = stored.AccessKey
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, clierr.UsageError("the access key of region %s: %w", id, err)
 		}
 	}
 	t := home.ForRegion(&d, string(keyFile))
-	if err = f.findAccessKey(t, in); errors.Is(err, ErrNoAccessKey) {
+	err := f.findAccessKey(t, in)
+	if errors.Is(err, ErrNoAccessKey) {
 		return nil, clierr.UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
 			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to an access key of that region, or store one on this host: %s",
-			err, id, TrustCommand)
+			err, id, CreateUserCommand)
 	}
 	return t, err
 }

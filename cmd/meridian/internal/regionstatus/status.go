@@ -46,6 +46,8 @@ type Status struct {
 	Replication *Replication `json:"replication,omitempty"` // nil without links and replicated keys, or if unknown
 	Keyring     *Keyring     `json:"keyring,omitempty"`     // nil if unknown
 
+	StoredKeys []StoredKey `json:"stored_access_keys,omitempty"` // of other regions, on the host of this command
+
 	hasLeader bool // a quorum follows a leader
 	electing  bool // there is no such leader, but an election may produce one soon
 }
@@ -206,6 +208,12 @@ func (r *Status) Write(w io.Writer, p *cliout.Printer) {
 	}
 	if r.Root != nil {
 		fmt.Fprintf(w, "root     access key %s\n", cliout.Printable(rootUseText(r.Root)))
+	}
+	for _, k := range r.StoredKeys {
+		if k.User != "" { // any other is among the problems
+			text := "this host is user " + k.User + " in " + k.Region + "; to revoke its access key: " + k.Revocation()
+			fmt.Fprintf(w, "trust    %s\n", cliout.Printable(text))
+		}
 	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
 		fmt.Fprintf(w,

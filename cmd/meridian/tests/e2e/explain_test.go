@@ -58,12 +58,18 @@ var explained = []struct{ line, actions string }{
 	{"key import alias/a --wrapped WRAPPED --import-token TOKEN", "DescribeKey ImportKeyMaterial"},
 	{"key delete-material alias/a", "DescribeKey ListAliasesByKeyId DescribeKeyUse DeleteKeyMaterial"},
 	{"region describe --with-access-key", "GetTransportKey DescribeCluster"},
-	{"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN", "GetTransportKey DescribeCluster GetTransportKey DescribeCluster TrustRegion TrustRegion"},
+	{"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN", "GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity TrustRegion TrustRegion"},
 	{
 		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --both --replicas",
-		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster DescribeFeatureLevel ListTrustedRegions " +
-			"DescribeFeatureLevel ListTrustedRegions TrustRegion TrustRegion TrustRegion TrustRegion " +
-			"GetTransportKey GetTransportKey LinkRegion LinkRegion",
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster GetCallerIdentity " +
+			"DescribeFeatureLevel ListTrustedRegions DescribeFeatureLevel ListTrustedRegions " +
+			"TrustRegion TrustRegion TrustRegion TrustRegion GetTransportKey GetTransportKey LinkRegion LinkRegion",
+	},
+	{
+		"region trust https://127.0.0.1:1 --other-access-key-id a --other-secret-file TOKEN --create-user",
+		"GetTransportKey DescribeCluster GetTransportKey DescribeCluster DescribeFeatureLevel GetUser GetPolicy " +
+			"TrustRegion TrustRegion DescribeFeatureLevel GetUser GetPolicy CreateUser ListTrustedRegions " +
+			"CreatePolicy ListPoliciesForUser AttachPolicyToUser ListAccessKeys CreateAccessKey",
 	},
 	{"region list", "ListTrustedRegions"},
 	{"region untrust other", "ListTrustedRegions UntrustRegion"},

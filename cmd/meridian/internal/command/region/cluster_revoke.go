@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // newRevokeCommand returns `meridian cluster revoke`, which revokes a node's certificates and disconnects it without
@@ -32,6 +33,10 @@ secret: replace it on every host before you run "meridian cluster secret set".
 If the node has a node key, the command waits until the keyring has dropped it,
 which starts a rotation of the keyring.
 
+If "meridian region trust" was run on that host, it also has an access key of
+another region. The command cannot see the host's files, so it shows how to revoke
+such a key in each trusted region.
+
 The revoked node exits. To add its host again with a new key and a new id, run
 "meridian join TOKEN --rejoin" there.`,
 		Example: "  meridian cluster revoke hz-3",
@@ -50,6 +55,7 @@ The revoked node exits. To add its host again with a new key and a new id, run
 		}
 		view.ResponseInfo, err = s.CallChange(ctx, protocol.ActionRevokeNode, params, flags.DryRun, nil)
 		if err == nil {
+			view.OtherRegions = warnAboutOtherRegions(ctx, s, view.Region, view.ID)
 			view.Keyring, err = awaitKeyRemoval(ctx, s, view.ID)
 		}
 		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
@@ -63,4 +69,32 @@ The revoked node exits. To add its host again with a new key and a new id, run
 	addRemovalFlags(c, &flags)
 	c.Flags().BoolVar(&neverJoined, "never-joined", false, "revoke a certificate whose node id was never a member")
 	return c
+}
+
+// regionAccess names a trusted region, and the user that `region trust --create-user` creates there for a node's host.
+type regionAccess struct {
+	Region string `json:"region"`
+	User   string `json:"user"`
+}
+
+// warnAboutOtherRegions says how to revoke the access keys that the host of a revoked node may have for the regions
+// that home trusts, and returns those regions. No record shows which hosts store such keys.
+func warnAboutOtherRegions(ctx context.Context, s *cli.Session, home, node string) []regionAccess {
+	trust, err := s.Trust(ctx)
+	if err != nil {
+		s.WarnAlways("the host of %s may have an access key of each region that meridian region list shows, but "+
+			"those regions cannot be listed now: %v", node, err)
+		return nil
+	}
+	user := hostUserName(home, node)
+	var all []regionAccess
+	for _, other := range trust.Trusted {
+		all = append(all, regionAccess{Region: other.ID, User: user})
+		s.WarnAlways("if meridian region trust was run on the host of %s, that host has an access key of %s, which "+
+			"still works. With --create-user, it is a user's: on a host of %[2]s, run meridian user delete %[3]s "+
+			"(after a rejoin, the name has the node's earlier id: see meridian user list). Without that flag, and "+
+			"before version 0.3.0, it is usually the root access key of %[2]s: %[4]s",
+			node, other.ID, user, regionstatus.ReplaceRootKeyAdvice(other.ID))
+	}
+	return all
 }

@@ -27,6 +27,8 @@ type roleView struct {
 	Role    string      `json:"role"` // leader, voter, non-voter, removed
 	DryRun  bool        `json:"dry_run,omitempty"`
 	Keyring *keyRemoval `json:"keyring,omitempty"` // after a removal; nil if unknown
+	// OtherRegions is set by revoke: the regions whose access keys the node's host may have.
+	OtherRegions []regionAccess `json:"other_regions,omitempty"`
 	cli.ResponseInfo
 }
 

@@ -24,7 +24,7 @@ func newRegionDescribeCommand(v *cli.APICommand) *cobra.Command {
 that "meridian region trust" and --regions read. The output contains no secrets
 unless you pass --with-access-key, which adds the access key that this command
 uses.`,
-		Example: "  meridian region describe > sh-prod.region\n  " + cli.TrustCommand,
+		Example: "  meridian region describe > sh-prod.region\n  " + cli.CreateUserCommand,
 		Args:    cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {

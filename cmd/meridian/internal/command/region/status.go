@@ -34,7 +34,8 @@ that node queries all members. Otherwise the command probes the API endpoints,
 which reveals neither free disk space nor how many more nodes may fail. With
 --ops, no endpoint or access key is needed, and every address given is queried.
 
-If this host's own node is down, the command queries the other members.
+If this host's own node is down, the command queries the other members. It also
+shows the access keys of other regions that "region trust" has stored on this host.
 
 The exit code is 5 if reads or writes are rejected, and otherwise 0. --check
 prints one line for cron and monitoring, and exits with 1 if the region is
@@ -77,7 +78,10 @@ func printStatus(ctx context.Context, p *cliout.Printer, regions []regionstatus.
 	view := statusView{Regions: make([]regionstatus.Status, len(regions))}
 	var wg sync.WaitGroup
 	for i, r := range regions {
-		wg.Go(func() { view.Regions[i] = r.Fetch(ctx) })
+		wg.Go(func() {
+			view.Regions[i] = r.Fetch(ctx)
+			view.Regions[i].AddStoredKeys()
+		})
 	}
 	wg.Wait()
 	if ctx.Err() != nil {

@@ -15,12 +15,14 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // trustView is the result of `meridian region trust`.
 type trustView struct {
 	Pins          []trustPin        `json:"pins"`
 	AccessKeyFile cli.AccessKeyFile `json:"access_key_file,omitempty"` // stores the other region's access key
+	User          string            `json:"user,omitempty"`            // whose access key that is; empty for root
 	Linked        bool              `json:"linked,omitempty"`          // the regions can replicate keys to each other
 	DryRun        bool              `json:"dry_run"`
 }
@@ -33,8 +35,8 @@ type trustPin struct {
 }
 
 type trustFlags struct {
-	other                  otherRegionFlags
-	both, replicas, dryRun bool
+	other                              otherRegionFlags
+	both, replicas, createUser, dryRun bool
 }
 
 // newRegionTrustCommand returns `meridian region trust`, which pins another region's transport key, endpoints and CA,
@@ -53,19 +55,28 @@ FILE is the output of "meridian region describe" in the other region, or a file 
 the --regions format. A URL is queried if its certificate is signed by --other-ca
 or a system CA. Both a URL and --both need an access key for the other region. An
 access key that you supply is tested and then stored only on this host, with
-mode 0600.
+mode 0600. The command warns if that key is root's.
+
+--create-user does not store the supplied key. It uses it to create the user
+host.REGION.NODE in the other region, and stores that user's access key. The user
+may migrate data keys into that region, and out of it if it trusts this one. If the
+regions are linked, it may also promote keys. It may not decrypt. Repeating the
+command updates these permissions and replaces the access key.
 
 --replicas also links the two regions, so that "meridian key replica add" works
 between them. It needs --both, and the root access key of each region. Link them
 again after either has been restored or has rotated its transport key.`,
-		Example: "  " + cli.TrustCommand + "\n  " + cli.LinkCommand + `
-  meridian region trust https://10.0.2.11:9410 --other-ca sh.crt --other-access-key-id root --other-secret-file sh.secret`,
+		Example: "  " + cli.CreateUserCommand + "\n  " + cli.LinkCommand + `
+  meridian region trust https://10.0.2.11:9410 --create-user --other-ca sh.crt \
+    --other-access-key-id root --other-secret-file sh.secret`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error { return f.run(ctx, s, args[0]) })
 	f.other.addTo(c)
 	c.Flags().BoolVar(&f.both, "both", false, "also make the other region trust this one")
 	c.Flags().BoolVar(&f.replicas, "replicas", false, "with --both: also link the regions, so that they can replicate keys")
+	c.Flags().BoolVar(&f.createUser, "create-user", false,
+		"create a user for this host in the other region, and store its access key instead of the supplied one")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
@@ -86,13 +97,13 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 		return err
 	}
 	if claimed.AccessKeyID == "" {
-		if f.both || claimed.TransportKey == "" {
+		if f.both || f.createUser || claimed.TransportKey == "" {
 			return clierr.UsageError(
 				"an access key is needed to query the other region: describe that region with --with-access-key, or " +
 					"pass --other-access-key-id and --other-secret-file",
 			)
 		}
-		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, claimed.AccessKey)
+		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, nil)
 	}
 	remote, err := s.WithTarget(s.Target.ForRegion(claimed, "its description or --other-access-key-id"))
 	if err != nil {
@@ -107,7 +118,7 @@ func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) err
 	if f.both {
 		pins = append(pins, trustPin{other.ID, *local, remote})
 	}
-	return f.commit(ctx, s, pins, claimed.AccessKey)
+	return f.commit(ctx, s, pins, remote)
 }
 
 // verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
@@ -138,27 +149,97 @@ func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Re
 	return d, nil
 }
 
-// commit sets the pins, stores the other region's access key on this host if there is one, and prints the result. Under
-// --dry-run it only checks and prints. pins[0] must be this region's pin.
-func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, key cli.AccessKey) error {
+// commit sets the pins, stores an access key of the other region on this host, and prints the result. Under --dry-run
+// it only checks and prints. pins[0] must be this region's pin. remote calls the other region; if it is nil, no access
+// key was supplied, and a stored one stays.
+func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, remote *cli.Session) error {
+	home := pins[0].Region
+	other := pins[0].Trusts
 	view := trustView{Pins: pins, Linked: f.replicas, DryRun: f.dryRun}
-	if key.AccessKeyID != "" {
-		view.AccessKeyFile = cli.AccessKeyFileFor(pins[0].Region, pins[0].Trusts.ID)
+	var key cli.StoredAccessKey
+	var user *hostUser
+	var err error
+	if remote != nil {
+		key, user, err = f.planAccessKey(ctx, home, remote)
+		if err != nil {
+			return clierr.Wrap(err, "region %s: ", other.ID)
+		}
+		view.AccessKeyFile = cli.AccessKeyFileFor(home, other.ID)
+		view.User = key.User
 	}
-	if err := f.apply(ctx, pins); err != nil || s.Explain {
+	if err := f.apply(ctx, pins); err != nil {
 		return err
 	}
-	if view.AccessKeyFile != "" && !f.dryRun {
-		if err := view.AccessKeyFile.Write(key); err != nil {
-			return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", pins[0].Trusts.ID, err)
+	if user != nil && !f.dryRun {
+		key, err = user.provision(ctx)
+		if err != nil {
+			return clierr.Wrap(err, "%s is now trusted, but user %s is not ready there (run the same command again): ",
+				other.ID, user.name)
 		}
 	}
-	if !f.dryRun && (view.AccessKeyFile != "" || s.Target.IsHostNode()) {
-		if err := cli.SaveTrustedRegion(pins[0].Region, pins[0].Trusts); err != nil {
-			s.WarnAlways("--failover %s may not work on this host: %v", pins[0].Trusts.ID, err)
+	if s.Explain {
+		return nil
+	}
+	if remote != nil {
+		if err := f.storeAccessKey(s, other.ID, view.AccessKeyFile, key); err != nil {
+			return err
+		}
+	}
+	if !f.dryRun && (remote != nil || s.Target.IsHostNode()) {
+		if err := cli.SaveTrustedRegion(home, other); err != nil {
+			s.WarnAlways("--failover %s may not work on this host: %v", other.ID, err)
 		}
 	}
 	return s.Value(view, view.write)
+}
+
+// planAccessKey returns the access key to store, and changes nothing. Under --create-user, the key has only its user's
+// name so far, and the user to provision is returned too.
+func (f *trustFlags) planAccessKey(
+	ctx context.Context, home string, remote *cli.Session,
+) (cli.StoredAccessKey, *hostUser, error) {
+	if !f.createUser {
+		key, err := remote.OwnAccessKey(ctx)
+		return key, nil, err
+	}
+	user, err := newHostUser(home, remote)
+	if err != nil {
+		return cli.StoredAccessKey{}, nil, err
+	}
+	_, err = user.check(ctx)
+	return cli.StoredAccessKey{User: user.name}, user, err
+}
+
+// storeAccessKey writes the access key of a region to file, except under --dry-run. It warns if the file gets or had
+// root's key, and if it had the key of another user, which stays valid.
+func (f *trustFlags) storeAccessKey(
+	s *cli.Session, region string, file cli.AccessKeyFile, key cli.StoredAccessKey,
+) error {
+	if f.dryRun {
+		if key.Root {
+			s.WarnAlways("the root access key of %s would be stored on this host: add --create-user to store a "+
+				"user's instead", region)
+		}
+		return nil
+	}
+	previous, errPrevious := file.Read() // a file that cannot be read is replaced all the same
+	if err := file.Write(key); err != nil {
+		return fmt.Errorf("%s is now trusted, but its access key could not be saved: %w", region, err)
+	}
+	if key.Root {
+		s.WarnAlways("%s", regionstatus.NewStoredKey(region, file, key).RootWarning())
+	}
+	isStillValid := previous.AccessKeyID != key.AccessKeyID && (!f.createUser || previous.User != key.User)
+	if errPrevious == nil && isStillValid {
+		warnKeyStaysValid(s, regionstatus.NewStoredKey(region, file, previous))
+	}
+	return nil
+}
+
+// warnKeyStaysValid reports that deleting an access key from this host has not revoked it.
+func warnKeyStaysValid(s *cli.Session, key regionstatus.StoredKey) {
+	s.Warn("This host no longer stores the access key %s of %s, but that has not revoked it. To revoke it: %s",
+		key.AccessKeyID, key.Region, key.Revocation())
 }
 
 // apply sets the pins and, under --replicas, links their regions. It first checks all pins with a dry run, so that none
@@ -219,6 +300,9 @@ func (view trustView) write(w io.Writer) {
 	}
 	if view.AccessKeyFile != "" {
 		fmt.Fprintf(w, "the access key for %s %s stored only on this host, in %s\n", other, is, view.AccessKeyFile)
+	}
+	if view.User != "" {
+		fmt.Fprintf(w, "  it %s a key of the user %s in %s\n", is, cliout.Printable(view.User), other)
 	}
 	fmt.Fprintln(w, last)
 }

@@ -49,7 +49,7 @@ func newRegionListCommand(v *cli.APICommand) *cobra.Command {
 			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
 		}
 		if len(view.Regions) == 0 {
-			s.Hint("To trust the region that runs on HOST: %s", cli.TrustCommand)
+			s.Hint("To trust the region that runs on HOST: %s", cli.CreateUserCommand)
 		}
 		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS", "LINKED"}
 		return cliout.Rows(s.Printer, view, view.Regions, header, knownRegion.row)

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/regionstatus"
 )
 
 // untrustView is the result of `meridian region untrust`.
@@ -97,8 +98,12 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 				"meridian region list", trust.Region, id,
 		))
 	case view.AccessKeyFile != "" && !dryRun:
+		key, errRead := view.AccessKeyFile.Read() // a file that cannot be read is deleted all the same
 		if err := os.Remove(string(view.AccessKeyFile)); err != nil {
 			return fmt.Errorf("%s is no longer trusted, but its stored access key could not be deleted: %w", id, err)
+		}
+		if errRead == nil {
+			warnKeyStaysValid(s, regionstatus.NewStoredKey(id, view.AccessKeyFile, key))
 		}
 	}
 	return s.Value(view, view.write)

@@ -1,0 +1,213 @@
+package region
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/ramclient"
+	"meridian/store"
+)
+
+// hostUser is the user as which one host calls another region. Each host has its own, so that the other region can
+// lock out a stolen host by deleting one user, whose name follows from the host's region and node id.
+type hostUser struct {
+	name   string
+	home   string       // the id of the host's region
+	remote *cli.Session // calls the other region, with permission to manage users
+}
+
+// newHostUser returns the user of this host, which belongs to region home. It creates nothing.
+func newHostUser(home string, remote *cli.Session) (*hostUser, error) {
+	host, err := hostID(home)
+	if err != nil {
+		return nil, err
+	}
+	return &hostUser{name: hostUserName(home, host), home: home, remote: remote}, nil
+}
+
+// hostID returns the id of this host's node if that belongs to the region, and otherwise the host name.
+func hostID(region string) (string, error) {
+	cfg, _, err := cli.LoadHostConfig()
+	if err != nil {
+		return "", err
+	}
+	if cfg != nil && cfg.Region.ID == region {
+		return cfg.Node.ID, nil
+	}
+	return os.Hostname()
+}
+
+const maxUserNameBytes = 64
+
+var notInUserName = regexp.MustCompile(`[^A-Za-z0-9._-]`)
+
+// hostUserName returns host.REGION.HOST. If that is not a valid user name, it is shortened and ends with a hash.
+func hostUserName(region, host string) string {
+	name := "host." + region + "." + host
+	valid := notInUserName.ReplaceAllString(name, "-")
+	if valid == name && len(name) <= maxUserNameBytes {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	suffix := fmt.Sprintf("-%x", sum[:4])
+	return valid[:min(len(valid), maxUserNameBytes-len(suffix))] + suffix
+}
+
+// hostUserActions returns the permissions of a host of region home in a region with this trust. They include neither
+// decryption nor the permission to create, disable or delete a key.
+func hostUserActions(home string, remote *cli.Trust) []string {
+	actions := []string{ // for migrate, into that region
+		"kms:DescribeKey", "kms:Encrypt", "kms:GetTransportKey", "kms:ListAliasesByKeyId", "kms:ListTrustedRegions",
+		"kms:RecordReport", "meridian:DescribeCluster",
+	}
+	if remote.Find(home) != nil { // for migrate, out of that region
+		actions = append(actions, "kms:ExportDataKey")
+	}
+	if remote.IsLinked(home) { // for key promote
+		actions = append(actions, "kms:ListKeys", protocol.PermissionReplicateKey)
+	}
+	return actions
+}
+
+// comments returns the comments that distinguish the user from an unrelated user with the same name.
+func (u *hostUser) comments() string {
+	return "Created by meridian region trust for a host of " + u.home + "."
+}
+
+func (u *hostUser) policy() ramclient.PolicyRef {
+	return ramclient.PolicyRef{Name: ramclient.OwnPolicyName(u.name), Type: ramclient.PolicyTypeCustom}
+}
+
+// call calls a RAM action on the user.
+func (u *hostUser) call(ctx context.Context, action string, params map[string]string, out any) error {
+	_, err := u.remote.CallRAM(ctx, action, ramclient.UserParams(u.name, params), out)
+	return err
+}
+
+// hostUserState says which parts of a hostUser exist.
+type hostUserState struct {
+	hasUser  bool
+	document string // of its policy; empty if there is none
+}
+
+// check returns what exists of the user, or an error if provision would fail or change an unrelated user or policy.
+func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
+	var levels struct{ FeatureLevel int }
+	if _, err := u.remote.CallMeridian(ctx, protocol.ActionDescribeFeatureLevel, nil, &levels); err != nil {
+		return state, err
+	}
+	if levels.FeatureLevel < store.AccessLevel && !u.remote.Explain {
+		return state, fmt.Errorf("users need feature level %d, but the region is at level %d: update all its nodes, "+
+			"then run meridian cluster upgrade there", store.AccessLevel, levels.FeatureLevel)
+	}
+	var existing struct{ User ramclient.UserResponse }
+	switch err := u.call(ctx, protocol.ActionGetUser, nil, &existing); {
+	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
+	case err != nil:
+		return state, err
+	case existing.User.Comments != u.comments():
+		return state, fmt.Errorf("user %s exists, but this command has not created it. If it is not in use, delete it "+
+			"on a host of that region: meridian user delete %[1]s", u.name)
+	case existing.User.Status != "Active":
+		return state, fmt.Errorf("user %s is disabled. If this host is safe, delete that user on a host of that "+
+			"region, and run this command again: meridian user delete %[1]s", u.name)
+	default:
+		state.hasUser = true
+	}
+	switch policy, version, err := ramclient.GetPolicy(ctx, u.remote, u.policy()); {
+	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
+	case err != nil:
+		return state, err
+	case policy.Description != ramclient.OwnPolicyDescription(u.name):
+		return state, fmt.Errorf("policy %s exists, but does not belong to user %s. If it is not in use, delete it on "+
+			"a host of that region: meridian policy delete %[1]s", policy.Name, u.name)
+	default:
+		state.document = version.Document
+	}
+	return state, nil
+}
+
+// provision creates the user or brings it up to date, and returns a new access key, which replaces all its others.
+// Other policies that an operator has attached stay. provision can be repeated after an interruption.
+func (u *hostUser) provision(ctx context.Context) (cli.StoredAccessKey, error) {
+	state, err := u.check(ctx)
+	if err == nil && !state.hasUser {
+		err = u.call(ctx, protocol.ActionCreateUser, map[string]string{"Comments": u.comments()}, nil)
+	}
+	if err == nil {
+		err = u.putPolicy(ctx, state.document)
+	}
+	if err == nil {
+		err = u.attachPolicy(ctx)
+	}
+	if err != nil {
+		return cli.StoredAccessKey{}, err
+	}
+	return u.replaceAccessKeys(ctx)
+}
+
+// putPolicy makes the user's own policy match the other region's trust in the host's region. current is the policy's
+// document, or empty if it does not exist.
+func (u *hostUser) putPolicy(ctx context.Context, current string) error {
+	trust, err := u.remote.Trust(ctx)
+	if err != nil {
+		return err
+	}
+	actions, err := json.Marshal(hostUserActions(u.home, trust))
+	if err != nil {
+		return err
+	}
+	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":` + string(actions) + `,"Resource":"*"}]}`
+	params := map[string]string{"PolicyName": u.policy().Name, "PolicyDocument": document}
+	switch current {
+	case document:
+	case "":
+		params["Description"] = ramclient.OwnPolicyDescription(u.name)
+		_, err = u.remote.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil)
+	default:
+		params["SetAsDefault"] = "true"
+		params["RotateStrategy"] = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
+		_, err = u.remote.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, nil)
+	}
+	return err
+}
+
+func (u *hostUser) attachPolicy(ctx context.Context) error {
+	var attached struct {
+		Policies struct{ Policy []ramclient.PolicyResponse }
+	}
+	err := u.call(ctx, protocol.ActionListPoliciesForUser, nil, &attached)
+	isOwn := func(p ramclient.PolicyResponse) bool { return p.View().PolicyRef == u.policy() }
+	if err != nil || slices.ContainsFunc(attached.Policies.Policy, isOwn) {
+		return err
+	}
+	return u.call(ctx, protocol.ActionAttachPolicyToUser, u.policy().Params(), nil)
+}
+
+func (u *hostUser) replaceAccessKeys(ctx context.Context) (cli.StoredAccessKey, error) {
+	var old struct {
+		AccessKeys struct{ AccessKey []ramclient.AccessKeyResponse }
+	}
+	if err := u.call(ctx, protocol.ActionListAccessKeys, nil, &old); err != nil {
+		return cli.StoredAccessKey{}, err
+	}
+	for _, k := range old.AccessKeys.AccessKey {
+		if err := u.call(ctx, protocol.ActionDeleteAccessKey, k.View(u.name).Params(), nil); err != nil {
+			return cli.StoredAccessKey{}, err
+		}
+	}
+	var created struct {
+		AccessKey struct{ AccessKeyId, AccessKeySecret string }
+	}
+	err := u.call(ctx, protocol.ActionCreateAccessKey, nil, &created)
+	key := cli.AccessKey{AccessKeyID: created.AccessKey.AccessKeyId, AccessKeySecret: created.AccessKey.AccessKeySecret}
+	return cli.StoredAccessKey{AccessKey: key, User: u.name}, err
+}
