@@ -111,7 +111,8 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 		return nil, clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 			"this host has not saved the endpoints of that region, so it cannot find them while %s is down. "+
 				"Check the id with meridian region list, then pass --regions, or run this here with a HOST in that "+
-				"region, even if it is already trusted: %s", h.Region.ID, TrustCommand))
+				"region, even if it is already trusted: %s. The user that it creates cannot decrypt, so call with "+
+				"the access key of a user that both regions have", h.Region.ID, CreateUserCommand))
 	}
 	if err != nil {
 		return nil, hostError(err)
@@ -119,7 +120,8 @@ func (v *APICommand) failoverFromHost(s *Session, id string) (*Target, error) {
 	saved := &Trust{Trusted: []RegionDescriptor{d}, ResponseInfo: ResponseInfo{Region: h.Region.ID}}
 	t, err := f.trustedTarget(home, saved, id, s.In)
 	if err == nil && v.Flags.hasExplicitKey() && s.Target.AccessKeyID != t.AccessKeyID {
-		// The stored access key is root's. With it, a dry run would pass although the region lacks the caller's user.
+		// The stored access key is not the caller's. With root's, a dry run would pass although the region lacks the
+		// caller's user.
 		t.AccessKeyID = s.Target.AccessKeyID
 		t.Secret = slices.Clone(s.Target.Secret)
 		t.KeySource = s.Target.KeySource

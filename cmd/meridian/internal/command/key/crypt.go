@@ -165,7 +165,7 @@ fails over after a denial, a disabled key, throttling or a bad certificate.
 
 The second region must be in --regions or the dev instance, or have been trusted
 on this host with "meridian region trust". Its endpoints, CA and access key come
-from there, except that a user's access key is never replaced by the root access
+from there, except that a user's access key is never replaced by the access
 key that "region trust" has stored: copy the user to the second region. An unknown
 region is an error even while the first one is up. With --dry-run, the command
 succeeds only if the second region would decrypt too.
