@@ -121,6 +121,11 @@ type KeyFate struct {
 	Stage   KeyStage  `json:"stage"`
 	Until   time.Time `json:"until,omitzero"`    // when KeyPendingDeletion or KeyDeleted ends
 	Erasure *Erasure  `json:"erasure,omitempty"` // set for KeyDestroyed
+	// OtherRegions are the other regions that a replicated key lists. A removed replica is not among them, and a
+	// destroyed key lists none.
+	OtherRegions []string `json:"other_regions,omitempty"`
+	// WasReplicated is true if a key that is not destroyed has ever been replicated.
+	WasReplicated bool `json:"was_replicated,omitempty"`
 }
 
 // Erasure says who can still open the material of a key that was destroyed.

@@ -69,7 +69,7 @@ func readKeyStatus(ctx context.Context, c *actions.Call) (*protocol.KeyFate, err
 		if err := c.AuthorizeKey(v, "kms:DescribeKey", id, ""); err != nil {
 			return err
 		}
-		status, err = findUndestroyed(v, id)
+		status, err = findUndestroyed(v, id, c.Config().RegionID)
 		return err
 	})
 	if err != nil || status.Stage != protocol.KeyUnknown {
@@ -83,26 +83,33 @@ func readKeyStatus(ctx context.Context, c *actions.Call) (*protocol.KeyFate, err
 }
 
 // findUndestroyed returns the stage of a key that the state still has. Any other key is reported as unknown.
-func findUndestroyed(v *store.View, id crypto.KeyID) (*protocol.KeyFate, error) {
+func findUndestroyed(v *store.View, id crypto.KeyID, localRegion string) (*protocol.KeyFate, error) {
 	status := &protocol.KeyFate{KeyID: id.String(), Stage: protocol.KeyUnknown}
 	key, err := v.Key(id)
 	switch {
-	case err == nil && key.State == store.PendingDeletion:
+	case errors.Is(err, store.ErrKeyNotFound):
+		deleted, err := v.DeletedKeys(id, 1)
+		if err != nil || len(deleted) == 0 || deleted[0].ID != id {
+			return status, err
+		}
+		key = deleted[0]
+		status.Stage = protocol.KeyDeleted
+		status.Until = key.DeleteAt
+	case err != nil:
+		return nil, err
+	case key.State == store.PendingDeletion:
 		status.Stage = protocol.KeyPendingDeletion
 		status.Until = key.DeleteAt
-		return status, nil
-	case err == nil:
+	default:
 		status.Stage = protocol.KeyExists
-		return status, nil
-	case !errors.Is(err, store.ErrKeyNotFound):
-		return nil, err
 	}
-	deleted, err := v.DeletedKeys(id, 1)
-	if len(deleted) == 1 && deleted[0].ID == id {
-		status.Stage = protocol.KeyDeleted
-		status.Until = deleted[0].DeleteAt
+	status.WasReplicated = key.Replication != nil
+	for _, region := range key.Replication.GetRegions() {
+		if region != localRegion {
+			status.OtherRegions = append(status.OtherRegions, region)
+		}
 	}
-	return status, err
+	return status, nil
 }
 
 // changeKeyring runs an operation on the keyring for a call, and translates a rejection.

@@ -1,11 +1,15 @@
 package keyring
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
 
@@ -28,6 +32,57 @@ func (view *statusView) writeKey(w io.Writer, p *cliout.Printer) {
 	default:
 		fmt.Fprintf(w, "Key %s is in the stage %s, which this build does not know.\n", key.KeyID, key.Stage)
 	}
+	switch text := view.otherRegionsText(); {
+	case text == "":
+	case !p.Quiet:
+		fmt.Fprintf(w, "\n%s\n", cliout.Printable(text))
+	case len(key.OtherRegions)+len(view.RegionsToCheck) > 0:
+		p.WarnAlways("%s", text)
+	}
+}
+
+// mayHaveUnlistedCopies reports whether a region that the key does not list may have a copy of it.
+func (view *statusView) mayHaveUnlistedCopies() bool {
+	return view.Key.WasReplicated || view.Key.Stage == protocol.KeyDestroyed
+}
+
+// findRegionsToCheck sets RegionsToCheck. It includes regions without a link, because a restore deletes the links.
+func (view *statusView) findRegionsToCheck(ctx context.Context, s *cli.Session) error {
+	if !view.mayHaveUnlistedCopies() {
+		return nil
+	}
+	known, err := s.OtherRegionIDs(ctx)
+	if err != nil {
+		return clierr.Wrap(err, "listing the regions that may have a copy of the key: ")
+	}
+	isListed := func(id string) bool { return slices.Contains(view.Key.OtherRegions, id) }
+	view.RegionsToCheck = slices.DeleteFunc(known, isListed)
+	return nil
+}
+
+// otherRegionsText says which other regions have or may have a copy of the key, or returns "" if none can.
+func (view *statusView) otherRegionsText() string {
+	if !view.mayHaveUnlistedCopies() {
+		return ""
+	}
+	sentences := []string{"This covers only " + view.Region + "."}
+	if regions := view.Key.OtherRegions; len(regions) > 0 {
+		sentences = append(sentences, "The key is also in "+strings.Join(regions, ", ")+".")
+	}
+	if view.Key.Stage == protocol.KeyDestroyed {
+		sentences = append(sentences, "The region keeps no record of where a destroyed key was replicated.")
+	} else {
+		sentences = append(sentences, "A removed replica keeps its copy, and the key does not list it.")
+	}
+	unknown := "any region that was once linked to this one"
+	if len(view.RegionsToCheck) > 0 {
+		unknown = strings.Join(view.RegionsToCheck, ", ") + ", or in " + unknown
+	}
+	return strings.Join(append(sentences,
+		"A copy may remain in "+unknown+".",
+		"Each copy has to be destroyed and erased in its own region.",
+		"To check, run on a host of each: meridian seal status --key "+view.Key.KeyID,
+	), " ")
 }
 
 func (view *statusView) writeErasure(w io.Writer, p *cliout.Printer) {
@@ -40,7 +95,8 @@ func (view *statusView) writeErasure(w io.Writer, p *cliout.Printer) {
 	fmt.Fprintf(w, "Key %s was destroyed at %s.\n", view.Key.KeyID, cliout.FormatTime(e.Destroyed))
 	switch {
 	case len(holders) == 0:
-		fmt.Fprintf(w, "It is erased: no current or former holder of %s opens its material.\n", view.Region)
+		fmt.Fprintf(w, "It is erased in %s: no current or former holder of that region opens its material.\n",
+			view.Region)
 		return
 	case len(e.Holders) == 0:
 		fmt.Fprintln(w,

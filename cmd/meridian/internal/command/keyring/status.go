@@ -21,6 +21,9 @@ import (
 type statusView struct {
 	cli.KeyringReport
 	NextSteps []string `json:"next_steps,omitempty"` // with --key: the steps after which no key opens its material
+	// RegionsToCheck is set with --key, for a key that is destroyed or has been replicated. It lists the known regions
+	// that the key does not list. The region keeps no record of whether they have or had a copy.
+	RegionsToCheck []string `json:"regions_to_check,omitempty"`
 }
 
 func newStatusCommand() *cobra.Command {
@@ -34,7 +37,8 @@ rotation. A holder cannot open key material that was destroyed before its time
 in the column ERASED UNTIL, in any log, snapshot or backup.
 
 With --key, shows which holders can still open a destroyed key, and what to do
-until none can. If the region has no record of the key, the exit code is 3.`,
+until none can. That covers only this region, so the command also names the other
+regions to check. If the region has no record of the key, the exit code is 3.`,
 		Example: `  meridian seal status
   meridian seal status --key 0d24e5a6-8f0b-4c7e-9a51-3b6f1c2d7e90`,
 		Args: cli.NoArgs,
@@ -55,6 +59,9 @@ until none can. If the region has no record of the key, the exit code is 3.`,
 		if view.Key.Stage == protocol.KeyUnknown {
 			return clierr.Fail(clierr.ExitNotFound, fmt.Errorf(
 				"%s has no record of a key %s, existing or destroyed: check the id and the region", view.Region, keyID))
+		}
+		if err := view.findRegionsToCheck(ctx, s); err != nil {
+			return err
 		}
 		view.NextSteps = erasureSteps(&view.Keyring, view.Key.Erasure)
 		return s.Value(view, func(w io.Writer) { view.writeKey(w, s.Printer) })
