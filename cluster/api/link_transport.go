@@ -70,7 +70,7 @@ func (t *linkTransport) classify(peer string, err error) error {
 	case protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeSignatureDoesNotMatch:
 		return &replicate.RejectedError{Text: peer + " does not accept the link with " + t.region + ", because " +
 			"it was restored, untrusted or linked again, or runs an older build: " +
-			"run meridian region trust --both --replicas"}
+			"run meridian region trust --both --replicas --create-user"}
 	}
 	return &replicate.RejectedError{Text: peer + " responds: " + strings.TrimSuffix(actions.Excerpt(e.Message), ".")}
 }

@@ -76,7 +76,7 @@ func (s *Service) open(
 	}
 	if errors.Is(err, store.ErrNoTransportKey) || errors.Is(err, crypto.ErrTransport) {
 		return nil, reject("the message was not encrypted to a transport key that %s has: link the regions again with "+
-			"meridian region trust --both --replicas", s.cfg.RegionID)
+			"meridian region trust --both --replicas --create-user", s.cfg.RegionID)
 	}
 	return plaintext, err
 }
@@ -93,7 +93,7 @@ func (s *Service) Secret(ctx context.Context, peer string) (crypto.Secret, *stor
 	if err != nil {
 		return nil, nil, localError{err}
 	}
-	const advice = "run meridian region trust --both --replicas"
+	const advice = "run meridian region trust --both --replicas --create-user"
 	if trusted.GetLink() == nil {
 		return nil, nil, reject("%s is not linked with %s: %s", s.cfg.RegionID, peer, advice)
 	}

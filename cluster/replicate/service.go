@@ -85,7 +85,7 @@ func Explain(rejection storepb.Rejection, region, primary string) string {
 		return fmt.Sprintf("the key has had no primary region in %s since that region was restored: run meridian key "+
 			"promote in the region that should be primary", region)
 	case storepb.Rejection_NOT_LINKED:
-		return region + " is not linked with the other region: run meridian region trust --both --replicas"
+		return region + " is not linked with the other region: run meridian region trust --both --replicas --create-user"
 	case storepb.Rejection_TOO_MANY_REGIONS:
 		return fmt.Sprintf("a key can be in at most %d regions: remove a replica first", replica.MaxRegions)
 	case storepb.Rejection_HAS_REPLICAS:

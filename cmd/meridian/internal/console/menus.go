@@ -57,7 +57,7 @@ func (s shell) HoldersMenu(holders []protocol.KeyHolder) menu {
 // LinksMenu has the commands that change the regions that a region trusts.
 func (s shell) LinksMenu(trust *cli.Trust) menu {
 	calls := []call{
-		newCall("Link with the region that FILE describes", "region trust", "FILE").with("--both", "--replicas"),
+		newCall("Link with the region that FILE describes", "region trust", "FILE").with("--both", "--replicas", "--create-user"),
 	}
 	for _, other := range cmp.Or(trust, new(cli.Trust)).Trusted {
 		calls = append(calls, newCall("Stop trusting "+other.ID, "region untrust", other.ID))

@@ -25,7 +25,8 @@ func newKeyReplicaCommand(v *cli.APICommand) *cobra.Command {
 aliases. The key's ciphertexts decrypt in all its regions, even while the others
 are down. Only the primary region rotates the key, and adds or removes replicas.
 
-Link the regions first, with "meridian region trust --both --replicas".`,
+Link the regions first:
+"meridian region trust --both --replicas --create-user".`,
 		Example: `  meridian key replica add alias/payments --to cn-local-2
   meridian key replica list`,
 	}

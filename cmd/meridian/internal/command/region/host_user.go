@@ -71,8 +71,9 @@ func hostUserActions(home string, remote *cli.Trust) []string {
 	if remote.Find(home) != nil { // for migrate, out of that region
 		actions = append(actions, "kms:ExportDataKey")
 	}
-	if remote.IsLinked(home) { // for key promote
-		actions = append(actions, "kms:ListKeys", protocol.PermissionReplicateKey)
+	if remote.IsLinked(home) { // for key promote, and key replica add --take-over
+		actions = append(actions,
+			"kms:GetKeyPolicy", "kms:ListKeys", "kms:ListResourceTags", protocol.PermissionReplicateKey)
 	}
 	return actions
 }

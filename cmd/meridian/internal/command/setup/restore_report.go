@@ -131,7 +131,7 @@ func printKeyHolders(w io.Writer, s *cluster.RecoveryReport) {
 // printReplicationSteps prints what the operator must do before keys replicate again.
 func printReplicationSteps(w io.Writer, s *cluster.RecoveryReport) {
 	printList(w, "! The links with these regions are gone, so no key replicates; link each again "+
-		"(meridian region trust - --both --replicas)", s.Unlinked)
+		"(meridian region trust - --both --replicas --create-user)", s.Unlinked)
 	printList(w, "! Keys that have no primary region and do not rotate; after linking, promote the region that has "+
 		"their latest changes (there: meridian key promote KEY)", s.WithoutPrimary)
 	printList(w, "! Keys that only other regions hold; after linking, they return from their primary region. If that "+
