@@ -289,11 +289,14 @@ func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *requestRes
 	if x.account.overConnLimit || r.ProtoMajor == 1 && (out.unread || x.account.interrupted.Load()) {
 		h["Connection"] = closeConn
 	}
+	if r.ProtoMajor == 1 && out.unread {
+		x.account.conn.LingerOnClose()
+	}
 	// Errors from here on mean that the client is gone, so they are ignored.
 	if control, ok := w.(responseControl); ok {
 		now := time.Now()
 		_ = control.SetWriteDeadline(now.Add(responseTimeout + time.Duration(len(body))*time.Second/minResponseRate))
-		if out.unread { // net/http drains the body, so that a TCP reset does not overtake the response
+		if out.unread { // closing the body reads a short remainder, which must not hold the request's memory for long
 			_ = control.SetReadDeadline(now.Add(evictionGrace))
 			defer r.Body.Close()
 		}

@@ -156,3 +156,40 @@ func TestOptionsOfTheServer(t *testing.T) {
 		t.Errorf("%d, %v", status, err)
 	}
 }
+
+// A client that sends its whole request before it reads must get the rejection, not a reset connection. The requests
+// are larger than the kernel's socket buffers.
+func TestEarlyRejectionsReachAClientThatIsStillSending(t *testing.T) {
+	const form = "Content-Type: application/x-www-form-urlencoded\r\n"
+	const aws = "Content-Type: application/x-amz-json-1.1\r\nX-Amz-Target: TrentService.Encrypt\r\n"
+	data := strings.Repeat("x", 16<<20)
+	body := fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(data), data)
+	chunks := fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(data), data)
+	const post = "POST / HTTP/1.1\r\nHost: " + testHost + "\r\n"
+	addr := listen(t, newHarness(t, Limits{}).server)
+	throttling := listen(t, newHarness(t, Limits{ConnectionsPerAddress: 1}).server)
+	if _, err := ask(t, dial(t, throttling), post+"\r\n"); err != nil { // takes the only connection
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		name, addr, head, rest string
+		want                   int
+	}{
+		{"connection limit", throttling, post + form, body, http.StatusTooManyRequests},
+		{"form", addr, post + form, body, http.StatusRequestEntityTooLarge},
+		{"Connection: close", addr, post + form + "Connection: close\r\n", body, http.StatusRequestEntityTooLarge},
+		{"chunks", addr, post + form, chunks, http.StatusRequestEntityTooLarge},
+		{"AWS API", addr, post + aws, body, http.StatusRequestEntityTooLarge},
+		{"Content-Encoding", addr, post + form + "Content-Encoding: gzip\r\n", body, http.StatusBadRequest},
+		{"malformed header", addr, post + "no colon\r\n", body, http.StatusBadRequest},
+		{"long query", addr, "GET /?a=" + data, " HTTP/1.1\r\n\r\n", http.StatusRequestHeaderFieldsTooLarge},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel() // net/http waits half a second before it closes such a connection
+			status, err := ask(t, dial(t, test.addr), test.head+test.rest)
+			if err != nil || status != test.want {
+				t.Errorf("got status %d and error %v, want status %d", status, err, test.want)
+			}
+		})
+	}
+}

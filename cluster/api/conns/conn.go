@@ -25,8 +25,8 @@ const (
 )
 
 // Conn is a connection that counts against the limits of a Guard. While it has no request in flight, it can be evicted
-// in favor of another connection. BeginRequest, MarkAuthenticated, RequestRead, InterruptRead and Abort do nothing on
-// a nil *Conn.
+// in favor of another connection. BeginRequest, MarkAuthenticated, RequestRead, InterruptRead, LingerOnClose and Abort
+// do nothing on a nil *Conn.
 type Conn struct {
 	net.Conn
 	guard         *Guard
@@ -45,6 +45,11 @@ type Conn struct {
 	stopWaiting   atomic.Pointer[context.CancelCauseFunc] // ends the latest wait for a CPU slot
 	ctx           context.Context                         // canceled when the connection is aborted or closed
 	cancel        context.CancelFunc
+
+	listening     context.Context // canceled when the listener is closed, so that lingering does not delay a shutdown
+	awaitsHandler atomic.Bool     // net/http has read a request's headers, but has not called the handler
+	readFailed    atomic.Bool     // the last read returned an error, such as a timeout
+	lingers       atomic.Bool     // LingerOnClose was called
 
 	mu                      sync.Mutex
 	owner                   fairshare.Owner // the client's address
@@ -99,6 +104,7 @@ func (c *Conn) setActive(active bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.active = active
+	c.awaitsHandler.Store(active && !c.multiplexed)
 	if active {
 		c.sawRequest.Store(true)
 	}
@@ -140,6 +146,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.reader.Read(b)
 	c.unattributed.Add(int64(n))
 	c.lastReadFull = n == len(b)
+	c.readFailed.Store(err != nil)
 	if n == 0 {
 		return 0, err
 	}
@@ -173,6 +180,7 @@ func (c *Conn) BeginRequest(r *http.Request) (fairshare.Owner, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.multiplexed = r.ProtoMajor > 1
+	c.awaitsHandler.Store(false)
 	if !c.served {
 		return c.owner, c.guard.reject(c.errTooMany())
 	}
@@ -253,8 +261,10 @@ func (c *Conn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Close releases all of the connection's claims and closes it.
+// Close releases all of the connection's claims and closes it. After a request that was rejected before its end, Close
+// first waits for the client to finish sending, for at most maxLingerTime.
 func (c *Conn) Close() error {
+	c.linger()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

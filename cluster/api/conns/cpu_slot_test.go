@@ -23,7 +23,7 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 			}
 			synctest.Wait()
 			ours, theirs := net.Pipe()
-			c := &Conn{Conn: ours, guard: g, remoteAddr: ours.RemoteAddr()}
+			c := &Conn{Conn: ours, guard: g, remoteAddr: ours.RemoteAddr(), listening: t.Context()}
 			c.ctx, c.cancel = context.WithCancel(t.Context())
 			c.abort = c.Abort
 			defer c.Close()

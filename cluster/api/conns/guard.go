@@ -79,13 +79,22 @@ func (g *Guard) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
 	if err := limitUnsentBytes(l); err != nil {
 		g.log.Warn("cannot limit the kernel's buffering of unread responses", "event", "api.socket_options", "error", err.Error())
 	}
-	return &listener{l, g, proxies}
+	listening, stop := context.WithCancel(context.Background())
+	return &listener{Listener: l, guard: g, proxies: proxies, listening: listening, stop: stop}
 }
 
 type listener struct {
 	net.Listener
-	guard   *Guard
-	proxies []netip.Prefix
+	guard     *Guard
+	proxies   []netip.Prefix
+	listening context.Context
+	stop      context.CancelFunc
+}
+
+// Close closes the listener and its lingering connections.
+func (l *listener) Close() error {
+	l.stop()
+	return l.Listener.Close()
 }
 
 // Accept returns the next connection, skipping those that it resets because no slot is free. For a connection from a
@@ -99,6 +108,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		c := &Conn{
 			Conn:       raw,
 			guard:      l.guard,
+			listening:  l.listening,
 			remoteAddr: raw.RemoteAddr(),
 			proxied:    isProxy(raw.RemoteAddr(), l.proxies),
 		}
