@@ -20,7 +20,6 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
-	"meridian/store/textfile"
 )
 
 // verifyView is the result of `meridian audit verify`: the findings on the log files, and whether each migration report
@@ -128,7 +127,7 @@ func reportDigest(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if notes, _ := auditlog.ParseCheckpoints(prefix); len(notes) > 0 {
+	if notes, _ := readCheckpointFile(path); len(notes) > 0 { // a report is not expected to parse
 		return "", clierr.UsageError(
 			"%q contains checkpoints: pass it as --checkpoint FILE, together with the audit log directories", path,
 		)
@@ -151,7 +150,8 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	for _, path := range checkpointFiles {
 		all, err := readCheckpointFile(path)
 		if err != nil {
-			return clierr.UsageError("--checkpoint %q: %w; expected the output of meridian audit checkpoint", path, err)
+			return clierr.UsageError(
+				"--checkpoint %q: %w; expected the output of meridian audit checkpoint, as text or JSON", path, err)
 		}
 		o.Checkpoints = append(o.Checkpoints, all...)
 	}
@@ -172,19 +172,6 @@ func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []str
 	}
 	v.Result = *result
 	return nil
-}
-
-// readCheckpointFile reads a file that `meridian audit checkpoint` wrote. An empty file is an error.
-func readCheckpointFile(path string) ([]auditlog.Checkpoint, error) {
-	text, err := textfile.ReadFile(path, auditlog.MaxCheckpointsBytes)
-	if err != nil {
-		return nil, err
-	}
-	all, err := auditlog.ParseCheckpoints(text)
-	if err == nil && len(all) == 0 {
-		err = errors.New("the file is empty")
-	}
-	return all, err
 }
 
 // searchRegion asks the region for the records of v.Reports and prints the result. It is used when no directory is
