@@ -185,3 +185,14 @@ func trimLines(text []byte) []byte {
 	clear(text[len(kept):])
 	return kept
 }
+
+// StripCertutil returns the part of text between the lines that certutil -encode puts around any Base64, or all of text
+// if it lacks them. The result shares its memory with text.
+func StripCertutil(text []byte) []byte {
+	inner, hasFirst := bytes.CutPrefix(bytes.TrimSpace(text), []byte("-----BEGIN CERTIFICATE-----"))
+	inner, hasLast := bytes.CutSuffix(inner, []byte("-----END CERTIFICATE-----"))
+	if !hasFirst || !hasLast {
+		return text
+	}
+	return bytes.TrimSpace(inner)
+}

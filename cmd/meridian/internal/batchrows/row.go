@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
+	"meridian/store/textfile"
 )
 
 // The fields of a row that --batch interprets. Those that `meridian migrate` also has mean the same there.
@@ -160,13 +161,19 @@ func (f *rowFormat) decodeData(r *row) *rowfile.RowError {
 	if failure != nil {
 		return failure
 	}
-	if len(text) == 0 {
+	if len(bytes.TrimSpace(text)) == 0 {
 		return rowfile.RowErrorf(code, "the row has no %q", f.input)
 	}
 	var err error
 	if f.input == fieldPlaintext {
-		r.data, err = decodeExactBase64(text)
+		// A real certificate that was not encoded looks the same as certutil's output, and would lose its text form.
+		if bytes.HasPrefix(text, []byte("-----BEGIN ")) {
+			return rowfile.RowErrorf(code, "%q is PEM: encode all of it as Base64, or remove the BEGIN and END lines "+
+				"that certutil added", f.input)
+		}
+		r.data, err = base64.StdEncoding.Strict().AppendDecode(nil, text) // skips CR and LF
 	} else {
+		text = textfile.StripCertutil(text)
 		r.data, r.form, err = blobtext.Parse(text, make([]byte, blobtext.MaxDecodedLen(len(text))))
 	}
 	switch {
@@ -178,14 +185,6 @@ func (f *rowFormat) decodeData(r *row) *rowfile.RowError {
 		f.blobs.Learn(text, r.form)
 	}
 	return nil
-}
-
-// decodeExactBase64 accepts only the text that decrypt would write again.
-func decodeExactBase64(text []byte) ([]byte, error) {
-	if bytes.ContainsAny(text, "\r\n") {
-		return nil, errors.New("the text has a line break")
-	}
-	return base64.StdEncoding.Strict().AppendDecode(nil, text)
 }
 
 func (f *rowFormat) decodeKey(r *row) *rowfile.RowError {
@@ -284,7 +283,8 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 // kept.
 func (f *rowFormat) appendFailureFields(line []byte, r *row) ([]byte, error) {
 	input, _ := r.field(f.input) // a missing field is null
-	hasInput := !input.IsNull() && string(input.Value) != `""`
+	text, isString := input.Unquote()
+	hasInput := !input.IsNull() && (!isString || len(bytes.TrimSpace(text)) > 0)
 	for _, field := range r.Fields {
 		mayBePlaintext := hasName(field, fieldPlaintext) || !hasInput && !r.failedEarlier && !hasName(field, fieldID)
 		switch {

@@ -85,7 +85,9 @@ func TestBadRowsOfEncryptFailWithoutTheirPlaintext(t *testing.T) {
 		`{"plaintext":null,"data":"c2VjcmV0"}`:                            `has no "plaintext"`,
 		`{"plaintext": "" ,"data":"c2VjcmV0"}`:                            `has no "plaintext"`,
 		`{"plaintext":"c2VjcmV0!"}`:                                       "not valid Base64",
-		`{"plaintext":"c2VjcmV0\n"}`:                                      "not valid Base64",
+		`{"plaintext":"c2Vj cmV0"}`:                                       "not valid Base64",
+		`{"plaintext":"\r\n","data":"c2VjcmV0"}`:                          `has no "plaintext"`,
+		`{"plaintext":"-----BEGIN CERTIFICATE-----\nc2VjcmV0"}`:           "is PEM",
 		`{"plaintext":"c2VjcmV0AB=="}`:                                    "not valid Base64",
 		`{"plaintext":["c2VjcmV0"]}`:                                      "not a string",
 		`{"plaintext":"c2VjcmV0","plaintext":"AA=="}`:                     "duplicate",
@@ -101,6 +103,20 @@ func TestBadRowsOfEncryptFailWithoutTheirPlaintext(t *testing.T) {
 		}
 		if strings.Contains(output, "c2VjcmV0") || !strings.Contains(output, `"batch_error":{"line":1,`) {
 			t.Errorf("%s: the output is %s", line, output)
+		}
+	}
+}
+
+func TestBase64InLines(t *testing.T) {
+	for line, format := range map[string]*rowFormat{
+		`{"plaintext":"c2VjcmV0\nIQ==\n"}`:      encryptFormat(),
+		`{"plaintext":"c2VjcmV0\r\nIQ==\r\n"}`:  encryptFormat(),
+		`{"ciphertext":"c2VjcmV0\r\nIQ==\r\n"}`: decryptFormat(),
+
+		`{"ciphertext":"-----BEGIN CERTIFICATE-----\r\nc2VjcmV0\r\nIQ==\r\n-----END CERTIFICATE-----"}`: decryptFormat(),
+	} {
+		if r, _ := convertLine(t, format, line); r.Err != nil || string(r.data) != "secret!" {
+			t.Errorf("%s: got %q, %v", line, r.data, r.Err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"hash"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,9 +26,9 @@ type messageFlags struct{ in, digest, digestFile string }
 func (f *messageFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.in, "in", "", "read the message from this `FILE` (default or -: stdin)")
-	fl.StringVar(&f.digest, "digest", "", "digest of the message in `HEX`, instead of the message itself")
+	fl.StringVar(&f.digest, "digest", "", "digest of the message in `HEX` or Base64, instead of the message itself")
 	fl.StringVar(&f.digestFile, "digest-file", "",
-		"`FILE` with the digest of the message: 32 bytes, or hex as written by sha256sum")
+		"`FILE` with the digest of the message: 32 bytes, Base64, or hex as written by sha256sum")
 }
 
 // readsStdin reports whether the message is read from stdin.
@@ -56,7 +57,7 @@ func (f *messageFlags) explicitDigest() ([]byte, error) {
 		if err != nil {
 			return nil, clierr.UsageError("--digest-file: %s %w", f.digestFile, err)
 		}
-		first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))
+		first, _, _ := bytes.Cut(bytes.TrimSpace(textfile.StripCertutil(text)), []byte(" "))
 		return parseDigest("--digest-file", first)
 	}
 	return nil, nil
@@ -67,12 +68,18 @@ func isHex(text []byte) bool {
 	return err == nil
 }
 
-// parseDigest decodes a hex digest and checks its length. flag names its source in errors.
+// parseDigest decodes a digest in hex or Base64, which may be in lines, and checks its length. flag names its source in
+// errors.
 func parseDigest(flag string, text []byte) ([]byte, error) {
-	digest, err := hex.DecodeString(string(text))
+	digits := strings.Join(strings.Fields(string(text)), "")
+	decode := hex.DecodeString
+	if strings.HasSuffix(digits, "=") { // the Base64 of 32 bytes is always padded
+		decode = base64.StdEncoding.Strict().DecodeString
+	}
+	digest, err := decode(digits)
 	switch {
 	case err != nil:
-		return nil, clierr.UsageError("%s: expected a digest of %d bytes in hex", flag, crypto.DigestBytes)
+		return nil, clierr.UsageError("%s: expected a digest of %d bytes in hex or Base64", flag, crypto.DigestBytes)
 	case len(digest) != crypto.DigestBytes:
 		return nil, clierr.UsageError(
 			"%s: the digest is %d bytes, but all supported algorithms need %d", flag, len(digest), crypto.DigestBytes,

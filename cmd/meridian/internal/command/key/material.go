@@ -106,7 +106,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 		return nil, clierr.UsageError("the material %w", err)
 	}
 	defer clear(lines)
-	bare := slices.DeleteFunc(lines, func(b byte) bool { return b == '\n' })
+	bare := slices.DeleteFunc(textfile.StripCertutil(lines), func(b byte) bool { return b == '\n' })
 	if f.format == "hex" {
 		material := make(crypto.Secret, hex.DecodedLen(len(bare)))
 		if _, err := hex.Decode(material, bare); err != nil {

@@ -13,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // verifyView is the result of `meridian verify`.
@@ -108,7 +109,7 @@ func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error)
 // decodeSignature returns the decoded bytes if data is Base64, and data itself if it is binary. Any other text is an
 // error.
 func decodeSignature(data []byte) ([]byte, error) {
-	data = normalizeIfText(data)
+	data = textfile.StripCertutil(normalizeIfText(data))
 	text := strings.Join(strings.Fields(string(data)), "")
 	signature, err := base64.StdEncoding.Strict().DecodeString(text)
 	switch {
