@@ -149,7 +149,7 @@ func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 // decodeBlob returns the ciphertext in data, which holds either the raw bytes or one of the text forms of [blobtext],
 // with white space anywhere. Any other text is an error.
 func decodeBlob(data []byte) ([]byte, error) {
-	data = normalizeIfText(data)
+	data = textfile.StripCertutil(normalizeIfText(data))
 	blob, _, err := blobtext.ParseFile(data)
 	if err == nil {
 		return blob, nil

@@ -23,6 +23,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // Files that `meridian key import --parameters-only` writes.
@@ -195,7 +196,8 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token := strings.Join(strings.Fields(string(normalizeIfText(data))), "")
+	text := textfile.StripCertutil(normalizeIfText(data))
+	token := strings.Join(strings.Fields(string(text)), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
 		return "", clierr.UsageError(
 			"--import-token: %s is not valid Base64; pass the file written by --parameters-only", path)
