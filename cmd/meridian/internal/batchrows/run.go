@@ -23,6 +23,9 @@ import (
 // maxShownFailures is the number of failed rows that are listed on stderr. The output has the errors of all.
 const maxShownFailures = 20
 
+// ErrNoRows is the usage error for an input without rows.
+var ErrNoRows = clierr.UsageError("the input has no rows")
+
 // Run streams rows through a batch action. It sends one request at a time, and holds only the rows that fit into
 // the read buffer, so its memory does not depend on the size of the input.
 type Run struct {
@@ -94,7 +97,8 @@ func (b *Run) ShowProgress(inputBytes int64) (stop func()) {
 }
 
 // Stream writes one line to out for each row of in, which may be compressed. name is the input's file name, if any.
-// Failed rows are not an error here; FailedRowsError reports them.
+// An input without rows is an error, because a failed producer looks like that. Failed rows are not an error here;
+// FailedRowsError reports them.
 func (b *Run) Stream(ctx context.Context, in io.Reader, name string, out io.Writer) error {
 	rows, stop := readUntilCanceled(ctx, &countingReader{input: in, read: &b.bytesRead})
 	defer stop()
@@ -115,11 +119,14 @@ func (b *Run) stream(ctx context.Context, in io.Reader, out io.Writer) error {
 		if err := b.process(ctx, rows, out); err != nil {
 			return err
 		}
-		if errors.Is(readErr, io.EOF) {
-			return nil
-		}
-		if readErr != nil {
+		switch {
+		case readErr == nil:
+		case !errors.Is(readErr, io.EOF):
 			return readErr
+		case b.rows == 0:
+			return ErrNoRows
+		default:
+			return nil
 		}
 	}
 }
@@ -279,16 +286,12 @@ func (b *Run) progressText() string {
 		cliout.FormatNumber(b.rows), cliout.FormatNumber(b.failed), cliout.FormatNumber(b.throttled))
 }
 
-// NoSuccessError returns an error if a complete run had no rows, or only rows that failed.
+// NoSuccessError returns an error if all rows of a complete run failed.
 func (b *Run) NoSuccessError() error {
-	switch b.rows {
-	case 0:
-		return clierr.UsageError("the input has no rows")
-	case b.failed:
-		return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("no row succeeded (%s failed)",
-			cliout.FormatNumber(b.failed)))
+	if b.failed < b.rows {
+		return nil
 	}
-	return nil
+	return clierr.Fail(clierr.ExitFailedRows, fmt.Errorf("no row succeeded (%s failed)", cliout.FormatNumber(b.failed)))
 }
 
 // FailedRowsError returns the error of a complete run, which is nil if no row failed.

@@ -180,8 +180,8 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	switch {
 	case err == nil:
 		return run.FailedRowsError()
-	case noSuccess != nil:
-		return clierr.Wrap(noSuccess, "%s was left unchanged: ", f.out)
+	case noSuccess != nil, replacesFile && errors.Is(err, batchrows.ErrNoRows):
+		return clierr.Wrap(err, "%s was left unchanged: ", f.out)
 	case run.LastLine() == 0:
 		return err
 	case isAtomic:
