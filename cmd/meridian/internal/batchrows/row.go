@@ -6,7 +6,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -269,7 +271,7 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 			line, err = appendField(line, fieldCiphertext, string(f.blobs.Form(r.form).Append(nil, r.result)))
 		case hasName(field, f.output), hasName(field, fieldError), hasName(field, fieldContext) && r.setContext:
 		default:
-			line = append(append(line, field.Text...), ',')
+			line = append(append(line, f.refresh(field, r)...), ',')
 		}
 	}
 	if r.setContext {
@@ -277,6 +279,33 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 	}
 	return line, err
 }
+
+// refresh returns the text of a field for the output. A field that names the key or key version of a row's ciphertext
+// gets the value for the new ciphertext. Any other field stays as it is.
+func (f *rowFormat) refresh(field rowfile.Field, r *row) []byte {
+	name := normalizeName(field.Name)
+	describesKey := name == "keyid" || name == "keyarn" || name == "keyversionid"
+	if !describesKey || f.output != fieldCiphertext || hasName(field, f.keyField) {
+		return field.Text
+	}
+	value := []byte("null")
+	blob, err := crypto.ParseBlob(r.result)
+	switch {
+	case err != nil: // a newer format, whose key is unknown
+	case name == "keyid":
+		value = strconv.AppendQuote(nil, blob.KeyID.String())
+	case name == "keyversionid":
+		value = strconv.AppendQuote(nil, blob.VersionID.String())
+	default:
+		if prefix := keyARNPrefix.Find(field.Value); prefix != nil {
+			value = slices.Concat(prefix, []byte("key/"+blob.KeyID.String()+`"`))
+		}
+	}
+	return slices.Concat(bytes.TrimSuffix(field.Text, field.Value), value)
+}
+
+// keyARNPrefix matches a JSON string with a native or AWS ARN, up to the resource.
+var keyARNPrefix = regexp.MustCompile(`^"(acs|arn:aws|arn:aws-cn):kms:[a-z0-9-]+:[0-9]+:`)
 
 // appendFailureFields appends the fields of a row that failed, each followed by a comma. The output of encrypt must
 // have no plaintext. If that field is missing, null or empty, any other one may hold the plaintext, so only the id is

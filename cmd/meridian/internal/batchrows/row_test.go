@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,6 +74,33 @@ func TestRowOutput(t *testing.T) {
 	} {
 		if _, got := convertLine(t, test.format, test.in); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.in, got, test.want)
+		}
+	}
+}
+
+func TestFieldsThatNameTheKeyDescribeTheNewCiphertext(t *testing.T) {
+	const key, version = "11111111-1111-1111-1111-111111111111", "22222222-2222-2222-2222-222222222222"
+	blob := slices.Concat([]byte{1, byte(crypto.AlgorithmXAES256GCM), 0, 1, 'r'},
+		bytes.Repeat([]byte{0x11}, 16), bytes.Repeat([]byte{0x22}, 16), make([]byte, crypto.Overhead+1))
+	for _, test := range []struct {
+		format      *rowFormat
+		field, want string
+	}{
+		{reencryptFormat(), `"key_id":"alias/old"`, `"key_id":"` + key + `"`},
+		{reencryptFormat(), `"KEY_ID" : 7 `, `"KEY_ID" : "` + key + `"`},
+		{reencryptFormat(), `"KeyVersionId":"old"`, `"KeyVersionId":"` + version + `"`},
+		{reencryptFormat(), `"key_arn":"acs:kms:r:1:key/old"`, `"key_arn":"acs:kms:r:1:key/` + key + `"`},
+		{reencryptFormat(), `"key_arn":"old"`, `"key_arn":null`},
+		{reencryptFormat(), `"old_key_id":"old"`, `"old_key_id":"old"`},
+		{encryptFormat(), `"key_id":"alias/a"`, `"key_id":"alias/a"`},
+		{encryptFormat(), `"key_version_id":"old"`, `"key_version_id":"` + version + `"`},
+		{decryptFormat(), `"key_id":"old"`, `"key_id":"old"`},
+	} {
+		r, _ := convertLine(t, test.format, `{`+test.field+`,"`+test.format.input+`":"AAAA"}`)
+		r.result = blob
+		line, err := test.format.appendRow(nil, r)
+		if err != nil || !strings.HasPrefix(string(line), "{"+test.want+",") {
+			t.Errorf("%s: got %s, %v; want %s", test.field, line, err, test.want)
 		}
 	}
 }

@@ -48,7 +48,7 @@ the regions it trusts, or those in --regions FILE or the running dev instance.
 
 With --batch, each line of the input is a JSON object, whose "ciphertext" and
 "context" are replaced. "context", "to" and "context_to" override --context, KEY
-and --to-context.
+and --to-context. "key_id", "key_version_id" and "key_arn" are updated if present.
 
 ` + batchHelp,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay
