@@ -36,6 +36,7 @@ const (
 const (
 	codePlaintext     = "Plaintext"     // the plaintext is missing or invalid
 	codeFailedEarlier = "FailedEarlier" // the row has an error instead of the input field
+	codeIncorrectKey  = "IncorrectKey"  // the ciphertext is not that of the required key
 )
 
 // maxKeyRefBytes is longer than any key id, alias or ARN. It keeps one row from making a request too large.
@@ -49,6 +50,7 @@ type rowFormat struct {
 	key       string          // the default of keyField
 	context   crypto.Context  // the default of fieldContext
 	toContext *crypto.Context // the default of fieldContextTo; nil keeps the row's context
+	sourceKey *crypto.KeyID   // the key that each input ciphertext must have; nil allows any
 
 	blobs blobtext.Column
 }
@@ -123,7 +125,8 @@ func (f *rowFormat) decode(object *rowfile.Object) *row {
 	if r.failedEarlier {
 		r.Err = rowfile.RowErrorf(codeFailedEarlier, "an earlier command failed for this row; see its %q", fieldError)
 	} else if r.Err == nil {
-		r.Err = cmp.Or(f.checkNames(r), f.checkSpellings(r), f.decodeData(r), f.decodeKey(r), f.decodeContexts(r))
+		r.Err = cmp.Or(f.checkNames(r), f.checkSpellings(r), f.decodeData(r), f.checkSourceKey(r), f.decodeKey(r),
+			f.decodeContexts(r))
 	}
 	return r
 }
@@ -185,6 +188,21 @@ func (f *rowFormat) decodeData(r *row) *rowfile.RowError {
 		return rowfile.RowErrorf(code, "%q is longer than the %d bytes that any region accepts", f.input, limit)
 	case f.isReencrypt():
 		f.blobs.Learn(text, r.form)
+	}
+	return nil
+}
+
+func (f *rowFormat) checkSourceKey(r *row) *rowfile.RowError {
+	if f.sourceKey == nil {
+		return nil
+	}
+	blob, err := crypto.ParseBlob(r.data)
+	switch {
+	case err != nil:
+		return rowfile.RowErrorf(codeIncorrectKey, "the ciphertext is corrupt or is not that of a symmetric key")
+	case blob.KeyID != *f.sourceKey:
+		return rowfile.RowErrorf(codeIncorrectKey,
+			"the ciphertext was encrypted under key %s, not under key %s", blob.KeyID, *f.sourceKey)
 	}
 	return nil
 }

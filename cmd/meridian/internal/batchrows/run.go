@@ -89,6 +89,9 @@ func newRun(s *cli.Session, format *rowFormat, call batchCall) *Run {
 	}
 }
 
+// RequireSourceKey makes every row fail whose ciphertext is not that of the given symmetric key.
+func (b *Run) RequireSourceKey(id crypto.KeyID) { b.format.sourceKey = &id }
+
 // ShowProgress shows a progress bar until stop is called. inputBytes is the size of the input, or 0 if it is unknown.
 func (b *Run) ShowProgress(inputBytes int64) (stop func()) {
 	bar := cliout.StartRowBar(b.session.Printer, inputBytes)

@@ -2,6 +2,7 @@ package key
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,18 +93,20 @@ func suggestFlagIfDenied(err error, subject string) error {
 	return err
 }
 
+// errSymmetricKey is wrapped by the error for a symmetric key where an asymmetric one is needed.
+var errSymmetricKey = errors.New("symmetric")
+
 // defaultScheme returns the algorithm to use with k when no flag selects one. It fails if k does not have this usage.
 func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
 	schemes := u.schemes(cli.SpecAlgorithm(k.Spec))
 	if len(schemes) > 0 && k.Usage == u.apiName {
 		return schemes[0], nil
 	}
-	kind := "symmetric"
+	kind := errSymmetricKey
 	if !cli.SpecAlgorithm(k.Spec).Symmetric() {
-		kind = "for " + strings.ToLower(k.Usage)
+		kind = errors.New("for " + strings.ToLower(k.Usage))
 	}
 	return "", clierr.Fail(clierr.ExitFailed, fmt.Errorf(
-		"key %s (%s) is %s and cannot %s; to create a key that can: meridian key create --spec RSA_2048 --usage %s",
+		"key %s (%s) is %w and cannot %s; to create a key that can: meridian key create --spec RSA_2048 --usage %s",
 		k.ID, k.Spec, kind, u.operation, u.operation))
-
 }

@@ -36,10 +36,8 @@ var notWithBatch = []struct{ flag, advice string }{
 	{"to-region", "to move rows to another region, use meridian migrate run"},
 	{"failover", "to decrypt in the second region, select it with --region"},
 	{"raw", "rows hold their ciphertexts as Base64"},
-	{"key", onlySymmetric},
 	{"algorithm", onlySymmetric},
 	{"version", onlySymmetric},
-	{"from-key", onlySymmetric},
 	{"from-algorithm", onlySymmetric},
 	{"from-version", onlySymmetric},
 	{"dry-run", tryOneRow},
@@ -86,7 +84,7 @@ func (f *dataFlags) encryptBatch(ctx context.Context, c *cobra.Command, s *cli.S
 
 // decryptBatch implements `meridian decrypt --batch`.
 func (f *dataFlags) decryptBatch(
-	ctx context.Context, c *cobra.Command, s *cli.Session, args, contexts []string, yes bool,
+	ctx context.Context, c *cobra.Command, s *cli.Session, args, contexts []string, key string, yes bool,
 ) error {
 	if err := checkBatchFlags(c, s, args); err != nil {
 		return err
@@ -98,7 +96,24 @@ func (f *dataFlags) decryptBatch(
 	if err := f.confirmTerminalOutput(s, yes); err != nil {
 		return err
 	}
-	return f.runBatch(ctx, s, batchrows.Decrypt(s, context))
+	run := batchrows.Decrypt(s, context)
+	if err := requireSourceKey(ctx, s, run, key); err != nil {
+		return err
+	}
+	return f.runBatch(ctx, s, run)
+}
+
+// requireSourceKey makes a run fail the rows that key did not encrypt, unless key is empty.
+func requireSourceKey(ctx context.Context, s *cli.Session, run *batchrows.Run, key string) error {
+	if key == "" {
+		return nil
+	}
+	id, err := resolveKeyID(ctx, s, key)
+	if err != nil {
+		return err
+	}
+	run.RequireSourceKey(id)
+	return nil
 }
 
 // reencryptBatch implements `meridian reencrypt --batch`.
@@ -118,7 +133,11 @@ func (f *reencryptFlags) reencryptBatch(ctx context.Context, c *cobra.Command, s
 		}
 		toContext = &parsed
 	}
-	return f.data.runBatch(ctx, s, batchrows.Reencrypt(s, key, context, toContext))
+	run := batchrows.Reencrypt(s, key, context, toContext)
+	if err := requireSourceKey(ctx, s, run, f.source.key); err != nil {
+		return err
+	}
+	return f.data.runBatch(ctx, s, run)
 }
 
 // batchDefaults returns the key and the encryption context for rows that have none.

@@ -156,7 +156,8 @@ as it was encrypted. The command asks before it prints to a terminal.
 
 A ciphertext of an asymmetric key, whether from Meridian or openssl, does not
 identify the key, so pass --key. Without --version, every key version is tried,
-newest first.
+newest first. For any other ciphertext --key is optional: the command then fails
+unless that key encrypted it. Checking an alias needs kms:DescribeKey.
 
 With --failover, a second region that holds a replica of the key decrypts if no
 endpoint of the first one can serve: each fails to connect, exceeds --timeout, or
@@ -171,7 +172,8 @@ region is an error even while the first one is up. With --dry-run, the command
 succeeds only if the second region would decrypt too.
 
 With --batch, each line of the input is a JSON object, whose "ciphertext" is
-replaced by "plaintext" in Base64. "context" overrides --context.
+replaced by "plaintext" in Base64. "context" overrides --context. With --key, the
+rows of other keys fail.
 
 ` + batchHelp,
 		Example: `  meridian decrypt < card.enc > card.json
@@ -184,7 +186,7 @@ replaced by "plaintext" in Base64. "context" overrides --context.
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if batch {
-			return data.decryptBatch(ctx, c, s, args, contexts, yes)
+			return data.decryptBatch(ctx, c, s, args, contexts, asymmetric.key, yes)
 		}
 		params := map[string]string{}
 		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
@@ -215,7 +217,7 @@ replaced by "plaintext" in Base64. "context" overrides --context.
 				return err
 			}
 		}
-		request := decryptRequest{params: params, asymmetric: asymmetric, dryRun: dryRun}
+		request := decryptRequest{blob: blob, params: params, asymmetric: asymmetric, dryRun: dryRun}
 		result, err := request.sendWithFailover(ctx, s, failover)
 		defer result.Plaintext.Wipe()
 		switch {
@@ -224,7 +226,7 @@ replaced by "plaintext" in Base64. "context" overrides --context.
 		case dryRun:
 			return printCryptoDryRun(s, "decrypt")
 		}
-		return data.writePlaintext(s, result, asymmetric.key == "" && isTextBlob(blob))
+		return data.writePlaintext(s, result, isTextBlob(blob))
 	})
 	v.AddTo(c)
 	data.addTo(c)

@@ -3,6 +3,7 @@ package key
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +23,8 @@ func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.APICommand, defaultVers
 }
 
 func (f *asymmetricFlags) addKeyFlag(c *cobra.Command, v *cli.APICommand) {
-	c.Flags().StringVar(&f.key, "key", "", "asymmetric `KEY` that the ciphertext was encrypted under")
+	c.Flags().StringVar(&f.key, "key", "",
+		"`KEY` that the ciphertext was encrypted under; required if it is asymmetric")
 	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 }
 
@@ -107,7 +109,8 @@ func (f *asymmetricFlags) decrypt(
 	dryRun bool,
 ) (cryptoResult, error) {
 	if params["EncryptionContext"] != "" {
-		return cryptoResult{}, errAsymmetricContext
+		return cryptoResult{}, clierr.UsageError("--context cannot be used with this ciphertext: it is corrupt, or " +
+			"is that of an asymmetric key")
 	}
 	return f.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
 		params := map[string]string{
@@ -129,6 +132,10 @@ func (f *asymmetricFlags) tryVersions(
 	call func(key, version, scheme string) (cryptoResult, error),
 ) (cryptoResult, error) {
 	key, scheme, err := resolveAsymmetricKey(ctx, s, f.key, f.algorithm, encryptUsage)
+	if errors.Is(err, errSymmetricKey) {
+		err = clierr.Fail(clierr.ExitFailed, fmt.Errorf(
+			"%s is symmetric, but the ciphertext is corrupt or is not that of a symmetric key", f.key))
+	}
 	if err != nil {
 		return cryptoResult{}, err
 	}

@@ -12,6 +12,7 @@ import (
 
 // decryptRequest is the work of `meridian decrypt`, independently of the region that does it.
 type decryptRequest struct {
+	blob       []byte
 	params     map[string]string // of the Decrypt action
 	asymmetric asymmetricFlags
 	dryRun     bool
@@ -19,8 +20,11 @@ type decryptRequest struct {
 
 // send decrypts in the session's region. The caller wipes the result's Plaintext.
 func (r decryptRequest) send(ctx context.Context, s *cli.Session) (cryptoResult, error) {
-	if r.asymmetric.key != "" {
+	if r.asymmetric.selectsAsymmetricKey(r.blob) {
 		return r.asymmetric.decrypt(ctx, s, r.params, r.dryRun)
+	}
+	if err := r.asymmetric.checkSymmetricKey(ctx, s, r.blob); err != nil {
+		return cryptoResult{}, err
 	}
 	return callCrypto(ctx, s, protocol.ActionDecrypt, r.params, r.dryRun)
 }

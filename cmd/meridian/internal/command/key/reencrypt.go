@@ -21,7 +21,7 @@ type reencryptFlags struct {
 	contexts    []string
 	toContexts  []string
 	dropContext bool
-	source      asymmetricFlags // set if the ciphertext is from an asymmetric key
+	source      asymmetricFlags // the key that the ciphertext is from, if it was given
 	toRegion    string
 	raw, dryRun bool
 	batch       bool
@@ -39,7 +39,8 @@ plaintext never leaves the service. The encryption context stays the same unless
 you pass --to-context or --drop-context.
 
 A ciphertext of an asymmetric key, such as the output of "meridian datakey
-export", does not identify the key, so pass --from-key.
+export", does not identify the key, so pass --from-key. For any other ciphertext
+--from-key is optional: the command then fails unless that key encrypted it.
 
 With --to-region, the ciphertext is decrypted in its source region and encrypted
 under KEY in the destination region. The plaintext passes through this process
@@ -88,7 +89,8 @@ and --to-context. "key_id", "key_version_id" and "key_arn" are updated if presen
 		"encryption context of the new ciphertext, as `NAME=VALUE` (default: the original context)")
 	fl.BoolVar(&f.dropContext, "drop-context", false, "encrypt the new ciphertext without an encryption context")
 	fl.StringVar(&f.toRegion, "to-region", "", "`ID` of another region to encrypt in")
-	fl.StringVar(&f.source.key, "from-key", "", "asymmetric `KEY` that the ciphertext was encrypted under")
+	fl.StringVar(&f.source.key, "from-key", "",
+		"`KEY` that the ciphertext was encrypted under; required if it is asymmetric")
 	fl.StringVar(&f.source.version, "from-version", "",
 		"`ID` of the --from-key version (default: try all, newest first)")
 	encryptUsage.addAlgorithmFlag(c, "from-algorithm", &f.source.algorithm)
@@ -104,11 +106,6 @@ func (f *reencryptFlags) checkSourceFlags() error {
 	case f.source.key != "" && f.toRegion != "":
 		return clierr.UsageError(
 			"--from-key must be in the region that re-encrypts; omit --to-region and select the region with --region",
-		)
-	case f.source.key != "" && (len(f.contexts) > 0 || f.dropContext):
-		return clierr.UsageError(
-			"the ciphertext of an asymmetric key has no encryption context; " +
-				"use --to-context to set one for the new ciphertext",
 		)
 	}
 	_, err := parseAPIName("--from-algorithm", f.source.algorithm, encryptUsage.allSchemes())
@@ -138,9 +135,12 @@ func (f *reencryptFlags) reencryptInRegion(ctx context.Context, s *cli.Session, 
 		return err
 	}
 	var result cryptoResult
-	if f.source.key != "" {
+	if f.source.selectsAsymmetricKey(blob) {
 		result, err = f.reencryptFromAsymmetric(ctx, s, params)
 	} else {
+		if err := f.source.checkSymmetricKey(ctx, s, blob); err != nil {
+			return err
+		}
 		result, err = callCrypto(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
 	}
 	switch {
@@ -159,6 +159,12 @@ func (f *reencryptFlags) reencryptFromAsymmetric(
 	s *cli.Session,
 	params map[string]string,
 ) (cryptoResult, error) {
+	if len(f.contexts) > 0 || f.dropContext {
+		return cryptoResult{}, clierr.UsageError(
+			"the ciphertext of an asymmetric key has no encryption context; " +
+				"use --to-context to set one for the new ciphertext",
+		)
+	}
 	return f.source.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
 		params["SourceKeyId"] = key
 		params["SourceKeyVersionId"] = version
