@@ -299,11 +299,14 @@ func (f *rowFormat) appendResultFields(line []byte, r *row) (_ []byte, err error
 }
 
 // refresh returns the text of a field for the output. A field that names the key or key version of a row's ciphertext
-// gets the value for the new ciphertext. Any other field stays as it is.
+// gets the value for the new ciphertext, unless it names the new key already. Any other field stays as it is.
 func (f *rowFormat) refresh(field rowfile.Field, r *row) []byte {
 	name := normalizeName(field.Name)
 	describesKey := name == "keyid" || name == "keyarn" || name == "keyversionid"
 	if !describesKey || f.output != fieldCiphertext || hasName(field, f.keyField) {
+		return field.Text
+	}
+	if text, _ := field.Unquote(); name != "keyversionid" && string(text) == r.key { // other types yield no text
 		return field.Text
 	}
 	value := []byte("null")

@@ -91,6 +91,7 @@ func TestFieldsThatNameTheKeyDescribeTheNewCiphertext(t *testing.T) {
 		{reencryptFormat(), `"KeyVersionId":"old"`, `"KeyVersionId":"` + version + `"`},
 		{reencryptFormat(), `"key_arn":"acs:kms:r:1:key/old"`, `"key_arn":"acs:kms:r:1:key/` + key + `"`},
 		{reencryptFormat(), `"key_arn":"old"`, `"key_arn":null`},
+		{reencryptFormat(), `"key_id":"alias/default"`, `"key_id":"alias/default"`},
 		{reencryptFormat(), `"old_key_id":"old"`, `"old_key_id":"old"`},
 		{encryptFormat(), `"key_id":"alias/a"`, `"key_id":"alias/a"`},
 		{encryptFormat(), `"key_version_id":"old"`, `"key_version_id":"` + version + `"`},
