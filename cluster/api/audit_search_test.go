@@ -112,3 +112,32 @@ func TestSearchWarnsIfStateIsUnreadable(t *testing.T) {
 		t.Errorf("with an unreadable state, want a Warning and no unknown caller: %s", r.raw)
 	}
 }
+
+func TestOnlyLookupsAreRecordedAsProbes(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := params{"KeyId": h.newKey(t)}
+	probe := with(key, "Probe", "true")
+	missing := params{"KeyId": "alias/none", "Probe": "true"}
+	u := h.newUser(t)
+	id := func(r reply) string {
+		h.clock.advance(time.Second)
+		return r.text("RequestId")
+	}
+	want := map[string][]string{
+		"PROBE_NOT_FOUND": {id(h.fails(t, "Forbidden.AliasNotFound", "DescribeKey", missing))},
+		"PROBE_DENIED":    {id(u.fails(t, forbidden, "DescribeKey", probe))},
+		"refused": {
+			id(u.fails(t, forbidden, "DescribeKey", key)),
+			id(u.fails(t, forbidden, "DisableKey", probe)),
+			id(u.fails(t, forbidden, "Encrypt", with(probe, "Plaintext", "AA=="))),
+			id(u.fails(t, forbidden, "SearchAuditTrail", probe)),
+		},
+	}
+	want[forbidden] = want["refused"]
+	for outcome, requests := range want {
+		got := h.searches(t, params{"Outcome": outcome})
+		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(requests))) {
+			t.Errorf("outcome %s: got the requests %v, want %v", outcome, got, requests)
+		}
+	}
+}

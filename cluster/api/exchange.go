@@ -194,6 +194,7 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 	x.rememberRejection(failure)
 	c.Record.Minor = c.IsMinor(failure)
 	x.server.cfg.Audit.Encode(c.Record)
+	isProbe := c.IsProbe()
 	x.account.reportRequestSize(len(x.request.Body))
 	x.request.Wipe()
 	c.Wipe()
@@ -204,8 +205,12 @@ func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error)
 		}
 		x.account.reserveRejection(size())
 	}
+	outcome := out.code
+	if isProbe {
+		outcome = actions.ProbeOutcome(out.code)
+	}
 	// the recorder has logged the cause
-	if x.server.cfg.Audit.Finish(c.Record, out.code, time.Since(start)) != nil {
+	if x.server.cfg.Audit.Finish(c.Record, outcome, time.Since(start)) != nil {
 		if out.stream != nil {
 			_ = out.stream.Close() // the stream is discarded
 			out.stream = nil

@@ -48,7 +48,7 @@ func (f *Filter) matches(rec auditlog.Record) bool {
 }
 
 // hasOutcome reports whether a record's outcome equals want, ignoring case. OutcomeRejected is special: it matches
-// every outcome except OK and unknown, and also an OK batch with rejected rows.
+// every outcome except OK, unknown and those of probes, and also an OK batch with rejected rows.
 //
 // It uses the last "outcome" field, because an encryption context, which comes earlier, may contain that name too.
 func hasOutcome(body []byte, want string) bool {
@@ -61,8 +61,12 @@ func hasOutcome(body []byte, want string) bool {
 	if want != auditsearch.OutcomeRejected {
 		return bytes.EqualFold(outcome, []byte(want))
 	}
-	if string(outcome) != auditsearch.OutcomeOK {
-		return string(outcome) != auditsearch.OutcomeUnknown
+	switch string(outcome) {
+	case auditsearch.OutcomeOK:
+	case auditsearch.OutcomeUnknown, auditsearch.OutcomeProbeNotFound, auditsearch.OutcomeProbeDenied:
+		return false
+	default:
+		return true
 	}
 	// A successful batch matches if it has rejected rows. The count is a number and precedes the context, where the
 	// same name would have a string value.

@@ -7,6 +7,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditsearch"
 )
 
 // A call's audit record has the keys that the call looked up or was authorized on (see key_ref.go), and the parameters
@@ -88,6 +89,24 @@ func (c *Call) IsMinor(failure *wire.Error) bool {
 		return true
 	}
 	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.KeyUse) bool { return u.Rows > 0 })
+}
+
+// IsProbe reports whether the caller has declared that it expects the lookup to fail. See [protocol.ParamProbe].
+func (c *Call) IsProbe() bool {
+	return c.Action != nil && c.Action.Kind == protocol.KindRead && IsTrue(c.Params.Value(protocol.ParamProbe)) &&
+		protocol.AcceptsProbe(c.Action.Name)
+}
+
+// ProbeOutcome returns the audit outcome of a probe whose response has the given code.
+func ProbeOutcome(code string) string {
+	switch code {
+	case protocol.CodeForbiddenNoPermission, protocol.CodeNoPermission:
+		return auditsearch.OutcomeProbeDenied
+	case protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound, protocol.CodeEntityNotExistUser,
+		protocol.CodeEntityNotExistPolicy:
+		return auditsearch.OutcomeProbeNotFound
+	}
+	return code
 }
 
 // recordContexts records the encryption contexts in the form that policies evaluate. A batch has none, because each row

@@ -28,8 +28,11 @@ const (
 	OutcomeUnknown = "unknown"
 	// OutcomeNotSent is the outcome of a command that did not reach the Raft log.
 	OutcomeNotSent = "NOT_SENT"
-	// OutcomeRejected occurs only in filters. It matches every outcome except OK and unknown, and every batch with
-	// rejected rows.
+	// OutcomeProbeNotFound and OutcomeProbeDenied replace the error code of a request with protocol.ParamProbe.
+	OutcomeProbeNotFound = "PROBE_NOT_FOUND"
+	OutcomeProbeDenied   = "PROBE_DENIED"
+	// OutcomeRejected occurs only in filters. It matches every outcome except OK, unknown and those of probes, and
+	// every batch with rejected rows.
 	OutcomeRejected = "refused"
 )
 
@@ -57,7 +60,8 @@ func InternalActions() []string {
 
 // InternalOutcomes returns the outcome names that are not error codes of the API.
 func InternalOutcomes() []string {
-	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRejected, OutcomeNotSent)
+	return append(slices.Collect(maps.Keys(storepb.Code_value)),
+		OutcomeUnknown, OutcomeRejected, OutcomeNotSent, OutcomeProbeNotFound, OutcomeProbeDenied)
 }
 
 // EncodeField returns a string field as it appears in records, or "" if value is empty.

@@ -95,7 +95,7 @@ func (s *Session) ConnectionInfo(ctx context.Context) (*ReadyRegion, error) {
 	t := s.Target
 	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.advertised(t.Endpoints...)}
 	if t.IsHostNode() { // the target names only one of the region's nodes
-		if all, err := s.currentEndpoints(ctx); err == nil {
+		if all, err := s.Probe().currentEndpoints(ctx); err == nil {
 			r.Endpoints = all
 		} else if !IsPermissionDenied(err) {
 			return nil, err

@@ -94,7 +94,7 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 		return "", clierr.UsageError("%q is not a full key id; a unique prefix is accepted only in a terminal", ref)
 	}
 	text := fmt.Sprintf("%q does not identify a key: expected alias/NAME, a key id or an ARN", ref)
-	if _, err := s.Describe(ctx, "alias/"+ref); err == nil && !s.Explain {
+	if _, err := s.Probe().Describe(ctx, "alias/"+ref); err == nil && !s.Explain {
 		text += "; did you mean alias/" + ref + "?"
 	}
 	return "", clierr.UsageError("%s", text)

@@ -150,7 +150,7 @@ func (s *Session) KeyUsage(ctx context.Context, k Key, withPolicies bool) (*KeyU
 	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
 	params := map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}
-	u, err := s.fetchKeyUsage(previewCtx, k, params)
+	u, err := s.Probe().fetchKeyUsage(previewCtx, k, params)
 	if err != nil {
 		return &KeyUsage{Unknown: PreviewErrorText(err)}, ctx.Err()
 	}

@@ -113,11 +113,11 @@ func (s *Session) LintWithin(
 	catalog.Account, catalog.Region, incomplete = s.Account(ctx)
 	if incomplete == nil {
 		catalog.KeyExists = exists(func(id string) error {
-			_, err := s.Describe(ctx, id)
+			_, err := s.Probe().Describe(ctx, id)
 			return err
 		})
 		catalog.UserExists = exists(func(name string) error {
-			_, err := s.CallRAM(ctx, protocol.ActionGetUser, map[string]string{"UserName": name}, nil)
+			_, err := s.Probe().CallRAM(ctx, protocol.ActionGetUser, map[string]string{"UserName": name}, nil)
 			return err
 		})
 	}

@@ -24,7 +24,8 @@ func (s *Session) EachAlias(ctx context.Context, f func(Alias) bool) error {
 // and returns none.
 func (s *Session) KeyAliases(ctx context.Context, id string) ([]string, error) {
 	names := []string{}
-	err := s.EachAliasFrom(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, func(a Alias) bool {
+	params := map[string]string{"KeyId": id}
+	err := s.Probe().EachAliasFrom(ctx, protocol.ActionListAliasesByKeyId, params, func(a Alias) bool {
 		names = append(names, a.Name)
 		return true
 	})

@@ -114,7 +114,7 @@ func (f *ConfirmFlags) CheckPermissionDiff(ctx context.Context, s *Session, chan
 	defer cancel()
 	var body CheckPolicyResponse
 	change["WithUses"] = "true"
-	_, err := s.CallMeridian(previewCtx, protocol.ActionCheckPolicy, change, &body)
+	_, err := s.Probe().CallMeridian(previewCtx, protocol.ActionCheckPolicy, change, &body)
 	if err == nil {
 		return new(body.Diff()), nil
 	}

@@ -49,6 +49,7 @@ type Session struct {
 	Explain         bool   // --explain-api
 	printedRequests *int   // how many requests --explain-api has printed; shared by copies
 	account         string // the region's account id, once NativeKeyRef has fetched it
+	probes          bool   // see Probe
 }
 
 // ErrExplained ends a command whose requests were printed instead of sent. Run treats it as success.
@@ -117,6 +118,7 @@ func (s *Session) Call(ctx context.Context, action string, params map[string]str
 // Send calls a KMS action and decodes the response into out, which may be nil. It wipes the Body of the response that
 // it returns. Under --explain-api, it prints the request, does not change out, and returns no error.
 func (s *Session) Send(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
+	params = s.markProbe(action, params)
 	if s.Explain {
 		return client.Response{}, s.printRequest(s.Client.Explain(action, params))
 	}
@@ -193,6 +195,7 @@ func (s *Session) CallRAM(
 func (s *Session) callVersion(
 	ctx context.Context, version, action string, params map[string]string, out any,
 ) (client.Response, error) {
+	params = s.markProbe(action, params)
 	if s.Explain {
 		return client.Response{}, s.printRequest(s.Client.ExplainVersion(version, action, params))
 	}

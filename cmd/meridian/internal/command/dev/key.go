@@ -22,7 +22,8 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 	var key struct {
 		KeyMetadata struct{ KeyId, KeySpec string }
 	}
-	_, err = c.Call(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": devregion.DemoAlias}, &key)
+	lookup := map[string]string{"KeyId": devregion.DemoAlias, protocol.ParamProbe: "true"}
+	_, err = c.Call(ctx, protocol.ActionDescribeKey, lookup, &key)
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeForbiddenAliasNotFound {
 		if _, err := c.Call(
 			ctx, protocol.ActionCreateKey, map[string]string{"Description": "made by meridian dev"}, &key,

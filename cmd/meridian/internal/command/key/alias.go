@@ -104,7 +104,7 @@ func newAliasSetCommand(v *cli.APICommand, subcommand, short, action, outcome st
 
 // warnAliasConflicts names the regions of a key in which an alias that was just set keeps naming another key.
 func warnAliasConflicts(ctx context.Context, s *cli.Session, id, alias string) {
-	k, _, err := s.DescribeReplicas(ctx, id)
+	k, _, err := s.Probe().DescribeReplicas(ctx, id)
 	if err != nil {
 		s.WarnAlways("could not check %s in the key's other regions: %v", alias, err)
 		return
@@ -124,7 +124,7 @@ func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id st
 	if err != nil {
 		return err
 	}
-	old, err := s.Describe(ctx, name)
+	old, err := s.Probe().Describe(ctx, name)
 	switch {
 	case subcommand == "create" && err == nil:
 		return clierr.Fail(clierr.ExitFailed, fmt.Errorf(

@@ -40,7 +40,7 @@ Each rotation adds a new key version; older versions can still decrypt.`,
 		if err != nil {
 			return err
 		}
-		if err := checkAliasUnused(ctx, s, f.alias); err != nil {
+		if err := checkAliasUnused(ctx, s, f.alias, f.dryRun); err != nil {
 			return err
 		}
 		if f.policy != "" {

@@ -13,12 +13,12 @@ import (
 )
 
 // checkAliasUnused fails if the alias already exists, so that `key create` stops before it creates a key. An empty
-// alias passes.
-func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
+// alias passes. So does one that the caller may not look up, except in a dry run: CreateAlias then has the last word.
+func checkAliasUnused(ctx context.Context, s *cli.Session, alias string, dryRun bool) error {
 	if alias == "" {
 		return nil
 	}
-	k, err := s.Describe(ctx, alias)
+	k, err := s.Probe().Describe(ctx, alias)
 	switch {
 	case s.Explain:
 		return err
@@ -27,7 +27,7 @@ func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 			"%s already points to key %s; nothing was created. To point it at another key: meridian alias retarget",
 			alias, k.ID,
 		))
-	case clierr.ExitCode(err) == clierr.ExitNotFound:
+	case clierr.ExitCode(err) == clierr.ExitNotFound, cli.IsPermissionDenied(err) && !dryRun:
 		return nil
 	}
 	return err

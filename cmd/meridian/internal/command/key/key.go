@@ -87,7 +87,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return err
 	}
 	aliases := map[string][]string{}
-	err = s.EachAlias(ctx, func(a cli.Alias) bool {
+	err = s.Probe().EachAlias(ctx, func(a cli.Alias) bool {
 		aliases[a.KeyID] = append(aliases[a.KeyID], a.Name)
 		return true
 	})

@@ -16,7 +16,7 @@ import (
 // describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys. If
 // the server rejects that action, it falls back to describeKeysOneByOne, whose result may have zero or partial entries.
 func describeAllKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
-	keys, err := s.DescribeKeys(ctx)
+	keys, err := s.Probe().DescribeKeys(ctx)
 	// Older nodes and other services use various error codes for an unknown action or API version, so every 4xx status
 	// except throttling triggers the fallback.
 	apiErr, ok := errors.AsType[*client.Error](err)
@@ -44,7 +44,7 @@ func describeKeysOneByOne(ctx context.Context, s *cli.Session) ([]cli.Key, error
 	group.SetLimit(maxConcurrentDescribes)
 	for i := range keys {
 		group.Go(func() error {
-			k, err := s.Describe(groupCtx, keys[i].ID)
+			k, err := s.Probe().Describe(groupCtx, keys[i].ID)
 			switch {
 			case err == nil:
 				keys[i] = k

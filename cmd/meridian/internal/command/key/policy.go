@@ -127,7 +127,7 @@ func putKeyPolicy(
 	k := cli.Key{ID: ref}
 	preview := changeResult{}
 	if cli.IsAliasRef(ref) || f.NeedsPreview(s) {
-		described, err := s.Describe(ctx, ref)
+		described, err := s.Probe().Describe(ctx, ref)
 		if err == nil {
 			k = described
 		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.IsPermissionDenied(err) {

@@ -92,16 +92,26 @@ func (f scopeFlags) rejectStates(k cli.Key, operation string, states ...string) 
 	return cli.RejectStates(k, operation, states...)
 }
 
-// findKey returns the id of a key after checking the flags against it. A key that is given by id or ARN passes if it
-// cannot be described, because the change itself needs no such permission and also applies to a soft-deleted key.
+// findKey returns the id of a key after checking the flags against it. A key that is given by id or ARN passes if the
+// caller may not describe it, because the change itself needs no such permission. If such a key is not found, findKey
+// returns its reference with the error, because it may be soft-deleted.
 func (f scopeFlags) findKey(ctx context.Context, s *cli.Session, key, operation string) (string, error) {
-	ref, k, err := s.Find(ctx, key)
-	isHidden := cli.IsPermissionDenied(err) || isKeyNotFound(err)
+	ref, err := s.KeyRef(ctx, key)
+	if err != nil {
+		return "", err
+	}
+	isRequired := cli.IsAliasRef(ref)
+	if !isRequired {
+		s = s.Probe()
+	}
+	k, err := s.Describe(ctx, ref)
 	switch {
-	case isHidden && ref != "" && !cli.IsAliasRef(ref):
+	case isRequired && err != nil:
+		return "", err
+	case cli.IsPermissionDenied(err):
 		return ref, nil
 	case err != nil:
-		return "", err
+		return ref, err
 	}
 	if operation == "undelete" && f.here && k.IsShared() && k.MultiRegion.LastOrder == "delete" {
 		s.WarnAlways("key %s stays disabled, and its other regions will still delete it. To undo that: %s",
@@ -136,7 +146,7 @@ func describeIfVisible(ctx context.Context, s *cli.Session, id string) (cli.Key,
 	if s.Explain {
 		return cli.Key{ID: id}, nil
 	}
-	k, err := s.Describe(ctx, id)
+	k, err := s.Probe().Describe(ctx, id)
 	if cli.IsPermissionDenied(err) || isKeyNotFound(err) {
 		return cli.Key{ID: id}, nil
 	}

@@ -96,12 +96,11 @@ aliases. That works in one region at a time.
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := scope.findKey(ctx, s, key, "undelete")
-		if err != nil {
-			return err
+		if err == nil {
+			err = cancelDeletion(ctx, s, scope, id, dryRun)
 		}
-		err = cancelDeletion(ctx, s, scope, id, dryRun)
 		switch {
-		case !isKeyNotFound(err):
+		case id == "" || !isKeyNotFound(err):
 			return err
 		case scope.everywhere:
 			return clierr.Wrap(err, "a key that is already deleted is restored in one region at a time, with --here: ")
@@ -124,7 +123,7 @@ func cancelDeletion(ctx context.Context, s *cli.Session, scope scopeFlags, id st
 	return scope.dryRun(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 }
 
-// restoreDeletedKey restores a soft-deleted key, given by id or ARN, after cancelDeletion failed with notFound. It
+// restoreDeletedKey restores a soft-deleted key, given by id or ARN, after its lookup failed with notFound. It
 // returns notFound if the key is not among the soft-deleted keys or the service does not keep any.
 func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun bool, notFound error) error {
 	id := path.Base(ref)

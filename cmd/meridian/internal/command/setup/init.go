@@ -235,7 +235,7 @@ func (h *host) useRootKey(cfg *config.Config, c *cluster.Config) (err error) {
 // createFirstKey creates a key with the alias protocol.FirstAlias, unless that alias exists. An interruption between the two
 // steps leaves a key without an alias.
 func createFirstKey(ctx context.Context, s *cli.Session) error {
-	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": protocol.FirstAlias}, nil)
+	_, err := s.Probe().Describe(ctx, protocol.FirstAlias)
 	if clierr.ExitCode(err) != clierr.ExitNotFound {
 		return err
 	}

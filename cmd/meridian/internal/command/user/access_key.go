@@ -58,7 +58,7 @@ func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context,
 // listAllAccessKeys returns every access key that the caller may see. A caller who may not list users gets only its own
 // keys. Users that are deleted meanwhile, or whose keys the caller may not list, are skipped.
 func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]ramclient.AccessKey, error) {
-	all, err := listUsers(ctx, s)
+	all, err := listUsers(ctx, s.Probe())
 	switch {
 	case cli.IsPermissionDenied(err):
 		return listAccessKeys(ctx, s, "")
@@ -69,7 +69,7 @@ func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]ramclient.AccessK
 	}
 	lists := make([][]ramclient.AccessKey, len(all))
 	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		lists[i], err = listAccessKeys(ctx, s, all[i].Name)
+		lists[i], err = listAccessKeys(ctx, s.Probe(), all[i].Name)
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}
@@ -115,7 +115,7 @@ func addLastUse(ctx context.Context, s *cli.Session, keys []ramclient.AccessKey)
 			SilentNodes       struct{ NodeId []string }
 		}
 		k := &keys[i]
-		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.Params(), &body)
+		_, err := s.Probe().CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.Params(), &body)
 		if cli.IsPermissionDenied(err) {
 			return nil
 		}

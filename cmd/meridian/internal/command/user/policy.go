@@ -50,7 +50,7 @@ func resolvePolicy(ctx context.Context, s *cli.Session, name string) (ramclient.
 	case policycatalog.IsReservedPolicyName(name), s.Explain:
 		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
 	}
-	_, _, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
+	_, _, err := ramclient.GetPolicy(ctx, s.Probe(), ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
 	if clierr.ExitCode(err) == clierr.ExitNotFound {
 		return ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeSystem}, nil
 	}

@@ -186,7 +186,7 @@ func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) 
 	}
 	document := cli.PolicyDocument{Text: strings.TrimSpace(string(text))}
 	if !s.Explain {
-		document.KeyID, err = s.KeyID(ctx, key)
+		document.KeyID, err = s.Probe().KeyID(ctx, key)
 	}
 	if err != nil && !cli.IsPermissionDenied(err) { // CheckPolicy works without permission to describe the key
 		return nil, err

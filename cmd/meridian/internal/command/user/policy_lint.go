@@ -17,7 +17,7 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 	if s.Explain {
 		return nil
 	}
-	documents, err := fetchCustomDocuments(ctx, s, policies)
+	documents, err := fetchCustomDocuments(ctx, s.Probe(), policies)
 	switch {
 	case cli.IsPermissionDenied(err) && !lint.Strict:
 		s.Warn("Warning: the policy was not checked, because you lack ram:GetPolicy on it.")

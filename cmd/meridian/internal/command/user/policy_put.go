@@ -75,7 +75,8 @@ they were last used, and asks for confirmation.`,
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
 	result := changeResult{Policy: name, Reason: f.Reason}
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
-	_, stored, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom})
+	ref := ramclient.PolicyRef{Name: name, Type: ramclient.PolicyTypeCustom}
+	_, stored, err := ramclient.GetPolicy(ctx, s.Probe(), ref)
 	switch {
 	case clierr.ExitCode(err) == clierr.ExitNotFound:
 		result.Done = "created"
