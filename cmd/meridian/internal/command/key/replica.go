@@ -102,7 +102,7 @@ func otherRegions(ctx context.Context, s *cli.Session) ([]string, error) {
 // checkRegionIsKnown catches a misspelled region. It is for a region that a key does not list, which the API accepts so
 // that a removal can be repeated.
 func checkRegionIsKnown(ctx context.Context, s *cli.Session, region string) error {
-	known, err := otherRegions(ctx, s)
+	known, err := otherRegions(ctx, s.Probe())
 	switch {
 	case cli.IsPermissionDenied(err):
 		s.WarnAlways("%s is not listed as a region of the key; check its spelling", region)

@@ -177,7 +177,7 @@ func (f *replicaAddFlags) takeOverCopy(ctx context.Context, others *regionSessio
 	if err != nil {
 		return err
 	}
-	there, err := other.Describe(ctx, k.ID)
+	there, err := other.Probe().Describe(ctx, k.ID)
 	if isKeyNotFound(err) {
 		return nil
 	}
