@@ -166,17 +166,20 @@ func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.
 	})
 }
 
-// cancelKeyDeletion moves a key from PendingDeletion to Enabled, even if the key was Disabled before. A key without
-// material becomes PendingImport.
+// cancelKeyDeletion moves a key from PendingDeletion to Enabled or, if the command says so, to Disabled, whatever its
+// state was before. A key without material becomes PendingImport.
 func (a *applier) cancelKeyDeletion(c *storepb.CancelKeyDeletion) (*storepb.Result, error) {
 	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State != storepb.KeyState_PENDING_DELETION {
 			return rejectState(k.State)
 		}
 		k.DeleteAtMs = 0
-		if len(k.PrimaryVersion) == 0 {
+		switch {
+		case len(k.PrimaryVersion) == 0:
 			a.setState(k, storepb.KeyState_PENDING_IMPORT)
-		} else {
+		case c.Disabled:
+			a.setState(k, storepb.KeyState_DISABLED)
+		default:
 			a.setState(k, storepb.KeyState_ENABLED)
 		}
 		return nil

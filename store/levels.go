@@ -28,7 +28,7 @@ import (
 //	7  more conditions and system policies; the history of user imports; write rates; the join secret;
 //	   multi-region keys; key holders and the rotation of the keyring
 //	8  revocations reach the copy in a region that returns; regions agree on the version id of imported material; an
-//	   abandoned version is no rotation
+//	   abandoned version is no rotation; cancelling a deletion without enabling the key
 const (
 	FirstFeatureLevel = 1
 	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
@@ -52,6 +52,8 @@ const (
 	// RejoinLevel is the first level at which a region that returns gets the revocations of its keys, and the version
 	// ids of imported keys.
 	RejoinLevel = 8
+	// CancelDisabledLevel is the first level at which a deletion can be cancelled without enabling the key.
+	CancelDisabledLevel = 8
 	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 8
 )
@@ -299,8 +301,9 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Rewrap.old_hash":                  7,
 	"meridian.store.Rewrap.wrapped":                   7,
 
-	"meridian.store.AddReplica.revoke_copy":  8,
-	"meridian.store.VersionMaterial.same_as": 8,
+	"meridian.store.AddReplica.revoke_copy":     8,
+	"meridian.store.VersionMaterial.same_as":    8,
+	"meridian.store.CancelKeyDeletion.disabled": 8,
 }
 
 // LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only

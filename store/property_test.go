@@ -181,7 +181,7 @@ func drawBody(rt *rapid.T) any {
 	case 5, 6:
 		return &storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: rapid.SampledFrom([]uint32{7, 30, 6, 0}).Draw(rt, "days")}
 	case 7:
-		return &storepb.CancelKeyDeletion{KeyId: idOf(n)}
+		return &storepb.CancelKeyDeletion{KeyId: idOf(n), Disabled: rapid.Bool().Draw(rt, "disabled")}
 	case 8:
 		return &storepb.UpdateKeyDescription{KeyId: idOf(n), Description: name}
 	case 9:

@@ -170,7 +170,7 @@ func checkOrderAllowed(c *storepb.GiveOrder, k *storepb.KeyRecord) error {
 	case c.Kind == storepb.Order_DELETE && k.DeletionProtection:
 		return reject(storepb.Code_DELETION_PROTECTION)
 	case c.Kind == storepb.Order_DELETE:
-	case c.CancelDeletion && !isPending && last != storepb.Order_DELETE && last != storepb.Order_ENABLE:
+	case c.CancelDeletion && !isPending && last != storepb.Order_DELETE && last != c.Kind:
 		return rejectState(replica.State(k))
 	case !c.CancelDeletion && isPending:
 		return rejectState(k.State)
@@ -183,10 +183,10 @@ func (a *applier) applyOrderRegionally(c *storepb.GiveOrder) (*storepb.Result, e
 	switch {
 	case c.Kind == storepb.Order_DELETE:
 		return a.scheduleKeyDeletion(&storepb.ScheduleKeyDeletion{KeyId: c.KeyId, Days: c.Days})
+	case c.CancelDeletion:
+		return a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: c.KeyId, Disabled: c.Kind == storepb.Order_DISABLE})
 	case c.Kind == storepb.Order_DISABLE:
 		return a.enableOrDisableKey(c.KeyId, storepb.KeyState_DISABLED)
-	case c.CancelDeletion:
-		return a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: c.KeyId})
 	}
 	return a.enableOrDisableKey(c.KeyId, storepb.KeyState_ENABLED)
 }

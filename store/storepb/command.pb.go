@@ -1560,6 +1560,7 @@ func (x *ScheduleKeyDeletion) GetDays() uint32 {
 type CancelKeyDeletion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Disabled      bool                   `protobuf:"varint,2,opt,name=disabled,proto3" json:"disabled,omitempty"` // the key becomes Disabled instead of Enabled
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1599,6 +1600,13 @@ func (x *CancelKeyDeletion) GetKeyId() []byte {
 		return x.KeyId
 	}
 	return nil
+}
+
+func (x *CancelKeyDeletion) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
 }
 
 type UpdateKeyDescription struct {
@@ -3668,7 +3676,7 @@ type GiveOrder struct {
 	KeyId          []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Kind           Order_Kind             `protobuf:"varint,2,opt,name=kind,proto3,enum=meridian.store.Order_Kind" json:"kind,omitempty"`
 	Days           uint32                 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`                                           // with DELETE
-	CancelDeletion bool                   `protobuf:"varint,4,opt,name=cancel_deletion,json=cancelDeletion,proto3" json:"cancel_deletion,omitempty"` // with ENABLE: a deletion must be pending
+	CancelDeletion bool                   `protobuf:"varint,4,opt,name=cancel_deletion,json=cancelDeletion,proto3" json:"cancel_deletion,omitempty"` // with ENABLE, or from level 8 on with DISABLE: a deletion must be pending
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4268,9 +4276,10 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"@\n" +
 	"\x13ScheduleKeyDeletion\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x12\n" +
-	"\x04days\x18\x02 \x01(\rR\x04days\"*\n" +
+	"\x04days\x18\x02 \x01(\rR\x04days\"F\n" +
 	"\x11CancelKeyDeletion\x12\x15\n" +
-	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"O\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1a\n" +
+	"\bdisabled\x18\x02 \x01(\bR\bdisabled\"O\n" +
 	"\x14UpdateKeyDescription\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\"N\n" +
