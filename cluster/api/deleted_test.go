@@ -8,6 +8,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/protocol"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
@@ -59,5 +60,39 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 	page("", 100, false)
 	if tags := b.ok(t, "ListResourceTags", one).raw; !strings.Contains(tags, "blue") {
 		t.Errorf("tags: %s", tags)
+	}
+}
+
+func TestKeepKeyDisabled(t *testing.T) {
+	for _, scope := range []string{"region", "all"} {
+		h := newHarness(t, Limits{})
+		raiseTo := func(level uint32) {
+			h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(level)})
+		}
+		key := params{"KeyId": h.newKey(t)}
+		wantState := func(want string) {
+			t.Helper()
+			if got := h.ok(t, "DescribeKey", key).text("KeyMetadata.KeyState"); got != want {
+				t.Errorf("Scope=%s: the key is %s, want %s", scope, got, want)
+			}
+		}
+		request := with(key, "Scope", scope)
+		h.ok(t, "ScheduleKeyDeletion", with(key, "PendingWindowInDays", "7"))
+
+		raiseTo(store.CancelDisabledLevel - 1)
+		says(t, h.fails(t, protocol.CodeUnsupportedOperation, "KeepKeyDisabled", request), "level 8")
+		wantState("PendingDeletion")
+
+		raiseTo(store.CancelDisabledLevel)
+		before := h.Applied()
+		h.ok(t, "KeepKeyDisabled", request)
+		wantState("Disabled")
+		if commands := h.Applied() - before; commands != 1 {
+			t.Errorf("Scope=%s: it took %d commands, so the key may have served in between", scope, commands)
+		}
+
+		h.ok(t, "EnableKey", key)
+		h.fails(t, protocol.CodeRejectedStateModifiedFailed, "KeepKeyDisabled", request)
+		wantState("Enabled")
 	}
 }

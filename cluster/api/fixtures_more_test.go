@@ -97,6 +97,10 @@ var moreFixtures = map[string]fixture{
 	"CheckPolicy":    userFixture("Change", "Detach"),
 	"RestrictUser":   userFixture("Status", "Inactive"),
 	"DescribeKeyUse": keyFixture("Enabled", "WithPolicies", "true", "WithDays", "true"),
+	"KeepKeyDisabled": func(tb testing.TB, h *harness) params {
+		h.allowUsers(tb) // raises the feature level
+		return keyFixture("PendingDeletion", "Scope", "region")(tb, h)
+	},
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
 	},

@@ -126,6 +126,7 @@ const (
 	ActionRemoveKeyHolder      = "RemoveKeyHolder"
 	ActionListDeletedKeys      = "ListDeletedKeys"
 	ActionUndeleteKey          = "UndeleteKey"
+	ActionKeepKeyDisabled      = "KeepKeyDisabled"
 	ActionRestrictUser         = "RestrictUser"
 	ActionExplainRefusal       = "ExplainRefusal"
 	ActionExportUser           = "ExportUser"

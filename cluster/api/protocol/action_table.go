@@ -280,6 +280,7 @@ var meridianActions = []Action{
 		Permissions: []Permission{{"meridian:ListDeletedKeys", ResourceRegion}},
 	},
 	{Name: ActionUndeleteKey, Kind: KindWrite, Permissions: []Permission{{"meridian:UndeleteKey", ResourceRegion}}},
+	{Name: ActionKeepKeyDisabled, Kind: KindWrite, Permissions: []Permission{{"kms:CancelKeyDeletion", ResourceKey}}},
 	{Name: ActionRestrictUser, Kind: KindWrite, Permissions: []Permission{{"ram:RestrictUser", ResourceUser}}},
 	{Name: ActionExplainRefusal, Kind: KindRead, Permissions: []Permission{{"ram:GetPolicy", ResourcePolicies}}},
 	{Name: ActionExportUser, Kind: KindWrite, Permissions: []Permission{{"meridian:ExportUser", ResourceRegion}}},

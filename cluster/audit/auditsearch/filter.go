@@ -19,8 +19,8 @@ import (
 func SplitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
 // ParseActions translates a list of actions or permissions, in any case, to the sorted names that audit records have. A
-// permission stands for every action that needs it, and an action includes its batch form. An unknown entry is an
-// error, and the empty string yields nil.
+// permission stands for every action that needs it, and an action includes its batch form or other variant. An
+// unknown entry is an error, and the empty string yields nil.
 func ParseActions(list string) (found []string, _ error) {
 	names := InternalActions()
 	for _, a := range protocol.Actions() {
@@ -37,7 +37,9 @@ func ParseActions(list string) (found []string, _ error) {
 		}
 		for _, a := range protocol.Actions() {
 			isItsBatch := a.BatchOf != "" && strings.EqualFold(a.BatchOf, bare)
-			if isItsBatch || slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool {
+			isItsVariant := a.Name == protocol.ActionKeepKeyDisabled &&
+				strings.EqualFold(bare, protocol.ActionCancelKeyDeletion)
+			if isItsBatch || isItsVariant || slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool {
 				return strings.EqualFold(p.Action, entry)
 			}) {
 				found = append(found, a.Name)

@@ -16,6 +16,7 @@ func Actions() []actions.Action {
 		createKeyAction,
 		listDeletedKeysAction,
 		undeleteKeyAction,
+		keepKeyDisabledAction,
 		describeKeyAction,
 		importKeyMaterialAction,
 		deleteKeyMaterialAction,

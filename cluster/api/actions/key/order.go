@@ -3,6 +3,7 @@ package key
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
@@ -39,6 +40,9 @@ func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) e
 	if err == nil {
 		err = c.AuthorizeKeyRefWrite(ctx, c.KeyRefParam("KeyId"), "KeyId", protocol.PermissionReplicateKey)
 	}
+	if err == nil && order.CancelDeletion && order.Kind == storepb.Order_DISABLE { // no field shows its level
+		err = c.Read(ctx, func(v *store.View) error { return actions.RequireFeatureLevel(v, store.CancelDisabledLevel) })
+	}
 	if err != nil {
 		return err
 	}
@@ -51,12 +55,19 @@ func giveOrder(ctx context.Context, c *actions.Call, order *storepb.GiveOrder) e
 		return err
 	}
 	write := func(region string, result protocol.OrderResult, state, reason string) {
-		if result == protocol.OrderDone && order.Kind == storepb.Order_ENABLE {
+		isStillPending := order.CancelDeletion && state == store.PendingDeletion.String()
+		switch {
+		case result != protocol.OrderDone:
+		case order.Kind == storepb.Order_ENABLE:
 			reason = protocol.ExplainRegionalState(id.String(), region, state)
 			// A cancellation has succeeded even if the key was out of use before its deletion.
-			if reason != "" && (!order.CancelDeletion || state == store.PendingDeletion.String()) {
+			if reason != "" && (!order.CancelDeletion || isStillPending) {
 				result = protocol.OrderRefused
 			}
+		case isStillPending:
+			result = protocol.OrderRefused
+			reason = fmt.Sprintf("the key was deleted in %s alone: run meridian key undelete %s --disabled --here "+
+				"--region %[1]s", region, id)
 		}
 		c.Response.Item()
 		c.Response.Text("RegionId", region)

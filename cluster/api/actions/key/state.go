@@ -111,6 +111,31 @@ func handleCancelKeyDeletion(ctx context.Context, c *actions.Call) error {
 	})
 }
 
+// keepKeyDisabledAction is not a parameter of CancelKeyDeletion, because an older node would ignore that and enable the
+// key.
+var keepKeyDisabledAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionKeepKeyDisabled,
+	Summary: "Cancels a scheduled deletion like CancelKeyDeletion, but the key becomes Disabled without ever being " +
+		"usable. A key without material becomes PendingImport. Needs feature level 8.",
+	Params:         []actions.ParamSpec{keyIDParam, scopeParam},
+	ResponseFields: orderFields,
+	States:         onlyPendingDeletion,
+	Errors:         stateChangeErrors,
+	Handle:         handleKeepKeyDisabled,
+}
+
+func handleKeepKeyDisabled(ctx context.Context, c *actions.Call) error {
+	if isOrder(c) {
+		return giveOrder(ctx, c, &storepb.GiveOrder{Kind: storepb.Order_DISABLE, CancelDeletion: true})
+	}
+	return changeKey(ctx, c, func(id crypto.KeyID) (*storepb.Command, actions.ResultErrors) {
+		return &storepb.Command{Body: &storepb.Command_CancelKeyDeletion{
+			CancelKeyDeletion: &storepb.CancelKeyDeletion{KeyId: actions.IDBytes(id), Disabled: true},
+		}}, nil
+	})
+}
+
 var updateKeyDescriptionAction = actions.Action{
 	Version: protocol.KMSVersion,
 	Name:    protocol.ActionUpdateKeyDescription,

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
@@ -106,9 +107,14 @@ func (v *APICommand) newSession(ctx context.Context, c *cobra.Command) (*Session
 	}, nil
 }
 
-// Call is like Send for a command's last request. Under --explain-api, it returns ErrExplained to end the command.
+// Call is like Send for a command's last request, which may also be an action of Meridian's own API version. Under
+// --explain-api, it returns ErrExplained to end the command.
 func (s *Session) Call(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
-	resp, err := s.Send(ctx, action, params, out)
+	send := s.Send
+	if _, isOwn := protocol.LookupAction(protocol.MeridianVersion, action); isOwn {
+		send = s.CallMeridian
+	}
+	resp, err := send(ctx, action, params, out)
 	if err == nil && s.Explain {
 		err = ErrExplained
 	}

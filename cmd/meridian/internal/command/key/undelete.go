@@ -76,51 +76,121 @@ func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []
 	return keys, body.Next, err
 }
 
+// undeleteFlags are the flags of `meridian key undelete`.
+type undeleteFlags struct {
+	scope            scopeFlags
+	disabled, dryRun bool
+}
+
+// state returns the state that the flags ask for after a cancelled deletion.
+func (f *undeleteFlags) state() string {
+	if f.disabled {
+		return "Disabled"
+	}
+	return "Enabled"
+}
+
 // newKeyUndeleteCommand returns `meridian key undelete`, which cancels a scheduled deletion or, if the key is already
 // deleted, restores it from the soft-deleted keys.
 func newKeyUndeleteCommand(v *cli.APICommand) *cobra.Command {
-	var dryRun bool
-	var scope scopeFlags
+	var f undeleteFlags
 	c := &cobra.Command{
 		Use:   "undelete KEY",
-		Short: "Cancel the deletion of a key, or restore a recently deleted key",
-		Long: `Cancels the scheduled deletion of a key and enables the key again.
+		Short: "Cancel the deletion of a key and enable it, or restore a deleted key",
+		Long: `Cancels the scheduled deletion of a key and enables the key, even if it was
+disabled before. With --disabled, the key becomes disabled instead and is never
+usable in between. That needs feature level 8.
 
 For three days after the deletion date, root can still restore the key by its
-full id (see "meridian key deleted"). A restored key is disabled and has no
-aliases. That works in one region at a time.
+full id (see "meridian key deleted"). A restored key is always disabled and has
+no aliases. That works in one region at a time.
 
 ` + scopeHelp,
 		Example: `  meridian key undelete alias/payments
+  meridian key undelete alias/leaked --disabled
   meridian key undelete 3f2a9c1e-7b4d-4e8a-9c56-1d0e8f7a6b21`,
 	}
 	v.RunWithKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		id, err := scope.findKey(ctx, s, key, "undelete")
+		id, err := f.scope.findKey(ctx, s, key, "undelete")
 		if err == nil {
-			err = cancelDeletion(ctx, s, scope, id, dryRun)
+			err = f.cancelDeletion(ctx, s, id)
 		}
 		switch {
 		case id == "" || !isKeyNotFound(err):
 			return err
-		case scope.everywhere:
+		case f.scope.everywhere:
 			return clierr.Wrap(err, "a key that is already deleted is restored in one region at a time, with --here: ")
 		}
-		return restoreDeletedKey(ctx, s, id, dryRun, err)
+		return restoreDeletedKey(ctx, s, id, f.dryRun, err)
 	})
-	scope.addTo(c)
-	cli.AddDryRun(c, &dryRun)
+	f.scope.addTo(c)
+	c.Flags().BoolVar(&f.disabled, "disabled", false, "leave the key disabled instead of enabling it")
+	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
 
 // cancelDeletion cancels the scheduled deletion of a key that is still pending deletion.
-func cancelDeletion(ctx context.Context, s *cli.Session, scope scopeFlags, id string, dryRun bool) error {
-	if !dryRun || s.Explain {
-		params := map[string]string{"KeyId": id}
-		result := changeResult{Done: "kept", Key: id}
-		return scope.apply(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is no longer "+
-			"scheduled for deletion")
+func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id string) error {
+	if f.dryRun && !s.Explain {
+		return f.previewCancellation(ctx, s, id)
 	}
-	return scope.dryRun(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
+	action := protocol.ActionCancelKeyDeletion
+	if f.disabled {
+		action = protocol.ActionKeepKeyDisabled
+	}
+	params := map[string]string{"KeyId": id}
+	result := changeResult{Done: "kept", Key: id}
+	message := "key " + id + " is no longer scheduled for deletion"
+	if f.scope.everywhere {
+		return explainMissingAction(f.scope.apply(ctx, s, action, params, result, message))
+	}
+	resp, err := s.Call(ctx, action, params, nil)
+	if err != nil {
+		return explainMissingAction(err)
+	}
+	result.ResponseInfo = cli.NewResponseInfo(resp)
+	if f.scope.here {
+		message += " in this region"
+	}
+	// The response has no state, and a key without material or under an order is not enabled. The change is done, so a
+	// failed lookup only makes the message less precise.
+	k, err := s.Probe().Describe(ctx, id)
+	if err != nil {
+		return printChange(s, result, message+": it is "+f.state()+", unless it lacks material or is disabled everywhere")
+	}
+	result.State = k.State
+	return printChange(s, result, message+": it is "+k.State)
+}
+
+// previewCancellation implements --dry-run for a key that is pending deletion.
+func (f *undeleteFlags) previewCancellation(ctx context.Context, s *cli.Session, id string) error {
+	k, err := s.Describe(ctx, id)
+	if err != nil {
+		return err
+	}
+	isRepeatedOrder := f.disabled && f.scope.everywhere && k.MultiRegion != nil && k.MultiRegion.LastOrder == "disable"
+	if !isRepeatedOrder {
+		if err := f.scope.rejectStates(k, "undelete", "Enabled", "Disabled", "PendingImport"); err != nil {
+			return err
+		}
+	}
+	effect := " and enable it"
+	switch {
+	case k.PrimaryVersion == "":
+		effect = ", which has no material"
+	case f.disabled, !f.scope.everywhere && isBlockedByOrder(k.MultiRegion):
+		effect = " and leave it disabled"
+	}
+	return printDryRun(s, "undelete", f.scope.subject(k)+effect, "")
+}
+
+// explainMissingAction replaces the error of a node that does not have the action for --disabled.
+func explainMissingAction(err error) error {
+	if !cli.IsUnknownAction(err) {
+		return err
+	}
+	return clierr.Fail(clierr.ExitFailed, errors.New("the region cannot cancel a deletion without enabling the key, so "+
+		"nothing was changed: upgrade its nodes, then run meridian cluster upgrade"))
 }
 
 // restoreDeletedKey restores a soft-deleted key, given by id or ARN, after its lookup failed with notFound. It
@@ -136,7 +206,7 @@ func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun b
 	case len(keys) == 0 || keys[0].ID != id:
 		return notFound
 	case dryRun:
-		return printDryRun(s, "undelete", "key "+id, "")
+		return printDryRun(s, "undelete", "key "+id+" and leave it disabled", "")
 	}
 	var body struct{ KeyState string }
 	resp, err := s.CallMeridian(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &body)

@@ -1,0 +1,40 @@
+package key
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+func TestUndeleteDisabledChangesNothingOnAnOlderNode(t *testing.T) {
+	const id = "7c1e0000-0000-4000-8000-000000000001"
+	clitest.Isolate(t)
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", "id")
+	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "secret")
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Header.Get("x-acs-action") {
+		case protocol.ActionDescribeKey:
+			fmt.Fprintf(w, `{"KeyMetadata":{"KeyId":%q,"KeyState":"PendingDeletion"}}`, id)
+		case protocol.ActionCancelKeyDeletion:
+			t.Error("the key was enabled")
+		default:
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprintf(w, `{"Code":%q,"Message":"no such action"}`, protocol.CodeInvalidActionNotFound)
+		}
+	}))
+	defer node.Close()
+	for _, scope := range []string{"--here", "--everywhere"} {
+		root := NewCommand()
+		root.SilenceErrors = true
+		root.SilenceUsage = true
+		root.SetArgs([]string{"undelete", id, "--disabled", scope, "--endpoint", node.URL})
+		if err := root.Execute(); err == nil || !strings.Contains(err.Error(), "nothing was changed: upgrade") {
+			t.Errorf("%s: got %v", scope, err)
+		}
+	}
+}
