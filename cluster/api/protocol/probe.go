@@ -11,7 +11,7 @@ const ParamProbe = "Probe"
 var probeActions = []string{
 	ActionDescribeKey, ActionDescribeKeys, ActionDescribeKeyReplicas, ActionDescribeKeyUse, ActionListAliases,
 	ActionListAliasesByKeyId, ActionDescribeRegions, ActionDescribeCluster, ActionGetUser, ActionListUsers,
-	ActionListAccessKeys, ActionGetAccessKeyLastUsed, ActionGetPolicy, ActionCheckPolicy,
+	ActionListAccessKeys, ActionGetAccessKeyLastUsed, ActionGetPolicy, ActionCheckPolicy, ActionGetTransportKey,
 }
 
 // AcceptsProbe reports whether the named action takes the parameter ParamProbe.

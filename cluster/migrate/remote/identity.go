@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
 )
@@ -18,7 +19,7 @@ var ErrAnotherRegion = errors.New("the endpoints belong to another region")
 // Meridian. Call Identify once, before the first row. It returns [ErrAnotherRegion], a [*NoResponseError], or a
 // connection error.
 func (r *Region) Identify(ctx context.Context) error {
-	_, err := fetchTransportKey(ctx, r)
+	_, err := fetchTransportKey(ctx, r, map[string]string{protocol.ParamProbe: "true"})
 	var apiErr *client.Error
 	switch {
 	// the region knows the action

@@ -41,24 +41,24 @@ func NewNative(ctx context.Context, from, to *Region, mapping Mapping) (*Native,
 	n := &Native{router: newRouter(from, to, mapping)}
 	n.headersOnly = true
 	// Any other error from the source shows that it knows the action, which is all that matters here.
-	_, err := fetchTransportKey(ctx, from)
+	_, err := fetchTransportKey(ctx, from, nil)
 	if errors.Is(err, ErrNotMeridian) || errors.Is(err, ErrAnotherRegion) || errors.As(err, new(*NoResponseError)) {
 		return nil, err
 	}
-	transport, err := fetchTransportKey(ctx, to)
+	transport, err := fetchTransportKey(ctx, to, nil)
 	n.transport.Store(&transport)
 	return n, err
 }
 
 // fetchTransportKey calls GetTransportKey and checks that the region has the configured id, if it reports one. It
-// returns [ErrNotMeridian] if the region lacks the action.
-func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) {
+// returns [ErrNotMeridian] if the region lacks the action. params may be nil.
+func fetchTransportKey(ctx context.Context, r *Region, params map[string]string) (nativeTransport, error) {
 	var k struct {
 		TransportKeyVersion uint32
 		PublicKey           []byte
 		RegionId            string
 	}
-	err := r.CallExtension(ctx, protocol.ActionGetTransportKey, nil, &k)
+	err := r.CallExtension(ctx, protocol.ActionGetTransportKey, params, &k)
 	apiErr, ok := errors.AsType[*client.Error](err)
 	if ok && (apiErr.Code == protocol.CodeInvalidVersion || apiErr.Code == protocol.CodeInvalidActionNotFound) {
 		return nativeTransport{}, fmt.Errorf("%s: %w", r.ID, ErrNotMeridian)
@@ -81,7 +81,7 @@ func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) 
 // refreshTransportKey fetches the destination's transport key again, caches it, and reports whether it differs from
 // used.
 func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) (bool, error) {
-	current, err := fetchTransportKey(ctx, n.to)
+	current, err := fetchTransportKey(ctx, n.to, nil)
 	if err != nil {
 		return false, err
 	}

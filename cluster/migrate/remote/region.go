@@ -239,13 +239,22 @@ func (r *Region) Key(ctx context.Context, name string) (Key, error) {
 
 // describeKey is like Key but does not list the aliases.
 func (r *Region) describeKey(ctx context.Context, name string) (Key, error) {
+	return r.callDescribeKey(ctx, map[string]string{"KeyId": name})
+}
+
+// probeKey is describeKey for a lookup that the migration can do without. The region must run Meridian.
+func (r *Region) probeKey(ctx context.Context, name string) (Key, error) {
+	return r.callDescribeKey(ctx, map[string]string{"KeyId": name, protocol.ParamProbe: "true"})
+}
+
+func (r *Region) callDescribeKey(ctx context.Context, params map[string]string) (Key, error) {
 	var described struct {
 		KeyMetadata struct {
 			KeyId, KeyState, KeySpec, KeyUsage string
 			MultiRegion                        *struct{}
 		}
 	}
-	err := r.Call(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": name}, &described)
+	err := r.Call(ctx, protocol.ActionDescribeKey, params, &described)
 	m := described.KeyMetadata
 	k := Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}
 	k.isReplicated = m.MultiRegion != nil

@@ -219,7 +219,7 @@ func (r *router) sourceHolds(ctx context.Context, ref keyRef) (bool, error) {
 		return false, nil
 	}
 	isReplicated, _, err := r.shared.lookup(ref.key, func() (bool, error) {
-		k, err := r.from.describeKey(ctx, ref.key)
+		k, err := r.from.probeKey(ctx, ref.key)
 		return k.isReplicated, err
 	})
 	return isReplicated, err

@@ -149,7 +149,7 @@ func (b *benchRun) findOrCreateKey(ctx context.Context) (string, func(context.Co
 		key, err := b.KeyRef(ctx, b.key)
 		return key, nil, err
 	case b.Target.Known != nil && !writes:
-		if _, err := b.Describe(ctx, devregion.DemoAlias); err == nil {
+		if _, err := b.Probe().Describe(ctx, devregion.DemoAlias); err == nil {
 			return devregion.DemoAlias, nil, nil
 		}
 	}

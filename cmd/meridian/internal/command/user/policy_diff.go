@@ -77,7 +77,7 @@ func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) 
 	if err != nil {
 		return d, err
 	}
-	before, err := getPolicyVersion(ctx, s, p, from)
+	before, err := getPolicyVersion(ctx, s.Probe(), p, from)
 	if from == "" {
 		err = ignoreNotFound(err) // `policy put` would create the policy
 	}

@@ -118,7 +118,7 @@ func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error)
 	if err != nil {
 		return err
 	}
-	if _, err := getUser(ctx, s, uc.name); err == nil && !s.Explain {
+	if _, err := getUser(ctx, s.Probe(), uc.name); err == nil && !s.Explain {
 		return fmt.Errorf(
 			"user %s already exists; nothing was changed. To add an access key: meridian ak create %[1]s. To start "+
 				"over: meridian user delete %[1]s",
@@ -159,7 +159,7 @@ func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error
 	}
 	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
 	if err == nil {
-		_, _, err = ramclient.GetPolicy(ctx, s, ownPolicy)
+		_, _, err = ramclient.GetPolicy(ctx, s.Probe(), ownPolicy)
 	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf(

@@ -67,7 +67,8 @@ granted to the deleted user.`,
 // policy, or if another user has it attached.
 func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
 	ownPolicy := ramclient.OwnPolicyName(name)
-	p, _, err := ramclient.GetPolicy(ctx, s, ramclient.PolicyRef{Name: ownPolicy, Type: ramclient.PolicyTypeCustom})
+	ref := ramclient.PolicyRef{Name: ownPolicy, Type: ramclient.PolicyTypeCustom}
+	p, _, err := ramclient.GetPolicy(ctx, s.Probe(), ref)
 	if err != nil || p.Description != ramclient.OwnPolicyDescription(name) {
 		return "", ignoreNotFound(err)
 	}
