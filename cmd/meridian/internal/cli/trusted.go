@@ -241,7 +241,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 			return nil, err
 		}
 		// If the request fails, keep the known endpoints. The command will wait for the region or report the problem.
-		if current, err := s.currentEndpoints(ctx); err == nil {
+		if current, err := s.Probe().currentEndpoints(ctx); err == nil {
 			t.Endpoints = current
 		}
 		s.Client.Close()

@@ -160,7 +160,7 @@ func createVersion(ctx context.Context, s *cli.Session, ref string, force bool) 
 // warnIfKeyPair says that the rotation of a key pair does not reach clients of the AWS API. It says nothing if the key
 // cannot be described, because the rotation has succeeded and does not need that permission.
 func warnIfKeyPair(ctx context.Context, s *cli.Session, id string) {
-	k, err := s.Describe(ctx, id)
+	k, err := s.Probe().Describe(ctx, id)
 	algorithm := cli.SpecAlgorithm(k.Spec)
 	if err == nil && algorithm != 0 && !algorithm.Symmetric() {
 		s.Warn("Clients of the AWS API keep using the first version of a key pair, so create a new key for them.")
