@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 )
 
 // blank holds the characters that may surround an object. Concatenated files have a byte order mark on any line.
@@ -49,8 +50,21 @@ func NewObjectReader(r io.Reader) *ObjectReader {
 	return &ObjectReader{lines: NewJSONLines(r, Columns{})}
 }
 
-// Check is [JSONLines.Check]. It waits for no more than the first line that is not blank.
-func (r *ObjectReader) Check() error { return r.lines.Check() }
+// Check is like [JSONLines.Check], and also rejects a CSV or TSV header with a column of plaintexts or ciphertexts. It
+// waits for no more than the first line that is not blank.
+func (r *ObjectReader) Check() error {
+	if err := r.lines.Check(); err != nil {
+		return err
+	}
+	first, _, _ := bytes.Cut(r.lines.input.peekText(), []byte("\n"))
+	if tableHeader.Match(first) {
+		return fmt.Errorf("%w, but it starts with the header of a CSV or TSV file", ErrNotLines)
+	}
+	return nil
+}
+
+// tableHeader matches a line without braces that has the cell "plaintext" or "ciphertext".
+var tableHeader = regexp.MustCompile(`(?i)^([^{}]*[,;\t])?[ "]*(plain|cipher)text[ "\r]*([,;\t][^{}]*)?$`)
 
 // Ready reports whether the next object has been read already, so that Next does not wait for input.
 func (r *ObjectReader) Ready() bool {
