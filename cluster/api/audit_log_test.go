@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/audit/auditsearch"
@@ -194,6 +195,8 @@ func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 		want.Outcome = auditsearch.OutcomeOK
 	} else if strings.Contains(r.raw, "The outcome of this write is unknown") {
 		want.Outcome = auditsearch.OutcomeUnknown
+	} else if strings.HasPrefix(last.Outcome, "PROBE_") {
+		want.Outcome = actions.ProbeOutcome(r.code)
 	}
 	if last.Event != want.Event || last.Outcome != want.Outcome || last.File != want.File && r.code != "" {
 		tb.Errorf("%s has %s for the answer %.200s", last.File, last.Raw, r.raw)

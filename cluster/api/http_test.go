@@ -179,7 +179,7 @@ func TestEarlyRejectionsReachAClientThatIsStillSending(t *testing.T) {
 		{"form", addr, post + form, body, http.StatusRequestEntityTooLarge},
 		{"Connection: close", addr, post + form + "Connection: close\r\n", body, http.StatusRequestEntityTooLarge},
 		{"chunks", addr, post + form, chunks, http.StatusRequestEntityTooLarge},
-		{"AWS API", addr, post + aws, body, http.StatusRequestEntityTooLarge},
+		{"AWS API", addr, post + aws, body, http.StatusBadRequest}, // the status of ValidationException
 		{"Content-Encoding", addr, post + form + "Content-Encoding: gzip\r\n", body, http.StatusBadRequest},
 		{"malformed header", addr, post + "no colon\r\n", body, http.StatusBadRequest},
 		{"long query", addr, "GET /?a=" + data, " HTTP/1.1\r\n\r\n", http.StatusRequestHeaderFieldsTooLarge},

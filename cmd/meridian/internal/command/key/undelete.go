@@ -140,9 +140,9 @@ func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id s
 	}
 	params := map[string]string{"KeyId": id}
 	result := changeResult{Done: "kept", Key: id}
-	message := "key " + id + " is no longer scheduled for deletion"
-	if f.scope.everywhere {
-		return explainMissingAction(f.scope.apply(ctx, s, action, params, result, message))
+	message := "no longer scheduled for deletion"
+	if f.scope.everywhere { // the result has the state in each region
+		return explainMissingAction(f.scope.apply(ctx, s, action, params, result, "key "+id+" is "+message))
 	}
 	resp, err := s.Call(ctx, action, params, nil)
 	if err != nil {
@@ -156,10 +156,11 @@ func (f *undeleteFlags) cancelDeletion(ctx context.Context, s *cli.Session, id s
 	// failed lookup only makes the message less precise.
 	k, err := s.Probe().Describe(ctx, id)
 	if err != nil {
-		return printChange(s, result, message+": it is "+f.state()+", unless it lacks material or is disabled everywhere")
+		return printChange(s, result, fmt.Sprintf(
+			"key %s is %s: it is %s, unless it lacks material or was disabled everywhere", id, message, f.state()))
 	}
 	result.State = k.State
-	return printChange(s, result, message+": it is "+k.State)
+	return printChange(s, result, fmt.Sprintf("key %s is %s and is %s", id, k.State, message))
 }
 
 // previewCancellation implements --dry-run for a key that is pending deletion.
