@@ -126,14 +126,14 @@ func TestOnlyLookupsAreRecordedAsProbes(t *testing.T) {
 	want := map[string][]string{
 		"PROBE_NOT_FOUND": {id(h.fails(t, "Forbidden.AliasNotFound", "DescribeKey", missing))},
 		"PROBE_DENIED":    {id(u.fails(t, forbidden, "DescribeKey", probe))},
-		"refused": {
+		forbidden: {
 			id(u.fails(t, forbidden, "DescribeKey", key)),
 			id(u.fails(t, forbidden, "DisableKey", probe)),
 			id(u.fails(t, forbidden, "Encrypt", with(probe, "Plaintext", "AA=="))),
 			id(u.fails(t, forbidden, "SearchAuditTrail", probe)),
 		},
 	}
-	want[forbidden] = want["refused"]
+	want["refused"] = slices.Concat(want[forbidden], want["PROBE_DENIED"])
 	for outcome, requests := range want {
 		got := h.searches(t, params{"Outcome": outcome})
 		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(requests))) {

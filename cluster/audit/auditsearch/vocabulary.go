@@ -31,8 +31,8 @@ const (
 	// OutcomeProbeNotFound and OutcomeProbeDenied replace the error code of a request with protocol.ParamProbe.
 	OutcomeProbeNotFound = "PROBE_NOT_FOUND"
 	OutcomeProbeDenied   = "PROBE_DENIED"
-	// OutcomeRejected occurs only in filters. It matches every outcome except OK, unknown and those of probes, and
-	// every batch with rejected rows.
+	// OutcomeRejected occurs only in filters. It matches every outcome except OK, unknown and OutcomeProbeNotFound,
+	// and every batch with rejected rows.
 	OutcomeRejected = "refused"
 )
 

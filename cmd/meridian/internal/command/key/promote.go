@@ -132,7 +132,7 @@ func (f *promoteFlags) promote(
 	result := &promotedKey{Key: k.ID, Regions: []cli.RegionResult{}, Removed: removed}
 	result.Detached = !k.MultiRegion.Has(k.Region)
 	for _, region := range followers {
-		err := others.follow(ctx, region, k, f.dryRun)
+		_, err := others.follow(ctx, region, k, f.dryRun)
 		if err != nil && region == k.MultiRegion.Primary {
 			return nil, clierr.Wrap(err, "the key was not promoted, because its primary region %s was not told: ",
 				region)

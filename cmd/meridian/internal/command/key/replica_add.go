@@ -130,9 +130,12 @@ func (f *replicaAddFlags) add(
 	}
 	result := &addedReplica{Key: k.ID, ResponseInfo: k.ResponseInfo, before: k}
 	if f.takeOver {
-		if err := f.takeOverCopy(ctx, others, result); err != nil {
-			return nil, err
+		there, err := others.follow(ctx, f.to, k, f.dryRun)
+		if err != nil {
+			return nil, clierr.Wrap(err, "region %s: ", f.to)
 		}
+		result.hadCopy = there != nil
+		result.TakenOver = result.hadCopy && !follows(there, k.Region)
 		if f.all && !result.hadCopy && (k.State == "PendingDeletion" || k.State == "PendingImport") {
 			return nil, nil // there is nothing to send, and nothing to revoke
 		}
@@ -168,28 +171,6 @@ func (f *replicaAddFlags) add(
 	result.hadCopy = result.hadCopy || body.Returned
 	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return result, nil
-}
-
-// takeOverCopy makes the other region's copy of a key follow this region, if it has one, and notes that in result.
-func (f *replicaAddFlags) takeOverCopy(ctx context.Context, others *regionSessions, result *addedReplica) error {
-	k := result.before
-	other, err := others.get(ctx, f.to)
-	if err != nil {
-		return err
-	}
-	there, err := other.Probe().Describe(ctx, k.ID)
-	if isKeyNotFound(err) {
-		return nil
-	}
-	result.hadCopy = true
-	result.TakenOver = there.MultiRegion == nil || there.MultiRegion.Primary != k.Region
-	if err == nil && result.TakenOver {
-		err = others.follow(ctx, f.to, k, f.dryRun)
-	}
-	if err != nil {
-		return clierr.Wrap(err, "region %s: ", f.to)
-	}
-	return nil
 }
 
 // checkPermissions returns an error if a copy that the other region already had may allow more than the key does here.

@@ -135,19 +135,33 @@ func (r *regionSessions) close() {
 	}
 }
 
-// follow makes a key in another region follow the region that described it. A region that lacks the key needs no
-// change, because it accepts the key from any linked region.
-func (r *regionSessions) follow(ctx context.Context, region string, k cli.Key, dryRun bool) error {
+// follow makes the copy of a key in another region follow the region that described the key. It returns that copy as it
+// was, or nil if the region lacks the key. Such a region needs no change, because it accepts the key from any linked
+// region.
+func (r *regionSessions) follow(ctx context.Context, region string, k cli.Key, dryRun bool) (*cli.Key, error) {
 	s, err := r.get(ctx, region)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	before := &cli.Key{ID: k.ID}
+	if !s.Explain {
+		switch *before, err = s.Probe().Describe(ctx, k.ID); {
+		case isKeyNotFound(err):
+			return nil, nil
+		case err != nil && !cli.IsPermissionDenied(err): // the change itself needs no permission to describe
+			return nil, err
+		case follows(before, k.Region):
+			return before, nil
+		}
 	}
 	params := map[string]string{"KeyId": k.ID, "Region": describingRegion(k), "DryRun": strconv.FormatBool(dryRun)}
 	_, err = s.CallMeridian(ctx, protocol.ActionUpdatePrimaryRegion, params, nil)
-	if isKeyNotFound(err) {
-		return nil
-	}
-	return cli.IgnorePassedDryRun(err)
+	return before, cli.IgnorePassedDryRun(err)
+}
+
+// follows reports whether a copy of a key accepts a region as its primary region.
+func follows(k *cli.Key, primary string) bool {
+	return k.MultiRegion != nil && k.MultiRegion.Primary == primary
 }
 
 // describingRegion returns the region that described a key, or a placeholder under --explain-api.

@@ -110,7 +110,8 @@ func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
 			"then run meridian cluster upgrade there", store.AccessLevel, levels.FeatureLevel)
 	}
 	var existing struct{ User ramclient.UserResponse }
-	switch err := u.call(ctx, protocol.ActionGetUser, nil, &existing); {
+	probe := u.remote.Probe()
+	switch _, err := probe.CallRAM(ctx, protocol.ActionGetUser, ramclient.UserParams(u.name, nil), &existing); {
 	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
 	case err != nil:
 		return state, err
@@ -123,7 +124,7 @@ func (u *hostUser) check(ctx context.Context) (state hostUserState, err error) {
 	default:
 		state.hasUser = true
 	}
-	switch policy, version, err := ramclient.GetPolicy(ctx, u.remote, u.policy()); {
+	switch policy, version, err := ramclient.GetPolicy(ctx, probe, u.policy()); {
 	case u.remote.Explain, clierr.ExitCode(err) == clierr.ExitNotFound:
 	case err != nil:
 		return state, err
