@@ -1,0 +1,184 @@
+package outfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantContent(t *testing.T, path, want string) {
+	t.Helper()
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("%s holds %q, %v, want %q", path, got, err, want)
+	}
+}
+
+func wantType(t *testing.T, path string, want fs.FileMode) {
+	t.Helper()
+	info, err := os.Lstat(path)
+	must(t, err)
+	if info.Mode().Type() != want {
+		t.Errorf("%s has mode %v, want the type %v", path, info.Mode(), want)
+	}
+}
+
+func TestLinksAreFollowed(t *testing.T) {
+	for name, target := range map[string]string{
+		"to-file":          "a/b/file",
+		"chain":            "a/b/file",
+		"absolute":         "a/b/file",
+		"dangling":         "a/new",
+		"to-dir/up":        "a/new",
+		"to-dir/../beside": "a/beside",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			t.Chdir(dir)
+			must(t, os.MkdirAll("a/b", 0o700))
+			must(t, os.WriteFile("a/b/file", []byte("old"), 0o644))
+			links := map[string]string{
+				"to-file": "a/b/file", "chain": "to-file", "absolute": dir + "/chain", "dangling": "a/new",
+				"to-dir": "a/b/", "a/b/up": "../new",
+			}
+			for link, text := range links {
+				must(t, os.Symlink(text, link))
+			}
+			must(t, WriteSecret(name, []byte("new")))
+			wantContent(t, target, "new")
+			if info, err := os.Stat(target); err != nil || info.Mode() != 0o600 {
+				t.Errorf("the target is %v, %v, want mode 0600", info, err)
+			}
+			for link := range links {
+				wantType(t, link, fs.ModeSymlink)
+			}
+		})
+	}
+}
+
+func TestLengthOfAChain(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for i := 1; i <= maxLinks+1; i++ {
+		must(t, os.Symlink(fmt.Sprint(i-1), fmt.Sprint(i)))
+	}
+	must(t, os.Symlink("loop", "loop"))
+	must(t, WriteSecret(fmt.Sprint(maxLinks), nil))
+	for _, name := range []string{fmt.Sprint(maxLinks + 1), "loop"} {
+		if err := WriteSecret(name, nil); !errors.Is(err, syscall.ELOOP) {
+			t.Errorf("%s: got %v, want ELOOP", name, err)
+		}
+	}
+}
+
+func TestLinksOfOtherUsersAreRejected(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, os.Symlink(".", "foreign"))
+	must(t, os.Symlink("foreign", "own"))
+	owner := os.Geteuid()
+	if owner == 0 {
+		owner = 12345
+		if err := os.Lchown("foreign", owner, owner); err != nil {
+			t.Skipf("cannot give a link to another user: %v", err)
+		}
+	}
+	for _, name := range []string{"foreign", "foreign/file", "own", "own/file"} {
+		if _, err := resolve(name, owner+1); err == nil || !strings.Contains(err.Error(), "belongs to another user") {
+			t.Errorf("%s: got %v, want an error about the link's owner", name, err)
+		}
+		if _, err := resolve(name, owner); err != nil {
+			t.Errorf("%s, for the link's owner: %v", name, err)
+		}
+	}
+}
+
+func TestFailedWriteKeepsTheFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, os.WriteFile("file", []byte("old"), 0o600))
+	must(t, os.Symlink("file", "link"))
+	out, err := Resolve("link")
+	must(t, err)
+	err = out.StreamSecret(func(w io.Writer) error {
+		fmt.Fprint(w, "half")
+		return io.ErrUnexpectedEOF
+	})
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got %v, want the error of the producer", err)
+	}
+	wantContent(t, "file", "old")
+}
+
+func TestWriteFileKeepsTheMode(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, os.WriteFile("file", nil, 0o600))
+	must(t, os.Chmod("file", 0o644))
+	must(t, os.Symlink("file", "link"))
+	must(t, WriteFile("link", []byte("new")))
+	wantContent(t, "file", "new")
+	if info, err := os.Stat("file"); err != nil || info.Mode() != 0o644 {
+		t.Errorf("the file is %v, %v, want mode 0644", info, err)
+	}
+}
+
+func TestErrorsNameTheOutput(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, os.Symlink("missing/file", "link"))
+	for _, name := range []string{"link", "missing/file", "."} {
+		if err := WriteSecret(name, nil); err == nil || !strings.HasPrefix(err.Error(), "cannot write "+name+": ") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestPipeIsWrittenInPlace(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must(t, syscall.Mkfifo("pipe", 0o600))
+	must(t, os.Symlink("pipe", "link"))
+	reader, err := os.OpenFile("pipe", os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	must(t, err)
+	defer reader.Close()
+	must(t, WriteSecret("link", []byte("new")))
+	if got, err := io.ReadAll(reader); err != nil || string(got) != "new" {
+		t.Errorf("the pipe delivers %q, %v", got, err)
+	}
+	wantType(t, "pipe", fs.ModeNamedPipe)
+	if _, err := StoredPath("link"); !errors.Is(err, ErrStream) {
+		t.Errorf("StoredPath: got %v, want ErrStream", err)
+	}
+}
+
+func TestDescriptorIsWrittenInPlace(t *testing.T) {
+	if _, err := os.Stat("/proc/self/fd"); err != nil {
+		t.Skip(err)
+	}
+	for flags, want := range map[int]string{os.O_TRUNC: "before new after", os.O_APPEND: "old before new after"} {
+		t.Chdir(t.TempDir())
+		must(t, os.WriteFile("file", []byte("old "), 0o600))
+		file, err := os.OpenFile("file", os.O_WRONLY|flags, 0)
+		must(t, err)
+		defer file.Close()
+		must(t, os.Symlink(fmt.Sprint("/proc/self/fd/", file.Fd()), "private"))
+		if err := WriteSecret("private", []byte("lost")); err == nil {
+			t.Error("a descriptor that the program opened itself was written to")
+		}
+		inherited, err := syscall.Dup(int(file.Fd())) // not closed on exec, like a shell's redirection
+		must(t, err)
+		defer syscall.Close(inherited)
+		must(t, os.Symlink(fmt.Sprint("/proc/self/fd/", inherited), "link"))
+		fmt.Fprint(file, "before ")
+		must(t, WriteSecret("link", []byte("new")))
+		fmt.Fprint(file, " after")
+		wantContent(t, "file", want)
+		wantType(t, "link", fs.ModeSymlink)
+	}
+}
