@@ -15,7 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
 	"meridian/crypto"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // batchHelp ends the help of each command that has --batch.
@@ -182,7 +182,7 @@ func (f *dataFlags) writeRows(ctx context.Context, s *cli.Session, run *batchrow
 	ctx, stop := process.CancelOnHangup(ctx)
 	defer stop()
 	existing, err := os.Stat(f.out)
-	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular()
+	replacesFile := !f.writesStdout() && err == nil && existing.Mode().IsRegular() && !f.isStream()
 	var noSuccess error
 	isAtomic, err := f.streamOutput(s.Out, func(out io.Writer) error {
 		if err := run.Stream(ctx, input, f.in, out); err != nil {
@@ -230,7 +230,7 @@ func (f *dataFlags) checkBatchOutput(input os.FileInfo, stdout io.Writer) error 
 	case err != nil: // there is no file to lose, and writing reports any other problem
 	case input != nil && os.SameFile(input, output):
 		return clierr.UsageError("--out %s is the input, whose failed rows would be lost: write to another file", f.out)
-	case input == nil && output.Mode().IsRegular() && output.Size() > 0:
+	case input == nil && output.Mode().IsRegular() && output.Size() > 0 && !f.isStream():
 		// A pipe hides its source, and a producer that dies looks like the end of the rows. So even a run without a
 		// failed row could lose data.
 		return clierr.UsageError("--out %s exists and may be the source of the piped rows, which could be lost: "+
@@ -251,15 +251,17 @@ func (f *dataFlags) streamOutput(stdout io.Writer, write func(io.Writer) error) 
 	if f.writesStdout() {
 		return false, write(stdout)
 	}
-	info, err := os.Stat(f.out)
-	if err != nil || info.Mode().IsRegular() {
-		return true, hideTempFile(f.out, durable.StreamSecret(f.out, write))
-	}
-	file, err := os.OpenFile(f.out, os.O_WRONLY, 0) // a device or a pipe
+	out, err := outfile.Resolve(f.out)
 	if err != nil {
 		return false, err
 	}
-	return false, errors.Join(write(file), file.Close())
+	return !out.IsStream(), out.StreamSecret(write)
+}
+
+// isStream reports whether --out names an output that is written in place.
+func (f *dataFlags) isStream() bool {
+	out, err := outfile.Resolve(f.out)
+	return err == nil && out.IsStream() // writing reports the error
 }
 
 // regularFile describes the regular file behind a reader or writer. It returns nil for any other stream.
