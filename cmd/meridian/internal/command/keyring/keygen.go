@@ -5,6 +5,7 @@ import (
 
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto/seal"
+	"meridian/store/outfile"
 )
 
 const newKeyAdvice = "It opens nothing until you add it to a region with meridian seal add, or create a region with " +
@@ -67,18 +68,53 @@ func printNewKey(p *cliout.Printer) error {
 	return p.Value(keygenView{KeyID: key.ID(), Key: string(text)}, nil)
 }
 
-func writeNewKey(p *cliout.Printer, path string) error {
-	if err := seal.GenerateFile(path); err != nil {
-		return err
-	}
-	p.Warn("Wrote a new key to %s. %s", path, newKeyAdvice)
-	if p.IsHuman() {
-		return nil
-	}
-	key, err := readKeyFile(path)
+func writeNewKey(p *cliout.Printer, name string) error {
+	out, err := outfile.Resolve(name)
 	if err != nil {
 		return err
 	}
+	generate := generateKeyFile
+	if out.IsStream() {
+		generate = generateKeyStream
+	}
+	id, err := generate(out)
+	if err != nil {
+		return err
+	}
+	p.Warn("Wrote a new key to %s. %s", name, newKeyAdvice)
+	if p.IsHuman() {
+		return nil
+	}
+	if out.Is(p.Out) {
+		p.Out = p.Err
+	}
+	return p.Value(keygenView{KeyID: id, File: name}, nil)
+}
+
+// generateKeyFile writes a new key to a file that must not exist, and returns the key's id.
+func generateKeyFile(out outfile.Output) (id string, err error) {
+	if err := seal.GenerateFile(out.Path()); err != nil {
+		return "", err
+	}
+	key, err := readKeyFile(out.Path())
+	if err != nil {
+		return "", err
+	}
 	defer key.Close()
-	return p.Value(keygenView{KeyID: key.holder.KeyID, File: path}, nil)
+	return key.holder.KeyID, nil
+}
+
+// generateKeyStream writes a new key to a stream, and returns the key's id.
+func generateKeyStream(out outfile.Output) (id string, err error) {
+	key, err := seal.GenerateKey()
+	if err != nil {
+		return "", err
+	}
+	defer key.Close()
+	text, err := key.Text()
+	if err != nil {
+		return "", err
+	}
+	defer text.Wipe()
+	return key.ID(), out.WriteSecret(text)
 }
