@@ -10,15 +10,23 @@ import (
 	"meridian/cluster/migrate/runfile"
 	"meridian/cluster/migrate/undo"
 	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // ArchiveRun renames the files of an earlier run so that a new run can start from the beginning. The journal, its undo
 // log and the output, if any, change from NAME to NAME.N, with the lowest N that is free for all of them. It returns
 // the new names of the files that existed. Its errors are [runfile.ErrInUse], [runfile.ErrDirInUse] and I/O errors.
+// If a name is a symbolic link, its target is renamed, so that the new run writes through the same link.
 func ArchiveRun(journalPath, output string) (names []string, err error) {
-	journalPath = filepath.Clean(journalPath)
-	if output != "" { // strip a directory's trailing slash
-		output = filepath.Clean(output)
+	undoPath := undo.Path(filepath.Clean(journalPath))
+	for _, path := range []*string{&journalPath, &undoPath, &output} {
+		if *path == "" {
+			continue
+		}
+		*path, err = outfile.StoredPath(filepath.Clean(*path)) // without a directory's trailing slash
+		if err != nil {
+			return nil, err
+		}
 	}
 	unlock, err := lockIfExists(journalPath)
 	if err != nil {
@@ -32,7 +40,7 @@ func ArchiveRun(journalPath, output string) (names []string, err error) {
 	defer func() { err = errors.Join(err, release()) }()
 	for n := 1; ; n++ {
 		archived := fmt.Sprintf("%s.%d", journalPath, n)
-		moves := [][2]string{{journalPath, archived}, {undo.Path(journalPath), undo.Path(archived)}}
+		moves := [][2]string{{journalPath, archived}, {undoPath, undo.Path(archived)}}
 		if output != "" {
 			moves = append(moves, [2]string{output, fmt.Sprintf("%s.%d", output, n)})
 		}
@@ -44,7 +52,7 @@ func ArchiveRun(journalPath, output string) (names []string, err error) {
 		if !free && err == nil {
 			// Reuse this number if an earlier restart was killed after renaming the undo log but not yet the journal.
 			free, err = existenceMatches(map[string]bool{
-				journalPath: true, archived: false, undo.Path(journalPath): false, undo.Path(archived): true,
+				journalPath: true, archived: false, undoPath: false, undo.Path(archived): true,
 			})
 		}
 		if err != nil {

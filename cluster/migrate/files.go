@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
 	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // Files is a [RowStore] that reads one file and writes another.
@@ -148,7 +149,11 @@ func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 	if !h.Begun {
 		flags |= os.O_CREATE
 	}
-	f.file, err = runfile.OpenLocked(f.path, flags)
+	path, err := outfile.StoredPath(f.path)
+	if err != nil {
+		return err
+	}
+	f.file, err = runfile.OpenLocked(path, flags)
 	switch {
 	case h.Begun && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %s is missing; use --restart to start over", ErrOutputChanged, f.path)
@@ -168,7 +173,7 @@ func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 			os.ErrExist,
 		)
 	case !h.Begun:
-		return durable.SyncDir(filepath.Dir(f.path))
+		return durable.SyncDir(filepath.Dir(path))
 	case info.Size() < last:
 		return fmt.Errorf(
 			"%w: %s has %d bytes, but the journal records %d; use --restart to start over", ErrOutputChanged, f.path,

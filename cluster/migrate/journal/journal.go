@@ -14,7 +14,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/runfile"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // Journal is the on-disk record that makes a run resumable. It is a file of lines:
@@ -191,7 +191,7 @@ func Create(path string, header Header) (*Journal, error) {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		return nil, errors.Join(err, os.ErrExist)
 	}
-	if err := durable.WriteFile(path, line, 0o600); err != nil {
+	if err := outfile.WriteFile(path, line); err != nil {
 		return nil, err
 	}
 	file, err := runfile.OpenLocked(path, os.O_RDWR)

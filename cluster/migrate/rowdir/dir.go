@@ -23,6 +23,7 @@ import (
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
 	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // Config selects the files to migrate and says where their new versions go.
@@ -158,11 +159,15 @@ func (f *Dir) openOut(h journal.History) (err error) {
 	if err := checkOutside(f.cfg.Dir, f.cfg.Out); err != nil {
 		return err
 	}
+	out, err := outfile.StoredPath(f.cfg.Out)
+	if err != nil {
+		return err
+	}
 	if !h.Begun {
-		if err := os.Mkdir(f.cfg.Out, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := os.Mkdir(out, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
-		if err := durable.SyncDir(filepath.Dir(f.cfg.Out)); err != nil {
+		if err := durable.SyncDir(filepath.Dir(out)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/runfile"
 	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // Log records the blobs that a run replaces in place, in a table or a directory, so that a rollback can restore them.
@@ -103,6 +104,10 @@ func Path(journalPath string) string { return journalPath + ".undo" }
 // Create starts an undo log. The file must not exist, unless it holds no change yet because its run was killed before
 // creating a journal. Create returns [os.ErrExist], [runfile.ErrInUse] or an I/O error.
 func Create(path, input string) (*Log, error) {
+	path, err := outfile.StoredPath(path)
+	if err != nil {
+		return nil, err
+	}
 	file, err := runfile.OpenLocked(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err

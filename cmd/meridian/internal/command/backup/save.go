@@ -17,6 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/store"
+	"meridian/store/outfile"
 )
 
 func newSaveCommand() *cobra.Command {
@@ -28,7 +29,8 @@ func newSaveCommand() *cobra.Command {
 is no leader, it saves the node's local state and reports how stale that may be.
 
 FILE appears only once it is complete. An existing file is overwritten only if it
-is an earlier backup of the same region. Pass - to write to stdout.`,
+is an earlier backup of the same region. A pipe or device is written in place.
+Pass - to write to stdout.`,
 		Example: "  meridian backup save hz.backup\n  meridian backup save - | zstd -o hz.backup.zst",
 		Args:    cobra.ExactArgs(1),
 		RunE:    v.Run(save),
@@ -37,17 +39,14 @@ is an earlier backup of the same region. Pass - to write to stdout.`,
 	return c
 }
 
-// save downloads a backup to the file args[0], or to stdout for "-". In that case it points s.Out at stderr, so that
-// the summary does not end up in the backup.
+// save downloads a backup to the file args[0], or to stdout for "-". If the backup goes to stdout, it points s.Out at
+// stderr, so that the summary does not end up in the backup.
 func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	var view backupView
-	switch path := args[0]; {
-	case path != "-" && !s.Explain:
-		view, err = saveFile(ctx, s, path)
-	case cliout.IsTerminal(s.Out) && !s.Explain:
-		return clierr.UsageError("cannot write a backup to a terminal: specify a file, or pipe the output to a command")
-	default:
-		view, err = download(ctx, s, "stdout", s.Out, func(backup.Origin) error { return nil })
+	if name := args[0]; name != "-" && !s.Explain {
+		view, err = saveAs(ctx, s, name)
+	} else {
+		view, err = saveStream(ctx, s, "stdout", s.Out)
 		s.Out = s.Err
 	}
 	if err != nil {
@@ -63,15 +62,43 @@ func save(ctx context.Context, s *cli.Session, args []string) (err error) {
 	})
 }
 
-// saveFile downloads a backup to path. The file appears only when it is complete, and may replace only an earlier
-// backup of the same region.
-func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView, err error) {
+// saveAs downloads a backup to the output that the user has named.
+func saveAs(ctx context.Context, s *cli.Session, name string) (view backupView, err error) {
+	out, err := outfile.Resolve(name)
+	if err != nil {
+		return view, err
+	}
+	if !out.IsStream() {
+		return saveFile(ctx, s, name, out.Path())
+	}
+	err = out.StreamSecret(func(w io.Writer) error {
+		view, err = saveStream(ctx, s, name, w)
+		return err
+	})
+	if out.Is(s.Out) {
+		s.Out = s.Err
+	}
+	return view, err
+}
+
+// saveStream downloads a backup to w, unless that is a terminal.
+func saveStream(ctx context.Context, s *cli.Session, name string, w io.Writer) (backupView, error) {
+	if cliout.IsTerminal(w) && !s.Explain {
+		return backupView{}, clierr.UsageError(
+			"cannot write a backup to a terminal: specify a file, or pipe the output to a command")
+	}
+	return download(ctx, s, name, w, func(backup.Origin) error { return nil })
+}
+
+// saveFile downloads a backup to path, which name refers to. The file appears only when it is complete, and may replace
+// only an earlier backup of the same region.
+func saveFile(ctx context.Context, s *cli.Session, name, path string) (view backupView, err error) {
 	p, err := backup.CreatePartial(path)
 	if err != nil {
 		return view, err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	view, err = download(ctx, s, path, p, func(o backup.Origin) error { return backup.CheckReplaceable(path, o) })
+	view, err = download(ctx, s, name, p, func(o backup.Origin) error { return backup.CheckReplaceable(path, o) })
 	if err == nil {
 		err = p.Commit(path)
 	}

@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store/outfile"
 )
 
 // defaultDevPort is the first of the consecutive ports that `meridian dev` uses.
@@ -29,17 +30,16 @@ type devRun struct {
 	started  time.Time
 	written  *cli.ReadyFile // the last announcement; nil before the first
 	devFile  string         // where it was written
+
+	readyIsStream bool // --ready-file names a pipe, a device or an open file
 }
 
 // runDev runs the regions until ctx is done or the child command exits. It deletes their data afterwards unless
 // --persist is set.
 func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error) {
 	d := &devRun{o: o, out: out, err: errOut, started: time.Now()}
-	if o.readyFile != "" {
-		// A ready file from an earlier run would direct a waiting script to dead servers.
-		if err := os.Remove(o.readyFile); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
+	if err := d.removeOldReadyFile(); err != nil {
+		return err
 	}
 	dir := o.persist
 	if dir == "" {
@@ -162,6 +162,7 @@ func (d *devRun) announce() error {
 		}
 		f.Regions = append(f.Regions, region)
 	}
+	isFirst := d.written == nil
 	d.written = f
 	if d.devFile == "" {
 		d.devFile = d.chooseDevFile()
@@ -169,7 +170,27 @@ func (d *devRun) announce() error {
 	if err := f.WriteDevFile(d.devFile); err != nil || d.o.readyFile == "" {
 		return err
 	}
+	if d.readyIsStream && !isFirst { // the reader of a pipe may be gone, and opening it would block
+		return nil
+	}
 	return f.Write(d.o.readyFile) // last, because a waiting script may run a command immediately
+}
+
+// removeOldReadyFile removes the ready file of an earlier run, which would direct a waiting script to dead servers. A
+// symbolic link to it stays, and so does a stream.
+func (d *devRun) removeOldReadyFile() error {
+	if d.o.readyFile == "" {
+		return nil
+	}
+	out, err := outfile.Resolve(d.o.readyFile)
+	d.readyIsStream = out.IsStream()
+	if err != nil || d.readyIsStream {
+		return err
+	}
+	if err := os.Remove(out.Path()); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // chooseDevFile returns the path that this user's client commands search by default. It returns a path in the data

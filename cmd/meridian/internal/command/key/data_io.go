@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -21,7 +20,7 @@ import (
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 	"meridian/store/textfile"
 )
 
@@ -198,32 +197,13 @@ func (f *dataFlags) write(s *cli.Session, data []byte) error {
 	return writeOutput(f.out, s.Out, data)
 }
 
-// writeOutput writes data to path, or to stdout if path is empty or "-". A device or pipe is written in place. A
-// regular file is replaced atomically and always ends up with mode 0600.
+// writeOutput writes data to path, which only its owner may read afterwards, or to stdout if path is empty or "-".
 func writeOutput(path string, stdout io.Writer, data []byte) error {
 	if path == "" || path == "-" {
 		_, err := stdout.Write(data)
 		return err
 	}
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		file, err := os.OpenFile(path, os.O_WRONLY, 0) // a device or a pipe
-		if err != nil {
-			return err
-		}
-		_, err = file.Write(data)
-		return errors.Join(err, file.Close())
-	}
-	return hideTempFile(path, durable.WriteSecret(path, data))
-}
-
-// hideTempFile makes an error about the temporary file of an atomic write name path, which the user typed.
-func hideTempFile(path string, err error) error {
-	tempPrefix := filepath.Join(filepath.Dir(path), "."+filepath.Base(path))
-	pathErr, ok := errors.AsType[*os.PathError](err)
-	if !ok || !strings.HasPrefix(filepath.Clean(pathErr.Path), tempPrefix) {
-		return err
-	}
-	return fmt.Errorf("cannot write %s: %w", path, pathErr.Err)
+	return outfile.WriteSecret(path, data)
 }
 
 // writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.

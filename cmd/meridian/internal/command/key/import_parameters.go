@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -23,6 +22,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
 	"meridian/store/bounded"
+	"meridian/store/outfile"
 	"meridian/store/textfile"
 )
 
@@ -113,7 +113,7 @@ func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref s
 		return printDryRun(s, "get parameters to import material into", "key "+k.ID, "")
 	}
 	if !s.Explain {
-		if err := os.MkdirAll(f.parametersDir, 0o700); err != nil {
+		if err := outfile.MkdirAll(f.parametersDir, 0o700); err != nil {
 			return clierr.UsageError("--parameters-only: %w", err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/store/outfile"
 )
 
 // metricsFlag names the Prometheus textfile for a run's metrics.
@@ -117,5 +118,9 @@ func (m *metricsFile) write() error {
 		m.waits.WithLabelValues(t.Region, "throttled").Set(float64(t.Throttled))
 		m.waits.WithLabelValues(t.Region, "unreached").Set(float64(t.Unreached))
 	}
-	return prometheus.WriteToTextfile(m.path, m.registry)
+	path, err := outfile.StoredPath(m.path)
+	if err != nil {
+		return err
+	}
+	return prometheus.WriteToTextfile(path, m.registry)
 }

@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/store/outfile"
 )
 
 // namedFile is a path from the command line with the flag or argument that it belongs to.
@@ -52,8 +53,11 @@ func sameFile(a, b string) bool {
 	return aErr == nil && bErr == nil && a == b
 }
 
-// resolvePath returns the absolute path of a file that need not exist, with symbolic links in its directory resolved.
+// resolvePath returns the absolute path of a file that need not exist, with symbolic links resolved.
 func resolvePath(path string) (string, error) {
+	if out, err := outfile.Resolve(path); err == nil { // an input may be a link that an output must not be
+		path = out.Path()
+	}
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
@@ -72,13 +76,31 @@ func (f *runFlags) checkPaths(input string) error {
 	if journalPath := f.journalPath(); journalPath != "" {
 		files = append(files, namedFile{"the undo file of --journal", undo.Path(journalPath)})
 	}
-	if err := checkDistinct(files); err != nil {
+	if err := cmp.Or(checkStored(files[1:]), checkDistinct(files)); err != nil {
 		return err
 	}
 	if f.dir.given() {
 		return cmp.Or(checkWritable(written), f.checkDirs(written))
 	}
 	return cmp.Or(f.checkOut(input), checkWritable(append([]namedFile{{"--out", f.out}}, written...)))
+}
+
+// checkStored rejects an output that is a stream, because a run reads its files back and truncates them to a checkpoint.
+// It ignores paths that are empty or "-".
+func checkStored(files []namedFile) error {
+	for _, f := range files {
+		if f.path == "" || f.path == stdStream {
+			continue
+		}
+		switch _, err := outfile.StoredPath(f.path); {
+		case errors.Is(err, outfile.ErrStream) && f.use == "--out":
+			return clierr.UsageError(
+				"--out: %w, so the run could not be resumed; use --out - to write to standard output", err)
+		case err != nil:
+			return clierr.UsageError("%s: %w", f.use, err)
+		}
+	}
+	return nil
 }
 
 // checkDirs rejects an output that is inside --dir or is not writable, and a journal or metrics file inside either
@@ -145,8 +167,7 @@ func accessError(path string, err error) error {
 	return &fs.PathError{Op: "write", Path: path, Err: err}
 }
 
-// checkOut rejects an output that is not a regular file, since it could not be truncated to a checkpoint, or whose
-// extension names a different format than the input's.
+// checkOut rejects an output that is a directory, or whose extension names a different format than the input's.
 func (f *runFlags) checkOut(input string) error {
 	if f.out == "" || f.toStdout() {
 		return nil
@@ -157,8 +178,6 @@ func (f *runFlags) checkOut(input string) error {
 		return clierr.UsageError("--out: %w", err)
 	case info.IsDir():
 		return clierr.UsageError("--out: %s is a directory; pass a file name", f.out)
-	case !info.Mode().IsRegular():
-		return clierr.UsageError("--out: %s is not a regular file; use --out - to write to standard output", f.out)
 	}
 	_, inner := rowfile.CompressionOf(f.out)
 	format := f.formatOf(input)
@@ -172,8 +191,7 @@ func (f *runFlags) checkOut(input string) error {
 	return nil
 }
 
-// isInside reports whether path is dir or is below it. It does not resolve a symbolic link in the last element of
-// either, and returns false if a parent directory does not exist.
+// isInside reports whether path is dir or is below it. It returns false if a parent directory does not exist.
 func isInside(path, dir string) bool {
 	path, err := resolvePath(path)
 	dir, dirErr := resolvePath(dir)

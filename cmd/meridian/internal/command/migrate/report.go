@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 func newReportCommand() *cobra.Command {
@@ -108,16 +107,11 @@ func reportText(p cliout.Printer, runReport report.Report) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// writeReport writes a report to stdout if path is empty or "-", and otherwise replaces the file atomically. It writes
-// to a pipe or device directly.
+// writeReport writes a report to path, or to stdout if path is empty or "-".
 func writeReport(stdout io.Writer, path string, text []byte) error {
 	if path == "" || path == stdStream {
 		_, err := stdout.Write(text)
 		return err
 	}
-	// a pipe or device must not be replaced
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return os.WriteFile(path, text, 0o600)
-	}
-	return durable.WriteFile(path, text, 0o600)
+	return outfile.WriteFile(path, text)
 }

@@ -15,7 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/config"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 )
 
 // secretView is the result of the subcommands of `meridian cluster secret`.
@@ -60,19 +60,19 @@ secret, it stays as it is. No region is contacted.`,
 			if err := config.CheckPath(path); err != nil {
 				return clierr.UsageError("%w", err)
 			}
-			var view secretView
-			if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-				view.Created = true
-				if err := durable.WriteSecret(path, append(joinsecret.Generate(), '\n')); err != nil {
-					return err
-				}
-			}
-			secret, err := config.SecretRef("file://" + path).ReadJoinSecret()
+			out, err := outfile.Resolve(path)
 			if err != nil {
-				return clierr.UsageError("%w", err)
+				return err
 			}
-			view.ID = secret.Verifier().ID()
-			return v.Output.Printer(c).Value(view, func(w io.Writer) {
+			view, err := generateSecret(out)
+			if err != nil {
+				return err
+			}
+			p := v.Output.Printer(c)
+			if out.Is(p.Out) {
+				p.Out = p.Err
+			}
+			return p.Value(view, func(w io.Writer) {
 				if view.Created {
 					fmt.Fprintf(w, "wrote the join secret %s to %s\n", view.ID, path)
 				} else {
@@ -81,6 +81,23 @@ secret, it stays as it is. No region is contacted.`,
 			})
 		},
 	}
+}
+
+// generateSecret writes a new join secret to out, unless that is a file that exists, which must then hold one.
+func generateSecret(out outfile.Output) (secretView, error) {
+	if _, err := os.Lstat(out.Path()); !out.IsStream() && !errors.Is(err, fs.ErrNotExist) {
+		secret, err := config.SecretRef("file://" + out.Path()).ReadJoinSecret()
+		if err != nil {
+			return secretView{}, clierr.UsageError("%w", err)
+		}
+		return secretView{ID: secret.Verifier().ID()}, nil
+	}
+	text := joinsecret.Generate()
+	secret, err := joinsecret.New(text)
+	if err != nil {
+		return secretView{}, err
+	}
+	return secretView{ID: secret.Verifier().ID(), Created: true}, out.WriteSecret(append(text, '\n'))
 }
 
 func newSetSecretCommand(v *cli.APICommand) *cobra.Command {

@@ -23,6 +23,7 @@ import (
 	"meridian/cmd/meridian/internal/nodeconfig"
 	"meridian/crypto"
 	"meridian/crypto/seal"
+	"meridian/store/outfile"
 )
 
 const defaultAccount = "100000000000001"
@@ -98,6 +99,9 @@ that file offline afterwards. An existing key in FILE is used as it is.
 
 // write creates all files of the new region, unless an earlier init has done so.
 func (b *bootstrapper) write(ctx context.Context) error {
+	if err := b.resolveRecoveryKey(); err != nil {
+		return err
+	}
 	sameFlags := b.isResuming("init", b.region, cmp.Or(b.account, defaultAccount))
 	if b.node != nil {
 		return b.repeat(sameFlags)
@@ -131,6 +135,19 @@ func (b *bootstrapper) write(ctx context.Context) error {
 		}
 	}
 	return b.bootstrap(ctx, l, cluster.Bootstrap)
+}
+
+// resolveRecoveryKey follows the symbolic links to a recovery key that init has yet to write. A file that exists,
+// even a pipe, is an input: init reads the key from it.
+func (b *bootstrapper) resolveRecoveryKey() (err error) {
+	if _, err := os.Stat(b.recoveryKey); b.recoveryKey == "" || err == nil {
+		return nil
+	}
+	b.recoveryKey, err = outfile.StoredPath(b.recoveryKey)
+	if err != nil {
+		return clierr.UsageError("--recovery-key: %w", err)
+	}
+	return nil
 }
 
 // repeat checks that the host's node is the one that this command would have created. If the flags differ from those of
