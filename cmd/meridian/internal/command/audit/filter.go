@@ -21,26 +21,26 @@ import (
 // filterFlags are the flags with which search and tail select audit records.
 type filterFlags struct {
 	users, actions, contexts                 []string
-	key, request, outcome, node, file, since cli.OnceFlag
+	key, request, outcome, node, file, since string
 }
 
 func (f *filterFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.Var(&f.key, "key", "`KEY` id, ARN or alias; an alias also matches the key that it currently points to")
-	fl.StringArrayVar(&f.users, "user", nil,
+	fl.StringVar(&f.key, "key", "", "`KEY` id, ARN or alias; an alias also matches the key that it currently points to")
+	fl.StringSliceVar(&f.users, "user", nil,
 		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; for a user named root, "+
 			"write user/root")
-	fl.StringArrayVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
-	fl.Var(&f.request, "request", "`ID` of the request")
+	fl.StringSliceVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
+	fl.StringVar(&f.request, "request", "", "`ID` of the request")
 	fl.StringArrayVar(&f.contexts, "context", nil,
 		"`NAME=VALUE` pair that the encryption context must contain; may be repeated")
-	fl.Var(&f.outcome, "outcome",
+	fl.StringVar(&f.outcome, "outcome", "",
 		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, "+
 			"including that of a single row")
-	fl.Var(&f.node, "node", "`ID` of the only node to query")
-	fl.Var(&f.file, "file",
+	fl.StringVar(&f.node, "node", "", "`ID` of the only node to query")
+	fl.StringVar(&f.file, "file", "",
 		"`KIND` of records: changes (writes, membership) or uses (reads, key usage, rejected requests)")
-	fl.Var(&f.since, "since",
+	fl.StringVar(&f.since, "since", "",
 		"`TIME` to start at: an age (90m, 24h, 30d), a date or 2026-12-25T08:00 in UTC, or RFC 3339")
 	cli.CompleteFlag(c, "outcome", []string{auditsearch.OutcomeOK, auditsearch.OutcomeRejected, auditsearch.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
@@ -56,27 +56,27 @@ func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]st
 	if err != nil {
 		return nil, clierr.UsageError("--action: %w", err)
 	}
-	outcome, err := auditsearch.ParseOutcome(string(f.outcome))
+	outcome, err := auditsearch.ParseOutcome(f.outcome)
 	if err != nil {
 		return nil, clierr.UsageError("--outcome: %w", err)
 	}
 	params := map[string]string{
 		"Who":        strings.Join(f.users, ","),
 		"ActionName": strings.Join(names, ","),
-		"Request":    string(f.request),
+		"Request":    f.request,
 		"Outcome":    outcome,
-		"NodeId":     string(f.node),
-		"File":       string(f.file),
+		"NodeId":     f.node,
+		"File":       f.file,
 	}
 	maps.DeleteFunc(params, func(_, value string) bool { return value == "" })
-	if err := addTimeParam(s.Printer, params, "Since", string(f.since)); err != nil {
+	if err := addTimeParam(s.Printer, params, "Since", f.since); err != nil {
 		return nil, err
 	}
 	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
 		return nil, err
 	}
 	if f.key != "" {
-		params["KeyId"], err = s.KeyRef(ctx, string(f.key))
+		params["KeyId"], err = s.KeyRef(ctx, f.key)
 	}
 	return params, err
 }

@@ -234,7 +234,7 @@ rows of other keys fail.
 	addBatchFlag(c, &batch)
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
-	c.Flags().Var((*cli.OnceFlag)(&failoverID), "failover", "`REGION` that decrypts if the first region is unreachable")
+	c.Flags().StringVar(&failoverID, "failover", "", "`REGION` that decrypts if the first region is unreachable")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c

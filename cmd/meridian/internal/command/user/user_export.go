@@ -74,7 +74,7 @@ destination region.`,
 		ValidArgsFunction: completeUsers(v),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, names []string) error { return f.run(ctx, v, s, names) })
-	c.Flags().Var((*cli.OnceFlag)(&f.to), "to", "destination `REGION` that can decrypt the export")
+	c.Flags().StringVar(&f.to, "to", "", "destination `REGION` that can decrypt the export")
 	c.Flags().BoolVar(&f.withoutKeys, "without-access-keys", false, "export only users and policies")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
