@@ -1,8 +1,10 @@
 package cli
 
 import (
-	"cmp"
-	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,53 +14,139 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// checkFlagValues applies the rules that all flags of a kind share to the flags that were given. The kind is the
-// placeholder in the flag's help, so a new flag gets the rules without further code. It also checks the path in
-// MERIDIAN_DIR.
-func checkFlagValues(c *cobra.Command) (err error) {
-	c.Flags().Visit(func(f *pflag.Flag) { err = cmp.Or(err, checkFlagValue(f)) })
-	if pathErr := config.CheckPath(firstEnv(DirVariable)); pathErr != nil {
-		return clierr.UsageError("%s: %w", DirVariable, pathErr)
+// allowEmptyAnnotation marks a flag for which an empty value has a meaning of its own.
+const allowEmptyAnnotation = "meridian-allow-empty"
+
+// AllowEmpty lets declared flags take an empty value, such as one that clears a field. Every other flag rejects it,
+// because it usually comes from an unset variable in a script. AllowEmpty panics if c has no such flag.
+func AllowEmpty(c *cobra.Command, names ...string) {
+	for _, name := range names {
+		if err := c.Flags().SetAnnotation(name, allowEmptyAnnotation, nil); err != nil {
+			panic(err)
+		}
 	}
-	return err
 }
 
-// checkFlagValue checks a flag's values according to the placeholder in its usage text. A time, number or similar value
-// must not be blank, and a DIR or FILE must pass config.CheckPath.
-func checkFlagValue(f *pflag.Flag) error {
-	values := []string{f.Value.String()}
+// checkedValue wraps the value of a flag, and applies the rules that all flags share:
+//
+//   - A value must not be empty or blank, unless the flag was passed to AllowEmpty.
+//   - Each line is a value of its own, and blank lines are skipped, except in free text (see isFreeText).
+//   - In a StringSlice or IntSlice, commas separate values too, and none of those may be empty.
+//   - A flag that is not a list rejects a second, different value.
+//   - A FILE or DIR must pass config.CheckPath.
+//
+// The rules follow from the flag's type and from the placeholder in its help, so a new flag needs no further code.
+type checkedValue struct {
+	pflag.Value
+	flag *pflag.Flag
+}
+
+// checkedList is a checkedValue that cobra and pflag still recognize as a list.
+type checkedList struct {
+	checkedValue
+	pflag.SliceValue
+}
+
+// checkValues makes a flag apply the rules of checkedValue.
+func checkValues(f *pflag.Flag) {
+	checked := checkedValue{Value: f.Value, flag: f}
 	if list, ok := f.Value.(pflag.SliceValue); ok {
-		values = list.GetSlice()
+		f.Value = checkedList{checked, list}
+	} else {
+		f.Value = checked
 	}
-	kind, _ := pflag.UnquoteUsage(f)
+}
+
+// AsDeclared returns a copy of a flag with its original value type, which pflag needs to print the default in the help.
+func AsDeclared(f *pflag.Flag) *pflag.Flag {
+	declared := *f
+	if checked, ok := f.Value.(interface{ unwrap() pflag.Value }); ok {
+		declared.Value = checked.unwrap()
+	}
+	return &declared
+}
+
+func (v checkedValue) unwrap() pflag.Value { return v.Value }
+
+// flagError is a violation of the rules of checkedValue. Unlike pflag's errors, it does not quote the value, which may
+// be a secret that was passed instead of its file.
+type flagError struct{ error }
+
+func (v checkedValue) fail(format string, args ...any) error {
+	return flagError{fmt.Errorf("--"+v.flag.Name+format, args...)}
+}
+
+// Set implements pflag.Value.
+func (v checkedValue) Set(text string) error {
+	placeholder, _ := pflag.UnquoteUsage(v.flag)
+	values, err := v.split(text, placeholder)
+	if err != nil {
+		return err
+	}
+	_, isList := v.Value.(pflag.SliceValue)
+	if !isList && len(values) > 1 {
+		return v.fail(" takes only one value, but has %d lines", len(values))
+	}
+	previous := v.String()
 	for _, value := range values {
-		switch kind {
-		case "TIME", "WHEN", "HOURS", "NUMBER", "BYTES", "I/N":
-			// An unset variable in a script must not remove a limit, an interval or an expiry.
-			if strings.TrimSpace(value) == "" {
-				return clierr.UsageError("--%s is empty: pass a value or omit the flag", f.Name)
-			}
-		case "DIR", "FILE":
+		if placeholder == "FILE" || placeholder == "DIR" {
 			if err := config.CheckPath(value); err != nil {
-				return clierr.UsageError("--%s: %w", f.Name, err)
+				return v.fail(": %w", err)
 			}
 		}
+		if err := v.Value.Set(value); err != nil {
+			return err
+		}
+	}
+	if !isList && v.flag.Changed && v.String() != previous {
+		return v.fail(" takes only one value, but is given twice with different values")
 	}
 	return nil
 }
 
-// OnceFlag is a string flag that rejects a second value. It is for flags that people expect to be repeatable, where an
-// ordinary flag would silently drop the first value.
-type OnceFlag string
-
-func (f *OnceFlag) String() string { return string(*f) }
-func (f *OnceFlag) Type() string   { return "string" }
-
-// Set implements pflag.Value.
-func (f *OnceFlag) Set(value string) error {
-	if *f != "" {
-		return errors.New("this flag takes only one value: run the command once for each")
+// split returns the values in one occurrence of the flag.
+func (v checkedValue) split(text, placeholder string) ([]string, error) {
+	_, allowsEmpty := v.flag.Annotations[allowEmptyAnnotation]
+	lines := config.Lines(text)
+	switch {
+	case len(lines) == 0 && !allowsEmpty:
+		return nil, v.fail(" is empty: pass a value or omit the flag")
+	case v.isFreeText(placeholder, lines):
+		return []string{text}, nil
+	case len(lines) == 0:
+		return []string{""}, nil
+	case !strings.HasSuffix(v.Type(), "Slice"):
+		return lines, nil
 	}
-	*f = OnceFlag(value)
+	items := config.SplitList(text)
+	if slices.Contains(items, "") {
+		return nil, v.fail(" has an empty item: add the missing value or remove the extra comma")
+	}
+	return items, nil
+}
+
+// assignment matches a line that has the form NAME=VALUE.
+var assignment = regexp.MustCompile(`^[^=\s]+=`)
+
+// isFreeText reports whether the line breaks in a value are data. They always are in an encryption context, which must
+// match that of existing ciphertexts. In another NAME=VALUE they are unless every line has that form.
+func (v checkedValue) isFreeText(placeholder string, lines []string) bool {
+	if !strings.HasSuffix(placeholder, "=VALUE") {
+		return slices.Contains([]string{"TEXT", "SQL", "PROGRAM", "LINE"}, placeholder)
+	}
+	isContinuation := func(line string) bool { return !assignment.MatchString(line) }
+	return strings.HasSuffix(v.flag.Name, "context") || slices.ContainsFunc(lines, isContinuation)
+}
+
+// checkDirVariable checks the path in MERIDIAN_DIR. Only blanks must not count as unset, which would select another
+// node.
+func checkDirVariable() error {
+	dir := Getenv(DirVariable)
+	if dir == "" && strings.ContainsAny(os.Getenv(DirVariable), " \t") {
+		return clierr.UsageError("%s is blank: set it to a directory or unset it", DirVariable)
+	}
+	if err := config.CheckPath(dir); err != nil {
+		return clierr.UsageError("%s: %w", DirVariable, err)
+	}
 	return nil
 }

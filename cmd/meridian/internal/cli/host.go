@@ -91,8 +91,9 @@ func hostError(err error) error {
 }
 
 // findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR or in the
-// environment, then the dev instance, then, unless MERIDIAN_DIR is set, a node in a default directory. A dev file whose
-// process has died ends the search with an error. On success, exactly one of the results is not nil.
+// environment, then the dev instance, then a node in a default directory. If MERIDIAN_DIR is set, nothing outside that
+// directory is used. A dev file whose process has died ends the search with an error. On success, exactly one of the
+// results is not nil.
 func findLocal() (*hostNode, *ReadyFile, error) {
 	if config.DefinesNode(os.Environ()) {
 		h, err := loadHostNode()
@@ -110,6 +111,9 @@ func findLocal() (*hostNode, *ReadyFile, error) {
 		}
 	}
 	switch dev, err := ReadDevFile(); {
+	case err == nil && dir != "" && !dev.isKeptIn(dir):
+		return nil, nil, clierr.UsageError("%s is set to %s, which contains no node: set it to the --dir of meridian "+
+			"init or join, or unset it to use the dev instance", DirVariable, dir)
 	case err == nil, errors.Is(err, errDevDied):
 		return nil, dev, err
 	case !errors.Is(err, fs.ErrNotExist):

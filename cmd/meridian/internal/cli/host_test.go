@@ -66,6 +66,16 @@ func TestWhomAHostCalls(t *testing.T) {
 			writeDev(t, home)
 			t.Setenv(DirVariable, filepath.Join(home, "none"))
 		}},
+		{"not the dev instance for an empty directory", "", "contains no node", func(t *testing.T, home string, _ *ClientFlags) {
+			writeDev(t, home)
+			t.Setenv(DirVariable, t.TempDir())
+		}},
+		{"despite blanks after variables", "", "https://n2:9410 envsecret", func(t *testing.T, _ string, _ *ClientFlags) {
+			t.Setenv("MERIDIAN_ENDPOINT", "n2:9410 \r\nn3:9410 ")
+			t.Setenv("MERIDIAN_CA_FILE", filepath.Join(os.Getenv(DirVariable), "ca.crt")+"\t")
+			t.Setenv(idVariables[0], "envid ")
+			t.Setenv(secretVariables[0], "envsecret \r\n")
+		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			home, v := clitest.Isolate(t), APICommand{Flags: *newClientFlags()}
@@ -88,6 +98,21 @@ func TestWhomAHostCalls(t *testing.T) {
 				t.Errorf("the host's access key goes to more servers than its authority vouches for (%v)", err)
 			}
 		})
+	}
+}
+
+// The container image sets MERIDIAN_DIR to the volume in which a dev instance persists.
+func TestDevInstanceThatPersistsInTheNodeDirectoryIsUsed(t *testing.T) {
+	clitest.Isolate(t)
+	persisted := t.TempDir()
+	region := filepath.Join(persisted, "one")
+	if err := os.Mkdir(region, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeDev(t, region)
+	t.Setenv(DirVariable, persisted)
+	if _, dev, err := findLocal(); dev == nil {
+		t.Errorf("got %v, want the dev instance", err)
 	}
 }
 

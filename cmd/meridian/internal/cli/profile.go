@@ -30,7 +30,7 @@ var profileVariables = []string{"ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE"}
 // home directory, it returns nil unless --config names the file.
 func (f *ClientFlags) readProfile() (*cliProfile, error) {
 	explicit := f.profile != "" || f.profileFile != ""
-	if !explicit && strings.EqualFold(os.Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
+	if !explicit && strings.EqualFold(Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
 		return nil, nil
 	}
 	path := f.profileFile

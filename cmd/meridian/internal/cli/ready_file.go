@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/crypto"
 	"meridian/store/bounded"
-	"meridian/store/durable"
+	"meridian/store/outfile"
 	"meridian/store/textfile"
 )
 
@@ -79,7 +79,7 @@ const DevFileVariable = "MERIDIAN_DEV_FILE"
 
 // devFile returns the path of the dev file that this process uses.
 func devFile() string {
-	if path := os.Getenv(DevFileVariable); path != "" {
+	if path := Getenv(DevFileVariable); path != "" {
 		return path
 	}
 	return SharedDevFile()
@@ -88,7 +88,7 @@ func devFile() string {
 // SharedDevFile returns the default path of this user's dev file: $XDG_RUNTIME_DIR/meridian/dev.json, or else
 // meridian-<uid>/dev.json in the temporary directory.
 func SharedDevFile() string {
-	if dir := os.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) {
+	if dir := Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) {
 		return filepath.Join(dir, "meridian", "dev.json")
 	}
 	return filepath.Join(os.TempDir(), "meridian-"+strconv.Itoa(os.Getuid()), "dev.json")
@@ -113,6 +113,20 @@ func ReadDevFile() (*ReadyFile, error) {
 	return f, nil
 }
 
+// isKeptIn reports whether dir is the dev instance's own directory: that of --persist, as in the container image, or
+// XDG_RUNTIME_DIR, which holds its dev file.
+func (f *ReadyFile) isKeptIn(dir string) bool {
+	want, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	persisted := filepath.Dir(filepath.Dir(f.Regions[0].CAFile)) // each region has a subdirectory
+	return slices.ContainsFunc([]string{persisted, Getenv("XDG_RUNTIME_DIR")}, func(path string) bool {
+		own, err := os.Stat(path)
+		return err == nil && os.SameFile(own, want)
+	})
+}
+
 // ReadPrivateFile reads a ready file after checking that the file and its directory are accessible only to this user. A
 // file without regions is an error.
 func ReadPrivateFile(path string) (*ReadyFile, error) {
@@ -135,13 +149,13 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 	return &f, nil
 }
 
-// Write writes the file atomically, with mode 0600.
+// Write writes the file with mode 0600.
 func (f *ReadyFile) Write(path string) error {
 	text, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
 	}
-	return durable.WriteSecret(path, append(text, '\n'))
+	return outfile.WriteSecret(path, append(text, '\n'))
 }
 
 // WriteDevFile writes f as a dev file. It creates the directory if necessary, and fails unless that is private.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -49,7 +50,7 @@ func Suggestions(c *cobra.Command, word string) []string {
 	if len(likely) == 0 {
 		likely = findCommandsNamed(c.Root(), word)
 	}
-	return likely
+	return slices.Compact(likely) // cobra repeats a command that is both similar and a synonym
 }
 
 // findCommandsNamed returns the full paths of the available commands at any depth below c whose name is word, ignoring

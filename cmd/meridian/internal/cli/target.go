@@ -17,6 +17,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -162,7 +163,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	case len(f.Endpoints) > 0:
 		t.Endpoints = f.Endpoints
 	case firstEnv("MERIDIAN_ENDPOINT") != "":
-		t.Endpoints = strings.Split(firstEnv("MERIDIAN_ENDPOINT"), ",")
+		t.Endpoints = config.SplitList(firstEnv("MERIDIAN_ENDPOINT"))
 	}
 	t.caFile = cmp.Or(t.caFile, firstEnv("MERIDIAN_CA_FILE"))
 	if len(t.Endpoints) == 0 {
@@ -328,13 +329,15 @@ func (t *Target) matchRegion(file *ReadyFile) {
 	}
 }
 
-// firstEnv returns the value of the first of these environment variables that is not empty. It strips trailing line
-// breaks, which files and echo tend to add.
+// firstEnv returns the value of the first of these environment variables that is not empty, as Getenv reads it.
 func firstEnv(names ...string) string {
 	for _, name := range names {
-		if v := strings.TrimRight(os.Getenv(name), "\r\n"); v != "" {
+		if v := Getenv(name); v != "" {
 			return v
 		}
 	}
 	return ""
 }
+
+// Getenv returns the value of an environment variable without the blanks and line breaks at its end.
+func Getenv(name string) string { return config.TrimVariable(os.Getenv(name)) }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -22,16 +23,29 @@ func ReportError(w io.Writer, err error) int {
 	return clierr.ExitCode(err)
 }
 
-// MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error. It also
-// installs checkFlagValues and the suggestions for misspelled subcommands. Call it after all commands have been added.
-func MarkUsageErrors(root *cobra.Command) {
+// ApplySharedRules gives every command in root's tree the same checks of flags and arguments, usage errors, suggestions
+// for misspelled subcommands, and default completions. Call it once, after all commands have been added.
+func ApplySharedRules(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if words := c.Flags().Args(); len(words) > 0 && isGroup(c) {
 			return UnknownCommand(c, words[0]) // the flag probably belongs to the misspelled subcommand
 		}
+		if broken, ok := errors.AsType[flagError](err); ok {
+			return clierr.UsageError("%w", broken)
+		}
 		return clierr.UsageError("%w; see %s --help", err, c.CommandPath())
 	})
-	wrapArgValidators(root)
+	root.SetHelpCommand(newHelpCommand())
+	applySharedRules(root)
+}
+
+func applySharedRules(c *cobra.Command) {
+	c.LocalFlags().VisitAll(checkValues)
+	addDefaultCompletions(c)
+	wrapArgValidator(c)
+	for _, sub := range c.Commands() {
+		applySharedRules(sub)
+	}
 }
 
 // groupAnnotation marks a command that only groups subcommands.
@@ -42,18 +56,13 @@ func isGroup(c *cobra.Command) bool {
 	return group
 }
 
-// wrapArgValidators wraps the argument validators of c and its descendants, so that they also check flag values and
-// return usage errors. It also installs the suggestions for misspelled subcommands.
-func wrapArgValidators(c *cobra.Command) {
-	check := c.Args
-	if check == nil {
-		check = cobra.ArbitraryArgs
-	}
+// wrapArgValidator makes c reject empty arguments, and report invalid arguments as usage errors. It also installs the
+// suggestions for misspelled subcommands.
+func wrapArgValidator(c *cobra.Command) {
 	c.SuggestFor = commandSynonyms[c.Name()]
 	if c.HasSubCommands() && c.Run == nil && c.RunE == nil {
 		// Without this, cobra prints the help and succeeds when a subcommand is misspelled.
 		c.Annotations = map[string]string{groupAnnotation: ""}
-		check = nil
 		c.Args = cobra.ArbitraryArgs
 		c.RunE = func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -61,20 +70,20 @@ func wrapArgValidators(c *cobra.Command) {
 			}
 			return UnknownCommand(c, args[0])
 		}
+		return
 	}
-	if check != nil {
-		c.Args = func(c *cobra.Command, args []string) error {
-			err := check(c, args)
-			if err == nil {
-				return checkFlagValues(c)
-			}
-			if clierr.HasExitCode(err) {
-				return err
-			}
-			return clierr.UsageError("%w; see %s --help", err, c.CommandPath())
+	check := checkArguments
+	if c.Args != nil {
+		check = cobra.MatchAll(c.Args, checkArguments)
+	}
+	c.Args = func(c *cobra.Command, args []string) error {
+		err := check(c, args)
+		if err == nil {
+			return checkDirVariable()
 		}
-	}
-	for _, sub := range c.Commands() {
-		wrapArgValidators(sub)
+		if clierr.HasExitCode(err) {
+			return err
+		}
+		return clierr.UsageError("%w; see %s --help", err, c.CommandPath())
 	}
 }

@@ -5,15 +5,18 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/store/outfile"
 )
 
 func newManCommand() *cobra.Command {
@@ -24,6 +27,7 @@ func newManCommand() *cobra.Command {
 		Short: "Show a manual page, or write all pages to a directory",
 		Example: `  meridian man key disable
   meridian man --dir /usr/local/share/man/man1`,
+		ValidArgsFunction: cli.CompleteCommands,
 		RunE: func(c *cobra.Command, args []string) error {
 			if schema {
 				return WriteSchema(c.OutOrStdout())
@@ -37,10 +41,10 @@ func newManCommand() *cobra.Command {
 				if len(args) > 0 {
 					return clierr.UsageError("--dir writes all pages; leave out %q", strings.Join(args, " "))
 				}
-				if err := os.MkdirAll(dir, 0o755); err != nil {
+				if err := outfile.MkdirAll(dir, 0o755); err != nil {
 					return err
 				}
-				return doc.GenManTree(root, header, dir)
+				return writeManPages(root, *header, dir)
 			}
 			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
@@ -57,8 +61,25 @@ func newManCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&dir, "dir", "", "write the pages of all commands to this `DIR`")
 	c.Flags().BoolVar(&schema, "schema", false, "print the JSON Schema of the results of --output json")
-	_ = c.MarkFlagDirname("dir") // it fails only for an unknown flag
 	return c
+}
+
+// writeManPages writes the pages of c and of its subcommands to dir.
+func writeManPages(c *cobra.Command, header doc.GenManHeader, dir string) error {
+	for _, sub := range c.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		if err := writeManPages(sub, header, dir); err != nil {
+			return err
+		}
+	}
+	var page bytes.Buffer
+	if err := doc.GenMan(c, &header, &page); err != nil {
+		return err
+	}
+	name := strings.ReplaceAll(c.CommandPath(), " ", "-") + "." + header.Section
+	return outfile.WriteFile(filepath.Join(dir, name), page.Bytes())
 }
 
 // showManPage displays a page with man if the output is a terminal and man is installed. Otherwise it prints the roff

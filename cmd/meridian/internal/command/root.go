@@ -30,7 +30,7 @@ import (
 func Run(args []string) int {
 	root := NewRoot()
 	root.SetArgs(args)
-	return cli.ReportError(os.Stderr, root.ExecuteContext(context.Background()))
+	return cli.ReportError(os.Stderr, cli.Execute(context.Background(), root))
 }
 
 // NewRoot returns the root command with all its subcommands.
@@ -43,6 +43,9 @@ This binary is both the server and its command-line client.
 
 Other users of a host can read a command's arguments, so pass real secrets on
 stdin or in a file.
+
+An empty flag or argument is an error, unless it clears a field. A list flag also
+takes one value per line. Outputs follow the symbolic links that you or root own.
 
 Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 5 unavailable or sealed, 6 verification failed, 7 some rows failed,
@@ -107,6 +110,6 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 denied,
 		newManCommand(),
 	)
 	root.SetUsageFunc(printUsage)
-	cli.MarkUsageErrors(root)
+	cli.ApplySharedRules(root)
 	return root
 }

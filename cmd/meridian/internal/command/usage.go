@@ -44,6 +44,7 @@ func SplitFlags(c *cobra.Command) FlagSections {
 		*set = pflag.NewFlagSet(c.Name(), pflag.ContinueOnError)
 	}
 	add := func(flag *pflag.Flag) {
+		flag = cli.AsDeclared(flag)
 		switch {
 		case declares(&withOutput, flag):
 			sections.Output.AddFlag(flag)

@@ -109,7 +109,7 @@ func readEnviron(o Options, dir string) []*layer {
 		}
 		name, value, ok := strings.Cut(variable, "=")
 		if ok && strings.HasPrefix(name, EnvPrefix) && !slices.Contains(o.Ignore, name) {
-			found[name] = strings.TrimRight(value, "\r\n") // the value may come from a file with Windows line endings
+			found[name] = TrimVariable(value)
 		}
 	}
 	var layers []*layer
@@ -143,8 +143,8 @@ func envName(path string) string {
 }
 
 // readSetting parses text as the value of the setting at a dotted path. Lists use YAML syntax ([a, b]), and a list of
-// strings may also be written a,b. displayName converts a path to the form in which the user would write it, for
-// messages.
+// strings may also be written a,b or with one item per line. displayName converts a path to the form in which the user
+// would write it, for messages.
 func (r *layer) readSetting(path, text string, displayName func(path string) string) {
 	f := fieldAt(schema(), path)
 	switch {
@@ -165,8 +165,7 @@ func (r *layer) readSetting(path, text string, displayName func(path string) str
 	switch {
 	case f.kind == kindStringList && !isList:
 		n = &yaml.Node{Kind: yaml.SequenceNode}
-		for _, part := range strings.Split(text, ",") {
-			part = strings.TrimSpace(part)
+		for _, part := range SplitList(text) {
 			if part != "" {
 				n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part})
 			}

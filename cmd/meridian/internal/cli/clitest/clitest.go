@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -13,8 +14,12 @@ func Isolate(t *testing.T) (home string) {
 	t.Helper()
 	home = t.TempDir()
 	t.Setenv("HOME", home)
-	t.Setenv("XDG_RUNTIME_DIR", filepath.Join(home, "run"))
-	t.Setenv("MERIDIAN_DIR", t.TempDir()) // hides a real node on the host that runs the tests
+	runtime := filepath.Join(home, "run")
+	if err := os.Mkdir(runtime, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("XDG_RUNTIME_DIR", runtime)
+	t.Setenv("MERIDIAN_DIR", runtime) // hides a real node on the host that runs the tests, but not their dev instance
 	for _, name := range []string{
 		"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", "MERIDIAN_CA", "MERIDIAN_DEV_FILE",
 		"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET",

@@ -84,6 +84,7 @@ exit codes are those of "audit search". Requires meridian:SearchAuditTrail.`,
 	filter.addTo(c)
 	c.Flags().StringVar(&after, "after", "",
 		"resume after the last `LINE` that this command printed, or its cursor; - reads it from stdin")
+	cli.AllowEmpty(c, "after")
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep running and print new records")
 	return c
 }

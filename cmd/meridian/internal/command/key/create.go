@@ -64,6 +64,7 @@ Each rotation adds a new key version; older versions can still decrypt.`,
 func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.description, "description", "", "`TEXT` that describes the key's purpose")
+	cli.AllowEmpty(c, "description")
 	fl.StringVar(&f.alias, "alias", "", "also create this alias for the key (`alias/NAME`)")
 	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(keySpecNames()))
 	fl.StringVar(&f.usage, "usage", "",

@@ -57,6 +57,7 @@ protection is turned off with --off. A protected key can still be disabled, and
 	})
 	c.Flags().BoolVar(&off, "off", false, "turn deletion protection off")
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that explains why the key is protected")
+	cli.AllowEmpty(c, "description")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

@@ -43,6 +43,7 @@ func newKeyUpdateCommand(v *cli.APICommand) *cobra.Command {
 	})
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that describes the key's purpose; an empty value "+
 		"removes the description")
+	cli.AllowEmpty(c, "description")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/migrate/program"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
@@ -34,6 +35,7 @@ func (f *execFlags) addTo(c *cobra.Command) {
 		"`NAMES` of environment variables to pass to the program besides PATH, HOME and LANG (default: all except "+
 			"those that hold an access key secret or a database URL with a password)",
 	)
+	cli.AllowEmpty(c, "exec-env") // only the variables in alwaysPassed
 }
 
 // newStore returns the row store for the program, without starting it, and remembers it for kill. It warns about

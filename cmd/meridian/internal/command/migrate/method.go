@@ -74,7 +74,7 @@ func (f *methodFlags) addTo(c *cobra.Command) {
 	)
 	fl.StringArrayVar(
 		&f.contexts, "map-context", nil,
-		"`RULE` for the encryption context of every new ciphertext: NAME=VALUE sets an entry, NAME removes it",
+		"rule for the encryption context of every new ciphertext: `NAME=VALUE` sets an entry, NAME removes it",
 	)
 	fl.StringArrayVar(&f.skip, "skip-key", nil, "source `KEY` whose rows are left unchanged")
 	cli.CompleteFlag(c, "way", methodNames)

@@ -14,6 +14,7 @@ import (
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 )
@@ -46,6 +47,7 @@ func (f *rowFlags) addTo(c *cobra.Command) {
 		"`NAME` of the field or column with the encryption context for the new ciphertext",
 	)
 	fl.StringVar(&f.columns.To, "col-to", f.columns.To, "`NAME` of the field or column with the destination key")
+	cli.AllowEmpty(c, "col-id", "col-context", "col-context-to", "col-to") // the rows have no such column
 }
 
 // columnFlags maps the name of each --col flag to its value.

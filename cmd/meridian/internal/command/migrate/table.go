@@ -133,7 +133,7 @@ func (f *tableFlags) openIfGiven(ctx context.Context) (*table.Table, error) {
 // every user of the machine can read a command line.
 func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
-		value := strings.TrimRight(os.Getenv(name), "\r\n")
+		value := cli.Getenv(name)
 		if value == "" {
 			return "", clierr.UsageError("--db: environment variable %s is not set", name)
 		}

@@ -73,12 +73,6 @@ func (h *host) addFlags(c *cobra.Command) {
 }
 
 func (h *host) checkFlags(c *cobra.Command) error {
-	// An unset variable in a script must not lead to a new root key, or to a region of one.
-	for _, name := range []string{"root-key", "recovery-key", "root-secret", "account", "peers", "join-secret"} {
-		if f := c.Flags().Lookup(name); f != nil && f.Changed && isEmptyList(f.Value.String()) {
-			return clierr.UsageError("--%s is empty: pass a value or omit the flag", name)
-		}
-	}
 	switch {
 	case c.Flags().Changed("in-place") && h.rootKey == "":
 		return clierr.UsageError("--in-place needs --root-key FILE")
@@ -97,9 +91,6 @@ func (h *host) checkFlags(c *cobra.Command) error {
 	}
 	return nil
 }
-
-// isEmptyList reports whether the text of a value or a list has no content.
-func isEmptyList(text string) bool { return strings.Trim(text, "[], \t\r\n") == "" }
 
 // open validates the flags, sets up the printer, resolves h.dir and decides whether to use systemd. If the directory
 // has a configuration, it loads that into h.node.

@@ -96,6 +96,10 @@ func (s *starter) open(c *cobra.Command) error {
 			return clierr.UsageError("%s%s is empty: give it a value or unset it", config.EnvPrefix, name)
 		}
 	}
+	if peers := os.Getenv(config.EnvPrefix + "CLUSTER__PEERS"); slices.Contains(config.SplitList(peers), "") {
+		return clierr.UsageError("%sCLUSTER__PEERS has an empty item: add the missing host or remove the extra comma",
+			config.EnvPrefix)
+	}
 	for _, setting := range []struct {
 		flag     *string
 		variable string
@@ -107,9 +111,8 @@ func (s *starter) open(c *cobra.Command) error {
 		}
 		*setting.flag = cmp.Or(*setting.flag, value)
 	}
-	for i, peer := range s.peers {
-		s.peers[i] = strings.TrimSpace(peer)
-		if _, err := config.PeerAddress(s.peers[i], "1"); err != nil {
+	for _, peer := range s.peers {
+		if _, err := config.PeerAddress(peer, "1"); err != nil {
 			return clierr.UsageError("--peers: %w", err)
 		}
 	}
@@ -126,6 +129,9 @@ func (s *starter) open(c *cobra.Command) error {
 	s.setConfigHeader("start")
 	return s.host.open(c)
 }
+
+// isEmptyList reports whether the text of a value or a list has no content.
+func isEmptyList(text string) bool { return strings.Trim(text, "[], \t\r\n") == "" }
 
 // prepare leaves the host with a node that can start: it applies the flags to the node that has its data here, or else
 // creates one.

@@ -87,7 +87,7 @@ func mapSlice[T, U any](items []T, convert func(T) U) []U {
 	return all
 }
 
-// withOneArg sets up c to take exactly one non-empty argument and to run do with it. It returns c.
+// withOneArg sets up c to take exactly one argument and to run do with it. It returns c.
 func withOneArg(
 	v *cli.APICommand,
 	c *cobra.Command,
@@ -97,9 +97,6 @@ func withOneArg(
 	c.Args = cobra.ExactArgs(1)
 	c.ValidArgsFunction = completeByPosition(complete)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		if args[0] == "" { // RAM would take an empty name to mean the caller
-			return clierr.UsageError("the argument is empty; see %s --help", c.CommandPath())
-		}
 		return do(ctx, s, args[0])
 	})
 	return c

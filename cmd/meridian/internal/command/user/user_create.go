@@ -55,6 +55,7 @@ does not follow the alias if it is retargeted.
 		"`NAME` of a custom or system policy to attach (repeatable)")
 	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // fails only for an unknown flag
 	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as a contact person")
+	cli.AllowEmpty(c, "comments")
 	cli.AddDryRun(c, &uc.dryRun)
 	uc.lint.AddTo(c)
 	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {

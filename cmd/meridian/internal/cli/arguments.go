@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// argumentPlaceholder returns the placeholder that c's usage line has for the positional argument at index, such as KEY
+// or FILE. It returns the first of several alternatives, and "" if the line names no such argument.
+func argumentPlaceholder(c *cobra.Command, index int) string {
+	for _, word := range strings.Fields(c.Use)[1:] {
+		name, _, _ := strings.Cut(strings.Trim(word, "[]."), "|")
+		switch {
+		case name == "flags" || name == "--":
+			continue
+		case strings.HasPrefix(name, "--"): // the flags follow the arguments
+			return ""
+		case index == 0 || strings.Contains(word, "..."):
+			return name
+		}
+		index--
+	}
+	return ""
+}
+
+// checkArguments rejects a positional argument that is empty or blank, because it usually comes from an unset variable
+// in a script. A PLAINTEXT may be blank, and an ARGUMENT belongs to another program.
+func checkArguments(c *cobra.Command, args []string) error {
+	for i, arg := range args {
+		placeholder := argumentPlaceholder(c, i)
+		isOwn := placeholder != "ARGUMENT" && placeholder != "PLAINTEXT"
+		if isOwn && strings.TrimSpace(arg) == "" {
+			return fmt.Errorf("argument %d is empty: pass a value", i+1)
+		}
+	}
+	return nil
+}
