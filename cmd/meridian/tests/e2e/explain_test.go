@@ -80,6 +80,7 @@ var explained = []struct{ line, actions string }{
 	{"backup save OUT", "SaveBackup"},
 	{"backup diff JSON", "SaveBackup"},
 	{"seal status", "DescribeKeyring"},
+	{"seal wait", "DescribeKeyring"},
 	{"seal rotate", "RotateKeyring"},
 	{"seal add offline MATERIAL", "DescribeKeyring AddKeyHolder"},
 	{"seal remove root --keep MATERIAL", "DescribeKeyring RemoveKeyHolder"},
