@@ -123,3 +123,12 @@ func absolute(path string) string {
 	}
 	return filepath.Join(dir, path)
 }
+
+// SameFile reports whether writing to one name would replace what was written to the other. It is false for an empty
+// name and for one that cannot be resolved, which writing reports.
+func SameFile(a, b string) bool {
+	first, errFirst := Resolve(a)
+	second, errSecond := Resolve(b)
+	isResolved := a != "" && b != "" && errFirst == nil && errSecond == nil
+	return isResolved && !first.IsStream() && absolute(first.path) == absolute(second.path)
+}

@@ -14,14 +14,23 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// allowEmptyAnnotation marks a flag for which an empty value has a meaning of its own.
-const allowEmptyAnnotation = "meridian-allow-empty"
+// Annotations for the exceptions to the rules of checkedValue.
+const (
+	allowEmptyAnnotation = "meridian-allow-empty"
+	onlyOnceAnnotation   = "meridian-only-once"
+)
 
 // AllowEmpty lets declared flags take an empty value, such as one that clears a field. Every other flag rejects it,
 // because it usually comes from an unset variable in a script. AllowEmpty panics if c has no such flag.
-func AllowEmpty(c *cobra.Command, names ...string) {
+func AllowEmpty(c *cobra.Command, names ...string) { annotate(c, allowEmptyAnnotation, names) }
+
+// OnlyOnce makes declared flags reject a second value. It is for flags that people expect to be repeatable. For any
+// other flag the last value wins, which scripts use to override their defaults. OnlyOnce panics if c has no such flag.
+func OnlyOnce(c *cobra.Command, names ...string) { annotate(c, onlyOnceAnnotation, names) }
+
+func annotate(c *cobra.Command, annotation string, names []string) {
 	for _, name := range names {
-		if err := c.Flags().SetAnnotation(name, allowEmptyAnnotation, nil); err != nil {
+		if err := c.Flags().SetAnnotation(name, annotation, nil); err != nil {
 			panic(err)
 		}
 	}
@@ -32,7 +41,7 @@ func AllowEmpty(c *cobra.Command, names ...string) {
 //   - A value must not be empty or blank, unless the flag was passed to AllowEmpty.
 //   - Each line is a value of its own, and blank lines are skipped, except in free text (see isFreeText).
 //   - In a StringSlice or IntSlice, commas separate values too, and none of those may be empty.
-//   - A flag that is not a list rejects a second, different value.
+//   - A flag that is not a list rejects a second line. It rejects a repetition if it was passed to OnlyOnce.
 //   - A FILE or DIR must pass config.CheckPath.
 //
 // The rules follow from the flag's type and from the placeholder in its help, so a new flag needs no further code.
@@ -87,7 +96,9 @@ func (v checkedValue) Set(text string) error {
 	if !isList && len(values) > 1 {
 		return v.fail(" takes only one value, but has %d lines", len(values))
 	}
-	previous := v.String()
+	if _, onlyOnce := v.flag.Annotations[onlyOnceAnnotation]; onlyOnce && v.flag.Changed {
+		return v.fail(" takes only one value: run the command once for each")
+	}
 	for _, value := range values {
 		if placeholder == "FILE" || placeholder == "DIR" {
 			if err := config.CheckPath(value); err != nil {
@@ -97,9 +108,6 @@ func (v checkedValue) Set(text string) error {
 		if err := v.Value.Set(value); err != nil {
 			return err
 		}
-	}
-	if !isList && v.flag.Changed && v.String() != previous {
-		return v.fail(" takes only one value, but is given twice with different values")
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func TestNoFlagDropsALine(t *testing.T) {
 	})
 }
 
-func TestNoFlagDropsARepeatedValue(t *testing.T) {
+func TestRepeatedFlagsAddUpOrOverride(t *testing.T) {
 	eachFlag(command.NewRoot(), func(c *cobra.Command, f *pflag.Flag, placeholder string) {
 		first, second := twoValues(f, placeholder)
 		if _, isList := f.Value.(pflag.SliceValue); isList {
@@ -118,10 +118,11 @@ func TestNoFlagDropsARepeatedValue(t *testing.T) {
 			}
 			return
 		}
-		if _, err := parseWith(c, f.Name, first, first); err != nil {
-			t.Errorf("%s --%s twice with the same value: %v", c.CommandPath(), f.Name, err)
+		got, err := parseWith(c, f.Name, first, second)
+		isRejected := err != nil && strings.Contains(err.Error(), "run the command once for each")
+		if !isRejected && !slices.Equal(got, []string{second}) {
+			t.Errorf("%s --%s twice: got %q, %v, want the last value", c.CommandPath(), f.Name, got, err)
 		}
-		wantRejected(t, c, f.Name, second)
 	})
 }
 

@@ -42,6 +42,7 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 		"`KIND` of records: changes (writes, membership) or uses (reads, key usage, rejected requests)")
 	fl.StringVar(&f.since, "since", "",
 		"`TIME` to start at: an age (90m, 24h, 30d), a date or 2026-12-25T08:00 in UTC, or RFC 3339")
+	cli.OnlyOnce(c, "key", "request", "outcome", "node", "file", "since")
 	cli.CompleteFlag(c, "outcome", []string{auditsearch.OutcomeOK, auditsearch.OutcomeRejected, auditsearch.OutcomeUnknown})
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }

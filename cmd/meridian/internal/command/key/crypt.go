@@ -235,6 +235,7 @@ rows of other keys fail.
 	asymmetric.addKeyFlag(c, v)
 	asymmetric.addTo(c, v, "try all, newest first")
 	c.Flags().StringVar(&failoverID, "failover", "", "`REGION` that decrypts if the first region is unreachable")
+	cli.OnlyOnce(c, "failover")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c

@@ -1,6 +1,7 @@
 package key
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/crypto"
+	"meridian/store/outfile"
 )
 
 // datakeyFlags are the flags of `meridian datakey`.
@@ -130,6 +132,8 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 		return clierr.UsageError("cannot write both outputs to stdout; pass --out FILE for the ciphertext")
 	case f.plaintextOut == "-" && cliout.IsTerminal(s.Out):
 		return clierr.UsageError("cannot write a binary data key to a terminal; use --plaintext-out FILE or a pipe")
+	case outfile.SameFile(f.data.out, cmp.Or(f.plaintextOut, f.exportedOut)):
+		return clierr.UsageError("cannot write both outputs to %s; name another file for the ciphertext", f.data.out)
 	}
 	return nil
 }

@@ -84,25 +84,13 @@ func compareReplicas(
 	return []cli.ReplicatedKey{k}, info, err
 }
 
-// otherRegions returns the ids of the other regions that the session's region knows.
-func otherRegions(ctx context.Context, s *cli.Session) ([]string, error) {
-	var body struct {
-		Regions struct{ Region []struct{ RegionId string } }
-	}
-	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
-	var ids []string
-	for _, r := range body.Regions.Region {
-		if r.RegionId != resp.Region {
-			ids = append(ids, r.RegionId)
-		}
-	}
-	return ids, err
-}
+// otherRegions is Session.OtherRegionIDs in the form that shell completion needs.
+func otherRegions(ctx context.Context, s *cli.Session) ([]string, error) { return s.OtherRegionIDs(ctx) }
 
 // checkRegionIsKnown catches a misspelled region. It is for a region that a key does not list, which the API accepts so
 // that a removal can be repeated.
 func checkRegionIsKnown(ctx context.Context, s *cli.Session, region string) error {
-	known, err := otherRegions(ctx, s.Probe())
+	known, err := s.Probe().OtherRegionIDs(ctx)
 	switch {
 	case cli.IsPermissionDenied(err):
 		s.WarnAlways("%s is not listed as a region of the key; check its spelling", region)

@@ -72,6 +72,7 @@ serves a key that was deleted here, or has another key policy for it.`,
 	})
 	fl := c.Flags()
 	fl.StringVar(&f.to, "to", "", "`REGION` that gets the replica")
+	cli.OnlyOnce(c, "to")
 	fl.BoolVar(&f.all, "all", false, "add all replicated keys whose primary region this is")
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
 		"continue if an alias of the key names another key in that region, and leave that alias as it is")

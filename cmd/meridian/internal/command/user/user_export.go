@@ -75,6 +75,7 @@ destination region.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, names []string) error { return f.run(ctx, v, s, names) })
 	c.Flags().StringVar(&f.to, "to", "", "destination `REGION` that can decrypt the export")
+	cli.OnlyOnce(c, "to")
 	c.Flags().BoolVar(&f.withoutKeys, "without-access-keys", false, "export only users and policies")
 	cli.AddDryRun(c, &f.dryRun)
 	return c
