@@ -33,19 +33,19 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 		t.Errorf("recover: exit code %d: %s", code, said)
 	}
 
-	r.restore("one")
+	r.restore("one", rootKey)
 	r.compareAnswers()
 	r.goOnMigrating()
 }
 
 // restore replaces the stopped node of the first region with a new one that is restored from a backup.
-func (r *releasedRegions) restore(backup string, flags ...string) {
+func (r *releasedRegions) restore(backup, keyFile string, flags ...string) {
 	r.T.Helper()
 	region := r.Layout.Regions[0]
 	n := region.Nodes[0]
 	dir := r.T.TempDir()
 	args := []string{
-		"backup", "restore", backup, "--root-key", filepath.Join(region.Dir, "root.key"),
+		"backup", "restore", backup, "--root-key", keyFile,
 		"--dir", dir, "--name", "new", "--address", "127.0.0.1", "--no-start",
 		"--set", "listen.api.address=" + n.API, "--set", "listen.ops.address=" + n.Ops,
 		"--set", "listen.cluster.address=" + n.Cluster, "--set", "listen.cluster.advertise=" + n.Cluster,
@@ -66,6 +66,16 @@ func (r *releasedRegions) says(text string, args ...string) {
 	if code, out, said := r.run(args...); code != 0 || !strings.Contains(out, text) {
 		r.T.Fatalf("%q: exit code %d, printed %q, want %q: %s", args, code, out, text, said)
 	}
+}
+
+// succeeds runs a command that must succeed, and returns its output.
+func (r *releasedRegions) succeeds(args ...string) string {
+	r.T.Helper()
+	code, out, stderr := r.run(args...)
+	if code != 0 {
+		r.T.Fatalf("%q: exit code %d: %s%s", args, code, out, stderr)
+	}
+	return out
 }
 
 func (r *releasedRegions) featureLevel(n *devregion.Node) uint32 {

@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/internal/command"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
+	"meridian/store"
 )
 
 // releases are the folders of fixtures that earlier builds have left; testdata/README.md says what is in them.
@@ -37,6 +38,23 @@ func releases(t *testing.T) []string {
 	return found
 }
 
+// forReleasesWith runs a test for each release whose fixture has the named directory.
+func forReleasesWith(t *testing.T, dir string, test func(t *testing.T, release string)) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
+	found := false
+	for _, release := range releases(t) {
+		if _, err := os.Stat(filepath.Join(release, dir)); err == nil {
+			found = true
+			t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
+		}
+	}
+	if !found {
+		t.Fatalf("no fixture has the directory %s", dir)
+	}
+}
+
 // What an earlier build has written opens: its regions with all that they hold, whole and rebuilt from what is left when
 // files are lost, its ciphertexts and signatures, and the journals of its migrations.
 func TestReleasedRegions(t *testing.T) {
@@ -50,8 +68,8 @@ func TestReleasedRegions(t *testing.T) {
 				c.compareAnswers()
 				c.compareMetrics()
 				c.rememberNonces()
+				c.rotateFirstKeyring()
 				c.goOnMigrating()
-				c.describeOldKeyring()
 			})
 			t.Run("from an older snapshot and the log", func(t *testing.T) {
 				startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
@@ -107,30 +125,41 @@ type releasedRegions struct {
 // that is the working directory until the test ends.
 func startReleased(t *testing.T, release string, losses ...loss) *releasedRegions {
 	t.Helper()
-	clitest.Isolate(t)
-	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
-	r := harness.PrepareRegions(t, 2, 1, "audit.keep.changes=36500d")
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	clustertest.Decompress(t, filepath.Join(release, "regions"), r.Layout.Dir)
+	r := prepareReleased(t, release, 2)
+	clustertest.Decompress(t, "regions", r.Layout.Dir)
 	for _, n := range r.Layout.Nodes() {
 		for _, lose := range losses {
-			must(lose(n.DataDir))
+			if err := lose(n.DataDir); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
+	r.startAll()
+	return r
+}
+
+// prepareReleased prepares regions of one node without data, and makes a copy of a fixture the working directory.
+func prepareReleased(t *testing.T, fixture string, regions int) *releasedRegions {
+	t.Helper()
+	clitest.Isolate(t)
+	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
+	r := harness.PrepareRegions(t, regions, 1, "audit.keep.changes=36500d")
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(fixture)); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+	return &releasedRegions{Regions: r, file: r.RegionsFile()}
+}
+
+// startAll starts every node, and waits until each region uses keys.
+func (r *releasedRegions) startAll() {
+	r.T.Helper()
 	r.Start(r.Layout.Nodes()...)
 	r.WaitReady(r.Layout.Nodes()...)
 	for _, region := range r.Layout.Regions {
-		waitUsable(r, region)
+		waitUsable(r.Regions, region)
 	}
-	folder := t.TempDir()
-	must(os.CopyFS(folder, os.DirFS(release)))
-	t.Chdir(folder)
-	return &releasedRegions{Regions: r, file: r.RegionsFile()}
 }
 
 // waitUsable waits until a region uses keys: without its memory of nonces a node refuses to for a moment.
@@ -180,15 +209,22 @@ func (r *releasedRegions) run(args ...string) (code int, out, said string) {
 	return code, stdout.String(), stderr.String()
 }
 
-// describeOldKeyring checks that seal status needs no new feature level, and that a rotation says that it does.
-func (r *releasedRegions) describeOldKeyring() {
+// rotateFirstKeyring rotates a keyring of the first format. Below the feature level for that, seal status must still
+// work, and the rotation must ask for an upgrade.
+func (r *releasedRegions) rotateFirstKeyring() {
 	r.T.Helper()
 	target := []string{"--regions", r.file, "--region", r.Layout.Regions[0].ID}
 	code, out, said := r.run(append([]string{"seal", "status"}, target...)...)
 	if code != 0 || !strings.Contains(out, "only the root key opens it") {
 		r.T.Errorf("seal status: exit code %d\n%s%s", code, out, said)
 	}
-	code, out, said = r.run(append([]string{"seal", "rotate"}, target...)...)
+	rotate := append([]string{"seal", "rotate"}, target...)
+	if r.featureLevel(r.Layout.Regions[0].Nodes[0]) >= store.KeyringLevel {
+		r.succeeds(rotate...)
+		r.says("a text", "decrypt", r.readAnswers()[0].Run[1], "--regions", r.file)
+		return
+	}
+	code, out, said = r.run(rotate...)
 	if code != 1 || !strings.Contains(said, "meridian cluster upgrade") {
 		r.T.Errorf("seal rotate: exit code %d\n%s%s", code, out, said)
 	}

@@ -14,22 +14,9 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// forReleasesWithUsers runs a test for each release that has users. Those releases also have backups, join tokens and
-// an audit log.
-func forReleasesWithUsers(t *testing.T, test func(t *testing.T, release string)) {
-	if testing.Short() {
-		t.Skip("slow and sequential")
-	}
-	for _, release := range releases(t) {
-		if filepath.Base(release) != "be14486" {
-			t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
-		}
-	}
-}
-
 // The users of a release keep exactly their permissions, and its export of users is imported.
 func TestReleasedUsers(t *testing.T) {
-	forReleasesWithUsers(t, func(t *testing.T, release string) {
+	forReleasesWith(t, "users", func(t *testing.T, release string) {
 		r := startReleased(t, release)
 		r.checkPermissions()
 
@@ -45,14 +32,15 @@ func TestReleasedUsers(t *testing.T) {
 
 // A release's backup is restored. Its list then applies the revocations that came after the backup.
 func TestReleasedBackup(t *testing.T) {
-	forReleasesWithUsers(t, func(t *testing.T, release string) {
+	forReleasesWith(t, "users", func(t *testing.T, release string) {
 		r := startReleased(t, release)
 		region := r.Layout.Regions[0]
 		backup := filepath.Join("backups", region.ID+".backup")
 		list := filepath.Join("backups", region.ID+".destroyed")
+		rootKey := filepath.Join(region.Dir, "root.key")
 		r.Stop(region.Nodes...)
-		r.says("is intact and can be decrypted", "backup", "check", backup, "--destroyed", list, "--root-key", filepath.Join(region.Dir, "root.key"))
-		r.restore(backup, "--destroyed", list)
+		r.says("is intact and can be decrypted", "backup", "check", backup, "--destroyed", list, "--root-key", rootKey)
+		r.restore(backup, rootKey, "--destroyed", list)
 		r.compareAnswers("decrypt", "verify", "policy", "alias")
 		r.checkPermissions()
 		r.says("Disabled", "key", "describe", "alias/revoked", "--regions", r.file)
@@ -61,7 +49,7 @@ func TestReleasedBackup(t *testing.T) {
 
 // A release's audit log verifies against its checkpoint: as the release left it, and after this build has continued it.
 func TestReleasedAuditLog(t *testing.T) {
-	forReleasesWithUsers(t, func(t *testing.T, release string) {
+	forReleasesWith(t, "users", func(t *testing.T, release string) {
 		untouched := t.TempDir()
 		clustertest.Decompress(t, filepath.Join(release, "regions"), untouched)
 		r := startReleased(t, release)
@@ -82,7 +70,7 @@ func TestReleasedAuditLog(t *testing.T) {
 
 // A node remembers when the release last used a key.
 func TestReleasedKeyUsage(t *testing.T) {
-	forReleasesWithUsers(t, func(t *testing.T, release string) {
+	forReleasesWith(t, "users", func(t *testing.T, release string) {
 		r := startReleased(t, release)
 		answers := r.readAnswers()
 		i := slices.IndexFunc(answers, func(a releasedAnswer) bool { return a.Answer["spec"] == "Aliyun_SM4" && lastUse(a) != "" })
@@ -101,7 +89,7 @@ func lastUse(a releasedAnswer) string {
 }
 
 func TestReleasedJoinToken(t *testing.T) {
-	forReleasesWithUsers(t, func(t *testing.T, release string) {
+	forReleasesWith(t, "users", func(t *testing.T, release string) {
 		text := readTrimmed(t, filepath.Join(release, "join-token"))
 		token, err := join.ParseToken(text)
 		if err != nil || token.Region != "cn-local-1" || !strings.HasPrefix(token.Address, "127.0.0.1:") {

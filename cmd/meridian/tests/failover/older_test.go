@@ -20,9 +20,9 @@ import (
 	"meridian/store"
 )
 
-var olderBinary = flag.String("upgrade.from", "", "the meridian binary of a release without multi-region keys")
+var olderBinary = flag.String("upgrade.from", "", "the meridian binary of an older release")
 
-// A region of an older release can be neither linked nor given a replica, and the attempts change nothing. Both work
+// A region of a release without multi-region keys can be neither linked nor given a replica, and the attempts change nothing. Both work
 // once that region has been upgraded.
 func TestLinkWithAnOlderRelease(t *testing.T) {
 	if *olderBinary == "" {

@@ -1,0 +1,89 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"meridian/cluster/clustertest"
+	"meridian/cluster/joinsecret"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// prepareHolders prepares the region that a release has created with meridian start. Its node keeps the release's
+// configuration and certificates, and gets new ports and the access key of the tests.
+func prepareHolders(t *testing.T, release string) *releasedRegions {
+	t.Helper()
+	r := prepareReleased(t, filepath.Join(release, "holders"), 1)
+	for _, secret := range []string{"recovery.key", "join.secret"} {
+		if err := os.Chmod(secret, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	region := r.Layout.Regions[0]
+	n := region.Nodes[0]
+	dir := t.TempDir()
+	clustertest.Decompress(t, "node", dir)
+	n.ConfigFile = filepath.Join(dir, n.ID+".yaml")
+	region.CAFile = filepath.Join(dir, "ca.crt")
+	r.file = r.RegionsFile()
+	r.Launcher.Args = append(r.Launcher.Args,
+		"--set", "listen.api.address="+n.API,
+		"--set", "listen.ops.address="+n.Ops,
+		"--set", "listen.cluster.address="+n.Cluster,
+		"--set", "listen.cluster.advertise="+n.Cluster,
+		"--set", "access.root.id="+devregion.AccessKeyID,
+		"--set", "access.root.secret=file://"+filepath.Join(region.Dir, "root.secret"))
+	return r
+}
+
+// A release's node key opens its keyring, which this build can then rotate without losing the recovery key.
+func TestReleasedNodeKey(t *testing.T) {
+	forReleasesWith(t, "holders", func(t *testing.T, release string) {
+		r := prepareHolders(t, release)
+		r.startAll()
+		r.compareAnswers()
+
+		r.succeeds("seal", "rotate", "--regions", r.file)
+		r.compareAnswers()
+		r.succeeds("backup", "save", "new.backup", "--regions", r.file)
+		r.says("is intact and can be decrypted", "backup", "check", "new.backup", "--root-key", "recovery.key")
+	})
+}
+
+// A release's recovery key unseals a node that has lost its node key, and restores the release's backup.
+func TestReleasedRecoveryKey(t *testing.T) {
+	forReleasesWith(t, "holders", func(t *testing.T, release string) {
+		r := prepareHolders(t, release)
+		region := r.Layout.Regions[0]
+		n := region.Nodes[0]
+		dir := filepath.Dir(n.ConfigFile)
+		if err := os.Remove(filepath.Join(dir, n.ID+"-seal.key")); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Link("recovery.key", filepath.Join(dir, "root.key")); err != nil {
+			t.Fatal(err)
+		}
+		r.startAll()
+		r.compareAnswers()
+
+		r.Stop(n)
+		r.restore(region.ID+".backup", "recovery.key", "--set", "seal.type=file")
+		r.compareAnswers()
+	})
+}
+
+// This build derives from a join secret the verifier that the release has stored.
+func TestReleasedJoinSecret(t *testing.T) {
+	forReleasesWith(t, "holders", func(t *testing.T, release string) {
+		r := prepareHolders(t, release)
+		r.startAll()
+		id := readTrimmed(t, "join-secret.id")
+		r.says(id, "cluster", "status", "--regions", r.file)
+
+		secret, err := joinsecret.New([]byte(readTrimmed(t, "join.secret")))
+		if err != nil || secret.String() != id {
+			t.Errorf("the secret has the id %s, want %s: %v", secret, id, err)
+		}
+	})
+}

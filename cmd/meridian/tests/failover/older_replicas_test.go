@@ -1,0 +1,114 @@
+//go:build faults && upgrade
+
+package failover
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// Regions are upgraded separately, so a region of this build and one of a release with multi-region keys must accept
+// each other's messages: as the primary region, as the replica, and across the older region's upgrade.
+func TestReplicationWithAnOlderRelease(t *testing.T) {
+	if *olderBinary == "" {
+		t.Fatal("-upgrade.from must name the binary of an older release")
+	}
+	clitest.Isolate(t)
+	r := harness.PrepareRegions(t, 2, 1)
+	newer := r.Layout.Regions[0]
+	older := r.Layout.Regions[1]
+	r.Start(newer.Nodes...)
+	r.Launcher.Binary = *olderBinary
+	r.Start(older.Nodes...)
+	r.Launcher.Binary = harness.Binary
+	r.WaitReady(r.Layout.Nodes()...)
+	transportKey(t, r.Client(newer))
+	transportKey(t, r.Client(older))
+	o := &operator{t: t, regionsFile: r.RegionsFile()}
+	o.run(newer, "region", "trust", o.regionsFile, "--both", "--replicas")
+
+	fromNewer := o.replicateAndPromote(newer, older)
+	fromOlder := o.replicateAndPromote(older, newer)
+
+	r.Stop(older.Nodes...)
+	r.Start(older.Nodes...)
+	r.WaitReady(older.Nodes...)
+	usable := func() bool { // A restarted node rejects requests that were signed in the second of its start.
+		_, err := r.Client(older).Call(t.Context(), "GenerateDataKey", params{"KeyId": fromNewer}, nil)
+		return err == nil
+	}
+	if !clitest.Eventually(usable) {
+		t.Fatalf("%s uses no keys after its restart", older.ID)
+	}
+	o.run(older, "cluster", "upgrade")
+	o.change(fromNewer, older, newer)
+	o.change(fromOlder, newer, older)
+}
+
+// operator runs this build's command line.
+type operator struct {
+	t           *testing.T
+	regionsFile string
+}
+
+func (o *operator) command(in *devregion.Region, args ...string) *exec.Cmd {
+	return exec.Command(harness.Binary, append(args, "--regions", o.regionsFile, "--region", in.ID)...)
+}
+
+// run runs a command that must succeed, and returns its output.
+func (o *operator) run(in *devregion.Region, args ...string) string {
+	o.t.Helper()
+	var stderr strings.Builder
+	c := o.command(in, args...)
+	c.Stderr = &stderr
+	out, err := c.Output()
+	if err != nil {
+		o.t.Fatalf("%v: %v: %s%s", c, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// replicateAndPromote returns a new key of one region whose primary region the other has become.
+func (o *operator) replicateAndPromote(from, to *devregion.Region) string {
+	o.t.Helper()
+	key := "alias/from-" + from.ID
+	o.run(from, "key", "create", "--alias", key)
+	o.run(from, "key", "replica", "add", key, "--to", to.ID)
+	o.change(key, from, to)
+	o.run(to, "key", "promote", key)
+	o.change(key, to, from)
+	return key
+}
+
+// change rotates, disables, deletes and enables a key in its primary region, and checks the effects in the replica.
+func (o *operator) change(key string, primary, replica *devregion.Region) {
+	o.t.Helper()
+	o.run(primary, "key", "rotate", key)
+	ciphertext := o.run(primary, "encrypt", key, "hello")
+	id := o.run(primary, "key", "describe", key, "--quiet")
+	confirm := []string{"--yes", "--reason", "test"}
+	for _, step := range []struct {
+		args  []string
+		state string
+	}{
+		{append([]string{"key", "disable", id, "--everywhere"}, confirm...), "Disabled"},
+		{[]string{"key", "enable", id, "--everywhere"}, "Enabled"},
+		{append([]string{"key", "delete", id, "--everywhere"}, confirm...), "PendingDeletion"},
+		{[]string{"key", "undelete", id, "--everywhere"}, "Enabled"},
+	} {
+		o.run(primary, step.args...)
+		described := o.run(replica, "key", "describe", id, "--output", "json")
+		if !strings.Contains(described, `"state": "`+step.state+`"`) {
+			o.t.Errorf("after %q in %s, the key is not %s in %s: %s",
+				step.args, primary.ID, step.state, replica.ID, described)
+		}
+	}
+	if got := o.run(replica, "decrypt", ciphertext); got != "hello" {
+		o.t.Errorf("%s decrypts a ciphertext of %s to %q", replica.ID, primary.ID, got)
+	}
+}
