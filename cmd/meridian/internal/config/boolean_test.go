@@ -38,8 +38,8 @@ func TestBooleanSettingIsReadWrittenAndShared(t *testing.T) {
 				name, l.Config.AWS.Enabled, tc.want, shared, &written)
 		}
 	}
-	_, err := loadText(t, good+"aws: {enabled: yes}\n", Options{})
-	if err == nil || !strings.Contains(err.Error(), `aws.enabled: "yes" is neither true nor false`) {
+	_, err := loadText(t, good+"aws: {enabled: maybe}\n", Options{})
+	if err == nil || !strings.Contains(err.Error(), `aws.enabled: "maybe" is neither true nor false`) {
 		t.Errorf("an invalid value: %v", err)
 	}
 }

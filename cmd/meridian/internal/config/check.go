@@ -305,12 +305,10 @@ func (c *checker) checkPeers() {
 	if allow := c.l.Config.Export.Allow; allow != ExportPinned && allow != ExportAny {
 		c.fail("export.allow", "is %q; must be %s or %s", allow, ExportPinned, ExportAny)
 	}
-	c.checkOneOf("export.keys", c.l.Config.Export.Keys, ExportKeysOn, ExportKeysOff)
 }
 
 func (c *checker) checkAudit() {
 	a := c.l.Config.Audit
-	c.checkOneOf("audit.trail", a.Trail, AuditOn, AuditOff)
 	c.checkOneOf("audit.sync", a.Sync, SyncAtCheckpoint, SyncAlways)
 	if a.Keep.Changes < auditlog.MinKeepChanges {
 		c.fail("audit.keep.changes", "is %s; must be at least %s",

@@ -30,7 +30,7 @@ import (
 // Config is the complete configuration of one server. The zero value is not usable; Load returns a validated one.
 //
 // The struct tags define the schema: key is the name of the setting, help is the text that `meridian config show
-// --defaults` prints for it, and kind:"path" marks a file or directory.
+// --defaults` prints for it, kind:"path" marks a file or directory, and kind:"switch" a string that is on or off.
 type Config struct {
 	Node      Node      `key:"node"`
 	Region    Region    `key:"region"`
@@ -224,7 +224,7 @@ type Limits struct {
 // Export configures where ExportDataKey may send data keys.
 type Export struct {
 	Allow string `key:"allow" help:"pinned-peers exports only to trusted regions and to public keys pinned in peers; any exports to any public key that an authorized caller sends"`
-	Keys  string `key:"keys" help:"on lets this node send key material to the replicas of multi-region keys; off does not"`
+	Keys  string `key:"keys" kind:"switch" help:"on lets this node send key material to the replicas of multi-region keys; off does not"`
 }
 
 // Values of Export.Allow.
@@ -273,7 +273,7 @@ type Backups struct {
 
 // Audit configures the node's audit log.
 type Audit struct {
-	Trail string    `key:"trail" help:"on or off; when off, no audit records are written or removed"`
+	Trail string    `key:"trail" kind:"switch" help:"on or off; when off, no audit records are written or removed"`
 	Dir   string    `key:"dir" kind:"path" help:"directory for this node's audit log; defaults to audit in node.data"`
 	Sync  string    `key:"sync" help:"checkpoint syncs records every few seconds, so a power failure loses the latest ones; always syncs before each response"`
 	Keep  AuditKeep `key:"keep"`

@@ -212,16 +212,11 @@ func (r *layer) readStringMap(path string, n *yaml.Node) (any, bool) {
 func (r *layer) parseScalar(f *field, text string) (any, error) {
 	switch f.kind {
 	case kindInt:
-		n, err := strconv.Atoi(text)
-		if err != nil {
-			return nil, fmt.Errorf("%q is not a whole number", text)
-		}
-		return n, nil
+		return parseInt(text)
 	case kindBool:
-		if text != "true" && text != "false" {
-			return nil, fmt.Errorf("%q is neither true nor false", text)
-		}
-		return text == "true", nil
+		return parseBool(text)
+	case kindSwitch:
+		return parseSwitch(text)
 	case kindDuration:
 		return parseDuration(text)
 	case kindSize:

@@ -31,6 +31,7 @@ const (
 	kindStringMap // the user chooses the keys
 	kindInt
 	kindBool
+	kindSwitch // a boolean that is stored and shown as on or off
 	kindDuration
 	kindSize
 	kindSecret
@@ -75,6 +76,8 @@ func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 			f.kind = kindInt
 		case sf.Type.Kind() == reflect.Bool:
 			f.kind = kindBool
+		case sf.Tag.Get("kind") == "switch":
+			f.kind = kindSwitch
 		default:
 			f.kind = kindString
 		}
@@ -85,6 +88,29 @@ func schemaOf(t reflect.Type, prefix string, index ...int) []*field {
 
 // schema returns the top-level fields of Config. Each call builds a new tree, which the caller may modify.
 func schema() []*field { return schemaOf(reflect.TypeFor[Config](), "") }
+
+// Type names the values that a setting takes.
+type Type string
+
+var typeOfKind = map[fieldKind]Type{
+	kindSectionList: "list",
+	kindString:      "string",
+	kindStringList:  "list",
+	kindStringMap:   "map",
+	kindInt:         "integer",
+	kindBool:        "boolean",
+	kindSwitch:      "switch",
+	kindDuration:    "duration",
+	kindSize:        "size",
+	kindSecret:      "string",
+}
+
+// Types returns the type of every setting by its path. The Helm chart checks its values against a copy.
+func Types() map[string]Type {
+	types := map[string]Type{}
+	walkLeaves(schema(), func(f *field) { types[f.path] = typeOfKind[f.kind] })
+	return types
+}
 
 // valueIn returns the settable value of this field in c.
 func (f *field) valueIn(c *Config) reflect.Value {

@@ -16,7 +16,7 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 		}
 		f := fieldAt(schema(), path)
 		text, encodeErr := yamlText(f.valueIn(c), f.kind)
-		if f.kind == kindString || f.kind == kindSecret {
+		if f.kind == kindString || f.kind == kindSwitch || f.kind == kindSecret {
 			text = f.valueIn(c).String()
 		}
 		settings = append(settings, path+"="+text)
