@@ -7,6 +7,11 @@ account: "100000000000001"
 # Number of nodes: 1, 3, 5, 7 or 9. Demote nodes before you lower it.
 replicas: 3
 
+# The objects are named RELEASE-meridian, or RELEASE-ALIAS if a parent chart gives this chart an alias. nameOverride
+# replaces the second part, and fullnameOverride the whole name. Both are permanent: the volumes carry the name.
+nameOverride: ""
+fullnameOverride: ""
+
 image:
   repository: meridian
   # The default is the chart's appVersion.
@@ -50,9 +55,15 @@ service:
   annotations: {}
   # Additional host names that clients use, such as a load balancer's. The API's certificate includes them.
   names: []
+  # The HOST or HOST:PORT at which other regions and outside clients reach this Service. "region describe" and
+  # "user create" print it, and the API's certificate includes it. The default is the Service's name in the cluster.
+  advertise: ""
+  # The networks that may connect to a Service of the type LoadBalancer. An empty list admits every source.
+  loadBalancerSourceRanges: []
 clusterDomain: cluster.local
 
-# Further settings of the server by path, such as log.level: debug. See docs/reference/configuration.md.
+# Further settings of the server, by path (log.level: debug) or nested. See docs/reference/configuration.md.
+# Quote text that YAML would read as a number or a boolean, such as "01" or "no".
 settings: {}
 
 resources:
@@ -64,12 +75,28 @@ antiAffinity:
   required: true
   # The label that defines a place. Use topology.kubernetes.io/zone to spread the nodes across zones.
   topologyKey: kubernetes.io/hostname
+# A constraint without a labelSelector selects the region's nodes.
+topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
 
-# The pod's user and groups. Set them to null on OpenShift, which assigns its own.
+# Meridian never calls the Kubernetes API. An account serves a provider's workload identity, or an admission policy.
+serviceAccount:
+  create: false
+  # The default is the name of the other objects with create, and otherwise the namespace's default account.
+  name: ""
+  annotations: {}
+  automountToken: false
+
+# Further volumes and mounts, for the nodes and the maintenance Job.
+extraVolumes: []
+extraVolumeMounts: []
+
+# The pod's user and groups. Set them to null on OpenShift, which assigns its own. Further fields add to the chart's
+# runAsNonRoot, seccompProfile and fsGroupChangePolicy, or replace them.
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532

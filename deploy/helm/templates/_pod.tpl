@@ -1,13 +1,18 @@
 {{/* The fields that the pods of the nodes and of the maintenance Job share. */}}
-{{- define "meridian.pod" -}}
-automountServiceAccountToken: false
-securityContext:
-  runAsNonRoot: true
-  seccompProfile: { type: RuntimeDefault }
-  fsGroupChangePolicy: OnRootMismatch
-  {{- range $field, $value := .Values.podSecurityContext }}
-  {{ $field }}: {{ toJson $value }}
-  {{- end }}
+{{- define "meridian-region.pod" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- $security := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" -}}
+{{- $_ := set $security "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- range $field, $value := .Values.podSecurityContext -}}
+{{- if not (kindIs "invalid" $value) -}}
+{{- $_ = set $security $field $value -}}
+{{- end -}}
+{{- end -}}
+automountServiceAccountToken: {{ $account.automountToken | default false }}
+{{- if or $account.create $account.name }}
+serviceAccountName: {{ $account.name | default (include "meridian-region.name" .) | quote }}
+{{- end }}
+securityContext: {{ toJson $security }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -26,10 +31,10 @@ priorityClassName: {{ quote . }}
 {{- end }}
 
 {{/* The volumes of such a pod, except for its data. */}}
-{{- define "meridian.volumes" -}}
+{{- define "meridian-region.volumes" -}}
 - name: secrets
   secret:
-    secretName: {{ include "meridian.secretName" . | quote }}
+    secretName: {{ include "meridian-region.secretName" . | quote }}
     defaultMode: 288 # 0440
 {{- with .Values.seal.secret }}
 - name: seal
@@ -42,12 +47,18 @@ priorityClassName: {{ quote . }}
 {{- if .Values.backups.enabled }}
 - name: backups
   persistentVolumeClaim:
-    claimName: {{ include "meridian.backupClaim" . | quote }}
+    claimName: {{ include "meridian-region.backupClaim" . | quote }}
+{{- end }}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "data" "secrets" "seal" "tmp" "backups") }}
+{{- fail (printf "extraVolumes cannot contain the name %s, which the chart uses" .name) }}
+{{- end }}
+- {{ toJson . }}
 {{- end }}
 {{- end }}
 
 {{/* The container of such a pod. Further environment variables may follow. */}}
-{{- define "meridian.container" -}}
+{{- define "meridian-region.container" -}}
 name: meridian
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -67,33 +78,18 @@ volumeMounts:
   {{- if .Values.backups.enabled }}
   - { name: backups, mountPath: /backups }
   {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  {{- if has (clean .mountPath) (list "/data" "/secrets" "/seal" "/tmp" "/backups") }}
+  {{- fail (printf "extraVolumeMounts cannot contain the path %s, which the chart uses" .mountPath) }}
+  {{- end }}
+  - {{ toJson . }}
+  {{- end }}
 env:
   # deploy/systemd/meridian@.service explains these two variables.
   - { name: GOTRACEBACK, value: none }
   - { name: GODEBUG, value: schedtrace=2147483647 }
-  {{- range $path, $value := include "meridian.settings" . | fromYaml }}
+  {{- range $path, $value := include "meridian-region.settings" . | fromJson }}
   - name: MERIDIAN_{{ replace "." "__" $path | upper }}
-    value: {{ quote $value }}
+    value: {{ toJson $value }}
   {{- end }}
-{{- end }}
-
-{{/* The server's settings by path, as strings: those of the chart, and those of the value "settings". */}}
-{{- define "meridian.settings" -}}
-{{- $name := include "meridian.name" . -}}
-{{- $short := print $name "." .Release.Namespace -}}
-{{- $names := concat (list $name $short (print $short ".svc") (include "meridian.host" .)) .Values.service.names -}}
-{{- $settings := dict "listen.ops.address" ":9412" "listen.names" (join "," $names) -}}
-{{- $_ := set $settings "listen.api.advertise" (printf "%s:%d" (include "meridian.host" .) (int .Values.service.port)) -}}
-{{- if .Values.backups.enabled -}}
-{{- $_ = set $settings "backups.to" "/backups" -}}
-{{- $_ = set $settings "backups.every" .Values.backups.every -}}
-{{- $_ = set $settings "backups.keep" (toJson .Values.backups.keep) -}}
-{{- end -}}
-{{- range $path, $value := .Values.settings -}}
-{{- if regexMatch `^(node|region|backups)\.|^seal\.(path|node_key)$|^listen\.(names|(api|cluster|ops)\.address|cluster\.advertise)$` $path -}}
-{{- fail (printf "settings cannot contain %s, which the chart sets: see values.yaml" $path) -}}
-{{- end -}}
-{{- $_ = set $settings $path (kindIs "string" $value | ternary $value (toJson $value)) -}}
-{{- end -}}
-{{- toYaml $settings -}}
 {{- end }}

@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ include "meridian.backupClaim" . }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  name: {{ include "meridian-region.backupClaim" . }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false

@@ -1,10 +1,10 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "meridian.name" . }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  name: {{ include "meridian-region.name" . | quote }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      {{- include "meridian.nodeLabels" . | nindent 6 }}
+      {{- include "meridian-region.nodeLabels" . | nindent 6 }}

@@ -1,5 +1,5 @@
 {{- if .Values.maintenance.args -}}
-{{- $name := include "meridian.name" . -}}
+{{- $name := include "meridian-region.name" . -}}
 {{- $pod := printf "%s-%d" $name (int .Values.maintenance.ordinal) -}}
 {{- if ge (int .Values.maintenance.ordinal) (int .Values.replicas) -}}
 {{- fail (printf "there is no pod %s: maintenance.ordinal must be less than replicas" $pod) -}}
@@ -7,18 +7,19 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  # A Job cannot be changed, so each revision of the release gets a new one.
-  name: {{ $name }}-maintenance-{{ .Release.Revision }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  # A Job cannot be changed, so each revision gets a new one. Under Argo CD the revision is always 1, and only the
+  # values or the chart's version differ.
+  {{- $inputs := list .Release.Revision .Chart.Version (omit .Values "global") }}
+  name: {{ $name }}-maintenance-{{ toJson $inputs | sha256sum | trunc 8 }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
 spec:
   backoffLimit: 0
   template:
     metadata:
       labels:
-        {{- include "meridian.releaseLabels" . | nindent 8 }}
-        app.kubernetes.io/component: maintenance
+        {{- include "meridian-region.podLabels" (list . "maintenance") | nindent 8 }}
     spec:
-      {{- include "meridian.pod" . | nindent 6 }}
+      {{- include "meridian-region.pod" . | nindent 6 }}
       restartPolicy: Never
       hostname: {{ $pod }}
       # All Linux hosts form one topology domain, so the Job and the nodes never run at the same time.
@@ -28,13 +29,13 @@ spec:
             - topologyKey: kubernetes.io/os
               labelSelector:
                 matchLabels:
-                  {{- include "meridian.nodeLabels" . | nindent 18 }}
+                  {{- include "meridian-region.nodeLabels" . | nindent 18 }}
       containers:
-        - {{ include "meridian.container" . | indent 10 | trim }}
-            - { name: ADDRESS, value: {{ $pod }}.{{ include "meridian.peerDomain" . }} }
+        - {{ include "meridian-region.container" . | indent 10 | trim }}
+            - { name: ADDRESS, value: {{ $pod }}.{{ include "meridian-region.peerDomain" . }} }
           args: {{ toJson .Values.maintenance.args }}
       volumes:
         - name: data
           persistentVolumeClaim: { claimName: data-{{ $pod }} }
-        {{- include "meridian.volumes" . | nindent 8 }}
+        {{- include "meridian-region.volumes" . | nindent 8 }}
 {{- end }}

@@ -2,19 +2,19 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "meridian.name" . }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  name: {{ include "meridian-region.name" . | quote }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "meridian.nodeLabels" . | nindent 6 }}
+      {{- include "meridian-region.nodeLabels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: 9410 }, { port: 9411 }, { port: 9412 }]
       from:
         - podSelector:
             matchLabels:
-              {{- include "meridian.releaseLabels" . | nindent 14 }}
+              {{- include "meridian-region.releaseLabels" . | nindent 14 }}
     - ports: [{ port: 9410 }]
       {{- with .Values.networkPolicy.apiFrom }}
       from: {{ toJson . }}

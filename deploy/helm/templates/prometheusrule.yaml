@@ -2,11 +2,8 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "meridian.name" . }}
-  {{- include "meridian.metadata" . | nindent 2 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  name: {{ include "meridian-region.name" . | quote }}
+  {{- include "meridian-region.metadataWithLabels" (list . .Values.prometheusRule.labels) | nindent 2 }}
 spec:
   {{- .Files.Get "files/meridian.rules.yml" | nindent 2 }}
 {{- end }}

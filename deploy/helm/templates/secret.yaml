@@ -3,7 +3,7 @@ A new root key cannot unseal an existing region. The chart therefore generates s
 has neither the Secret nor a data volume of this release. The Secret is also immutable, and outlives the release.
 */ -}}
 {{- if not .Values.existingSecret -}}
-{{- $name := include "meridian.name" . -}}
+{{- $name := include "meridian-region.name" . -}}
 {{- if not .Values.seal.rootKey -}}
 {{- fail "the generated Secret contains root.key: with seal.rootKey=false, create a Secret without it and set existingSecret" -}}
 {{- end -}}
@@ -34,8 +34,8 @@ has neither the Secret nor a data volume of this release. The Secret is also imm
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  name: {{ quote $name }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
 immutable: true

@@ -2,16 +2,12 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "meridian.name" . }}
-  {{- include "meridian.metadata" . | nindent 2 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  name: {{ include "meridian-region.name" . | quote }}
+  {{- include "meridian-region.metadataWithLabels" (list . .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels:
-      {{- include "meridian.releaseLabels" . | nindent 6 }}
-      app.kubernetes.io/component: peers
+      {{- include "meridian-region.peerServiceLabels" . | nindent 6 }}
   endpoints:
     - port: ops
       interval: {{ .Values.serviceMonitor.interval }}

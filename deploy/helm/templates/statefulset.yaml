@@ -1,9 +1,9 @@
-{{- $name := include "meridian.name" . -}}
+{{- $name := include "meridian-region.name" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  {{- include "meridian.metadata" . | nindent 2 }}
+  name: {{ quote $name }}
+  {{- include "meridian-region.metadata" . | nindent 2 }}
 spec:
   replicas: {{ empty .Values.maintenance.args | ternary .Values.replicas 0 }}
   serviceName: {{ $name }}-peers
@@ -11,21 +11,26 @@ spec:
   podManagementPolicy: Parallel
   selector:
     matchLabels:
-      {{- include "meridian.nodeLabels" . | nindent 6 }}
+      {{- include "meridian-region.nodeLabels" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "meridian.nodeLabels" . | nindent 8 }}
+        {{- include "meridian-region.podLabels" (list . "node") | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
-      {{- include "meridian.pod" . | nindent 6 }}
-      # The preStop delay, twice shutdown.grace, and a margin.
-      terminationGracePeriodSeconds: 35
+      {{- include "meridian-region.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ include "meridian-region.gracePeriod" . }}
+      {{- $selector := dict "matchLabels" (include "meridian-region.nodeLabels" . | fromYaml) }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ hasKey . "labelSelector" | ternary . (merge (dict "labelSelector" $selector) .) | toJson }}
+        {{- end }}
+      {{- end }}
       affinity:
         podAntiAffinity:
-          {{- $selector := dict "matchLabels" (include "meridian.nodeLabels" . | fromYaml) }}
           {{- $term := dict "labelSelector" $selector "topologyKey" .Values.antiAffinity.topologyKey }}
           {{- if .Values.antiAffinity.required }}
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -37,7 +42,7 @@ spec:
                 {{- toYaml $term | nindent 16 }}
           {{- end }}
       containers:
-        - {{ include "meridian.container" . | indent 10 | trim }}
+        - {{ include "meridian-region.container" . | indent 10 | trim }}
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
@@ -46,7 +51,7 @@ spec:
                 configMapKeyRef: { name: {{ $name }}-peers, key: peers }
           args:
             - start
-            - --address=$(POD_NAME).{{ include "meridian.peerDomain" . }}
+            - --address=$(POD_NAME).{{ include "meridian-region.peerDomain" . }}
             - --peers=$(PEERS)
             - --region={{ .Values.region }}
             - --account={{ .Values.account }}
@@ -80,7 +85,7 @@ spec:
             preStop:
               sleep: { seconds: 5 }
       volumes:
-        {{- include "meridian.volumes" . | nindent 8 }}
+        {{- include "meridian-region.volumes" . | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -1,8 +1,13 @@
 package repo
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+
+	"meridian/cmd/meridian/internal/config"
 )
 
 func TestChartHasTheProgramsVersion(t *testing.T) {
@@ -19,4 +24,14 @@ func TestChartHasTheProgramsVersion(t *testing.T) {
 func TestChartHasTheAlertRules(t *testing.T) {
 	const header = "# Copied from deploy/alerts by go test ./cmd/meridian/tests/repo -update. Do not edit.\n"
 	checkGenerated(t, "deploy/helm/files/meridian.rules.yml", header+readFile(t, "deploy/alerts/meridian.rules.yml"))
+}
+
+// The chart needs the type of each setting, because Helm has guessed one from the spelling of its value.
+func TestChartHasTheTypesOfTheSettings(t *testing.T) {
+	text := "# Generated from the server's settings by go test ./cmd/meridian/tests/repo -update. Do not edit.\n"
+	types := config.Types()
+	for _, path := range slices.Sorted(maps.Keys(types)) {
+		text += fmt.Sprintf("%s: %s\n", path, types[path])
+	}
+	checkGenerated(t, "deploy/helm/files/settings.yaml", text)
 }
