@@ -1,0 +1,95 @@
+package repo
+
+import (
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fileArgument matches a file name in a command, but neither a flag nor a placeholder such as FILE.
+const fileArgument = `"?([a-z$~/][\w$./{}-]*)`
+
+// secretWriters match the commands that write a secret, and capture the file's name.
+var secretWriters = []*regexp.Regexp{
+	regexp.MustCompile(`(?:seal keygen|secret generate|-keyout|--plaintext-out|init .*--recovery-key) +` + fileArgument),
+	regexp.MustCompile(`meridian decrypt .*--out +` + fileArgument),
+	regexp.MustCompile(`(?:cp \S+:\S*|for file in[\w. ]*)\b(root\.key|root\.secret|join\.secret)`),
+	regexp.MustCompile(`(?:(?:user|ak|token) create|user export|cluster token|--with-access-key|access_key_secret|` +
+		`operator init|openssl rand|/dev/urandom|get secret )[^>\n` + "`" + `]*> *` + fileArgument),
+}
+
+// sensitiveWriters match the commands that write a backup, which is encrypted, or the public access key of a dev region.
+var sensitiveWriters = []*regexp.Regexp{
+	regexp.MustCompile(`(?:--ready-file|meridian backup save(?: - *>)?) *` + fileArgument),
+}
+
+// leavesCheckout matches the sentence with which a page tells the reader where to run its commands.
+var leavesCheckout = regexp.MustCompile(`outside\s+(the|any)\s+checkout|on\s+(a|another)\s+node's\s+host`)
+
+// inNodeDirectory matches the rest of a block that has changed to a node's directory.
+var inNodeDirectory = regexp.MustCompile("cd \"\\$DIR[^`]*")
+
+// writtenFiles returns the files that the matching commands write to the working directory or below.
+func writtenFiles(page string, writers []*regexp.Regexp) (files []string) {
+	page = strings.ReplaceAll(page, "\\\n", "")
+	page = inNodeDirectory.ReplaceAllString(page, "")
+	absolute := regexp.MustCompile(`^(/|~|\$DIR/|\$file$)`) // $file is a loop's variable, whose values match too.
+	for _, writer := range writers {
+		for _, match := range writer.FindAllStringSubmatch(page, -1) {
+			if !absolute.MatchString(match[1]) {
+				files = append(files, match[1])
+			}
+		}
+	}
+	return files
+}
+
+// ignores reports whether an ignore file has a rule for a file's name in every directory. Such a rule begins with prefix.
+func ignores(rules, prefix, file string) bool {
+	return slices.ContainsFunc(strings.Split(rules, "\n"), func(rule string) bool {
+		pattern, everywhere := strings.CutPrefix(rule, prefix)
+		matched, err := path.Match(pattern, path.Base(file))
+		return everywhere && matched && err == nil
+	})
+}
+
+func TestNoPageLeavesASecretInTheCheckout(t *testing.T) {
+	git := readFile(t, ".gitignore")
+	docker := readFile(t, ".dockerignore")
+	pages := readPages(t, os.DirFS(repoRoot))
+	pages["deploy/helm/templates/NOTES.txt"] = readFile(t, "deploy/helm/templates/NOTES.txt")
+	for name, page := range pages {
+		if name == "docs/reference/commands.md" {
+			continue // Its examples show the syntax, and are not steps to follow.
+		}
+		secrets := writtenFiles(page, secretWriters)
+		if len(secrets) > 0 && !leavesCheckout.MatchString(page) {
+			t.Errorf(`%s writes %q, but does not say to work "outside the checkout"`, name, secrets)
+		}
+		for _, file := range append(secrets, writtenFiles(page, sensitiveWriters)...) {
+			if !ignores(git, "", file) || !ignores(docker, "**/", file) {
+				t.Errorf("%s writes %s, which both .gitignore and .dockerignore must list", name, file)
+			}
+		}
+	}
+}
+
+func TestWrittenSecretsAreFound(t *testing.T) {
+	for command, want := range map[string]string{
+		"meridian seal keygen secrets/root.key":                      "secrets/root.key",
+		"(umask 077; meridian user create a \\\n --key k > app.env)": "app.env",
+		"docker compose cp meridian-1:/data/root.key root.key":       "root.key",
+		"meridian decrypt --in key.enc --out key":                    "key",
+		`openssl req -keyout "$1.key" -out "$1.crt"`:                 "$1.key",
+		"kubectl get secret s | base64 -d >root.key":                 "root.key",
+		"kubectl get secret s | base64 -d >~/root.key":               "",
+		"meridian seal keygen FILE":                                  "",
+	} {
+		if got := strings.Join(writtenFiles(command, secretWriters), " "); got != want {
+			t.Errorf("%s writes %q, want %q", command, got, want)
+		}
+	}
+}
