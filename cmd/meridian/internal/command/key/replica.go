@@ -85,7 +85,9 @@ func compareReplicas(
 }
 
 // otherRegions is Session.OtherRegionIDs in the form that shell completion needs.
-func otherRegions(ctx context.Context, s *cli.Session) ([]string, error) { return s.OtherRegionIDs(ctx) }
+func otherRegions(ctx context.Context, s *cli.Session) ([]string, error) {
+	return s.OtherRegionIDs(ctx)
+}
 
 // checkRegionIsKnown catches a misspelled region. It is for a region that a key does not list, which the API accepts so
 // that a removal can be repeated.
