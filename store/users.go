@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -191,5 +192,34 @@ func listRegionRecords[T any, M messagePointer[T]](
 			return len(all) < limit, t.decode(key, message, all[len(all)-1])
 		})
 		return all, err
+	})
+}
+
+// DeletedTransfers returns the sorted ids of what was deleted in this region although another region may have a copy:
+// the original ids of the users that were transferred from or to that region, and the ids of transferred access keys.
+func (v *View) DeletedTransfers(region string) ([]string, error) {
+	return readGuarded(func() (ids []string, err error) {
+		t, err := v.table(record.Region)
+		if err != nil {
+			return nil, err
+		}
+		collect := func(prefix []byte, m proto.Message, isDeleted func() bool) error {
+			return t.scan(prefix, func(key, message []byte) (bool, error) {
+				err := t.decode(key, message, m)
+				if err == nil && isDeleted() {
+					ids = append(ids, string(key[len(prefix):]))
+				}
+				return err == nil, err
+			})
+		}
+		user := new(storepb.DeletedUser)
+		isWithRegion := func(t *storepb.Transfer) bool { return t.Region == region }
+		errUsers := collect(record.DeletedUserKey(""), user, func() bool {
+			return slices.ContainsFunc(user.Transfers, isWithRegion)
+		})
+		owner := new(storepb.AccessKeyOwner)
+		errKeys := collect(record.OwnerKey(""), owner, func() bool { return owner.User == "" })
+		slices.Sort(ids)
+		return ids, cmp.Or(errUsers, errKeys)
 	})
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -90,12 +91,34 @@ func TestDetachmentThatTravelsBackLiftsNoDeny(t *testing.T) {
 	r.back.carry(t, r.far, noChanges, `"NotRevoked":{"Item":["policy `, "meridian policy detach")
 }
 
-func TestRevokedAccessKeyOnTheWayBack(t *testing.T) {
+func TestDenyThatIsAttachedAfterDetachmentIsReported(t *testing.T) {
 	r := newUserReturn(t)
-	r.out.here.ok(t, "CreateAccessKey", r.home.named()) // the second region has never had this one
-	r.back.carry(t, r.far, noChanges, allRevoked)
-	r.out.there.ok(t, "DeleteAccessKey", r.far.named())
-	r.back.carry(t, r.far, `"NotRevoked":{"Item":["access key `+r.home.accessKey, "meridian ak disable")
-	r.out.here.ok(t, "UpdateAccessKey", r.home.named("Status", "Inactive"))
-	r.back.carry(t, r.far, noChanges, allRevoked)
+	r.home.may(t, deny("kms:ListKeys", "*"))
+	r.out.carry(t, r.home)
+	r.out.here.clock.advance(time.Minute)
+	r.out.here.ok(t, "DetachPolicyFromUser", r.home.named())
+	r.back.carry(t, r.far, "stays detached", allRevoked)
+	r.out.carry(t, r.home, "is detached")
+	r.out.there.ok(t, "AttachPolicyToUser", r.far.named())
+	r.back.carry(t, r.far, `"NotRevoked":{"Item":["policy `, "meridian policy attach")
+}
+
+func TestDeletedTransfersAreListedInPages(t *testing.T) {
+	r := newUserReturn(t)
+	far := r.out.there
+	local := far.newUser(t)
+	id := far.ok(t, "GetUser", r.far.named()).text("User.OriginalUserId")
+	far.ok(t, "DetachPolicyFromUser", r.far.named())
+	for _, u := range []*harness{r.far, local} {
+		far.ok(t, "DeleteAccessKey", u.named())
+		far.ok(t, "DeleteUser", u.named())
+	}
+	request := params{"To": r.out.here.id, "MaxItems": "1"}
+	first := far.ok(t, "ListDeletedTransfers", request)
+	wantTexts(t, first, "Items.Item[].Id", id)
+	last := far.ok(t, "ListDeletedTransfers", with(request, "Marker", first.text("Marker")))
+	says(t, last, `"Item":[{"Id":"`+r.far.accessKey+`"}]`, `"IsTruncated":false`)
+	if third := far.ok(t, "ListDeletedTransfers", params{"To": "third"}); strings.Contains(third.raw, id) {
+		t.Errorf("got %s for a region that never had the user, want a list without %s", third.raw, id)
+	}
 }

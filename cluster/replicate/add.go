@@ -139,14 +139,17 @@ func (o *Outcome) errCannotBeAdded() error {
 		"meridian key undelete %[2]s --here --region %[1]s; otherwise, "+alternative, o.Region, o.key.ID)
 }
 
-// planRevocation reports whether adding a region must revoke its copy, given the outcome of the dry run. It returns an
-// error if that copy would serve a key that is out of use here, and no order can prevent it.
+// planRevocation reports whether adding a region must revoke its copy, given the outcome of the dry run. A copy that
+// lacks its imported material is revoked too, because an import would enable it. planRevocation returns an error if the
+// copy would serve a key that is out of use here, and no order can prevent it.
 func (s *Service) planRevocation(ctx context.Context, k *snapshot, o *Outcome, returned bool) (bool, error) {
 	state := k.StateAt(s.cfg.Now())
 	// If the region has not been away from the key, a regional state is meant for this region alone.
-	isMeantForCopy := returned || replica.IsBlocked(k.Replication)
-	mustRevoke := state != store.Enabled && isMeantForCopy && o.Report.State == storepb.KeyState_ENABLED
-	if !mustRevoke && !s.needsExistingCopy(k) {
+	isMeantForCopy := state != store.Enabled && (returned || replica.IsBlocked(k.Replication))
+	serves := isMeantForCopy && o.Report.State == storepb.KeyState_ENABLED
+	lacksOrder := !replica.IsBlocked(k.Replication) || o.Report.OrderRevision > k.Replication.Order.Revision
+	mayServeLater := isMeantForCopy && o.Report.State == storepb.KeyState_PENDING_IMPORT && lacksOrder
+	if !serves && !mayServeLater && !s.needsExistingCopy(k) {
 		return false, nil
 	}
 	var level uint32
@@ -159,29 +162,13 @@ func (s *Service) planRevocation(ctx context.Context, k *snapshot, o *Outcome, r
 	switch {
 	case err != nil:
 		return false, err
-	case mustRevoke && (!canRevoke || level < store.RejoinLevel):
-		return false, reject("%s: first run %s", o.describeUnrevokedCopy(state), o.revokeCommand(state))
+	case serves && (!canRevoke || level < store.RejoinLevel):
+		return false, reject("%s", protocol.ExplainUnrevokedCopy(k.ID.String(), state.String(), o.self, o.Region))
 	case level < store.RejoinLevel:
 		return false, reject("the key is %s, and does not serve in %s either; to add that region, first run meridian "+
 			"cluster upgrade in %s", state, o.Region, s.cfg.RegionID)
 	}
 	return true, nil
-}
-
-func (o *Outcome) describeUnrevokedCopy(state store.KeyState) string {
-	return fmt.Sprintf("the key is %s in %s, but its copy in %s still serves", state, o.self, o.Region)
-}
-
-// revokeCommand returns the command that gives the copy in the outcome's region a state.
-func (o *Outcome) revokeCommand(state store.KeyState) string {
-	format := "meridian key disable %s --here --region %s"
-	switch state {
-	case store.PendingDeletion:
-		format = "meridian key delete %s --here --region %s"
-	case store.PendingImport:
-		format = "meridian key delete-material %s --region %s"
-	}
-	return fmt.Sprintf(format, o.key.ID, o.Region)
 }
 
 // confirmAdd delivers a key to all its regions after one has been added, and returns the report of that region.
@@ -204,7 +191,8 @@ func (s *Service) confirmAdd(ctx context.Context, r AddRequest) (*storepb.KeyRep
 	added := outcomes[i]
 	switch {
 	case replica.IsBlocked(k.Replication) && added.Report.State == storepb.KeyState_ENABLED:
-		return nil, &IncompleteError{added.describeUnrevokedCopy(k.State) + ", because it obeys a later order"}
+		return nil, &IncompleteError{fmt.Sprintf("the key is %s in %s, but its copy in %s still serves, because it "+
+			"obeys a later order", k.State, s.cfg.RegionID, r.Region)}
 	case added.Report.Versions == 0 && k.State == store.Enabled:
 		return nil, &IncompleteError{r.Region + " is listed, but lacks the key's imported material: import it again in " +
 			"that region"}

@@ -146,7 +146,8 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 	}
 	// The store rejects this too, but by then the other regions would follow this one.
 	if k.State == store.PendingDeletion && k.Replication.GetOrder().GetKind() != storepb.Order_DELETE && len(peers) > 0 {
-		return reject("the key is pending deletion in %s alone: undelete it there, or promote another region", s.cfg.RegionID)
+		return reject("the key is pending deletion in %s alone: promote another region, or first run meridian key undelete "+
+			"%s --here --disabled", s.cfg.RegionID, id)
 	}
 	for _, o := range s.ask(ctx, peers, k.asQuery(), modeCompare) {
 		switch {
@@ -155,8 +156,11 @@ func (s *Service) Promote(ctx context.Context, id crypto.KeyID, lost []string, d
 		case o.Err != nil:
 			return reject("%s; if that region is lost for good, pass --lost %s", strings.TrimSuffix(o.reason(), "."), o.Region)
 		case o.hasRemovedSender() && o.isOutOfUse() && k.StateAt(s.cfg.Now()) == store.Enabled:
-			return reject("%s has removed %s from the key, and has taken the key out of use: run meridian key replica add "+
-				"%s --to %[2]s --take-over --region %[1]s", o.Region, s.cfg.RegionID, id)
+			return reject("%s has removed %s from the key, and has taken the key out of use: run %s",
+				o.Region, s.cfg.RegionID, o.rejoinCommand())
+		case o.Report.Revision > revision && o.Report.SenderRemoved && o.Report.PrimaryRegion != "":
+			return reject("%s has seen a later change of the key, which has removed %s: run %s",
+				o.Region, s.cfg.RegionID, o.rejoinCommand())
 		case o.Report.Revision > revision:
 			return reject("%s has seen a later change of the key than %s: promote that region, or try again once the "+
 				"change has arrived here", o.Region, s.cfg.RegionID)

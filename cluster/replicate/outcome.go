@@ -102,7 +102,7 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 		primary = replication.PrimaryRegion
 	}
 	isPeerPrimary := o.hasKey() && r.PrimaryRegion == o.Region
-	rejoin := fmt.Sprintf("meridian key replica add %s --to %s --take-over --region %s", o.key.ID, o.self, o.Region)
+	rejoin := o.rejoinCommand()
 	switch {
 	case o.hasRemovedSender():
 		text := fmt.Sprintf("the key's primary region is %s, which has removed %s and sends it no new versions: "+
@@ -122,12 +122,21 @@ func (o *Outcome) primaryProblem() (protocol.ReplicaProblem, string) {
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.self, "")
 	case o.hasKey() && r.PrimaryRegion == "":
 		return protocol.ReplicaOtherPrimary, Explain(storepb.Rejection_NO_PRIMARY, o.Region, "")
+	case o.hasKey() && r.PrimaryRegion != primary && r.SenderRemoved && r.Revision > o.key.Replication.GetRevision():
+		return protocol.ReplicaOtherPrimary, fmt.Sprintf("according to %s, the key's primary region is %s, which has "+
+			"removed %s: to add it again, run %s", o.Region, r.PrimaryRegion, o.self, rejoin)
 	case o.hasKey() && r.PrimaryRegion != primary:
 		return protocol.ReplicaOtherPrimary, fmt.Sprintf("the key's primary region is %s according to %s, but %s "+
 			"according to %s: run meridian key promote in the region that should be primary",
 			r.PrimaryRegion, o.Region, primary, o.self)
 	}
 	return "", ""
+}
+
+// rejoinCommand returns the command that adds this region again, in the primary region that the report names.
+func (o *Outcome) rejoinCommand() string {
+	return fmt.Sprintf("meridian key replica add %s --to %s --take-over --region %s",
+		o.key.ID, o.self, o.Report.PrimaryRegion)
 }
 
 // copyProblem returns the problem of the copy in a region that agrees on the key's primary region.

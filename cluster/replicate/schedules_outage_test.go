@@ -160,6 +160,9 @@ func TestReturnFailsIfKeyIsDisabledInOneOfSeveralRegions(t *testing.T) {
 		s.loseA(s.b, s.c)
 		s.ok(disableHere(s.b, s.k))
 		s.reconnect()
+		s.a.elect()
+		time.Sleep(time.Second)
+		s.requireProblem(s.a, "c", protocol.ReplicaOtherPrimary, "--to a --take-over --region b")
 		s.rejected(s.b.takeOver(s.k, s.a), "meridian key disable "+s.k.id.String()+" --here --region a")
 		s.ok(disableHere(s.a, s.k))
 		s.ok(s.b.takeOver(s.k, s.a))
@@ -185,6 +188,16 @@ func TestReturnFailsIfImportedMaterialWasDeleted(t *testing.T) {
 		s.a.deleteMaterial(s.k)
 		s.ok(s.b.takeOver(s.k, s.a))
 		s.converge(s.b)
+	})
+}
+
+func TestImportAfterReturnLiftsNoRevocation(t *testing.T) {
+	withLostImport(t, func(s lostImport) {
+		s.ok(s.b.promote(s.k, "a"))
+		s.ok(disableHere(s.b, s.k))
+		s.ok(s.b.takeOver(s.k, s.a))
+		s.ok(s.a.importMaterial(s.k.id, s.version, s.material))
+		s.requireState(s.a, store.Disabled)
 	})
 }
 

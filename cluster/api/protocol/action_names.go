@@ -130,6 +130,7 @@ const (
 	ActionRestrictUser         = "RestrictUser"
 	ActionExplainRefusal       = "ExplainRefusal"
 	ActionExportUser           = "ExportUser"
+	ActionListDeletedTransfers = "ListDeletedTransfers"
 	ActionImportUser           = "ImportUser"
 	ActionCheckPolicy          = "CheckPolicy"
 	ActionJudgeKeyPolicy       = "JudgeKeyPolicy"

@@ -283,6 +283,7 @@ var meridianActions = []Action{
 	{Name: ActionKeepKeyDisabled, Kind: KindWrite, Permissions: []Permission{{"kms:CancelKeyDeletion", ResourceKey}}},
 	{Name: ActionRestrictUser, Kind: KindWrite, Permissions: []Permission{{"ram:RestrictUser", ResourceUser}}},
 	{Name: ActionExplainRefusal, Kind: KindRead, Permissions: []Permission{{"ram:GetPolicy", ResourcePolicies}}},
+	{Name: ActionListDeletedTransfers, Kind: KindRead, Permissions: []Permission{{"meridian:ExportUser", ResourceRegion}}},
 	{Name: ActionExportUser, Kind: KindWrite, Permissions: []Permission{{"meridian:ExportUser", ResourceRegion}}},
 	{
 		Name: ActionImportUser, Kind: KindWrite, HasContext: true,

@@ -45,7 +45,7 @@ func ExplainRegionalState(key, region, state string) string {
 		return fmt.Sprintf("the key was disabled in %s alone: run meridian key enable %s --here --region %[1]s",
 			region, key)
 	case "PendingDeletion":
-		return fmt.Sprintf("the key is pending deletion in %s, and does not decrypt there: run "+
+		return fmt.Sprintf("the key is pending deletion in %s, and does not decrypt there: if that is a mistake, run "+
 			"meridian key undelete %s --here --region %[1]s", region, key)
 	case "PendingImport":
 		return fmt.Sprintf("%s lacks the key's imported material, and does not decrypt: run meridian key import %s "+
@@ -61,6 +61,20 @@ func AdviseOnRemainingCopy(key, region, deletedIn string, isPrimary bool) string
 	if isPrimary {
 		scope = "--everywhere"
 	}
-	return fmt.Sprintf("run meridian key delete %s %s --region %s, unless only the copy in %s was meant; in that case, "+
-		"remove %[4]s from the key", key, scope, region, deletedIn)
+	return fmt.Sprintf("run meridian key delete %s %s --region %s on a host of %[3]s, unless only the copy in %s was "+
+		"meant; in that case, remove %[4]s from the key", key, scope, region, deletedIn)
+}
+
+// ExplainUnrevokedCopy says that a key is in a state in one region, while the copy in a region that returns still
+// serves. It names the command that gives the copy that state.
+func ExplainUnrevokedCopy(key, state, revokedIn, region string) string {
+	command := "disable " + key + " --here"
+	switch state {
+	case "PendingDeletion":
+		command = "delete " + key + " --here"
+	case "PendingImport":
+		command = "delete-material " + key
+	}
+	return fmt.Sprintf("the key is %s in %s, but its copy in %s still serves: on a host of %[3]s, first run meridian "+
+		"key %s --region %[3]s", state, revokedIn, region, command)
 }

@@ -2,6 +2,9 @@
 {{- if eq (toString .Values.enabled) "false" -}}
 {{- fail "enabled is false, but only a parent chart can act on it: add condition: NAME.enabled to the dependency in its Chart.yaml" -}}
 {{- end -}}
+{{- if and .Values.backups.existingClaim (not .Values.backups.enabled) -}}
+{{- fail "backups.existingClaim is set, but there would be no backups: set backups.enabled too" -}}
+{{- end -}}
 
 {{- /* Version 0.2.0 ignored its alias. Under a new name, the pods would get empty volumes and form another region. */ -}}
 {{- if and (ne .Chart.Name "meridian") (not .Values.nameOverride) -}}

@@ -18,6 +18,9 @@ spec:
     metadata:
       labels:
         {{- include "meridian-region.podLabels" (list . "maintenance") | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- include "meridian-region.pod" . | nindent 6 }}
       restartPolicy: Never

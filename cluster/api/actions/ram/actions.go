@@ -42,6 +42,7 @@ func Actions() []actions.Action {
 		describeUsersAction,
 		getCallerIdentityAction,
 		exportUserAction,
+		listDeletedTransfersAction,
 		importUserAction,
 	}
 }

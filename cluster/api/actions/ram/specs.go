@@ -88,11 +88,6 @@ var (
 			Type: "string",
 			Note: extensionNote + ": comma-separated regions that the user was imported from",
 		},
-		{
-			Path: "TransferRegions",
-			Type: "string",
-			Note: extensionNote + ": comma-separated regions that the user was exported to or imported from",
-		},
 	}
 	transferFields = []actions.ResponseField{
 		{

@@ -316,16 +316,6 @@ func writeUserFields(c *actions.Call, u *storepb.User) {
 	resp.Number("WriteRate", int64(u.Rates.GetWrites()))
 	resp.Text("OriginalUserId", u.OriginalID())
 	resp.Text("ImportedFrom", strings.Join(importSources(u), ","))
-	resp.Text("TransferRegions", strings.Join(transferRegions(u), ","))
-}
-
-// transferRegions returns the regions that a user was exported to or imported from.
-func transferRegions(u *storepb.User) (regions []string) {
-	for _, t := range u.Transfers {
-		regions = append(regions, t.Region)
-	}
-	slices.Sort(regions)
-	return regions
 }
 
 // importSources returns the regions that a user was imported from. Before feature level 7, only its policies and access

@@ -48,6 +48,30 @@ var exportUserAction = actions.Action{
 	Handle: userWriteHandler(exportUser),
 }
 
+var listDeletedTransfersAction = actions.Action{
+	Version: protocol.MeridianVersion,
+	Name:    protocol.ActionListDeletedTransfers,
+	Summary: "Lists the users and access keys that were deleted in this region after an export or import, so that " +
+		"another region can find its copies.",
+	Params: []actions.ParamSpec{
+		{Name: actions.ParamTo, Required: true, Max: crypto.MaxRegionBytes, Note: "the other region"},
+		markerParam,
+		maxItemsParam,
+	},
+	ResponseFields: append([]actions.ResponseField{
+		{Path: "Items.Item[].Id", Type: "string", Note: "the OriginalUserId of a user, or the id of an access key"},
+	}, markerFields...),
+	Handle: scanHandler(listDeletedTransfers),
+}
+
+func listDeletedTransfers(c *actions.Call, v *store.View) error {
+	ids, err := v.DeletedTransfers(c.Param(actions.ParamTo))
+	start, _ := slices.BinarySearch(ids, c.Param(paramMarker))
+	marker := func(id string) string { return id }
+	writeMarkerPage(c, "Items", "Item", ids[start:], marker, func(id string) { c.Response.Text("Id", id) })
+	return err
+}
+
 // exportUser encrypts a user with its access keys and policies for another region. It is a write, so the bundle is
 // returned only after the user's record says where the access keys went.
 func exportUser(c *actions.Call, v *store.View, set *storepb.SetUser) error {

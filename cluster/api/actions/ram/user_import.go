@@ -338,7 +338,6 @@ func (imp *importPlan) planAccessKeys() error {
 func (imp *importPlan) planExistingAccessKey(k *storepb.AccessKey) {
 	exported := imp.bundle.User.AccessKey(k.Id)
 	cameFromSource := k.ImportedFrom == imp.from
-	wentToSource := slices.Contains(k.ExportedTo, imp.from)
 	isAbsent := exported == nil && imp.bundle.WithAccessKeys
 	isGone := isAbsent && k.CreatedMs < imp.bundle.MadeMs
 	switch {
@@ -348,10 +347,7 @@ func (imp *importPlan) planExistingAccessKey(k *storepb.AccessKey) {
 	case exported.GetInactive(), isGone && cameFromSource:
 		k.Inactive = true
 		imp.addChange("access key %s is disabled: it no longer works in %s", k.Id, imp.from)
-	case isGone && wentToSource:
-		imp.addNotRevoked("access key %s keeps working, although %s has deleted it or never imported it: run meridian "+
-			"ak disable %[1]s --region %[3]s", k.Id, imp.from, imp.Config().RegionID)
-	case !imp.bundle.WithAccessKeys && (cameFromSource || wentToSource):
+	case !imp.bundle.WithAccessKeys && cameFromSource:
 		imp.addLeftOut("access key %s keeps working: an export without access keys does not show whether %s still "+
 			"has it", k.Id, imp.from)
 	case isAbsent && k.ImportedFrom != "" && !cameFromSource:

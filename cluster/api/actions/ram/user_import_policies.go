@@ -27,10 +27,8 @@ func (imp *importPlan) planPolicies() error {
 		}
 	}
 	for _, exported := range imp.bundle.User.Policies {
-		if slices.ContainsFunc(u.Detached, exported.SamePolicy) {
-			imp.addLeftOut(
-				"policy %s was detached here and stays detached, so its Allow and Deny statements do not apply", exported.Name,
-			)
+		if i := slices.IndexFunc(u.Detached, exported.SamePolicy); i >= 0 {
+			imp.reportStaysDetached(u.Detached[i], exported)
 			continue
 		}
 		var err error
@@ -97,6 +95,21 @@ func (imp *importPlan) planDetachment(at *storepb.Attachment) error {
 	imp.user.Policies = without(imp.user.Policies, at)
 	imp.addChange("policy %s is detached, as in %s", at.Name, imp.from)
 	return nil
+}
+
+// reportStaysDetached reports a policy that the source region has attached, and that this region has detached. If the
+// policy has a Deny and the source may have attached it later, that was a revocation.
+func (imp *importPlan) reportStaysDetached(detached, exported *storepb.Attachment) {
+	// A system policy has no document in the export, and no Deny.
+	p, err := policy.Parse(exported.Name, bundlePolicy(imp.bundle, exported.Name).Default().GetDocument())
+	denies := err == nil && slices.ContainsFunc(p.Statements, func(s policy.Statement) bool { return s.Deny })
+	if denies && exported.AttachedMs > detached.AttachedMs {
+		imp.addNotRevoked("policy %s was detached here and stays detached, but has a Deny that applies in %s: run "+
+			"meridian policy attach %[1]s %[3]s --region %[4]s", exported.Name, imp.from, imp.user.Name, imp.Config().RegionID)
+		return
+	}
+	imp.addLeftOut("policy %s was detached here and stays detached, so its Allow and Deny statements do not apply",
+		exported.Name)
 }
 
 // effectsOf reports whether an attached policy has Allow statements, and whether it has Deny statements.

@@ -39,15 +39,18 @@ func annotate(c *cobra.Command, annotation string, names []string) {
 // checkedValue wraps the value of a flag, and applies the rules that all flags share:
 //
 //   - A value must not be empty or blank, unless the flag was passed to AllowEmpty.
-//   - Each line is a value of its own, and blank lines are skipped, except in free text (see isFreeText).
+//   - Each line is a value of its own, and blank lines are skipped, except in free text and in some
+//     NAME=VALUE pairs (see splitAssignments).
 //   - In a StringSlice or IntSlice, commas separate values too, and none of those may be empty.
-//   - A flag that is not a list rejects a second line. It rejects a repetition if it was passed to OnlyOnce.
+//   - A flag that is not a list rejects a second line. It warns of a repetition with another value, or
+//     rejects any repetition if it was passed to OnlyOnce.
 //   - A FILE or DIR must pass config.CheckPath.
 //
 // The rules follow from the flag's type and from the placeholder in its help, so a new flag needs no further code.
 type checkedValue struct {
 	pflag.Value
-	flag *pflag.Flag
+	flag    *pflag.Flag
+	command *cobra.Command
 }
 
 // checkedList is a checkedValue that cobra and pflag still recognize as a list.
@@ -57,8 +60,8 @@ type checkedList struct {
 }
 
 // checkValues makes a flag apply the rules of checkedValue.
-func checkValues(f *pflag.Flag) {
-	checked := checkedValue{Value: f.Value, flag: f}
+func checkValues(c *cobra.Command, f *pflag.Flag) {
+	checked := checkedValue{Value: f.Value, flag: f, command: c}
 	if list, ok := f.Value.(pflag.SliceValue); ok {
 		f.Value = checkedList{checked, list}
 	} else {
@@ -85,6 +88,8 @@ func (v checkedValue) fail(format string, args ...any) error {
 	return flagError{fmt.Errorf("--"+v.flag.Name+format, args...)}
 }
 
+func (v checkedValue) warn(text string) { v.command.PrintErrln("meridian: --" + v.flag.Name + text) }
+
 // Set implements pflag.Value.
 func (v checkedValue) Set(text string) error {
 	placeholder, _ := pflag.UnquoteUsage(v.flag)
@@ -99,6 +104,7 @@ func (v checkedValue) Set(text string) error {
 	if _, onlyOnce := v.flag.Annotations[onlyOnceAnnotation]; onlyOnce && v.flag.Changed {
 		return v.fail(" takes only one value: run the command once for each")
 	}
+	previous := v.String()
 	for _, value := range values {
 		if placeholder == "FILE" || placeholder == "DIR" {
 			if err := config.CheckPath(value); err != nil {
@@ -108,6 +114,9 @@ func (v checkedValue) Set(text string) error {
 		if err := v.Value.Set(value); err != nil {
 			return err
 		}
+	}
+	if !isList && v.flag.Changed && v.String() != previous {
+		v.warn(" is given more than once, and only its last value is used")
 	}
 	return nil
 }
@@ -119,7 +128,9 @@ func (v checkedValue) split(text, placeholder string) ([]string, error) {
 	switch {
 	case len(lines) == 0 && !allowsEmpty:
 		return nil, v.fail(" is empty: pass a value or omit the flag")
-	case v.isFreeText(placeholder, lines):
+	case strings.HasSuffix(placeholder, "=VALUE") && len(lines) > 0:
+		return v.splitAssignments(text, lines)
+	case slices.Contains(freeTextPlaceholders, placeholder):
 		return []string{text}, nil
 	case len(lines) == 0:
 		return []string{""}, nil
@@ -133,27 +144,42 @@ func (v checkedValue) split(text, placeholder string) ([]string, error) {
 	return items, nil
 }
 
+// freeTextPlaceholders mark the flags in whose values a line break is data.
+var freeTextPlaceholders = []string{"TEXT", "SQL", "PROGRAM", "LINE"}
+
 // assignment matches a line that has the form NAME=VALUE.
 var assignment = regexp.MustCompile(`^[^=\s]+=`)
 
-// isFreeText reports whether the line breaks in a value are data. They always are in an encryption context, which must
-// match that of existing ciphertexts. In another NAME=VALUE they are unless every line has that form.
-func (v checkedValue) isFreeText(placeholder string, lines []string) bool {
-	if !strings.HasSuffix(placeholder, "=VALUE") {
-		return slices.Contains([]string{"TEXT", "SQL", "PROGRAM", "LINE"}, placeholder)
-	}
+// splitAssignments returns the NAME=VALUE pairs in a value. Each line is one if all lines have that form, and a single
+// pair may have several lines. A mixture is rejected. An encryption context is never split, because it must match that
+// of existing ciphertexts.
+func (v checkedValue) splitAssignments(text string, lines []string) ([]string, error) {
 	isContinuation := func(line string) bool { return !assignment.MatchString(line) }
-	return strings.HasSuffix(v.flag.Name, "context") || slices.ContainsFunc(lines, isContinuation)
+	// Base64 in a value of several lines may end with "=".
+	isPair := func(line string) bool { return assignment.MatchString(strings.TrimRight(line, "=")) }
+	hasFurtherPair := slices.ContainsFunc(lines[1:], isPair)
+	switch {
+	case strings.HasSuffix(v.flag.Name, "context"):
+		if hasFurtherPair || strings.HasSuffix(text, "\r") {
+			v.warn(" is one pair, whose value includes the line breaks; repeat the flag for each pair")
+		}
+	case !slices.ContainsFunc(lines, isContinuation):
+		return lines, nil
+	case hasFurtherPair:
+		return nil, v.fail(" has several pairs, and a line that is not NAME=VALUE: remove that line")
+	}
+	return []string{text}, nil
 }
 
-// checkDirVariable checks the path in MERIDIAN_DIR. Only blanks must not count as unset, which would select another
-// node.
-func checkDirVariable() error {
-	dir := Getenv(DirVariable)
-	if dir == "" && strings.ContainsAny(os.Getenv(DirVariable), " \t") {
-		return clierr.UsageError("%s is blank: set it to a directory or unset it", DirVariable)
+// checkTargetVariables checks the variables that select a region. A blank one must not count as unset, which would
+// select another region.
+func checkTargetVariables() error {
+	for _, name := range []string{DirVariable, "MERIDIAN_ENDPOINT"} {
+		if Getenv(name) == "" && strings.ContainsAny(os.Getenv(name), " \t") {
+			return clierr.UsageError("%s is blank: give it a value or unset it", name)
+		}
 	}
-	if err := config.CheckPath(dir); err != nil {
+	if err := config.CheckPath(Getenv(DirVariable)); err != nil {
 		return clierr.UsageError("%s: %w", DirVariable, err)
 	}
 	return nil

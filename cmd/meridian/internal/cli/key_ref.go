@@ -81,7 +81,7 @@ func (s *Session) NativeKeyRef(ctx context.Context, ref string) (string, error) 
 // or native ARN unchanged, without checking that it exists. On a terminal, it also expands a unique prefix of a key id.
 // Anything else is a usage error, for which KeyRef may call the region to suggest an alias.
 func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
-	ref, err := s.NativeKeyRef(ctx, ref)
+	ref, err := s.NativeKeyRef(ctx, strings.TrimSpace(ref))
 	if err != nil {
 		return "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
@@ -40,7 +41,7 @@ func ApplySharedRules(root *cobra.Command) {
 }
 
 func applySharedRules(c *cobra.Command) {
-	c.LocalFlags().VisitAll(checkValues)
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) { checkValues(c, f) })
 	addDefaultCompletions(c)
 	wrapArgValidator(c)
 	for _, sub := range c.Commands() {
@@ -79,7 +80,7 @@ func wrapArgValidator(c *cobra.Command) {
 	c.Args = func(c *cobra.Command, args []string) error {
 		err := check(c, args)
 		if err == nil {
-			return checkDirVariable()
+			return checkTargetVariables()
 		}
 		if clierr.HasExitCode(err) {
 			return err

@@ -17,7 +17,11 @@ func Lines(text string) []string {
 // blank lines, but returns an empty item for a comma that lacks a value on one side.
 func SplitList(text string) []string {
 	var items []string
-	for _, line := range Lines(text) {
+	lines := Lines(text)
+	for i, line := range lines {
+		if i < len(lines)-1 { // a comma and a line break are one separator
+			line = strings.TrimSuffix(strings.TrimSpace(line), ",")
+		}
 		for item := range strings.SplitSeq(line, ",") {
 			items = append(items, strings.TrimSpace(item))
 		}

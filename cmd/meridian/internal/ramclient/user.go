@@ -25,10 +25,12 @@ type User struct {
 	KeyMakingRate  int `json:"key_making_rate"`
 	WriteRate      int `json:"write_rate"`
 
-	ImportedFrom    []string `json:"imported_from,omitempty"` // regions
-	OriginalID      string   `json:"-"`                       // the id in the region where the user was first created
-	TransferRegions []string `json:"-"`                       // the regions that the user was exported to or imported from
+	ImportedFrom []string `json:"imported_from,omitempty"` // regions
+	OriginalID   string   `json:"-"`                       // the id in the region where the user was first created
 }
+
+// HostUserComments starts the comments of a user that `region trust --create-user` has created for a host.
+const HostUserComments = "Created by meridian region trust for a host of "
 
 // LimitsText lists the user's rate limits under the names of the flags of `user limit`, or returns "none".
 func (u User) LimitsText() string {
@@ -53,30 +55,25 @@ func (u User) LimitsText() string {
 type UserResponse struct {
 	UserName, UserId, Status, DisplayName, Comments, CreateDate string
 	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
-	ImportedFrom, TransferRegions, OriginalUserId               string
+	ImportedFrom, OriginalUserId                                string
 }
 
 // View converts the object for display.
 func (u UserResponse) View() User {
 	return User{
-		Name:            u.UserName,
-		ID:              u.UserId,
-		Status:          u.Status,
-		DisplayName:     u.DisplayName,
-		Comments:        u.Comments,
-		Created:         u.CreateDate,
-		SymmetricRate:   u.SymmetricRate,
-		AsymmetricRate:  u.AsymmetricRate,
-		KeyMakingRate:   u.KeyMakingRate,
-		WriteRate:       u.WriteRate,
-		OriginalID:      cmp.Or(u.OriginalUserId, u.UserId),
-		ImportedFrom:    splitRegions(u.ImportedFrom),
-		TransferRegions: splitRegions(u.TransferRegions),
+		Name:           u.UserName,
+		ID:             u.UserId,
+		Status:         u.Status,
+		DisplayName:    u.DisplayName,
+		Comments:       u.Comments,
+		Created:        u.CreateDate,
+		SymmetricRate:  u.SymmetricRate,
+		AsymmetricRate: u.AsymmetricRate,
+		KeyMakingRate:  u.KeyMakingRate,
+		WriteRate:      u.WriteRate,
+		OriginalID:     cmp.Or(u.OriginalUserId, u.UserId),
+		ImportedFrom:   strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
 	}
-}
-
-func splitRegions(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }
 
 // UserPage is one page of users, in order of name.

@@ -114,7 +114,7 @@ var explained = []struct{ line, actions string }{
 	{"sign alias/a --in JSON --algorithm SM2DSA", "ListKeyVersions GetPublicKey AsymmetricSign"},
 	{"verify alias/a --in JSON --signature-file TOKEN", "DescribeKey ListKeyVersions AsymmetricVerify"},
 	{"user create app --key alias/a --allow encrypt --policy p", "DescribeKey GetUser GetPolicy GetPolicy GetCallerIdentity CreateUser CreatePolicy AttachPolicyToUser AttachPolicyToUser CreateAccessKey"},
-	{"user export app --to other", "GetUser ExportUser"},
+	{"user export app --to other", "GetUser ListDeletedTransfers ExportUser"},
 	{"user import USERS", "ImportUser ImportUser"},
 	{"user list", "ListUsers"},
 	{"user describe app", "GetUser ListPoliciesForUser ListAccessKeys GetAccessKeyLastUsed"},

@@ -44,6 +44,7 @@ func parseWith(c *cobra.Command, flag string, values ...string) ([]string, error
 	for _, value := range values {
 		args = append(args, "--"+flag+"="+value)
 	}
+	c.SetErr(io.Discard)
 	if err := c.ParseFlags(args); err != nil {
 		return nil, c.FlagErrorFunc()(c, err)
 	}
@@ -147,6 +148,10 @@ func TestValuesThatFlagsKeep(t *testing.T) {
 		want              []string
 	}{
 		{"meridian start", "peers", "a, b\nc", []string{"a", "b", "c"}},
+		{"meridian start", "peers", "a,\nb", []string{"a", "b"}},
+		{"meridian server", "set", "a=b\nYQ==", []string{"a=b", "YQ=="}},
+		{"meridian server", "set", "a=b\n- c\nYQ==", []string{"a=b\n- c\nYQ=="}},
+		{"meridian server", "set", "a=b\n# comment\nc=d", nil},
 		{"meridian key list", "region", "a\r", []string{"a"}},
 		{"meridian audit verify", "checkpoint", "a,b \nc", []string{"a,b ", "c"}},
 		{"meridian server", "set", "cluster.peers=a\nb", []string{"cluster.peers=a\nb"}},

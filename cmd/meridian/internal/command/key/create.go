@@ -66,6 +66,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.description, "description", "", "`TEXT` that describes the key's purpose")
 	cli.AllowEmpty(c, "description")
 	fl.StringVar(&f.alias, "alias", "", "also create this alias for the key (`alias/NAME`)")
+	cli.OnlyOnce(c, "alias")
 	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(keySpecNames()))
 	fl.StringVar(&f.usage, "usage", "",
 		"key `USAGE`: encrypt or sign (default: encrypt if the spec supports it, otherwise sign)")

@@ -34,6 +34,7 @@ func (f *dataFlags) addTo(c *cobra.Command) {
 
 func (f *dataFlags) addInFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.in, "in", "", "read from this `FILE` (default or -: stdin)")
+	cli.OnlyOnce(c, "in")
 }
 
 func (f *dataFlags) addOutFlag(c *cobra.Command) {

@@ -116,7 +116,11 @@ func (f *datakeyFlags) buildRequest(
 
 // checkOutputs rejects output flags that conflict, and a raw data key that would be written to a terminal.
 func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
-	stdout := f.data.out == "" || f.data.out == "-"
+	other := cmp.Or(f.plaintextOut, f.exportedOut)
+	isStdout := func(name string) bool {
+		out, err := outfile.Resolve(name) // writing reports the error
+		return name == "-" || name != "" && err == nil && out.Is(s.Out)
+	}
 	switch {
 	case f.plaintext && s.IsHuman():
 		return clierr.UsageError("--plaintext needs --output json, yaml or jsonl; to write the binary data key, use " +
@@ -128,11 +132,11 @@ func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 		return clierr.UsageError("--exported-out and --algorithm need --to-public FILE")
 	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.IsHuman():
 		return clierr.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
-	case (f.plaintextOut == "-" || f.exportedOut == "-") && stdout:
+	case isStdout(other) && isStdout(cmp.Or(f.data.out, "-")):
 		return clierr.UsageError("cannot write both outputs to stdout; pass --out FILE for the ciphertext")
 	case f.plaintextOut == "-" && cliout.IsTerminal(s.Out):
 		return clierr.UsageError("cannot write a binary data key to a terminal; use --plaintext-out FILE or a pipe")
-	case outfile.SameFile(f.data.out, cmp.Or(f.plaintextOut, f.exportedOut)):
+	case outfile.SameFile(f.data.out, other):
 		return clierr.UsageError("cannot write both outputs to %s; name another file for the ciphertext", f.data.out)
 	}
 	return nil

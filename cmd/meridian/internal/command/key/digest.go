@@ -26,6 +26,7 @@ type messageFlags struct{ in, digest, digestFile string }
 func (f *messageFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.in, "in", "", "read the message from this `FILE` (default or -: stdin)")
+	cli.OnlyOnce(c, "in")
 	fl.StringVar(&f.digest, "digest", "", "digest of the message in `HEX` or Base64, instead of the message itself")
 	fl.StringVar(&f.digestFile, "digest-file", "",
 		"`FILE` with the digest of the message: 32 bytes, Base64, or hex as written by sha256sum")

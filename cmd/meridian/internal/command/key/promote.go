@@ -34,8 +34,8 @@ type promotedKey struct {
 }
 
 type promoteFlags struct {
-	lost        []string
-	all, dryRun bool
+	lost                         []string
+	all, keepDifferences, dryRun bool
 
 	// isStalled is set once a key has not reached a region in time. The remaining keys then do not wait.
 	isStalled atomic.Bool
@@ -61,6 +61,9 @@ The command can be repeated.
 Encrypting and decrypting never need a promotion. Rotating, --everywhere, and
 adding or removing replicas do, once the primary region is gone.
 
+The command fails for a key that a restored region serves, while this region has
+taken it out of use or has another key policy for it.
+
 Every region of the key must respond, except those that --lost names. They are
 removed from the key. If one returns, add it again with
 "meridian key replica add --all --to REGION --take-over".`,
@@ -77,6 +80,7 @@ removed from the key. If one returns, add it again with
 	c.Flags().BoolVar(&f.all, "all", false, "promote every key that this region shares with another")
 	c.Flags().StringSliceVar(&f.lost, "lost", nil,
 		"remove this `REGION` from the key without asking it; may be repeated")
+	addKeepDifferencesFlag(c, &f.keepDifferences)
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("lost", v.Complete(otherRegions)) // fails only for an unknown flag
 	return c
@@ -91,7 +95,14 @@ func (f *promoteFlags) run(ctx context.Context, s *cli.Session, others *regionSe
 	if err != nil {
 		return err
 	}
+	check := newCopyCheck(ctx, s, others, f.keepDifferences)
 	promoted, err := forEachKey(ctx, s, keys, func(k cli.Key) (*promotedKey, error) {
+		followers, _ := f.splitRegions(k)
+		for _, region := range followers {
+			if err := check.restoredCopy(ctx, k, region); err != nil {
+				return nil, err
+			}
+		}
 		return f.promote(ctx, s, others, k)
 	})
 	view := promotedKeys{keys[0].Region, promoted, f.dryRun}

@@ -77,8 +77,7 @@ serves a key that was deleted here, or has another key policy for it.`,
 	fl.BoolVar(&f.keepAliases, "keep-aliases", false,
 		"continue if an alias of the key names another key in that region, and leave that alias as it is")
 	fl.BoolVar(&f.takeOver, "take-over", false, "if that region already has the key, make its copy follow this region")
-	fl.BoolVar(&f.keepDifferences, "keep-differences", false,
-		"succeed even if that region has other key policies or tags, or serves keys that are deleted here")
+	addKeepDifferencesFlag(c, &f.keepDifferences)
 	cli.AddDryRun(c, &f.dryRun)
 	_ = c.RegisterFlagCompletionFunc("to", v.Complete(otherRegions)) // fails only for an unknown flag
 	return c
@@ -95,7 +94,7 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 	if len(keys) > 0 && f.to == keys[0].Region {
 		return clierr.UsageError("--to %s names this region; name the region that gets the replica", f.to)
 	}
-	check := newCopyCheck(ctx, s, others, f.to)
+	check := newCopyCheck(ctx, s, others, f.keepDifferences)
 	added, err := forEachKey(ctx, s, keys, func(k cli.Key) (*addedReplica, error) {
 		result, err := f.add(ctx, s, others, k)
 		if err == nil && result != nil {
@@ -103,8 +102,11 @@ func (f *replicaAddFlags) run(ctx context.Context, s *cli.Session, others *regio
 		}
 		return result, err
 	})
-	if f.all && !f.keepDifferences && ctx.Err() == nil {
-		err = joinFailures(s, err, check.deletedKeys(ctx))
+	if f.all && ctx.Err() == nil {
+		err = joinFailures(s, err, check.deletedKeys(ctx, f.to))
+	}
+	if f.all && f.takeOver && !s.Explain && ctx.Err() == nil {
+		err = joinFailures(s, err, check.warnOfOtherKeys(ctx, f.to, keys))
 	}
 	if err == nil && len(keys) == 0 {
 		return clierr.Fail(clierr.ExitNotFound, errors.New("this region is not the primary region of any replicated "+
@@ -148,7 +150,7 @@ func (f *replicaAddFlags) add(
 		KeyState       string
 		Versions       int
 		AliasConflicts struct{ AliasName []string }
-		Returned       bool
+		Returned       *bool // nil from an earlier release, which revokes nothing
 	}
 	resp, err := s.CallMeridian(ctx, protocol.ActionReplicateKey, map[string]string{
 		"KeyId":              k.ID,
@@ -161,15 +163,14 @@ func (f *replicaAddFlags) add(
 		return nil, clierr.Wrap(err, "the copy in %s now follows %s, but is not a confirmed replica: ", f.to, k.Region)
 	case err != nil:
 		return nil, err
-	case result.TakenOver && k.State == "Disabled" && body.KeyState == "Enabled" && !k.MultiRegion.Has(f.to):
-		// Only a node of an earlier release gives this response.
+	case body.Returned == nil && f.takeOver && k.State == "Disabled" && body.KeyState == "Enabled":
 		return nil, fmt.Errorf("the key is Disabled in %s, but its copy in %s still serves: run meridian key disable %s "+
 			"--everywhere --region %[1]s", k.Region, f.to, k.ID)
 	}
 	result.State = body.KeyState
 	result.Versions = body.Versions
 	result.AliasConflicts = body.AliasConflicts.AliasName
-	result.hadCopy = result.hadCopy || body.Returned
+	result.hadCopy = result.hadCopy || body.Returned != nil && *body.Returned
 	result.ResponseInfo = cli.NewResponseInfo(resp)
 	return result, nil
 }
@@ -177,21 +178,19 @@ func (f *replicaAddFlags) add(
 // checkPermissions returns an error if a copy that the other region already had may allow more than the key does here.
 // Without --take-over, the caller need not have access to that region, so a comparison that fails is only a warning.
 func (f *replicaAddFlags) checkPermissions(ctx context.Context, check *copyCheck, r *addedReplica) error {
-	if !r.hadCopy || f.keepDifferences || r.before.State == "PendingDeletion" || check.home.Explain {
+	if !r.hadCopy || check.home.Explain {
 		return nil
 	}
-	difference, err := check.comparePermissions(ctx, r.before)
+	difference, err := check.comparePermissions(ctx, r.before, f.to)
 	switch {
-	case err != nil && f.takeOver:
-		return clierr.Wrap(err, "its key policy and tags could not be compared with those in %s; to do without, pass "+
-			"--keep-differences: ", f.to)
-	case err != nil:
+	case err != nil && !f.takeOver:
 		check.home.WarnAlways("key %s keeps its earlier key policy and tags in %s, which could not be compared: %v",
 			r.Key, f.to, err)
-	case difference != "":
-		return fmt.Errorf("%s; then check again with --take-over, or pass --keep-differences", difference)
+		return nil
+	case err == nil && difference != "" && !f.takeOver:
+		difference += "; then check again with --take-over"
 	}
-	return nil
+	return check.report(difference, err)
 }
 
 func (view addedReplicas) write(w io.Writer, quiet bool) {
@@ -236,6 +235,8 @@ func (r *addedReplica) write(w io.Writer, region string) {
 	}
 	switch {
 	case r.State == "Enabled":
+	case r.before.State == "PendingDeletion" && r.State == "Disabled":
+		fmt.Fprintf(w, "! The key is only disabled in %s, where it has deletion protection.\n", region)
 	case r.before.State != "Enabled":
 		fmt.Fprintf(w, "  the key is %s in %s, and does not serve in %s either\n", r.before.State, r.before.Region, region)
 	case r.hadCopy, r.before.MultiRegion.Has(region):

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
@@ -22,23 +25,86 @@ import (
 // copyCheck finds the revocations that replication cannot carry to a region that returns: keys that no longer exist
 // here, and the regional properties that decide permissions. It is safe for concurrent use.
 type copyCheck struct {
-	home   *cli.Session
-	others *regionSessions
-	region string
+	home            *cli.Session
+	others          *regionSessions
+	keepDifferences bool
 
 	policiesUseTags func() (bool, error)
 }
 
-func newCopyCheck(ctx context.Context, home *cli.Session, others *regionSessions, region string) *copyCheck {
+func newCopyCheck(ctx context.Context, home *cli.Session, others *regionSessions, keepDifferences bool) *copyCheck {
 	policiesUseTags := sync.OnceValues(func() (bool, error) { return anyPolicyUsesTags(ctx, home) })
-	return &copyCheck{home: home, others: others, region: region, policiesUseTags: policiesUseTags}
+	return &copyCheck{home: home, others: others, keepDifferences: keepDifferences, policiesUseTags: policiesUseTags}
+}
+
+func addKeepDifferencesFlag(c *cobra.Command, value *bool) {
+	c.Flags().BoolVar(value, "keep-differences", false,
+		"only warn if a region that returns may still allow what this one has revoked")
+}
+
+// report returns the result of a check as an error, or prints it as a warning under --keep-differences. The result is a
+// difference, the reason why the check failed, or neither.
+func (c *copyCheck) report(difference string, failure error) error {
+	switch {
+	case failure == nil && difference == "":
+		return nil
+	case failure == nil:
+		failure = errors.New(difference)
+	}
+	if c.keepDifferences {
+		c.home.WarnAlways("%v", failure)
+		return nil
+	}
+	return clierr.Fail(clierr.ExitCode(failure), fmt.Errorf("%w; to accept that, pass --keep-differences", failure))
+}
+
+// restoredCopy checks the copy of a key in a region that still lists it, if that region was restored. While it was
+// away, the key could be revoked only with --here.
+func (c *copyCheck) restoredCopy(ctx context.Context, k cli.Key, region string) error {
+	other, err := c.others.get(ctx, region)
+	if err != nil {
+		return nil // the promotion reports this, and fails
+	}
+	there, err := other.Probe().Describe(ctx, k.ID)
+	wasRestored := err == nil && (there.MultiRegion == nil || there.MultiRegion.Primary == "")
+	switch {
+	case !wasRestored, there.State != "Enabled", isBlockedByOrder(k.MultiRegion):
+		return nil
+	case k.State != "Enabled":
+		return c.report(protocol.ExplainUnrevokedCopy(k.ID, k.State, k.Region, region), nil)
+	}
+	return c.report(c.comparePermissions(ctx, k, region))
+}
+
+// warnOfOtherKeys names the replicated keys of a region that are not among the keys which this region has added it to.
+func (c *copyCheck) warnOfOtherKeys(ctx context.Context, region string, added []cli.Key) error {
+	other, err := c.others.get(ctx, region)
+	if err != nil {
+		return err
+	}
+	keys, _, err := other.ReplicatedKeys(ctx, true)
+	isAdded := map[string]bool{}
+	for _, k := range added {
+		isAdded[k.ID] = true
+	}
+	for _, k := range keys {
+		disagrees := func(r cli.Replica) bool { return r.Problem == protocol.ReplicaOtherPrimary }
+		if i := slices.IndexFunc(k.Replicas.Replica, disagrees); i >= 0 && !isAdded[k.KeyId] {
+			c.home.WarnAlways("key %s in %s has another primary region than this one, and was not checked: %s",
+				k.KeyId, region, k.Replicas.Replica[i].Reason)
+		}
+	}
+	if err != nil {
+		return c.report("", clierr.Wrap(err, "the other keys of %s could not be listed: ", region))
+	}
+	return nil
 }
 
 // deletedKeys prints the keys that are deleted here, but that the region still holds. It returns an error if any of
 // them serves there. It deletes nothing, because the deletion here may have been meant for this region's copy alone.
-func (c *copyCheck) deletedKeys(ctx context.Context) error {
+func (c *copyCheck) deletedKeys(ctx context.Context, region string) error {
 	serving := 0
-	params := map[string]string{"Region": c.region}
+	params := map[string]string{"Region": region}
 	for {
 		var page struct {
 			Keys struct {
@@ -49,20 +115,20 @@ func (c *copyCheck) deletedKeys(ctx context.Context) error {
 		resp, err := c.home.CallMeridian(ctx, protocol.ActionListRemainingCopies, params, &page)
 		if cli.IsUnknownAction(err) {
 			c.home.WarnAlways("this region runs an earlier release, and cannot tell whether %s serves keys that were "+
-				"deleted here", c.region)
+				"deleted here", region)
 			return nil
 		}
 		if err != nil {
-			return clierr.Wrap(err, "cannot tell whether %s serves keys that were deleted here: ", c.region)
+			return c.report("", clierr.Wrap(err, "cannot tell whether %s serves keys that were deleted here: ", region))
 		}
 		for _, k := range page.Keys.Key {
 			if k.KeyState == "Enabled" {
 				serving++
 			}
 			if k.KeyState != "PendingDeletion" {
-				advice := protocol.AdviseOnRemainingCopy(k.KeyId, c.region, resp.Region, k.PrimaryRegion == c.region)
+				advice := protocol.AdviseOnRemainingCopy(k.KeyId, region, resp.Region, k.PrimaryRegion == region)
 				c.home.WarnAlways("key %s was deleted in %s, but is still %s in %s: %s",
-					k.KeyId, resp.Region, k.KeyState, c.region, advice)
+					k.KeyId, resp.Region, k.KeyState, region, advice)
 			}
 		}
 		if page.Marker == "" {
@@ -73,38 +139,41 @@ func (c *copyCheck) deletedKeys(ctx context.Context) error {
 	if serving == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s still serves %s deleted here", c.region,
-		cliout.FormatCount(uint64(serving), "key that was", "keys that were"))
+	keys := cliout.FormatCount(uint64(serving), "key that was", "keys that were")
+	return c.report(region+" still serves "+keys+" deleted here", nil)
 }
 
 // comparePermissions compares a key's policy with that of its copy, and also the tags if a policy depends on tags. It
 // returns the first difference with advice, or "" if there is none.
-func (c *copyCheck) comparePermissions(ctx context.Context, k cli.Key) (string, error) {
-	other, err := c.others.get(ctx, c.region)
-	if err != nil {
-		return "", err
+func (c *copyCheck) comparePermissions(ctx context.Context, k cli.Key, region string) (string, error) {
+	if k.State == "PendingDeletion" {
+		return "", nil
 	}
-	here, err := fetchKeyPermissions(ctx, c.home, k.ID)
-	if err != nil {
-		return "", err
+	var here, there keyPermissions
+	other, err := c.others.get(ctx, region)
+	if err == nil {
+		here, err = fetchKeyPermissions(ctx, c.home, k.ID)
 	}
-	there, err := fetchKeyPermissions(ctx, other, k.ID)
+	if err == nil {
+		there, err = fetchKeyPermissions(ctx, other, k.ID)
+	}
 	switch {
 	case err != nil:
-		return "", err
+		return "", clierr.Wrap(err, "the policy and tags of key %s could not be compared with those in %s: ", k.ID, region)
 	case here.policy != there.policy:
-		return fmt.Sprintf("key %s has another key policy in %s, which may allow what was revoked here: review it with "+
-			"meridian key policy get %[1]s --region %[2]s, and replace it with meridian key policy put", k.ID, c.region), nil
+		return fmt.Sprintf("key %s has another key policy in %s, which may allow what was revoked here: on a host of %[2]s, "+
+			"review it with meridian key policy get %[1]s --region %[2]s, and replace it with meridian key policy put", k.ID, region), nil
 	case slices.Equal(here.tags, there.tags):
 		return "", nil
 	}
 	if !usesTags(here.policy) {
-		if used, err := c.policiesUseTags(); !used || err != nil {
+		used, err := c.policiesUseTags()
+		if !cli.IsPermissionDenied(err) && (!used || err != nil) { // a caller who may not look must assume so
 			return "", err
 		}
 	}
-	return fmt.Sprintf("key %s has other tags in %s, and a policy depends on tags: give it the same tags with "+
-		"meridian key tag %[1]s --region %[2]s", k.ID, c.region), nil
+	return fmt.Sprintf("key %s has other tags in %s, and a policy may depend on tags: on a host of %[2]s, give it the same tags with "+
+		"meridian key tag %[1]s --region %[2]s", k.ID, region), nil
 }
 
 // keyPermissions holds the regional properties of a key on which permissions depend, in a form that is equal in two

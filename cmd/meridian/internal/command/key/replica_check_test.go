@@ -32,11 +32,11 @@ func TestAddingAllKeysNamesThoseThatWereDeleted(t *testing.T) {
 	t.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "secret")
 	var stderr strings.Builder
 	c := NewCommand()
-	c.SetArgs([]string{"replica", "add", "--all", "--to", "east", "--take-over"})
+	c.SetArgs([]string{"replica", "add", "--all", "--to", "east"})
 	c.SetOut(io.Discard)
 	c.SetErr(&stderr)
 
-	const want = "east still serves 1 key that was deleted here"
+	const want = "east still serves 1 key that was deleted here; to accept that, pass --keep-differences"
 	if err := c.Execute(); err == nil || err.Error() != want {
 		t.Errorf("got the error %v, want %q", err, want)
 	}

@@ -115,4 +115,5 @@ func (r removedReplica) write(w io.Writer, k cli.Key) {
 		return
 	}
 	fmt.Fprintf(w, "! %s still holds the current version; to stop using it: meridian key rotate %s\n", r.Removed, r.Key)
+	fmt.Fprintln(w, "  if the last rotation is too recent for that, root can add --force")
 }

@@ -47,6 +47,7 @@ func (f *dirFlags) addDirTo(c *cobra.Command) {
 	fl.StringVar(
 		&f.glob, "glob", "", "`PATTERN` that file names must match; with a slash, it matches paths relative to DIR",
 	)
+	cli.OnlyOnce(c, "dir", "glob")
 }
 
 // given reports whether --dir is set.

@@ -36,6 +36,7 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.spec.Table, "table", "", "`NAME` of the table, optionally with its schema")
 	fl.StringVar(&f.spec.Key, "key", "", "`COLUMN` that identifies a row; must be unique and NOT NULL")
 	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext, as Base64 text or binary")
+	cli.OnlyOnce(c, "db", "table", "column")
 	fl.StringVar(&f.spec.Context, "context-column", "", "`COLUMN` with the encryption context as a JSON object")
 	fl.StringVar(&f.spec.To, "to-column", "", "`COLUMN` with the destination key")
 	fl.StringVar(

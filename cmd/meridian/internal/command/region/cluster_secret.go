@@ -57,6 +57,9 @@ secret, it stays as it is. No region is contacted.`,
 				return clierr.UsageError("this command sends no request: omit --explain-api")
 			}
 			path := args[0]
+			if path == "-" {
+				return clierr.UsageError("name a FILE; for a file that is named -, write ./-")
+			}
 			if err := config.CheckPath(path); err != nil {
 				return clierr.UsageError("%w", err)
 			}

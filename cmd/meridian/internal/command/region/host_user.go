@@ -80,7 +80,7 @@ func hostUserActions(home string, remote *cli.Trust) []string {
 
 // comments returns the comments that distinguish the user from an unrelated user with the same name.
 func (u *hostUser) comments() string {
-	return "Created by meridian region trust for a host of " + u.home + "."
+	return ramclient.HostUserComments + u.home + "."
 }
 
 func (u *hostUser) policy() ramclient.PolicyRef {

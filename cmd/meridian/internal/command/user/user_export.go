@@ -7,7 +7,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +34,11 @@ type exportFile struct {
 	// SourceUsers are the original ids of all users in the source region, so that an import can name the users that
 	// were deleted there. Earlier releases do not write this field.
 	SourceUsers []string `json:"source_user_ids,omitempty"`
+	// Deleted are the ids of the users and access keys that the source region has deleted after transferring them. It
+	// is nil if an earlier release was involved.
+	Deleted []string `json:"deleted_ids"`
+	// Returning is set if the source region has imported users from the destination.
+	Returning bool `json:"returning,omitempty"`
 }
 
 // exportDigest returns the SHA-256 of an export as it was written, even if a shell has changed its line end since.
@@ -60,7 +67,8 @@ func newUserExportCommand(v *cli.APICommand) *cobra.Command {
 		Short: "Export users with their access keys and policies for another region",
 		Long: `Exports the named users, or all users, as a file for "meridian user import".
 Only the destination region can decrypt the file, and this region must trust it
-("meridian region trust"). Only root can export users.
+("meridian region trust"). Only root can export users. The users that "region trust"
+has created for hosts are exported only if you name them.
 
 The file is encrypted, but not authenticated. The command prints its SHA-256.
 Send that separately from the file, and pass it to "meridian user import
@@ -95,11 +103,17 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	if err != nil {
 		return err
 	}
+	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
+	if err := file.fetchDeleted(ctx, s); err != nil {
+		return err
+	}
+	if len(names)+len(file.Deleted) == 0 && !s.Explain {
+		return clierr.Fail(clierr.ExitNotFound, errors.New("this region has no users; to create one: meridian user create"))
+	}
 	if skipsWrite(s, f.dryRun) {
 		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
 		return result.report(s, cliout.FormatCount(uint64(len(names)), "user", "users"), true)
 	}
-	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
 		var body struct{ Parcel []byte }
 		resp, err := s.CallMeridian(ctx, protocol.ActionExportUser, ramclient.UserParams(name, map[string]string{
@@ -120,7 +134,32 @@ func (f *exportFlags) run(ctx context.Context, v *cli.APICommand, s *cli.Session
 	return file.write(ctx, s)
 }
 
-// write adds SourceUsers, writes the file to stdout, and prints its SHA-256 to stderr unless --quiet is set. It ignores
+// fetchDeleted sets Deleted and From, unless the region runs an earlier release.
+func (file *exportFile) fetchDeleted(ctx context.Context, s *cli.Session) error {
+	deleted := []string{}
+	params := map[string]string{"To": file.To, "MaxItems": "1000"}
+	for more := true; more; {
+		var page struct {
+			Items struct{ Item []struct{ Id string } }
+			pagination
+		}
+		resp, err := s.CallMeridian(ctx, protocol.ActionListDeletedTransfers, params, &page)
+		if cli.IsUnknownAction(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		file.From = resp.Region
+		for _, item := range page.Items.Item {
+			deleted = append(deleted, item.Id)
+		}
+		params["Marker"], more = page.next()
+	}
+	file.Deleted = deleted
+	return nil
+}
+
+// write adds SourceUsers and Returning, writes the file to stdout, and prints its SHA-256 to stderr unless --quiet is set. It ignores
 // --output, because import reads only JSON.
 func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 	all, err := listUsers(ctx, s)
@@ -128,6 +167,7 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	file.SourceUsers = mapSlice(all, func(u ramclient.User) string { return u.OriginalID })
+	file.Returning = slices.ContainsFunc(all, func(u ramclient.User) bool { return slices.Contains(u.ImportedFrom, file.To) })
 	text, err := json.Marshal(file)
 	if err != nil {
 		return err
@@ -141,7 +181,8 @@ func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
 }
 
 // resolveUserNames returns names after checking that each user exists, so that a typo stops the export before it
-// starts. If names is empty, it returns the names of all users, and fails if there are none.
+// starts. If names is empty, it returns the names of all users except those of hosts. A host's access key must work
+// in one region only, so that deleting its user there revokes it.
 func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
 	for _, name := range names {
 		if _, err := getUser(ctx, s, name); err != nil {
@@ -152,10 +193,9 @@ func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]st
 		return names, nil
 	}
 	all, err := listUsers(ctx, s)
-	if err == nil && len(all) == 0 && !s.Explain {
-		err = clierr.Fail(clierr.ExitNotFound, errors.New(
-			"this region has no users; if it has deleted users that another region still has, delete them there too"))
-	}
+	all = slices.DeleteFunc(all, func(u ramclient.User) bool {
+		return strings.HasPrefix(u.Comments, ramclient.HostUserComments)
+	})
 	return mapSlice(all, func(u ramclient.User) string { return u.Name }), err
 }
 

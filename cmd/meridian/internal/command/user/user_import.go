@@ -34,8 +34,7 @@ type importResult struct {
 	Done  bool           `json:"done"` // false if nothing was changed
 
 	SHA256 string `json:"sha256"` // of the file
-	// DeletedAtSource names users that were copied from or to the source, and that it no longer has. They keep working
-	// here.
+	// DeletedAtSource names the enabled users that the source has deleted. They keep working here.
 	DeletedAtSource []string `json:"deleted_at_source,omitempty"`
 }
 
@@ -59,8 +58,9 @@ type userImport struct {
 	recreate        bool
 	keepDifferences bool
 
-	file   exportFile
-	digest string
+	file             exportFile
+	digest           string
+	isEarlierRelease bool // the region's responses do not say what is not revoked
 }
 
 // newUserImportCommand returns "user import", which imports the users named by the arguments after FILE, or all users
@@ -144,7 +144,7 @@ func (im *userImport) readExport(s *cli.Session, path string, only []string) err
 			))
 	}
 	file := &im.file
-	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users) == 0 {
+	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users)+len(file.Deleted) == 0 {
 		return clierr.UsageError("%s is not a complete export from meridian user export (%s)", path, exportFormat)
 	}
 	for _, name := range only {
@@ -164,6 +164,9 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	f := &im.confirm
 	plan, err := im.sendBundles(ctx, s, map[string]string{})
 	if err != nil {
+		return err
+	}
+	if err := im.checkRegion(ctx, s); err != nil {
 		return err
 	}
 	plan.DeletedAtSource, err = im.deletedAtSource(ctx, s)
@@ -195,52 +198,36 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
+	if err := im.findDeletedAccessKeys(ctx, s, done.Users); err != nil {
+		return clierr.Wrap(err, "the import is done, but the access keys could not be checked: ")
+	}
 	err = printResult(s, done, func(w io.Writer) {
 		done.write(w)
 		fmt.Fprintln(w, "imported into", done.To)
 	})
-	if err != nil || im.keepDifferences {
+	if err != nil {
 		return err
 	}
-	return done.checkAllRevoked()
+	return im.checkAllRevoked(s, done)
 }
 
-// checkAllRevoked returns an error if something that the source may have revoked still works after the import.
-func (im importResult) checkAllRevoked() error {
-	users := slices.Clone(im.DeletedAtSource)
-	for _, u := range im.Users {
-		if len(u.NotRevoked) > 0 {
-			users = append(users, u.User)
-		}
-	}
-	if len(users) == 0 {
+// checkRegion fails if a file without users is for another region. sendBundles checks that for any other file.
+func (im *userImport) checkRegion(ctx context.Context, s *cli.Session) error {
+	if len(im.file.Users) > 0 {
 		return nil
 	}
-	return fmt.Errorf("the import is done, but these users keep access in %s that %s may have revoked: %s. Run the "+
-		"commands above, or pass --keep-differences", im.To, im.From, strings.Join(users, ", "))
+	_, region, err := s.Account(ctx)
+	if err == nil && region != im.file.To && !s.Explain {
+		return im.errWrongRegion(region)
+	}
+	return err
 }
 
-// deletedAtSource returns the enabled users that were copied from or to the export's source region, and did not exist
-// there at the time of the export. For a file from an earlier release, it warns and returns none.
-func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (names []string, _ error) {
-	if s.Explain {
-		return nil, nil
-	}
-	if im.file.SourceUsers == nil {
-		s.Warn(
-			"Warning: an earlier release wrote the file, so it does not show which users were deleted in %s.",
-			im.file.From,
-		)
-		return nil, nil
-	}
-	here, err := listUsers(ctx, s)
-	for _, u := range here {
-		wasCopied := slices.Contains(slices.Concat(u.ImportedFrom, u.TransferRegions), im.file.From)
-		if wasCopied && u.Status != statusInactive && !slices.Contains(im.file.SourceUsers, u.OriginalID) {
-			names = append(names, u.Name)
-		}
-	}
-	return names, err
+func (im *userImport) errWrongRegion(region string) error {
+	return clierr.UsageError(
+		"the file is for region %q, but this is %s: pass --region, or run the command on a host in that region",
+		im.file.To, region,
+	)
 }
 
 // printWarnings prints everything that should make the operator reconsider, before the import changes anything. Under
@@ -266,8 +253,8 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 		findings += len(u.Findings)
 	}
 	for _, name := range plan.DeletedAtSource {
-		s.WarnAlways("user %s was copied from or to %s, but did not exist there at the time of this export. If it was "+
-			"deleted there, run: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
+		s.WarnAlways("user %s was copied from or to %s, but did not exist there at the time of this export. Unless the "+
+			"export is older than the user, run: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
 	return im.lint.ApplyStrict(s, findings, nil)
 }
@@ -278,7 +265,7 @@ func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 // Users that were already imported stay.
 func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params map[string]string) (importResult, error) {
 	file := &im.file
-	result := importResult{From: file.From, To: file.To, SHA256: im.digest}
+	result := importResult{Users: []importedUser{}, From: file.From, To: file.To, SHA256: im.digest}
 	if im.recreate {
 		params["Recreate"] = "true"
 	}
@@ -288,25 +275,27 @@ func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params ma
 		body := struct {
 			UserName, ExportDate string
 			Changes              struct{ Change []string }
-			LeftOut, NotRevoked  struct{ Item []string }
+			LeftOut              struct{ Item []string }
+			NotRevoked           *struct{ Item []string }
 			Findings             struct{ Finding []string }
 		}{UserName: p.User}
 		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Encrypted), &body)
 		u := importedUser{
-			User:       body.UserName,
-			Exported:   body.ExportDate,
-			Changes:    append([]string{}, body.Changes.Change...),
-			Skipped:    append([]string{}, body.LeftOut.Item...),
-			NotRevoked: body.NotRevoked.Item,
-			Findings:   body.Findings.Finding,
+			User:     body.UserName,
+			Exported: body.ExportDate,
+			Changes:  append([]string{}, body.Changes.Change...),
+			Skipped:  append([]string{}, body.LeftOut.Item...),
+			Findings: body.Findings.Finding,
+		}
+		if body.NotRevoked != nil {
+			u.NotRevoked = body.NotRevoked.Item
+		} else if err == nil {
+			im.isEarlierRelease = true
 		}
 		apiErr, isAPIError := errors.AsType[*client.Error](err)
 		switch {
 		case resp.Region != "" && resp.Region != file.To:
-			return result, clierr.UsageError(
-				"the file is for region %q, but this is %s: pass --region, or run the command on a host in that region",
-				file.To, resp.Region,
-			)
+			return result, im.errWrongRegion(resp.Region)
 		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
 			u.Conflict = apiErr.Message
 		case err != nil:
