@@ -9,8 +9,8 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

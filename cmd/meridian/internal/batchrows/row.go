@@ -14,7 +14,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/textfile"

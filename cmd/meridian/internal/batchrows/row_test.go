@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 )
 

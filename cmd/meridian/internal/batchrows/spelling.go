@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode"
 
-	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // These tables map the API's names and other spellings, as normalizeName returns them, to the field that a command

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/migrate"
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/rowdir"
-	"meridian/cluster/migrate/rowfile"
-	"meridian/cluster/migrate/undo"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // movingIn has this test binary move what is in a folder, below strace.

@@ -25,7 +25,8 @@ var server = []string{"cluster", "cluster/api", "cluster/api/actions/...", "stor
 
 // clients lists the packages that only call the API.
 var clients = []string{
-	"cluster/api/client", "cluster/migrate/...", "cmd/meridian/internal/cli", "cmd/meridian/internal/batchrows",
+	"cluster/api/client", "cmd/meridian/internal/migrate/...", "cmd/meridian/internal/cli",
+	"cmd/meridian/internal/batchrows",
 	commands + "key", commands + "user", commands + "audit", commands + "migrate", commands + "kubernetes",
 	"cmd/meridian/internal/auditclient", "cmd/meridian/internal/keyinfo", "cmd/meridian/internal/ramclient",
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/batchrows"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/store/outfile"
 )

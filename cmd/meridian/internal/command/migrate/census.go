@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate/report"
-	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // NewCensusCommand is `meridian key census`.

@@ -18,12 +18,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/remote"
-	"meridian/cluster/migrate/runfile"
-	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // Whichever the way, a region that does not answer ends a command with exit code 5 and the addresses that were asked.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // maxShownFailures is the number of failures that table output lists.

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"io/fs"
 
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // checkJournal requires --journal for a table or a program, which has no output file to derive the journal's name from.

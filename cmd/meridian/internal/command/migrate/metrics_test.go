@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
-	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // Metrics that cannot be written any more are told once, and do not stop the run.

@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/migrate/rowdir"
-	"meridian/cluster/migrate/rowfile"
-	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
 	"meridian/store/outfile"
 )
 

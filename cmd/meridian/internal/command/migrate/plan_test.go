@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/remote"
 )
 
 // Rows of which a plan has tried nothing are not among those to move, and are told as what they are.

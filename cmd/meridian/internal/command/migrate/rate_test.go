@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"meridian/cluster/migrate"
-	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // The rate is that of the last seconds: what a run that goes on only compares, and what it did long ago, does not count.

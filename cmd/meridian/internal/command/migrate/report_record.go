@@ -13,10 +13,10 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/journal"
 )
 
 // recordFlags select the region in whose audit log a report's digest is recorded.

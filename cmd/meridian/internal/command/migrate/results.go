@@ -1,8 +1,8 @@
 package migrate
 
 import (
-	"meridian/cluster/migrate/remote"
-	"meridian/cluster/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/remote"
+	"meridian/cmd/meridian/internal/migrate/report"
 )
 
 // Results returns the type that each command prints with --output json, for generating the schema.

@@ -14,11 +14,11 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/migrate/report"
-	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
 )
 
 // retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key version.

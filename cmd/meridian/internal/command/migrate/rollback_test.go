@@ -9,11 +9,11 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/rowdir"
-	"meridian/cluster/migrate/runfile"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowdir"
+	"meridian/cmd/meridian/internal/migrate/runfile"
 )
 
 // The journal says where a run has changed something, and a run that did not change its input is named as that.

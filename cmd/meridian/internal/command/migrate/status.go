@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli/cliout"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 func newStatusCommand() *cobra.Command {

@@ -10,16 +10,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/report"
-	"meridian/cluster/migrate/rowfile"
-	"meridian/cluster/migrate/table"
-	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clierr"
 	"meridian/cmd/meridian/internal/cli/cliout"
 	"meridian/cmd/meridian/internal/cli/process"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/table"
+	"meridian/cmd/meridian/internal/migrate/undo"
 )
 
 // tableFlags select a database table that holds data keys.

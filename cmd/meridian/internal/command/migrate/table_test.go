@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate/journal"
-	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli/clierr"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/table"
 )
 
 // Who ends a command while it waits for a table has interrupted it, and the database has not failed.

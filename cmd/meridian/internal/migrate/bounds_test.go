@@ -1,0 +1,187 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/migratetest"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+)
+
+// A rate of failures ends a run when it is above the bound, not before so many rows, and not at the bound.
+func TestTooHighARate(t *testing.T) {
+	input := func(rows, broken int) []byte {
+		return []byte(strings.Repeat("broken\n", broken) + strings.Repeat(`{"ciphertext":"QUFB"}`+"\n", rows-broken))
+	}
+	for _, c := range []struct {
+		rows, broken int
+		rate         float64
+		err          error
+		seen         int64
+	}{
+		{MinRowsForRate - 1, MinRowsForRate - 1, 0.001, nil, MinRowsForRate - 1},
+		{MinRowsForRate, MinRowsForRate, 1, nil, MinRowsForRate},
+		{2 * MinRowsForRate, 6, 0.01, ErrTooManyFailures, MinRowsForRate},
+		{2 * MinRowsForRate, 5, 0.01, nil, 2 * MinRowsForRate},
+		{2 * MinRowsForRate, MinRowsForRate, 0, nil, 2 * MinRowsForRate},
+	} {
+		cfg := testConfig(t, t.TempDir(), input(c.rows, c.broken), &migratetest.Mirror{Size: 1})
+		cfg.MaxFailureRate, cfg.CheckpointInterval = c.rate, time.Hour
+		if last, err := Run(t.Context(), cfg); !errors.Is(err, c.err) || last.Rows != c.seen {
+			t.Errorf("%d of %d, at most %g: %+v, %v", c.broken, c.rows, c.rate, last, err)
+		}
+	}
+}
+
+// rowsReader is an input of very many rows that is nowhere as a whole.
+type rowsReader struct {
+	rows, at int
+	line     func(at int) string
+	rest     []byte
+	every    func()
+}
+
+func (r *rowsReader) Read(p []byte) (int, error) {
+	if len(r.rest) == 0 {
+		if r.at == r.rows {
+			return 0, io.EOF
+		}
+		for range min(100, r.rows-r.at) {
+			r.rest = append(r.rest, r.line(r.at)...)
+			r.at++
+		}
+		if r.at%20_000 == 0 {
+			r.every()
+		}
+	}
+	n := copy(p, r.rest)
+	r.rest = append(r.rest[:0], r.rest[n:]...)
+	return n, nil
+}
+
+// keepAllMethod is a transfer method that reports every row as kept, in large batches.
+type keepAllMethod struct{}
+
+func (keepAllMethod) BatchSize() int { return 500 }
+
+func (keepAllMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+	outcomes := make([]rowfile.Outcome, len(rows))
+	for i, row := range rows {
+		outcomes[i] = rowfile.Outcome{Status: rowfile.Moved, From: "cn-a/k/v", Blob: row.Blob}
+	}
+	return outcomes, nil
+}
+
+// The heap is as big after hundreds of thousands of rows as after the first, good or bad, packed or not.
+func TestMemoryIsConstant(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
+	if migratetest.RaceEnabled {
+		t.Skip("the race detector has memory of its own")
+	}
+	const rows = 300_000
+	blob := strings.Repeat("QUFB", 50)
+	good := func(i int) string {
+		return fmt.Sprintf(`{"id":"%d","ciphertext":"%s","context":{"row":"%d"}}`+"\n", i, blob, i)
+	}
+	for what, c := range map[string]struct {
+		line        func(i int) string
+		compression rowfile.Compression
+	}{
+		"good rows":     {good, rowfile.Plain},
+		"bad rows":      {func(i int) string { return fmt.Sprintf(`{"id":"%d","ciphertext":7}`+"\n", i) }, rowfile.Plain},
+		"packed output": {good, rowfile.Zstd},
+	} {
+		t.Run(what, func(t *testing.T) {
+			dir := t.TempDir()
+			var first, most uint64
+			input := &rowsReader{rows: rows, line: c.line, every: func() {
+				runtime.GC()
+				var m runtime.MemStats
+				runtime.ReadMemStats(&m)
+				if first == 0 {
+					first = m.HeapAlloc
+				}
+				most = max(most, m.HeapAlloc)
+			}}
+			cfg := testConfig(t, dir, nil, keepAllMethod{})
+			unique := (*Unique)(nil)
+			files := NewFiles(input, filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
+				unique = NewUnique(rowfile.NewJSONLines(input, rowfile.DefaultColumns), Shard{}, rows)
+				return unique, nil
+			})
+			files.Compression = c.compression
+			cfg.Store, cfg.CheckpointInterval = files, 100*time.Millisecond
+			last, err := Run(t.Context(), cfg)
+			if err != nil || last.Rows != rows {
+				t.Fatalf("%+v, %v", last, err)
+			}
+			if err := unique.Close(); err != nil {
+				t.Error(err)
+			}
+			if most > first+16<<20 {
+				t.Errorf("the heap grew from %d KiB to %d", first>>10, most>>10)
+			}
+			t.Logf("%d KiB to %d", first>>10, most>>10)
+			checkListed(t, cfg.Journal, last.Counts.Failed)
+		})
+	}
+}
+
+// checkListed reads a journal: its history is bounded, and every failure is in it.
+func checkListed(t *testing.T, journalPath string, failed int64) {
+	t.Helper()
+	seen := int64(0)
+	_, history, err := journal.EachFailure(journalPath, func(journal.Failure) error { seen++; return nil })
+	if err != nil || seen != failed || int64(len(history.Failures)) != min(failed, journal.MaxListed) {
+		t.Errorf("%d failures listed, %d in all, want %d; %v", len(history.Failures), seen, failed, err)
+	}
+	text, err := os.ReadFile(journalPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range bytes.Lines(text) {
+		if n := bytes.Count(line, []byte(`"row":`)); n > journal.MaxPendingFailures+500 {
+			t.Errorf("a checkpoint names %d rows", n)
+		}
+	}
+}
+
+// inFlightMeter is both a transfer method and a row store. It measures the memory of the rows between the two.
+type inFlightMeter struct {
+	Method
+	RowStore
+	mu        sync.Mutex
+	now, most int64 // bytes
+}
+
+func (w *inFlightMeter) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+	w.weigh(rows, 1)
+	return w.Method.Move(ctx, rows)
+}
+
+func (w *inFlightMeter) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	w.weigh(rows, -1)
+	return w.RowStore.Write(ctx, rows, outcomes)
+}
+
+func (w *inFlightMeter) weigh(rows []*rowfile.Row, side int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, row := range rows {
+		w.now += side * int64(len(row.Text()))
+	}
+	w.most = max(w.most, w.now)
+}

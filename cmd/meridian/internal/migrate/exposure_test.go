@@ -1,0 +1,93 @@
+package migrate
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/migratetest"
+	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/runfile"
+)
+
+// A verification notes in the journal that it opens data keys: between two starts of a run, which go on as if it had not, and
+// after its end; behind a line that is torn, and not while the run is at work.
+func TestNoteOpened(t *testing.T) {
+	input := testInput(100)
+	want, _ := referenceRun(t, input)
+	dir, killed := t.TempDir(), errors.New("killed")
+	cfg := testConfig(t, dir, input, &migratetest.Mirror{Size: 7, Before: func(call int64) error {
+		if call == 6 {
+			return killed
+		}
+		return nil
+	}})
+	if _, err := Run(t.Context(), cfg); !errors.Is(err, killed) {
+		t.Fatal(err)
+	}
+	journalPath, err := os.OpenFile(cfg.Journal, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := journalPath.WriteString(`0000 {"checkp`); err != nil {
+		t.Fatal(err)
+	}
+	if err := journalPath.Close(); err != nil {
+		t.Fatal(err)
+	}
+	note := func(times int64) (h journal.History) {
+		t.Helper()
+		before := journal.Now()
+		if err := journal.RecordExposure(cfg.Journal); err != nil {
+			t.Fatal(err)
+		}
+		_, h, err := journal.Read(cfg.Journal)
+		if err != nil || h.Exposures.Times != times || h.Exposures.Last.Before(before) {
+			t.Fatalf("%+v, %v; want %d", h.Exposures, err, times)
+		}
+		return h
+	}
+	if h := note(1); h.Last().Done || h.Last().Rows == 0 {
+		t.Errorf("the last checkpoint is %+v", h.Last())
+	}
+	cfg = testConfig(t, dir, input, &migratetest.Mirror{Size: 7})
+	if last, err := Run(t.Context(), cfg); err != nil || !last.Done || last.Rows != 100 {
+		t.Fatalf("%+v, %v", last, err)
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the output is another one, %v", err)
+	}
+	h := note(2)
+	header, _, err := journal.Read(cfg.Journal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rep, err := report.New(t.Context(), cfg.Journal, header, h, 10)
+	if err != nil || !rep.Plaintext || rep.Exposures != h.Exposures || !rep.Done {
+		t.Errorf("%+v, %v", rep, err)
+	}
+	var page strings.Builder
+	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | no: in this run, data keys left the source region only encrypted for the destination; yes during verify --open, which held them in plaintext in its memory: started 2 times, most recently at 20") {
+		t.Errorf("%v\n%s", err, page.String())
+	}
+	if last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {
+		t.Errorf("a run that is done: %+v, %v", last, err)
+	}
+	at, _, err := journal.Open(cfg.Journal, header)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := journal.RecordExposure(cfg.Journal); !errors.Is(err, runfile.ErrInUse) {
+		t.Errorf("while the run is at work: %v", err)
+	}
+	if err := at.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := journal.RecordExposure(filepath.Join(dir, "none")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("without a journal: %v", err)
+	}
+}

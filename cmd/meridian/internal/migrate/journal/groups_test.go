@@ -1,0 +1,66 @@
+package journal
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// Rows are counted by what their blobs' headers say, of however many keys they are, and what is remembered of headers is
+// bounded.
+func TestTallyByHeader(t *testing.T) {
+	x, err := crypto.NewXAES(make([]byte, 32))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sealed := func(key int) ([]byte, string) {
+		h := crypto.Header{Algorithm: crypto.AlgorithmXAES256GCM, Region: "cn-a"}
+		binary.BigEndian.PutUint32(h.KeyID[:], uint32(key))
+		blob, err := crypto.SealBlob(nil, x, h, crypto.Context{}, []byte("x"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return blob, h.Region + "/" + h.KeyID.String() + "/" + h.VersionID.String()
+	}
+	const beyond = 5
+	var counted GroupCounter
+	blobs, names := make([][]byte, MaxGroups+beyond), make([]string, MaxGroups+beyond)
+	for i := range blobs {
+		blobs[i], names[i] = sealed(i)
+		counted.CountRow(&rowfile.Row{Blob: blobs[i]}, &rowfile.Outcome{Status: rowfile.Failed})
+		if len(counted.names) > MaxGroups {
+			t.Fatalf("%d names are kept", len(counted.names))
+		}
+	}
+	counted.CountRow(&rowfile.Row{}, &rowfile.Outcome{Status: rowfile.Failed}) // no blob, and one too many
+	groups := counted.Flush()
+	if len(groups) != MaxGroups+1 {
+		t.Fatalf("%d groups", len(groups))
+	}
+	for i, g := range groups {
+		want := GroupCount{Source: otherGroups, Counts: Counts{Failed: beyond + 1}}
+		if i < MaxGroups {
+			want = GroupCount{Source: names[i], Counts: Counts{Failed: 1}}
+		}
+		if g != want {
+			t.Errorf("group %d is %+v, want %+v", i, g, want)
+		}
+	}
+
+	// Known groups are told apart also after what was counted has been taken; new ones are not.
+	for range 2 {
+		counted.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Skipped})
+		counted.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
+	}
+	want := []GroupCount{{Source: names[1], Counts: Counts{Skipped: 2}}, {Source: otherGroups, Counts: Counts{Moved: 2}}}
+	if got := counted.Flush(); len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	var fresh GroupCounter
+	fresh.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
+	if got := fresh.Flush(); len(got) != 1 || got[0] != (GroupCount{Source: "as said", Target: names[2], Counts: Counts{Moved: 1}}) {
+		t.Errorf("%+v", got)
+	}
+}

@@ -1,0 +1,34 @@
+package journal
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/runfile"
+)
+
+// A journal is its process's from the moment that it is there, and free when that has ended.
+func TestNewJournalIsLocked(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	j, err := Create(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := Open(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
+		t.Errorf("while it is written: %v", err)
+	}
+	if _, err := Create(path, testHeader); !errors.Is(err, os.ErrExist) {
+		t.Errorf("created once more: %v", err)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if j, _, err = Open(path, testHeader); err != nil {
+		t.Fatalf("when it is closed: %v", err)
+	}
+	if err := j.Close(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,236 @@
+package journal
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/runfile"
+)
+
+var testHeader = Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+
+// writeJournal writes a journal with three checkpoints. It returns the path, the history, and the end offset of each
+// line.
+func writeJournal(t *testing.T) (path string, history History, ends []int64) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "journal")
+	j, err := Create(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	history.Begun = true
+	ends = append(ends, j.size)
+	for i := int64(1); i <= 3; i++ {
+		c := Checkpoint{Rows: 10 * i, Position: Position{Input: 100 * i, Digest: "00"}, Output: 120 * i, Counts: Counts{Moved: 9 * i, Failed: i}, Done: i == 3}
+		failure := Failure{Row: 10*i - 1, Line: 10 * i, ID: "x", Code: rowfile.CodeSyntax, Reason: "it is\nnot valid JSON"}
+		if err := j.Checkpoint(c, Delta{Failures: []Failure{failure}}); err != nil {
+			t.Fatal(err)
+		}
+		history.Checkpoints = append(history.Checkpoints, c)
+		history.Failures = append(history.Failures, failure)
+		ends = append(ends, j.size)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return path, history, ends
+}
+
+// A journal that ends at any byte is one of an earlier moment, and goes on from there.
+func TestJournalIsCutAnywhere(t *testing.T) {
+	path, whole, ends := writeJournal(t)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := int64(len(data)); n >= 0; n-- {
+		if err := os.WriteFile(path, data[:n], 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j, history, err := Open(path, testHeader)
+		if n < ends[0] {
+			if !errors.Is(err, ErrCorrupt) {
+				t.Errorf("cut at byte %d, in its header: %v", n, err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatalf("cut at byte %d: %v", n, err)
+		}
+		checkpoints := 0
+		for _, end := range ends[1:] {
+			if n >= end {
+				checkpoints++
+			}
+		}
+		if len(history.Checkpoints) != checkpoints || len(history.Failures) != checkpoints {
+			t.Fatalf("cut at byte %d: %+v, want %d checkpoints", n, history, checkpoints)
+		}
+		if checkpoints < 3 {
+			if err := j.Checkpoint(Checkpoint{Rows: 30, Position: Position{Input: 300}, Output: 360, Done: true}, Delta{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := j.Close(); err != nil {
+			t.Fatal(err)
+		}
+		_, again, err := Read(path)
+		if err != nil || !again.Last().Done || len(again.Failures) != checkpoints || !reflect.DeepEqual(again.Checkpoints[:checkpoints], whole.Checkpoints[:checkpoints]) {
+			t.Fatalf("cut at byte %d and gone on: %+v, %v", n, again, err)
+		}
+	}
+}
+
+// A change anywhere before the last line is damage; in the last line it is one that did not come to the disk whole.
+func TestDamagedJournal(t *testing.T) {
+	path, _, ends := writeJournal(t)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := int64(strings.LastIndexByte(string(data[:len(data)-1]), '\n') + 1)
+	for at := range int64(len(data)) {
+		bad := append([]byte{}, data...)
+		bad[at] ^= 4
+		if err := os.WriteFile(path, bad, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, history, err := Read(path)
+		switch {
+		case at >= last && (err != nil || len(history.Checkpoints) != 2):
+			t.Errorf("byte %d, in the last line: %+v, %v", at, history, err)
+		case at == last-1: // the end of the line before: both are one last line then
+		case at < last && !errors.Is(err, ErrCorrupt):
+			t.Errorf("byte %d: %v", at, err)
+		}
+	}
+	if ends[3] != int64(len(data)) {
+		t.Errorf("the journal has %d bytes, not %d", len(data), ends[3])
+	}
+}
+
+// A journal goes on with the run that began it, and says what is different about another.
+func TestJournalOfAnotherRun(t *testing.T) {
+	path, _, _ := writeJournal(t)
+	for change, edit := range map[string]func(*Header){
+		"migration method": func(h *Header) { h.Method = "standard" }, "source region": func(h *Header) { h.From = "c" }, "destination region": func(h *Header) { h.To = "c" },
+		"input": func(h *Header) { h.Input = "c" }, "output": func(h *Header) { h.Output = "c" },
+		"map":   func(h *Header) { h.Options = map[string]string{"map": "a => b"} },
+		"shard": func(h *Header) { h.Options = map[string]string{"map": "* => *", "shard": "1/2"} },
+	} {
+		header := testHeader
+		edit(&header)
+		if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) || !strings.Contains(err.Error(), change+" was ") {
+			t.Errorf("%s: %v", change, err)
+		}
+	}
+	header := testHeader
+	header.Options = nil
+	if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) {
+		t.Errorf("without its mapping: %v", err)
+	}
+	if _, err := Create(path, testHeader); !errors.Is(err, os.ErrExist) {
+		t.Errorf("made over one that is there: %v", err)
+	}
+}
+
+// Two processes cannot go on with one run; somebody may look at it meanwhile.
+func TestJournalIsOneProcesss(t *testing.T) {
+	path, _, _ := writeJournal(t)
+	j, _, err := Open(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := Open(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
+		t.Errorf("opened twice: %v", err)
+	}
+	if _, history, err := Read(path); err != nil || !history.Last().Done {
+		t.Errorf("read meanwhile: %v", err)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	again, _, err := Open(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := again.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Checkpoints never go back, and none follows the end.
+func TestJournalRefusesToGoBack(t *testing.T) {
+	for _, c := range []Checkpoint{{Rows: 29, Position: Position{Input: 300}, Output: 360}, {Rows: 30, Position: Position{Input: 299}, Output: 360}, {Rows: 30, Position: Position{Input: 300}, Output: 359}, {Rows: 31, Position: Position{Input: 310}, Output: 370}} {
+		path, _, _ := writeJournal(t)
+		j, _, err := Open(path, testHeader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(j.Checkpoint(c, Delta{}), j.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func FuzzReadJournal(f *testing.F) {
+	f.Add([]byte("c76ebf56 {\"header\":{\"version\":1}}\n"))
+	f.Add([]byte("00000000 {}\n"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		path := filepath.Join(t.TempDir(), "journal")
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, history, err := Read(path); err == nil {
+			rows := int64(0)
+			for _, c := range history.Checkpoints {
+				if c.Rows < rows {
+					t.Errorf("rows go back: %+v", history)
+				}
+				rows = c.Rows
+			}
+		}
+	})
+}
+
+// What a failure repeats of a row is bounded, and still text.
+func TestFailuresAreShort(t *testing.T) {
+	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
+		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.CodeSyntax, "%s", strings.Repeat("y", 5000)))
+		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
+			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
+		}
+	}
+	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.CodeSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
+		t.Errorf("%+v", f)
+	}
+}
+
+// A journal of very many checkpoints is read into few, of which the last is the last.
+func TestHistoryIsBounded(t *testing.T) {
+	var kept checkpointSample
+	for i := range int64(5 * maxCheckpoints) {
+		kept.add(Checkpoint{Rows: i + 1})
+		h := History{Checkpoints: kept.list}
+		if len(h.Checkpoints) > maxCheckpoints || len(h.Checkpoints) < min(int(i)+1, maxCheckpoints/2) || h.Last().Rows != i+1 {
+			t.Fatalf("%d checkpoints, the last at row %d of %d", len(h.Checkpoints), h.Last().Rows, i+1)
+		}
+		if i%1000 != 0 {
+			continue
+		}
+		for at, c := range h.Checkpoints[:len(h.Checkpoints)-1] {
+			if c.Rows != int64(at+1)*kept.stride {
+				t.Fatalf("checkpoint %d is at row %d, in steps of %d", at, c.Rows, kept.stride)
+			}
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/migratetest"
+)
+
+// The number of batches at once is halved when a region says to come later, once a second, and grows back slowly.
+func TestPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &fakeTraffic{}
+		p := newAdaptiveLimiter(32, []TrafficSource{r})
+		step := func(throttle bool) int {
+			time.Sleep(adaptInterval)
+			if throttle {
+				r.throttled.Add(1)
+				r.throttled.Add(1)
+			}
+			if !p.tryAcquire() {
+				t.Fatal("no slot is free")
+			}
+			p.release()
+			return p.limit
+		}
+		for i, want := range []int{16, 8, 4, 2, 1, 1} {
+			if got := step(true); got != want {
+				t.Errorf("throttled for the %d. time it is %d, want %d", i+1, got, want)
+			}
+			r.throttled.Add(1)
+			if !p.tryAcquire() || p.limit != want {
+				t.Errorf("throttled again in the same second it is %d, want %d", p.limit, want)
+			}
+			p.release()
+		}
+		for i, want := range []int{1, 3, 5, 7} { // the first second still counts what was told in it
+			if got := step(false); got != want {
+				t.Errorf("after %d quiet seconds it is %d, want %d", i, got, want)
+			}
+		}
+		for range 20 {
+			step(false)
+		}
+		if p.limit != 32 {
+			t.Errorf("it ends at %d", p.limit)
+		}
+	})
+}
+
+// A slot is waited for, until one is free or ctx ends.
+func TestPaceWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &fakeTraffic{}
+		p := newAdaptiveLimiter(2, []TrafficSource{r})
+		for range 2 {
+			if err := p.acquire(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if err := p.acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a third one: %v", err)
+		}
+		taken := make(chan error, 1)
+		go func() { taken <- p.acquire(t.Context()) }()
+		synctest.Wait()
+		p.release()
+		if err := <-taken; err != nil {
+			t.Error(err)
+		}
+		time.Sleep(adaptInterval)
+		r.throttled.Add(1)
+		p.release()
+		go func() { taken <- p.acquire(t.Context()) }()
+		synctest.Wait()
+		select {
+		case <-taken:
+			t.Error("a second one while it is one at once")
+		default:
+		}
+		started := time.Now()
+		if err := <-taken; err != nil || time.Since(started) > 2*adaptInterval {
+			t.Errorf("it waited %v for the pace to grow, %v", time.Since(started), err)
+		}
+	})
+}
+
+// A run that is throttled goes on with fewer batches at once.
+func TestThrottledRunSlowsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &fakeTraffic{}
+		running := make(chan struct{}, 16)
+		most, late := 0, 0
+		lock := make(chan struct{}, 1)
+		started := time.Now()
+		method := &migratetest.Mirror{Size: 1, Before: func(int64) error {
+			running <- struct{}{}
+			lock <- struct{}{}
+			if n := len(running); time.Since(started) > 6*adaptInterval {
+				late = max(late, n)
+			} else {
+				most = max(most, n)
+			}
+			if time.Since(started) > 0 {
+				r.throttled.Add(1)
+			}
+			<-lock
+			time.Sleep(50 * time.Millisecond)
+			<-running
+			return nil
+		}}
+		cfg := testConfig(t, t.TempDir(), testInput(600), method)
+		cfg.Parallel, cfg.Regions, cfg.CheckpointInterval = 16, []TrafficSource{r}, time.Second
+		if last, err := Run(t.Context(), cfg); err != nil || !last.Done {
+			t.Fatalf("%+v, %v", last, err)
+		}
+		if most != 16 || late != 1 {
+			t.Errorf("%d at once at first, %d at the end", most, late)
+		}
+	})
+}
+
+// What was written becomes durable also while the next batch takes long.
+func TestCheckpointWhileABatchTakesLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var seen []time.Duration
+		started := time.Now()
+		method := &migratetest.Mirror{Size: 1, Before: func(call int64) error {
+			if call == 6 {
+				time.Sleep(time.Hour)
+			}
+			return nil
+		}}
+		cfg := testConfig(t, t.TempDir(), bytes.Repeat([]byte(`{"ciphertext":"QUFB"}`+"\n"), 6), method)
+		cfg.Parallel, cfg.CheckpointInterval = 1, time.Second
+		cfg.Progress = func(c journal.Checkpoint) { seen = append(seen, time.Since(started)) }
+		if last, err := Run(t.Context(), cfg); err != nil || last.Rows != 6 {
+			t.Fatalf("%+v, %v", last, err)
+		}
+		if len(seen) != 3 || seen[0] != time.Second || seen[1] != time.Hour { // and the end of the input
+			t.Errorf("checkpoints after %v", seen)
+		}
+	})
+}
+
+// fakeTraffic is a TrafficSource whose throttle count the test sets.
+type fakeTraffic struct{ throttled atomic.Int64 }
+
+func (f *fakeTraffic) Traffic() journal.Traffic {
+	return journal.Traffic{Throttled: f.throttled.Load()}
+}

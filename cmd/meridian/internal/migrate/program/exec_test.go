@@ -1,0 +1,425 @@
+package program
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/migratetest"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+)
+
+// storeProgram keeps rows as files of a folder; what stands in its file named bad is part of it.
+const storeProgram = `#!/bin/sh
+cd "$(dirname "$0")" || exit 9
+case $1 in
+read) cat store/*.json; test ! -f read-fails || exit 3 ;;
+write)
+	while read -r row; do
+		id=$(printf '%s' "$row" | sed 's/.*"id":"\([^"]*\)".*/\1/')
+		. ./bad
+		printf '%s\n' "$row" >"store/$id.tmp" && mv "store/$id.tmp" "store/$id.json" || exit 1
+		echo "$id"
+		echo "$id" >>written
+	done
+	. ./late
+	;;
+esac
+`
+
+var testHeader = journal.Header{Method: "mirror", From: "a", To: "b", Input: "in"}
+
+// store is a program with its rows.
+type store struct {
+	t      *testing.T
+	folder string
+	said   bytes.Buffer
+}
+
+func newStore(t *testing.T, rows int) *store {
+	t.Helper()
+	s := &store{t: t, folder: t.TempDir()}
+	s.put("program", storeProgram)
+	s.put("bad", "")
+	s.put("late", "")
+	if err := os.Mkdir(filepath.Join(s.folder, "store"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for i := range rows {
+		s.put(fmt.Sprintf("store/%03d.json", i), fmt.Sprintf(`{"id":"%03d","ciphertext":"%s","n":%d}`+"\n", i, base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "blob %d", i)), i))
+	}
+	return s
+}
+
+func (s *store) put(name, text string) {
+	s.t.Helper()
+	if err := os.WriteFile(filepath.Join(s.folder, name), []byte(text), 0o700); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// config configures a run over the store. Its method reverses blobs, and keeps those that are already reversed.
+func (s *store) config(before func(int64) error) migrate.Config {
+	e := New(filepath.Join(s.folder, "program"), nil, rowfile.DefaultColumns, &s.said)
+	e.grace = time.Second
+	return migrate.Config{Parallel: 4, Header: testHeader, Journal: filepath.Join(s.folder, "journal"), Method: &turnOnce{migratetest.Mirror{Size: 3, Before: before}}, CheckpointInterval: time.Nanosecond, Store: e}
+}
+
+// turnOnce turns blobs round once: it keeps those that it has turned.
+type turnOnce struct{ migratetest.Mirror }
+
+func (w *turnOnce) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+	outcomes, err := w.Mirror.Move(ctx, rows)
+	for i := range outcomes {
+		if !bytes.HasPrefix(rows[i].Blob, []byte("blob ")) {
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept}
+		}
+	}
+	return outcomes, err
+}
+
+// check fails the test unless every row of the store is reversed.
+func (s *store) check(rows int) {
+	s.t.Helper()
+	for i := range rows {
+		text, err := os.ReadFile(filepath.Join(s.folder, fmt.Sprintf("store/%03d.json", i)))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		var row struct {
+			ID, Status, From string
+			Ciphertext       []byte
+			N                int
+		}
+		if err := json.Unmarshal(text, &row); err != nil || row.Status != "moved" || row.From != "a/k/v" || row.N != i || string(row.Ciphertext) != reversed(fmt.Sprintf("blob %d", i)) {
+			s.t.Errorf("row %d is %s, %v", i, text, err)
+		}
+	}
+	// Nothing that was started is left.
+	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, name := range lines {
+		if text, err := os.ReadFile(name); err == nil && bytes.Contains(text, []byte(s.folder)) {
+			s.t.Errorf("a process is left: %s", bytes.ReplaceAll(text, []byte{0}, []byte{' '}))
+		}
+	}
+}
+
+func reversed(text string) string {
+	var b []byte
+	for i := len(text) - 1; i >= 0; i-- {
+		b = append(b, text[i])
+	}
+	return string(b)
+}
+
+// A program's rows are moved, and a run that ends anywhere goes on where it was.
+func TestExec(t *testing.T) {
+	const rows = 150
+	s := newStore(t, rows)
+	random := rand.New(rand.NewPCG(3, 4))
+	for starts := 0; ; starts++ {
+		killed, limit := errors.New("killed"), 1+random.Int64N(6)
+		last, err := migrate.Run(t.Context(), s.config(func(call int64) error {
+			if call >= limit && starts < 6 {
+				return killed
+			}
+			return nil
+		}))
+		if err == nil {
+			if last.Rows != rows || last.Counts.Moved+last.Counts.Kept != rows || !last.Done || starts < 3 {
+				t.Errorf("%+v after %d starts", last, starts)
+			}
+			break
+		}
+		if !errors.Is(err, killed) {
+			t.Fatal(err)
+		}
+	}
+	s.check(rows)
+	if s.said.Len() > 0 {
+		t.Errorf("it said %s", s.said.String())
+	}
+}
+
+// What a program says of a row or of itself counts, and what it ends with.
+func TestExecFailures(t *testing.T) {
+	const rows = 12
+	for _, c := range []struct {
+		name, bad, late string
+		reads           string // makes reading fail
+		err             string // empty: none
+		moved           int64  // at the least
+	}{
+		{"a row is not written", `[ "$id" != 005 ] || { printf '005\tsomebody changed it\n'; continue; }`, "", "", "", 11},
+		{"it ends", `[ "$id" != 005 ] || { echo oh no >&2; exit 4; }`, "", "", "exit status 4", 3},
+		{"it fails at its end", "", "exit 5", "", "exit status 5", 12},
+		{"another row is answered for", `[ "$id" != 005 ] || { echo 777; continue; }`, "", "", `acknowledged id "777", but row 6 has id "005"`, 3},
+		{"a long answer", `[ "$id" != 005 ] || head -c 70000 /dev/zero`, "", "", "too long", 3},
+		{"reading fails", "", "", "yes", "exit status 3", 0},
+		{"it does not end", "", "exec sleep 100", "", "did not exit after its input was closed", 12},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s := newStore(t, rows)
+			s.put("bad", c.bad)
+			s.put("late", c.late)
+			if c.reads != "" {
+				s.put("read-fails", "")
+			}
+			last, err := migrate.Run(t.Context(), s.config(nil))
+			if c.err == "" {
+				_, h, readErr := journal.Read(filepath.Join(s.folder, "journal"))
+				if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (journal.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
+					t.Errorf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
+				}
+				return
+			}
+			if err == nil || !strings.Contains(err.Error(), c.err) || last.Counts.Moved < c.moved {
+				t.Errorf("%+v, %v", last, err)
+			}
+			if strings.Contains(c.bad, "oh no") && s.said.String() != "oh no\n" {
+				t.Errorf("it said %q", s.said.String())
+			}
+			if last.Done {
+				return
+			}
+			s.put("bad", "")
+			_ = os.Remove(filepath.Join(s.folder, "read-fails"))
+			if last, err := migrate.Run(t.Context(), s.config(nil)); err != nil || last.Rows != rows {
+				t.Errorf("gone on: %+v, %v", last, err)
+			}
+			s.check(rows)
+		})
+	}
+}
+
+// A program may end before it has read a row, at whatever moment.
+func TestExecEndsAtOnce(t *testing.T) {
+	for range 20 {
+		s := newStore(t, 3)
+		s.put("program", "#!/bin/sh\n[ $1 = write ] || exec cat "+s.folder+"/store/*\nexit 3")
+		if last, err := migrate.Run(t.Context(), s.config(nil)); err == nil || !strings.Contains(err.Error(), "exit status 3") || last.Rows != 0 {
+			t.Errorf("%+v, %v", last, err)
+		}
+	}
+}
+
+// A program that hangs ends with the run that somebody stops, which goes on later.
+func TestExecHangs(t *testing.T) {
+	t.Parallel()
+	for name, bad := range map[string]string{"writing": `[ "$id" != 005 ] || { echo >hangs; sleep 120; echo >woke; }`, "reading": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStore(t, 12)
+			s.put("bad", bad)
+			if bad == "" {
+				s.put("program", "#!/bin/sh\n[ $1 = read ] || exec cat\necho >"+s.folder+"/hangs\ntail -f "+s.folder+"/bad")
+			}
+			last, err := migrate.Run(s.cancelledBy("hangs"), s.config(nil))
+			if !errors.Is(err, migrate.ErrStopped) || last.Done {
+				t.Errorf("%+v, %v", last, err)
+			}
+			if _, err := os.Stat(filepath.Join(s.folder, "woke")); err == nil {
+				t.Error("the run waited for the program instead of ending it")
+			}
+			s.check(0)
+		})
+	}
+}
+
+// A process that a program has left behind with its output holds up neither the end of a run nor Ctrl-C.
+func TestExecLeavesAProcess(t *testing.T) {
+	t.Parallel()
+	// The program continues only when its child has left the process group, and has written its process id.
+	const leave = `(cd "%s" || exit; setsid sh -c 'echo $$ >>left; exec sleep 120' & until [ -s left ]; do sleep 0.01; done); `
+	for name, change := range map[string]func(*store){
+		"writing": func(s *store) {
+			s.put("program", strings.Replace(storeProgram, "write)\n", "write)\n"+fmt.Sprintf(leave, s.folder), 1))
+		},
+		"reading": func(s *store) {
+			s.put("program", strings.Replace(storeProgram, "read) ", "read) "+fmt.Sprintf(leave, s.folder), 1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStore(t, 12)
+			change(s)
+			defer s.killLeft()
+			ctx := t.Context()
+			if name == "reading" { // The run waits for the end of the input until it is interrupted.
+				ctx = s.cancelledBy("left")
+			}
+			last, err := migrate.Run(ctx, s.config(nil))
+			if name == "writing" && (err != nil || !last.Done) || name == "reading" && !errors.Is(err, migrate.ErrStopped) {
+				t.Errorf("%+v, %v", last, err)
+			}
+		})
+	}
+}
+
+// cancelledBy returns a context that is cancelled once the program has written to a file in its directory.
+func (s *store) cancelledBy(file string) context.Context {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil {
+			if info, err := os.Stat(filepath.Join(s.folder, file)); err == nil && info.Size() > 0 {
+				return
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	return ctx
+}
+
+// killLeft kills the processes that the program has left behind. They must still run: the migration did not wait
+// for them.
+func (s *store) killLeft() {
+	text, err := os.ReadFile(filepath.Join(s.folder, "left"))
+	if err != nil {
+		s.t.Error(err)
+	}
+	for _, line := range strings.Fields(string(text)) {
+		if pid, err := strconv.Atoi(line); err == nil && pid > 1 {
+			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+				s.t.Errorf("the process that was left behind: %v", err)
+			}
+		}
+	}
+}
+
+// A row with the id of an earlier one fails, in whichever start it is read, and is not given to the program.
+func TestExecDuplicates(t *testing.T) {
+	const rows = 6
+	s := newStore(t, rows)
+	for _, at := range []int{1, 4} {
+		s.put(fmt.Sprintf("store/%03d.z.json", at), fmt.Sprintf(`{"id":"%03d","ciphertext":"YmxvYg=="}`+"\n", at))
+	}
+	stop := errors.New("stop")
+	for starts := 0; ; starts++ {
+		cfg := s.config(func(call int64) error {
+			if starts == 0 && call == 2 {
+				return stop
+			}
+			return nil
+		})
+		cfg.Parallel = 1
+		cfg.Store.(*Exec).WrapRows = func(rows rowfile.Format) rowfile.Format { return migrate.NewUnique(rows, migrate.Shard{}, 100) }
+		last, err := migrate.Run(t.Context(), cfg)
+		if starts == 0 {
+			if !errors.Is(err, stop) || last.Rows != 3 {
+				t.Fatalf("%+v, %v", last, err)
+			}
+			continue
+		}
+		_, h, readErr := journal.Read(cfg.Journal)
+		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.CodeDuplicate || h.Failures[1].ID != "004" {
+			t.Fatalf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
+		}
+		break
+	}
+	for _, at := range []string{"001", "004"} {
+		if text, err := os.ReadFile(filepath.Join(s.folder, "written")); err != nil || strings.Count(string(text), at) != 1 {
+			t.Errorf("%s was written more than once: %s, %v", at, text, err)
+		}
+	}
+}
+
+// An id that is too long for the answer fails alone.
+func TestExecLongIDs(t *testing.T) {
+	var text string
+	for _, id := range []string{strings.Repeat("x", maxIDBytes), strings.Repeat("é", maxIDBytes/2) + "x", strings.Repeat("x", 100_000), "short"} {
+		text += fmt.Sprintf(`{"id":"%s","ciphertext":"YmxvYg=="}`+"\n", id)
+	}
+	rows := migrate.NewUnique(idCheckedRows{rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)}, migrate.Shard{}, 100)
+	defer rows.Close()
+	for i, fails := range []bool{false, true, true, false} {
+		row, err := rows.Next()
+		if err != nil || fails != (row.ID == "") || fails != (row.Err != nil && row.Err.Code == CodeNoID) {
+			t.Errorf("row %d: %v, %v", i, row.Err, err)
+		}
+	}
+}
+
+// Programs that are killed leave nothing behind, and no other is started.
+func TestExecKill(t *testing.T) {
+	s := newStore(t, 12)
+	s.put("bad", `[ "$id" != 005 ] || { trap '' TERM; : >stuck; sleep 1000; }`)
+	cfg := s.config(nil)
+	e := cfg.Store.(*Exec)
+	e.grace = time.Hour
+	done := make(chan error, 1)
+	go func() { _, err := migrate.Run(t.Context(), cfg); done <- err }()
+	for {
+		if _, err := os.Stat(filepath.Join(s.folder, "stuck")); err == nil {
+			break
+		}
+		if len(done) > 0 {
+			t.Fatal("no program was stuck: ", <-done)
+		}
+		time.Sleep(time.Millisecond)
+	}
+	e.Kill()
+	if err := <-done; err == nil {
+		t.Error("the run ended well")
+	}
+	s.check(0)
+	if _, err := e.launcher.start("read", false); !errors.Is(err, migrate.ErrStopped) {
+		t.Errorf("one more: %v", err)
+	}
+}
+
+// Rows that cannot be acknowledged are not moved; rows that are others than before are refused.
+func TestExecIDs(t *testing.T) {
+	s := newStore(t, 6)
+	s.put("store/002.json", `{"ciphertext":"YmxvYiAy"}`+"\n")
+	s.put("store/003.json", `{"id":"a\nb","ciphertext":"YmxvYiAy"}`+"\n")
+	s.put("store/004.json", "broken\n")
+	stop := errors.New("stop")
+	cfg := s.config(func(call int64) error {
+		if call == 2 {
+			return stop
+		}
+		return nil
+	})
+	cfg.Parallel = 1
+	last, err := migrate.Run(t.Context(), cfg)
+	if !errors.Is(err, stop) || last.Rows < 3 {
+		t.Fatalf("%+v, %v", last, err)
+	}
+	before, err := os.ReadFile(filepath.Join(s.folder, "store/000.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.put("store/000.json", strings.Replace(string(before), `"000"`, `"00x"`, 1))
+	if _, err := migrate.Run(t.Context(), s.config(nil)); !errors.Is(err, journal.ErrInputChanged) {
+		t.Errorf("another row: %v", err)
+	}
+	s.put("store/000.json", string(before))
+	if last, err = migrate.Run(t.Context(), s.config(nil)); err != nil || last.Counts.Failed != 3 || last.Counts.Moved+last.Counts.Kept != 3 {
+		t.Errorf("%+v, %v", last, err)
+	}
+	_, h, err := journal.Read(filepath.Join(s.folder, "journal"))
+	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.CodeSyntax] != 1 {
+		t.Errorf("%v, %v", h.Codes, err)
+	}
+	if _, err := migrate.Run(t.Context(), migrate.Config{Header: testHeader, Journal: filepath.Join(s.folder, "other"), Method: &migratetest.Mirror{Size: 1}, Store: New("/none", nil, rowfile.DefaultColumns, &s.said)}); err == nil || !strings.Contains(err.Error(), "exit status 127") {
+		t.Errorf("no program: %v", err)
+	}
+}

@@ -1,0 +1,60 @@
+package remote
+
+import (
+	"time"
+
+	wire "meridian/cluster/api/batch"
+	"meridian/cmd/meridian/internal/migrate"
+)
+
+// Estimate is the approximate cost of moving the planned rows at the default parallelism.
+type Estimate struct {
+	Calls    int64         `json:"calls"` // to both regions together
+	Duration time.Duration `json:"-"`
+	// Seconds is Duration for JSON output.
+	Seconds float64 `json:"seconds"`
+}
+
+const (
+	// rsaTime is the time that a node needs for one RSA-2048 private key operation. A node runs few of them
+	// concurrently.
+	rsaTime = 3500 * time.Microsecond
+	// nativeRowTime is the time that a node spends on a row with the native method. nativeClientTime is the time that
+	// the migration client spends on it; the client reads and writes rows sequentially.
+	nativeRowTime    = 4 * time.Microsecond
+	nativeClientTime = 10 * time.Microsecond
+)
+
+// estimate returns the network time plus the nodes' processing time, or the client's own processing time if that is
+// longer. trip is the duration of one call to each region.
+func estimate(rows, batch int64, trip, rowTime time.Duration, nodes int, clientTime time.Duration) Estimate {
+	calls := (rows + batch - 1) / batch
+	waiting := trip * time.Duration(calls) / migrate.DefaultParallel
+	working := rowTime * time.Duration(rows) / time.Duration(max(nodes, 1))
+	took := max(waiting+working, clientTime*time.Duration(rows))
+	return Estimate{Calls: 2 * calls, Duration: took, Seconds: took.Seconds()}
+}
+
+// withLookups adds the calls that look up the rows' keys. Each goes to one region and so takes half of trip. An
+// estimate without calls is returned unchanged.
+func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
+	if e.Calls == 0 {
+		return e
+	}
+	e.Calls += calls
+	e.Duration += trip * time.Duration(calls) / (2 * migrate.DefaultParallel)
+	e.Seconds = e.Duration.Seconds()
+	return e
+}
+
+func (s *Standard) estimate(rows int64, trip time.Duration) Estimate {
+	return estimate(rows, 1, trip, rsaTime, len(s.to.clients), 0)
+}
+
+func (p *Plaintext) estimate(rows int64, trip time.Duration) Estimate {
+	return estimate(rows, 1, trip, 0, 1, 0)
+}
+
+func (n *Native) estimate(rows int64, trip time.Duration) Estimate {
+	return estimate(rows, wire.MaxRows, trip, nativeRowTime, len(n.to.clients), nativeClientTime)
+}

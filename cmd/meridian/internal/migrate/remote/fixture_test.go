@@ -1,0 +1,38 @@
+package remote
+
+import (
+	"bytes"
+	"io"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+var testHeader = journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
+
+func jsonLines(input io.Reader) (rowfile.Format, error) {
+	return rowfile.NewJSONLines(input, rowfile.DefaultColumns), nil
+}
+
+// testConfig configures a run from input to a file named out in dir.
+func testConfig(t *testing.T, dir string, input []byte, method migrate.Method) migrate.Config {
+	t.Helper()
+	return migrate.Config{
+		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Method: method, CheckpointInterval: time.Nanosecond,
+		Store: migrate.NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
+	}
+}
+
+func mustContext(t *testing.T, text string) crypto.Context {
+	t.Helper()
+	c, err := crypto.ParseContext([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}

@@ -1,0 +1,61 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// ErrAnotherRegion means that the endpoints configured for a region belong to a different region.
+var ErrAnotherRegion = errors.New("the endpoints belong to another region")
+
+// Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. The id goes
+// unchecked for another service, for an older release, and for a region that responds with status 403, which counts as
+// Meridian. Call Identify once, before the first row. It returns [ErrAnotherRegion], a [*NoResponseError], or a
+// connection error.
+func (r *Region) Identify(ctx context.Context) error {
+	_, err := fetchTransportKey(ctx, r, map[string]string{protocol.ParamProbe: "true"})
+	var apiErr *client.Error
+	switch {
+	// the region knows the action
+	case err == nil, errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden:
+		r.isMeridian = true
+		return nil
+	case errors.Is(err, ErrNotMeridian), errors.As(err, &apiErr):
+		return nil
+	}
+	return err
+}
+
+// maxNewBlobBytes limits the size of a blob that another service returns. Meridian's blobs are shorter.
+const maxNewBlobBytes = 16 << 10
+
+// checkNewBlob rejects a blob returned by the destination that is too long or is not under the target key. A foreign
+// blob is opaque, so only its length is checked.
+func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
+	if len(blob) > maxNewBlobBytes {
+		return rowfile.RowErrorf(
+			CodeDiffers, "%s returned %d bytes that are not a ciphertext; the result was not written", r.to.ID,
+			len(blob),
+		)
+	}
+	if !r.to.isMeridian {
+		return nil
+	}
+	return r.to.checkBlobKey(blob, rt.id)
+}
+
+// checkBlobKey rejects anything but a Meridian blob under the given key of this region.
+func (r *Region) checkBlobKey(blob []byte, key crypto.KeyID) *rowfile.RowError {
+	if parsed, err := crypto.ParseBlob(blob); err != nil || parsed.Region != r.ID || parsed.KeyID != key {
+		return rowfile.RowErrorf(
+			CodeDiffers, "%s did not return a ciphertext under the requested key; the result was not written", r.ID,
+		)
+	}
+	return nil
+}

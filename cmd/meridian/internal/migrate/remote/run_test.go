@@ -1,0 +1,315 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/report"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// Contexts are carried, named by the row or made by a rule; the output names the context in which the new blob opens.
+func TestRowsGetNewContexts(t *testing.T) {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	input := strings.Join([]string{
+		from.row(t, "data key 0", `{"app":"pay","row":"0"}`),
+		strings.Replace(from.row(t, "data key 1", `{"app":"pay"}`), "{", `{"context_to":{"own":"<1>"},`, 1),
+		strings.Replace(from.row(t, "data key 2", `{"app":"pay"}`), "{", `{"context_to":{},`, 1),
+		strings.Replace(from.row(t, "data key 3", ``), `,"context":null`, ``, 1),
+		strings.Replace(from.row(t, "data key 4", `{"a":"b"}`), "{", `{"context_to":null,`, 1),
+		strings.Replace(from.row(t, "data key 5", ``), "{", `{"context_to":7,`, 1),
+		to.row(t, "moved before", `{"app":"old"}`),
+		to.row(t, "moved before", `{"moved":"yes"}`),
+	}, "\n") + "\n"
+	cfg := testConfig(t, t.TempDir(), []byte(input), newTestStandard(t, from, to))
+	var err error
+	if cfg.Rules.Contexts, err = migrate.ParseContextRules([]string{"app", "moved=yes"}); err != nil {
+		t.Fatal(err)
+	}
+	last, err := migrate.Run(t.Context(), cfg)
+	if err != nil || last.Counts != (journal.Counts{Moved: 5, Kept: 1, Failed: 2}) {
+		t.Fatalf("%+v, %v", last, err)
+	}
+	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wants := []string{`{"moved":"yes","row":"0"}`, `{"own":"<1>"}`, `{}`, `{"moved":"yes"}`, `{"a":"b","moved":"yes"}`, `null`, `{"app":"old"}`, `{"moved":"yes"}`}
+	for i, line := range bytes.Split(bytes.TrimSpace(output), []byte("\n")) {
+		var row struct {
+			Ciphertext []byte
+			Context    json.RawMessage
+			Status     rowfile.Status
+		}
+		if err := json.Unmarshal(line, &row); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		if string(row.Context) != wants[i] {
+			t.Errorf("row %d has context %s, want %s", i, row.Context, wants[i])
+		}
+		if row.Status != rowfile.Moved {
+			continue
+		}
+		blob, err := crypto.ParseBlob(row.Ciphertext)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := blob.Open(nil, to.xaes, mustContext(t, string(row.Context))); err != nil || string(got) != "data key "+string(rune('0'+i)) {
+			t.Errorf("row %d opens in it as %q, %v", i, got, err)
+		}
+	}
+}
+
+// A row that is already encrypted under the destination key, but in another context than it is to have, is not kept as if it
+// were done, whichever way it would go.
+func TestKeptRowsInOtherContexts(t *testing.T) {
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	input := strings.Join([]string{
+		to.row(t, "as it is to be", `{"app":"pay"}`),
+		strings.Replace(to.row(t, "by the row", `{"app":"pay"}`), "{", `{"context_to":{"app":"other"},`, 1),
+		strings.Replace(to.row(t, "the same", `{"app":"old"}`), "{", `{"context_to":{"app":"old"},`, 1),
+		to.row(t, "by the rule", `{"app":"old"}`),
+	}, "\n") + "\n"
+	rules := migrate.Rules{}
+	var err error
+	if rules.Contexts, err = migrate.ParseContextRules([]string{"app=pay"}); err != nil {
+		t.Fatal(err)
+	}
+	for name, method := range map[string]interface {
+		migrate.Method
+		Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*Plan, error)
+	}{"native": newTestNative(t, from, to), "standard": newTestStandard(t, from, to), "plaintext": newTestPlaintext(t, from, to)} {
+		cfg := testConfig(t, t.TempDir(), []byte(input), method)
+		cfg.Rules = rules
+		last, err := migrate.Run(t.Context(), cfg)
+		if err != nil || last.Counts != (journal.Counts{Kept: 2, Failed: 2}) {
+			t.Errorf("%s: %+v, %v", name, last, err)
+		}
+		_, history, err := journal.Read(cfg.Journal)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
+		if err != nil || plan.Kept != 2 || plan.Failing != 2 {
+			t.Errorf("%s: %+v, %v", name, plan, err)
+		}
+		for _, failures := range [][]journal.Failure{history.Failures, plan.Failures} {
+			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.CodeContext || !strings.Contains(failures[1].Reason, "already encrypted under the destination key") {
+				t.Errorf("%s: %+v", name, failures)
+			}
+		}
+	}
+}
+
+// Rows of a key that is to be skipped stay as they are, and no region is asked about them.
+func TestSkippedKeys(t *testing.T) {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	legacy := newFakeRegion(t, "cn-a", 1) // a key of the same region that is gone
+	old := legacy.row(t, "old", `{"a":"b"}`)
+	input := from.row(t, "data key", "") + "\n" + old + "\n" + "broken\n"
+	method := newTestStandard(t, from, to)
+	cfg := testConfig(t, t.TempDir(), []byte(input), method)
+	skip, err := method.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
+	if err != nil || len(skip) != 1 {
+		t.Fatal(skip, err)
+	}
+	cfg.Rules = migrate.Rules{Skip: skip}
+	plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: cfg.Rules}, nil)
+	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
+		t.Errorf("the plan: %+v, %v", plan, err)
+	}
+	last, err := migrate.Run(t.Context(), cfg)
+	if err != nil || last.Counts != (journal.Counts{Moved: 1, Skipped: 1, Failed: 1}) {
+		t.Fatalf("%+v, %v", last, err)
+	}
+	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := strings.TrimSuffix(old, "}") + `,"from":"cn-a/` + legacy.key.String() + "/" + legacy.version.String() + `","status":"skipped"}`
+	if lines := strings.Split(string(output), "\n"); lines[1] != want {
+		t.Errorf("it is %s, want %s", lines[1], want)
+	}
+	ids, err := method.from.KeyIDs(t.Context(), []string{"alias/pay"})
+	if err != nil || !ids[from.key.String()] || len(ids) != 1 {
+		t.Errorf("an alias is %v, %v", ids, err)
+	}
+	if _, err := method.from.KeyIDs(t.Context(), []string{"alias/none"}); err == nil {
+		t.Error("an alias that is not there is taken")
+	}
+}
+
+// A census counts each version of each key in each region, over several files, and what is no blob apart.
+func TestCensus(t *testing.T) {
+	a, b := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	var c report.Census
+	for _, text := range []string{
+		a.row(t, "1", "") + "\n" + b.row(t, "2", "") + "\n" + a.row(t, "3", `{"a":"b"}`) + "\nbroken\n", a.row(t, "4", "") + "\n" + `{"ciphertext":"AAAA"}`,
+	} {
+		if err := c.Add(rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if c.Rows != 6 || c.NotBlobs != 2 || len(c.Counts) != 2 || c.Counts[0] != (report.Count{Region: "cn-a", Key: a.key.String(), Version: a.version.String(), Blobs: 3}) || c.Counts[1].Blobs != 1 {
+		t.Errorf("%+v", c)
+	}
+}
+
+// A journal tells over all starts what came of the rows of each key, each start, and what the regions were asked.
+func TestHistoryOfAKilledRun(t *testing.T) {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	var rows []string
+	for i := range 40 {
+		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
+	}
+	rows = append(rows, "broken", to.row(t, "moved before", ""), newFakeRegion(t, "cn-c", 1).row(t, "x", ""), "broken too")
+	input := strings.Join(rows, "\n") + "\n"
+	folder := t.TempDir()
+	method := newTestStandard(t, from, to)
+	starts, random := 0, rand.New(rand.NewPCG(1, 1))
+	for ; ; starts++ {
+		refuses := starts < 5
+		from.mu.Lock()
+		from.refuse = func(action string, _ int, _ map[string]string) (int, string) {
+			if action == "ExportDataKey" && refuses && random.IntN(8) == 0 {
+				return 403, "Forbidden.ExportNotAllowed"
+			}
+			return 0, ""
+		}
+		from.mu.Unlock()
+		cfg := testConfig(t, folder, []byte(input), method)
+		cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, fmt.Sprint("v", starts)
+		if last, err := migrate.Run(t.Context(), cfg); err == nil {
+			if last.Rows != 44 {
+				t.Fatalf("%+v", last)
+			}
+			break
+		}
+	}
+	_, h, err := journal.Read(filepath.Join(folder, "journal"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := "cn-a/" + from.key.String() + "/" + from.version.String()
+	target := "cn-b/" + to.key.String() + "/" + to.version.String()
+	var sum journal.Counts
+	found := map[string]journal.Counts{}
+	for _, g := range h.Groups {
+		sum.Add(g.Counts)
+		found[g.Source+" "+g.Target] = g.Counts
+	}
+	if sum != h.Last().Counts || len(h.Groups) != 4 {
+		t.Errorf("the groups %+v are %+v together, want %+v", h.Groups, sum, h.Last().Counts)
+	}
+	for g, want := range map[string]journal.Counts{source + " " + target: {Moved: 40}, target + " ": {Kept: 1}, " ": {Failed: 2}} {
+		if found[g] != want {
+			t.Errorf("%s: %+v, want %+v", g, found[g], want)
+		}
+	}
+	if want := map[string]int64{rowfile.CodeSyntax: 2, rowfile.CodeRegion: 1}; !reflect.DeepEqual(h.Codes, want) {
+		t.Errorf("codes %v, want %v", h.Codes, want)
+	}
+	if len(h.Starts) != starts+1 {
+		t.Fatalf("%d starts, want %d", len(h.Starts), starts+1)
+	}
+	last := h.Starts[starts]
+	if last.Tool != fmt.Sprint("v", starts) || last.Parallel != 4 || last.At.IsZero() || last.Last.Before(last.At) {
+		t.Errorf("the last start is %+v", last)
+	}
+	traffic := h.Traffic()
+	if len(traffic) != 2 || traffic[0].Region != "cn-a" || traffic[0].Calls < 40 || traffic[1].Calls < 40 || traffic[1].Last != "r" {
+		t.Errorf("the traffic is %+v", traffic)
+	}
+}
+
+// A report tells what came of the rows of each key, and how the output stands to the run that wrote it.
+func TestReport(t *testing.T) {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	var rows []string
+	for i := range 3 {
+		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
+	}
+	rows = append(rows, `{"id":"a|b\u001b*","ciphertext":"AAAA"}`, "broken", "broken")
+	folder := t.TempDir()
+	method := newTestStandard(t, from, to)
+	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method)
+	cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, "1.2.3"
+	output := filepath.Join(folder, "out")
+	cfg.Header.Method, cfg.Header.From, cfg.Header.To, cfg.Header.Output = journal.MethodStandard, "cn-a", "cn-b", output
+	if _, err := migrate.Run(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	build := func() report.Report {
+		header, h, err := journal.Read(cfg.Journal)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := report.New(t.Context(), cfg.Journal, header, h, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	r := build()
+	if !r.Done || r.Plaintext || r.Rows != 6 || r.Counts != (journal.Counts{Moved: 3, Failed: 3}) || r.Started.IsZero() || r.Ended.Before(r.Started) || len(r.Starts) != 1 {
+		t.Errorf("%+v", r)
+	}
+	if len(r.Sources) != 2 || r.Sources[0].Failed != 3 || r.Sources[1].Key != from.key.String() || r.Sources[1].Version != from.version.String() || r.Sources[1].Moved != 3 {
+		t.Errorf("sources %+v", r.Sources)
+	}
+	if len(r.Targets) != 1 || r.Targets[0].Region != "cn-b" || r.Targets[0].Key != to.key.String() || r.Targets[0].Moved != 3 {
+		t.Errorf("targets %+v", r.Targets)
+	}
+	if len(r.Codes) != 2 || r.Codes[0] != (report.CodeCount{Code: rowfile.CodeSyntax, Rows: 2}) || len(r.Failures) != 2 {
+		t.Errorf("failures %+v, %+v", r.Codes, r.Failures)
+	}
+	if r.Output.Problem != "" || len(r.Output.Digest) != 64 || len(r.Input.Digest) != 64 || r.Output.Bytes == 0 {
+		t.Errorf("files %+v, %+v", r.Input, r.Output)
+	}
+	calls := int64(0)
+	for _, n := range from.calls {
+		calls += int64(n)
+	}
+	if len(r.Traffic) != 2 || r.Traffic[0].Calls != calls {
+		t.Errorf("traffic %+v, want %d calls", r.Traffic, calls)
+	}
+	var page strings.Builder
+	if err := r.Markdown(&page); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"# Data keys moved from cn-a to cn-b\n", "| plaintext outside the regions | no: ", "| moved | 3 |", "| cn-a | " + from.key.String() + " | " + from.version.String() + " | 3 | 0 | 0 | 0 |\n",
+		"| cn-b | " + to.key.String() + " | " + to.version.String() + " | 3 |\n", "| Syntax | 2 |\n", `| 4 | 4 | a\|b \* | InvalidParameter | `, "\nAnd 1 more. List them with `meridian migrate status --list-failed`.\n", "| output | " + output + ", ",
+		"| 1.2.3 | 4 | cn-a r to r, cn-b r to r |\n", "This report is not signed",
+	} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("the page lacks %q:\n%s", want, page.String())
+		}
+	}
+	if text, err := json.Marshal(r); err != nil || !strings.Contains(string(text), `"plaintext_outside":false`) {
+		t.Errorf("%s, %v", text, err)
+	}
+	if err := os.Truncate(output, r.Output.Bytes-1); err != nil {
+		t.Fatal(err)
+	}
+	if again := build(); !strings.Contains(again.Output.Problem, "modified: ") || again.Output.Digest == r.Output.Digest {
+		t.Errorf("a cut output: %+v", again.Output)
+	}
+	if err := os.Remove(output); err != nil {
+		t.Fatal(err)
+	}
+	if again := build(); again.Output.Problem != "the file is missing" {
+		t.Errorf("no output: %+v", again.Output)
+	}
+}

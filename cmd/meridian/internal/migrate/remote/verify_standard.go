@@ -1,0 +1,93 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"meridian/cluster/api/protocol"
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto"
+)
+
+// Verify has both regions export the data keys under an ephemeral RSA key, so both must allow exports to any public
+// key. Each worker decrypts one pair at a time in this process's memory, compares it and wipes it.
+func (s *Standard) Verify(
+	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
+) (*Verification, error) {
+	pair, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		return nil, err
+	}
+	der, err := x509.MarshalPKIXPublicKey(pair.Public())
+	if err != nil {
+		return nil, err
+	}
+	v := &standardVerifier{method: s, pair: pair, public: base64.StdEncoding.EncodeToString(der)}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(max(workers, 1))
+	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
+		group.Go(func() error { return v.compare(ctx, before, after) })
+		return ctx.Err()
+	})
+	if err := errors.Join(group.Wait(), readErr); err != nil {
+		return nil, err
+	}
+	return &v.result, nil
+}
+
+type standardVerifier struct {
+	verifyCollector
+	method *Standard
+	pair   *rsa.PrivateKey
+	public string
+}
+
+// compare fetches the data keys of a row's old and new blob and records whether they are equal.
+func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.Row) error {
+	oldKey, rowErr, err := v.fetchDataKey(ctx, v.method.from, before)
+	defer oldKey.Wipe()
+	var newKey crypto.Secret
+	if rowErr == nil && err == nil {
+		newKey, rowErr, err = v.fetchDataKey(ctx, v.method.to, after)
+	}
+	defer newKey.Wipe()
+	if err != nil {
+		return err
+	}
+	if rowErr == nil && subtle.ConstantTimeCompare(oldKey, newKey) != 1 {
+		rowErr = errDiffers()
+	}
+	v.record(before, rowErr)
+	return nil
+}
+
+// fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it. The caller must wipe the
+// result.
+func (v *standardVerifier) fetchDataKey(
+	ctx context.Context, r *Region, row *rowfile.Row,
+) (crypto.Secret, *rowfile.RowError, error) {
+	var exported struct{ ExportedDataKey string }
+	err := r.Call(ctx, protocol.ActionExportDataKey, exportParams(row, v.public), &exported)
+	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+		return nil, rowErr, err
+	}
+	ciphertext, err := base64.StdEncoding.DecodeString(exported.ExportedDataKey)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: ExportDataKey returned invalid Base64", r.ID)
+	}
+	dataKey, err := rsa.DecryptOAEP(sha256.New(), nil, v.pair, ciphertext, nil)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: cannot decrypt the data key that ExportDataKey returned", r.ID)
+	}
+	return dataKey, nil, nil
+}

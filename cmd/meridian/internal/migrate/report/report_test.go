@@ -1,0 +1,50 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// A report of the plaintext way says that plaintext was outside, and one of a run without any checkpoint is one.
+func TestReportOfPlaintext(t *testing.T) {
+	r, err := New(t.Context(), "j", journal.Header{Method: journal.MethodPlaintext}, journal.History{}, 10)
+	if err != nil || !r.Plaintext || r.Done {
+		t.Errorf("%+v, %v", r, err)
+	}
+	var page strings.Builder
+	if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside the regions | yes: ") {
+		t.Errorf("%s, %v", page.String(), err)
+	}
+}
+
+// What users have written stays text, wherever the page shows it.
+func TestFormsOfTextsInAReport(t *testing.T) {
+	for text, want := range map[string]string{
+		"<b>x</b>": `\<b\>x\</b\>`, "[a](b)": `\[a\](b)`, "a|b": `a\|b`, "&amp;": `\&amp;`, "`a`_b_": "\\`a\\`\\_b\\_", "a\n# b": "a # b",
+	} {
+		r := Report{Codes: []CodeCount{{rowfile.CodeSyntax, 1}}, Failures: []journal.Failure{{ID: text, Reason: text}}}
+		r.Input.Name, r.Output.Name = text, text
+		var page strings.Builder
+		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {
+			t.Errorf("%q: %v\n%s", text, err, &page)
+		}
+	}
+}
+
+// The state of a run says how far a rollback has come.
+func TestStateOfARollback(t *testing.T) {
+	for want, rollback := range map[string]undo.Status{
+		"done": {},
+		"done, and partly rolled back: run the rollback again to finish it": {Begun: true},
+		"done, and rolled back except for 1 rows":                           {Begun: true, Ended: true, Left: 1},
+		"done, and rolled back":                                             {Begun: true, Ended: true},
+	} {
+		if got := State(true, journal.RunStatus{}, rollback); got != want {
+			t.Errorf("%+v: %q, want %q", rollback, got, want)
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package report
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// stateOf is what is said of a run by its journal.
+func stateOf(t *testing.T, path string) (string, journal.RunStatus) {
+	t.Helper()
+	_, history, status, err := journal.Observe(path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return State(history.Last().Done, status, undo.Status{}), status
+}
+
+// Who looks at a journal sees whether a run has it now, and how old its last checkpoint is.
+func TestPulse(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	j, err := journal.Create(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(when string, underWay bool, want string) journal.RunStatus {
+		t.Helper()
+		state, status := stateOf(t, path)
+		if state != want || status.InProgress == nil || *status.InProgress != underWay {
+			t.Errorf("%s: %q, %+v; want %q", when, state, status, want)
+		}
+		return status
+	}
+	checkpoint := func(done bool, ago time.Duration) {
+		t.Helper()
+		if err := j.Checkpoint(journal.Checkpoint{Rows: 1, Done: done}, journal.Delta{At: journal.Now().Add(-ago)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start := func() {
+		t.Helper()
+		if err := j.Start(journal.Start{At: journal.Now()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start()
+	check("before a checkpoint", true, "in progress, no checkpoint yet")
+	checkpoint(false, -time.Hour) // by a clock that is ahead
+	check("at a checkpoint", true, "in progress, last checkpoint 0s ago")
+	checkpoint(false, 24*time.Hour+time.Second/2)
+	if age := check("a day later", true, "in progress, last checkpoint 24h0m0s ago").CheckpointAge; age == nil || *age != 24*60*60 {
+		t.Errorf("%v seconds", age)
+	}
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if age := check("ended", false, "stopped before it was done: run the same command to resume").CheckpointAge; age != nil {
+		t.Errorf("an age of %d seconds", *age)
+	}
+	if j, _, err = journal.Open(path, testHeader); err != nil {
+		t.Fatal(err)
+	}
+	start()
+	check("gone on", true, "in progress, last checkpoint 24h0m0s ago")
+	checkpoint(true, 0)
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	check("done", false, "done")
+	if state := State(false, journal.RunStatus{}, undo.Status{}); state != "not done: run the same command to resume" {
+		t.Errorf("where nobody knows: %q", state)
+	}
+}
+
+var testHeader = journal.Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}

@@ -1,0 +1,167 @@
+package rowdir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/migratetest"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// waiting is a run over a folder that holds still at its first batch until it is let go.
+type waiting struct {
+	letGo chan struct{}
+	ended chan error
+}
+
+func startWaiting(t *testing.T, cfg migrate.Config) waiting {
+	t.Helper()
+	w := waiting{make(chan struct{}), make(chan error, 1)}
+	begun := make(chan struct{}, 100)
+	cfg.Method = &watchedMethod{cfg.Method, func([]*rowfile.Row) {
+		begun <- struct{}{}
+		<-w.letGo
+	}}
+	go func() {
+		_, err := migrate.Run(t.Context(), cfg)
+		w.ended <- err
+	}()
+	select {
+	case <-begun:
+	case err := <-w.ended:
+		t.Fatalf("it ended: %v", err)
+	}
+	return w
+}
+
+func (w waiting) end(t *testing.T) {
+	t.Helper()
+	close(w.letGo)
+	if err := <-w.ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// A folder is written to by one run or rollback at a time, or by those of shards; who is refused leaves no trace.
+func TestFolderOfOneRun(t *testing.T) {
+	base := t.TempDir()
+	dir, out := filepath.Join(base, "keys"), filepath.Join(base, "moved")
+	files := map[string]string{}
+	for i := range 20 {
+		files[fmt.Sprint(i, ".dek")] = encoded(fmt.Sprint("blob ", i))
+	}
+	migratetest.WriteFiles(t, dir, files)
+	config := func(journalPath, out string, shard migrate.Shard) migrate.Config {
+		cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 3}})
+		cfg.Journal, cfg.Shard = filepath.Join(base, journalPath), shard
+		cfg.Store = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
+		return cfg
+	}
+	rollBack := func(journalPath string, shared bool) (*undo.Result, error) {
+		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journalPath, Shared: shared})
+		r, err := undo.RollBack(t.Context(), undo.File{Path: undo.Path(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
+		return r, errors.Join(err, f.Close())
+	}
+	rowErr := func(what string, err error) {
+		t.Helper()
+		if !errors.Is(err, runfile.ErrDirInUse) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	cfg := config("first", "", migrate.Shard{})
+	if _, err := migrate.Run(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := rollBack("first", false); err != nil {
+		t.Fatal(err)
+	}
+
+	whole := startWaiting(t, config("whole", "", migrate.Shard{}))
+	_, err := migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
+	rowErr("another run", err)
+	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{Index: 1, Count: 2}))
+	rowErr("a shard beside the whole", err)
+	into := config("other", "", migrate.Shard{})
+	into.Store = New(Config{Dir: t.TempDir(), Glob: "*.dek", Out: dir, Journal: into.Journal})
+	_, err = migrate.Run(t.Context(), into)
+	rowErr("a run into it", err)
+	_, err = rollBack("first", false)
+	rowErr("a rollback", err)
+	whole.end(t)
+	if got := migratetest.ReadFiles(t, base); got["other"] != "" || got["other.undo"] != "" || got["keys/7.dek"] != encoded("kblob 7") {
+		t.Errorf("%q", got)
+	}
+	if r, err := rollBack("whole", false); err != nil || r.Restored != 20 {
+		t.Errorf("%+v, %v", r, err)
+	}
+
+	half := startWaiting(t, config("half1", "", migrate.Shard{Index: 1, Count: 2}))
+	if _, err := migrate.Run(t.Context(), config("half2", "", migrate.Shard{Index: 2, Count: 2})); err != nil {
+		t.Errorf("the other half: %v", err)
+	}
+	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
+	rowErr("the whole beside a shard", err)
+	_, err = rollBack("whole", false)
+	rowErr("its rollback", err)
+	if r, err := rollBack("half2", true); err != nil || r.Restored == 0 || r.Left > 0 {
+		t.Errorf("the rollback of the other half: %+v, %v", r, err)
+	}
+	half.end(t)
+	if r, err := rollBack("half1", true); err != nil || r.Restored == 0 || r.Left > 0 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	for name, is := range migratetest.ReadFiles(t, dir) {
+		if files[name] != is {
+			t.Errorf("%s is %q", name, is)
+		}
+	}
+
+	written := startWaiting(t, config("out", out, migrate.Shard{}))
+	_, err = migrate.Run(t.Context(), config("other", out, migrate.Shard{}))
+	rowErr("another run into the output", err)
+	_, err = migrate.ArchiveRun(filepath.Join(base, "other"), out)
+	rowErr("another that begins again", err)
+	written.end(t)
+}
+
+// Where a FIFO takes the place of a file nobody waits for who writes to it.
+func TestFifoInTheFoldersPlace(t *testing.T) {
+	dir := t.TempDir()
+	name := filepath.Join(dir, "f")
+	if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	info, err := root.Lstat("f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Remove(name), syscall.Mkfifo(name, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan *rowfile.RowError, 1)
+	go func() {
+		_, rowErr := readSmall(root, "f", info, 100)
+		done <- rowErr
+	}()
+	select {
+	case rowErr := <-done:
+		if rowErr == nil || rowErr.Code != rowfile.CodeChanged {
+			t.Errorf("refused %v", rowErr)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("it is waited for")
+	}
+}

@@ -1,0 +1,54 @@
+//go:build databases
+
+package table
+
+import (
+	"os"
+	"sync"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// Behind a pooler that gives each transaction another connection a table is moved as without one, by several movers at once.
+func TestThroughPooler(t *testing.T) {
+	url := os.Getenv("TEST_PGBOUNCER_URL")
+	if url == "" {
+		t.Fatal("TEST_PGBOUNCER_URL is empty: bash .ci/databases go test -tags databases ./cmd/meridian/internal/migrate/table")
+	}
+	const rows, movers = 3000, 4
+	s := servers(t)["postgres"]
+	s.texts(t, "pooled", rows)
+	pooled := *s
+	pooled.url = url
+	moved := make([]journal.Counts, movers)
+	var wait sync.WaitGroup
+	for i := range movers {
+		journalFile := journalPath(t)
+		table := pooled.open(t, Spec{Table: "pooled", Key: "id", Blob: "b", Page: 100})
+		if err := table.CheckWritable(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wait.Go(func() {
+			method := smallBatches{batch: 50}
+			last, err := migrate.Run(t.Context(), migrate.Config{
+				Header: journal.Header{Method: "marker", Input: table.Name()}, Journal: journalFile, Method: method,
+				Store: table.NewStore(method, migrate.Rules{}, table.Name(), undo.Path(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			moved[i] = last.Counts
+		})
+	}
+	wait.Wait()
+	var all int64
+	for _, c := range moved {
+		all += c.Moved
+	}
+	if all != rows {
+		t.Errorf("moved %+v, want %d rows in all", moved, rows)
+	}
+}

@@ -1,0 +1,86 @@
+package table
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// A column of text may hold blobs in any form that files may: new ones are written in the same, compared as they stand, and
+// the old ones come back to the letter.
+func TestFormsOfColumns(t *testing.T) {
+	blob := "a blob that is long enough to be one, and ends with ???>>>"
+	forms := func(blob string) []string {
+		plain := base64.StdEncoding.EncodeToString([]byte(blob))
+		return []string{
+			plain, strings.TrimRight(plain, "="), base64.URLEncoding.EncodeToString([]byte(blob)), base64.RawURLEncoding.EncodeToString([]byte(blob)),
+			`\x` + hex.EncodeToString([]byte(blob)), "0x" + strings.ToUpper(hex.EncodeToString([]byte(blob))), plain + "\n", plain[:64] + "\r\n" + plain[64:],
+		}
+	}
+	old := forms(blob)
+	f := newFake(old...)
+	f.layout.blobKind = kindText
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, smallBatches{batch: 3})
+	if err != nil || last.Counts != (journal.Counts{Moved: int64(len(old))}) {
+		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
+	}
+	f.wantBlobs(t, forms("moved:"+blob)...)
+	header, history, err := journal.Read(journalFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	undoLog := undo.FileOf(journalFile, header, history)
+	pairs, err := f.table(t).Pairs(undoLog)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := 0
+	for before, after, err := pairs.Next(t.Context()); err != io.EOF; before, after, err = pairs.Next(t.Context()) {
+		if err != nil || string(before.Blob) != blob || string(after.Blob) != "moved:"+blob || before.Err != nil {
+			t.Fatalf("a pair of %q and %q, %v", before.Blob, after.Blob, err)
+		}
+		rows++
+	}
+	if err := pairs.Close(); err != nil || rows != len(old) {
+		t.Errorf("%d pairs, %v", rows, err)
+	}
+	back, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil)
+	if err != nil || back.Restored != int64(len(old)) {
+		t.Errorf("%+v, %v", back, err)
+	}
+	f.wantBlobs(t, slices.Clone(old)...)
+}
+
+// A row that was moved and whose context nobody can read any more is no pair that agrees: it has a fault now and had none.
+func TestPairsWithABrokenContext(t *testing.T) {
+	f := newFake("a")
+	journalFile := journalPath(t)
+	if _, err := f.run(t, journalFile, smallBatches{batch: 1}); err != nil {
+		t.Fatal(err)
+	}
+	r := f.rows["01"]
+	r.context = textOf("no JSON")
+	f.rows["01"] = r
+	header, history, err := journal.Read(journalFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pairs, err := f.table(t).Pairs(undo.FileOf(journalFile, header, history))
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, after, err := pairs.Next(t.Context())
+	if err != nil || before.Err != nil || string(before.Blob) != "a" || after.Err == nil {
+		t.Errorf("%+v and %+v, %v", before, after, err)
+	}
+	if err := pairs.Close(); err != nil {
+		t.Error(err)
+	}
+}

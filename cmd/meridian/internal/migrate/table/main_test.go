@@ -1,0 +1,103 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// moverEnv has this test binary be a mover, which a test can kill: a childRunSpec in JSON.
+const moverEnv = "TEST_TABLE_MOVER"
+
+// childRunSpec describes the run that a child process performs.
+type childRunSpec struct {
+	URL, Journal string
+	Spec         Spec
+}
+
+// moverResult is what it prints.
+type moverResult struct {
+	Last   journal.Checkpoint
+	Memory int64 // the most that the process ever had, in bytes
+}
+
+// peakMemory reads it of this process. What wait tells of a child has the memory of its parent in it.
+func peakMemory() (int64, error) {
+	text, err := os.ReadFile("/proc/self/status")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "VmHWM:")
+	var kib int64
+	_, err = fmt.Sscan(rest, &kib)
+	return kib << 10, err
+}
+
+func TestMain(m *testing.M) {
+	if text := os.Getenv(moverEnv); text != "" {
+		if err := runMover([]byte(text)); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// runMover moves a table with a marker way, and prints the last checkpoint.
+func runMover(text []byte) error {
+	var spec childRunSpec
+	if err := json.Unmarshal(text, &spec); err != nil {
+		return err
+	}
+	source, err := ParseSource(spec.URL)
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	t, err := Open(ctx, source, spec.Spec)
+	if err != nil {
+		return err
+	}
+	last, err := migrate.Run(ctx, migrate.Config{
+		Header: journal.Header{Method: "marker", Input: t.Name()}, Journal: spec.Journal, Method: markingMethod{},
+		Store: t.NewStore(markingMethod{}, migrate.Rules{}, t.Name(), undo.Path(spec.Journal)), CheckpointInterval: 100 * time.Millisecond,
+	})
+	memory, memoryErr := peakMemory()
+	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))
+}
+
+// markingMethod is a transfer method that marks the blobs that it moves, and keeps blobs that are already marked.
+type markingMethod struct{}
+
+const mark = "moved:"
+
+func (markingMethod) BatchSize() int { return 200 }
+
+func (markingMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+	outcomes := make([]rowfile.Outcome, len(rows))
+	for i, row := range rows {
+		switch {
+		case bytes.HasPrefix(row.Blob, []byte(mark)):
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept}
+		case bytes.HasPrefix(row.Blob, []byte("bad")):
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: rowfile.RowErrorf("Bad", "it is bad")}
+		default:
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Moved, Blob: append([]byte(mark), row.Blob...)}
+		}
+	}
+	return outcomes, nil
+}

@@ -1,0 +1,82 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/journal"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// Store is the [migrate.RowStore] of a run over a table.
+type Store struct {
+	*Table
+	method    migrate.Method
+	rules     migrate.Rules
+	input     string
+	path      string // of the undo log
+	batchRows int    // rows per transaction
+	undo      *undo.Log
+}
+
+// NewStore returns the row store for a run. method and rules must be those of the run: they are used to move a row
+// again after another writer has changed it. The rules must not change contexts. input is the table's name in the
+// journal's header.
+func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undoPath string) *Store {
+	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: defaultWriteBatch}
+}
+
+// Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key. It
+// returns [ErrUnsupported] if the rules change contexts. The store keeps ctx: once it is done, later calls stop
+// retrying.
+func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
+	if len(s.rules.Contexts) > 0 {
+		return fmt.Errorf(
+			"%w: the encryption contexts would change, but the column that the application reads them from would not",
+			ErrUnsupported,
+		)
+	}
+	s.run = ctx
+	if err := s.CheckWritable(ctx); err != nil {
+		return err
+	}
+	if !h.Begun {
+		s.undo, err = undo.Create(s.path, s.input)
+		return err
+	}
+	last := h.Last()
+	s.undo, err = undo.Open(s.path, s.input, last.Output)
+	if err != nil {
+		return err
+	}
+	if last.Rows > 0 {
+		s.number = last.Rows
+		s.last = last.Key
+		s.after = &last.Key
+	}
+	return nil
+}
+
+// defaultWriteBatch is the number of rows per transaction: enough to amortize the commit, and few enough that no row
+// stays locked for long.
+const defaultWriteBatch = 500
+
+// WriteBatchSize returns the preferred number of rows for one Write.
+func (s *Store) WriteBatchSize() int { return s.batchRows }
+
+// Position returns the key of the last row read.
+func (s *Store) Position() journal.Position { return journal.Position{Key: s.last} }
+
+// Sync returns the size of the undo log. Written rows are already durable, because the database has committed them.
+func (s *Store) Sync() (int64, error) { return s.undo.Size(), nil }
+
+// Close closes the connections and the undo log.
+func (s *Store) Close() error {
+	err := s.Table.Close()
+	if s.undo != nil {
+		err = errors.Join(err, s.undo.Close())
+	}
+	return err
+}

@@ -1,0 +1,157 @@
+package table
+
+import (
+	"context"
+
+	"meridian/cmd/meridian/internal/migrate"
+	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/cmd/meridian/internal/migrate/undo"
+)
+
+// Write replaces the old blobs with the new ones by compare-and-swap, after syncing them to the undo log. A row that
+// another writer has changed since it was read is read, moved and written once more. It fails if it has changed again
+// or was deleted. A row that no longer meets the condition is skipped. Write stores each row's final result in
+// outcomes.
+func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	unwritten, err := s.replace(ctx, rows, outcomes)
+	if err != nil || len(unwritten) == 0 {
+		return err
+	}
+	fresh, indexes, err := s.reread(ctx, rows, outcomes, unwritten)
+	if err != nil || len(fresh) == 0 {
+		return err
+	}
+	for _, row := range fresh {
+		s.rules.Apply(row)
+	}
+	moved, err := migrate.MoveBatch(ctx, s.method, fresh)
+	if err != nil {
+		return err
+	}
+	unwritten, err = s.replace(ctx, fresh, moved)
+	if err != nil {
+		return err
+	}
+	for _, l := range unwritten {
+		rowErr := rowfile.RowErrorf(
+			rowfile.CodeChanged, "another writer changed the row twice during the run; that writer's value is kept",
+		)
+		if l.found == undo.StateBefore {
+			rowErr = rowfile.RowErrorf(
+				CodeDatabase,
+				"the database ignored the write without an error, possibly because of a trigger or rule; the row still "+
+					"has the old ciphertext",
+			)
+		}
+		moved[l.index] = failed(moved[l.index], rowErr)
+	}
+	for i, index := range indexes {
+		outcomes[index] = moved[i]
+	}
+	return nil
+}
+
+// failed converts an outcome to a failure.
+func failed(o rowfile.Outcome, rowErr *rowfile.RowError) rowfile.Outcome {
+	return rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowErr}
+}
+
+// skipped converts an outcome to that of a row that no longer meets the condition.
+func skipped(o rowfile.Outcome) rowfile.Outcome {
+	return rowfile.Outcome{Status: rowfile.Skipped, From: o.From}
+}
+
+// unwrittenRow is a row whose update matched nothing but caused no error.
+type unwrittenRow struct {
+	index int
+	found undo.RowState
+}
+
+// replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
+// of rows that were rejected, deleted or no longer meet the condition, and returns the other rows that do not hold
+// their new blob.
+func (s *Store) replace(
+	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome,
+) (unwritten []unwrittenRow, err error) {
+	var changes []change
+	var undoChanges []undo.Change
+	var indexes []int
+	for i, row := range rows {
+		o := &outcomes[i]
+		if o.Status != rowfile.Moved {
+			continue
+		}
+		before, after, isText := row.ColumnValues(&s.blobs, o.Blob)
+		c := change{undo.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
+		if rowErr := s.checkFits(c.Change); rowErr != nil {
+			*o = failed(*o, rowErr)
+			continue
+		}
+		changes = append(changes, c)
+		undoChanges = append(undoChanges, c.Change)
+		indexes = append(indexes, i)
+	}
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	if err := s.undo.Append(undoChanges...); err != nil {
+		return nil, err
+	}
+	if err := s.undo.Sync(); err != nil {
+		return nil, err
+	}
+	results, err := s.swapAll(ctx, changes, true)
+	if err != nil {
+		return nil, wrapError(s.db, "writing the table", err)
+	}
+	for i, r := range results {
+		switch {
+		case r.rowErr != nil:
+			outcomes[indexes[i]] = failed(outcomes[indexes[i]], r.rowErr)
+		case r.found == undo.StateMissing:
+			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(
+				rowfile.CodeChanged, "another writer deleted the row during the run",
+			))
+		case r.found == undo.StateAfter:
+		case r.outside:
+			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
+		default:
+			unwritten = append(unwritten, unwrittenRow{indexes[i], r.found})
+		}
+	}
+	return unwritten, nil
+}
+
+// reread reads unwritten rows again. It returns those that still exist and meet the condition, with their indexes in
+// rows. It changes the outcomes of the others to Failed if they were deleted, and otherwise to Skipped.
+func (s *Store) reread(
+	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow,
+) (fresh []*rowfile.Row, indexes []int, err error) {
+	keys := make([]string, len(unwritten))
+	for i, l := range unwritten {
+		keys[i] = rows[l.index].ID
+	}
+	records, err := s.lookUp(ctx, keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, l := range unwritten {
+		r := records[i]
+		index := l.index
+		if r == nil {
+			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(
+				rowfile.CodeChanged, "another writer deleted the row during the run",
+			))
+			continue
+		}
+		if !r.meets {
+			outcomes[index] = skipped(outcomes[index])
+			continue
+		}
+		row := s.row(*r, rows[index].Number)
+		row.ID = keys[i] // keep the spelling by which the run knows the row
+		fresh = append(fresh, row)
+		indexes = append(indexes, index)
+	}
+	return fresh, indexes, nil
+}
