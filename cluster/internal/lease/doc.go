@@ -1,88 +1,95 @@
-// Package lease implements read leases. They let every server of a Raft region
-// serve linearizable reads from its own replica, without a round trip.
+// Package lease implements read leases. They let every server of a Raft region serve reads from its own replica,
+// without a round trip and without missing an acknowledged write.
 //
-// It is pure: it opens no socket, starts no goroutine and reads no clock but
-// the one it is given. Its owner delivers messages, calls [Node.Renew] when
-// [Node.NextRenewal] says so, and acknowledges the writes that [Node.Await]
-// releases. It may import only the standard library, and neither net nor os.
+// The package opens no socket, starts no goroutine, and reads only the clock that it is given. Its owner delivers the
+// messages, calls [Node.Renew] at the time that [Node.NextRenewal] returns, and acknowledges the writes that
+// [Node.Await] releases. The package may import only the standard library, and neither net nor os.
 //
-// # Promise
+// # Guarantee
 //
-// Once a write has been acknowledged, no server of the region serves a state
-// from before it: a server has applied the write, or it rejects reads. While a
-// write is in flight one server may already show it and another not yet. A
-// response that passed [Node.MayServe] may leave late if the process is paused
-// after the check; its read then began before the write was acknowledged.
+// Once a write has been acknowledged, no server of the region serves a state from before it: each server has applied
+// the write, or rejects reads. While a write is in flight, one server may already show it and another may not. A
+// response that has passed [Node.MayServe] may leave late if the process is paused after that check. Its read then
+// began before the write was acknowledged.
 //
-// # Idea
+// # Overview
 //
-// A grant is self-contained: an expiry and an index. It stays sound whatever
-// happens later, so it is never revoked and may be lost, duplicated or late. A
-// leader acknowledges a write only when every server that may still hold a
-// grant has applied the write, or its grant has expired. A new leader assumes
-// that every server of its configuration holds a grant of some older leader.
+// A server may serve reads while it holds a grant from a leader. A grant has an expiry time and a minimum index, and
+// the server's state must have reached that index. A grant remains safe whatever happens later, so it is never revoked,
+// and its message may be lost, duplicated or delayed. The leader acknowledges a write only when every server that may
+// hold a grant has applied the write, or that grant has expired. A new leader assumes that every server in its
+// configuration holds a grant from an earlier leader.
+//
+// The code and the rules below use these symbols:
+//
+//	D  the duration of a lease
+//	m  the margin for clocks that run at different rates
+//	R  the time between two renewals
+//	x  the quorum time: the latest time at which the leader is known to have still been the leader (rule 5)
+//	c  the minimum index of a grant
 //
 // # Rules
 //
-// Tests name the rule that they check. D is the length of a lease, m the margin
-// for clocks that run at different rates, R the time between renewals.
+// Tests name the rule that they check.
 //
-//  1. Clock. All times are CLOCK_BOOTTIME of the server that uses them; no two
-//     servers' clocks are compared. When wall and boot clock have moved apart
-//     by more than m, the server drops its grants and outstanding renewals, a
-//     leader its echoes as well. (clock.go)
-//  2. Names. A renewal is named (start, seq): start is raised once a process,
-//     seq once a renewal. A leader ignores a renewal that is not above the
-//     newest it took from that server. (messages.go)
-//  3. Renew. The holder reads its Raft term first and its clock before it
-//     sends; a lease is counted from then, so it ends early, never late.
-//     (holder.go)
-//  4. Take. A grant counts only if the holder's Raft term, read after the
-//     receipt, is the grant's. Several grants are kept side by side until they
-//     end. (holder.go)
-//  5. Quorum time. x is the quorum-th newest of the times that the voters of the
-//     latest configuration echoed in this term, the leader itself counting as
-//     now: at x no quorum had voted beyond this term. (quorum.go)
-//  6. Open. A leader grants and releases nothing before its barrier returned
-//     in its term; all its state belongs to that one term. (term.go)
-//  7. Grant. In this order: clock, leadership, x, the record that the server
-//     may hold until x + D + m, the index c, the message. A server outside the
-//     applied or the latest configuration, or marked leaving, gets a grant of
-//     length 0, only to be echoed. (grant.go)
-//  8. Serve. After the work, just before responding: some grant has not ended
-//     and the index of the view that was read is at or above its c. (holder.go)
-//  9. Ack. A holder reports its applied index as soon as new views show it.
-//  10. Release. The leader passes a result on when it has applied it and every
-//     other server has acked it or can hold no grant. A write waits only in the
-//     state of the term that its log entry carries. (release.go)
-//  11. New leader. Every server of its applied configuration may hold until
-//     won + D + m. (release.go)
-//  12. Fast. The bound of rule 11 may start at the quorum-th oldest of the
-//     times since when the voters have kept no grant of an older term.
-//     (release.go)
-//  13. Stop. A server that stops drops its grants and notifies the leader.
-//     (leave.go)
-//  14. State goes forward: the owner never restores an older state.
-//  15. Remove. A leader never removes itself; another only once it may hold
-//     nothing, rule 11's assumption included. (leave.go)
-//  16. Laggards. A grant has length only for a server that has applied what
-//     the leader had applied when it handled the previous renewal. (grant.go)
-//  17. No state is restored into a running region: a backup creates a new one,
-//     and a recovery waits until all grants have expired. (the owner)
+//  1. Clock. Each server measures all times with its own CLOCK_BOOTTIME, and no server compares its clock with that of
+//     another. If the wall clock and the boot clock drift apart by more than m, the server discards its grants and its
+//     outstanding renewals. A leader also discards the echoes that it has received. (clock.go)
+//  2. Renewal ids. A renewal is identified by the pair (start, seq). The server increments start once for each process,
+//     and seq once for each renewal. The leader ignores a renewal unless it is newer than all that it has accepted from
+//     that server. (messages.go)
+//  3. Renewing. The server reads its Raft term first, and reads its clock before it sends the renewal. It counts the
+//     lease from that reading, so the lease may expire early but never late. (holder.go)
+//  4. Accepting a grant. The server reads its Raft term after it has received a grant, and ignores the grant if the
+//     terms differ. It keeps each accepted grant until that grant expires. Its next renewal echoes the time at which
+//     the leader sent the grant. (holder.go)
+//  5. Quorum time. x is the latest time that a majority of the voters in the latest configuration has echoed in this
+//     term. The leader counts itself as having echoed the current time. At x, no majority had voted in a later term.
+//     (quorum.go)
+//  6. Opening a term. The leader issues no grant and releases no write until a Raft barrier has completed in its term.
+//     All of the leader's state belongs to that one term. (term.go)
+//  7. Granting. The leader takes these steps in sequence: it reads its clock, confirms that it is the leader, computes
+//     x, records that the server may hold a grant until x + D + m, reads its applied index as c, and sends the grant. A
+//     server that is missing from the applied or the latest configuration, or that is being removed, gets a grant of
+//     length 0. It can only echo such a grant. (grant.go)
+//  8. Serving. After the work of a read, and just before the response, the server checks that it has an unexpired grant
+//     whose c is at most the index of the view that it has read. (holder.go)
+//  9. Acknowledging. A server reports its applied index to the leader as soon as new views show that index.
+//  10. Releasing a write. The leader returns the result of a write once it has applied the write, and every other
+//     server has acknowledged the write or cannot hold a grant any more. A write waits only in the leader state of the
+//     term of its log entry. (release.go)
+//  11. New leader. A new leader assumes that every server in its applied configuration may hold a grant until D + m
+//     after it won the election. (release.go)
+//  12. Shorter wait. Each voter reports since when it has accepted no grant from an earlier term. The wait of rule 11
+//     may start at the earliest time by which a majority of the voters had stopped accepting such grants. (release.go)
+//  13. Stopping. A server that stops discards its grants, and notifies the leader. (leave.go)
+//  14. No rollback. The owner never replaces the state with an older one.
+//  15. Removing a server. The leader never removes itself. It removes another server only once that server cannot hold
+//     a grant, including the grant that rule 11 assumes. (leave.go)
+//  16. Slow servers. A server gets a grant of nonzero length only if it has applied everything that the leader had
+//     applied when it handled that server's previous renewal. (grant.go)
+//  17. Restoring. The owner never restores a state into a running region. Restoring a backup creates a new cluster, and
+//     a recovery waits until all grants have expired.
 //
-// # Why it holds
+// # Why the guarantee holds
 //
-// Let a server respond under the grant {end, c} of term T with quorum time x,
-// from view v, and let write i have been released by the leader of term T'
-// before the read began.
+// Suppose that a server responds to a read from a view with index v, under a grant with the minimum index c. The leader
+// of term T issued that grant, with the quorum time x. Suppose also that the leader of term W released the write with
+// index i before the read began. The guarantee requires v >= i. Rule 8 ensures v >= c. There are three cases.
 //
-//   - T' = T. If i was released before c was read, then c >= i and v >= i. Else
-//     the release saw the grant's record: the server had acked i, so a view
-//     opened later has it; or the record had ended, and the grant before it.
-//   - T' > T. At x a quorum had not voted beyond T. The quorum that elected T'
-//     shares a voter with it, so T' was won after x, and the grant ends before
-//     won + D + m. The leader of T' knew the server and waited for its ack or
-//     for that end. Under rule 12 the shared voter kept its grant at or after
-//     x and reported that after it had left T, so the bound is not below x.
-//   - T' < T. Write i was committed before T's barrier, so c >= i and v >= i.
+// W is T. If the leader released the write before it read c, then c >= i, and so v >= i. Otherwise the leader had
+// already recorded the grant when it released the write (rule 7). By rule 10, either the server had acknowledged i, or
+// the record had expired. In the first case, every view that the server opens later includes the write. In the second
+// case, the grant itself had expired even earlier (rule 3), so the server cannot have responded.
+//
+// W is later than T. At the time x, a majority of the voters had not voted in any term after T (rules 4 and 5). The
+// majority that elected the leader of W shares a voter with that majority, so the election took place after x. The
+// grant therefore expires less than D + m after the election. The server is in the new leader's configuration, because
+// a removal waits for the server's grants (rule 15). So the new leader waited until the server had acknowledged i or
+// the grant had expired (rule 11), and the argument of the first case applies. Rule 12 does not shorten the wait too
+// much: the majority that reported shares a voter with the majority that echoed. That voter accepted a grant of T at or
+// after x, and made its report after it had left T. So the wait does not start before x.
+//
+// W is earlier than T. The write was committed before the barrier of T, and the leader of T issued no grant until it
+// had applied that barrier (rule 6). So c >= i, and v >= i.
 package lease
