@@ -19,17 +19,18 @@
 //
 // # Layout
 //
-// This package holds the writer, the reader, the leases, the FSM and the leader's term. The other parts of a node are
-// packages below internal/. None of them imports this package, and wiring.go connects them:
+// This package holds the writer, the reader, the leases, the FSM, the leader's term, feature levels, peer queries and
+// the node's backups. The other parts of a node are packages below internal/. None of them imports this package, and
+// wiring.go connects them:
 //
 //   - lifecycle, nodeerr, logging, metrics: run state, shared errors, logs and metrics
 //   - datadir, snapshot: opening, checking and repairing the data directory
-//   - raftnode, quorum, clockguard, diskspace: Raft, proof of leadership, timestamps and the nodes' free space
-//   - peers, peerquery, statecheck, featurelevel: calls to the other nodes
+//   - raftnode, quorum, clockguard: Raft, proof of leadership and timestamps
+//   - peers, statecheck: calls to the other nodes
 //   - formation, membership, certs: creating a region, changing its members and renewing their certificates
-//   - nodebackup, events: backups, and audit records of restores and rollbacks
+//   - events: audit records of restores and rollbacks
 //   - provision, recovery: preparing a data directory while no node runs (see offline.go)
 //
-// The package does not import the packages that serve clients (api, access, migrate), and knows nothing of HTTP or the
+// The package does not import the packages that serve clients (api, access), and knows nothing of HTTP or the
 // API.
 package cluster

@@ -23,7 +23,7 @@ const JobBatch = jobs.BatchSize
 
 // NeedLevel returns the error that a command needing the given feature level would get.
 func (n *Node) NeedLevel(ctx context.Context, level uint32) error {
-	return n.levels.Require(ctx, level)
+	return n.requireLevel(ctx, level)
 }
 
 // StateHash returns index and hash of the node's state as it is.

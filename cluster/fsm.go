@@ -15,7 +15,6 @@ import (
 
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/nodebackup"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/members"
@@ -46,7 +45,7 @@ type fsm struct {
 	// onMembershipChange is called when the desired membership may have changed.
 	onMembershipChange func()
 	members            *members.PeerList
-	backups            *nodebackup.Service
+	backups            *Backups
 
 	ctx  context.Context // done when the node closes
 	idle func() bool     // true while no requests are served, so that snapshots need no throttling
@@ -163,7 +162,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	m.dropCiphers(results)
 	if setsKeyring(last) {
 		m.refreshKeyring()
-		m.backups.Scheduler.NotifyKeyringChanged()
+		m.backups.scheduler.NotifyKeyringChanged()
 	}
 	index, _ := m.store.Applied()
 	if err := m.updateMembers(entries, !regionWasKnown); err != nil {
@@ -177,7 +176,7 @@ func (m *fsm) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 		m.store.AccessChangedSince(first) ||
 		m.members.Index() >= first
 	if listIsOutdated {
-		m.backups.Scheduler.NotifyRevocation()
+		m.backups.scheduler.NotifyRevocation()
 	}
 	if !regionWasKnown && m.regionKnown {
 		m.invalidateKeys()
@@ -287,7 +286,7 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	if m.lastSnapshot != nil {
 		m.lastSnapshot.Cancel()
 	}
-	defer m.backups.Suspend()()
+	defer m.backups.suspend()()
 	// The disk watchdog is not used here, because copying a large state has no time limit.
 	if err := m.store.Restore(r); err != nil {
 		if v, errView := m.store.View(); errView == nil {

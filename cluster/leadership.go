@@ -173,7 +173,7 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 			n.log.Warn(message, "error", err)
 		}
 	}
-	logError("failed to raise the feature level", n.levels.RaiseIfSettled(t.ctx))
+	logError("failed to raise the feature level", n.raiseLevelIfSettled(t.ctx))
 	logError("failed to create the transport key", due.EnsureTransportKey())
 	ticker := time.NewTicker(n.cfg.Timing.Jobs)
 	defer ticker.Stop()
@@ -186,7 +186,7 @@ func (l *leadership) runLeaderJobs(t *openTerm) {
 		}
 		n.writer.stepDownIfDiskLow(t)
 		if !n.disk.Low() {
-			logError("failed to raise the feature level", n.levels.RaiseIfSettled(t.ctx))
+			logError("failed to raise the feature level", n.raiseLevelIfSettled(t.ctx))
 		}
 		logError("failed to finish scheduled key operations", due.RunDue(t.clocks.AgreedTime()))
 	}

@@ -204,7 +204,7 @@ func (m *nodeMetrics) addNodeGauges(n *Node) {
 }
 
 func (m *nodeMetrics) addBackupGauges(n *Node) {
-	status := func() protocol.BackupStatus { return n.backups.service.Scheduler.Status() }
+	status := func() protocol.BackupStatus { return n.backups.scheduler.Status() }
 	m.registry.GaugeFunc(
 		"meridian_backup_age_seconds",
 		"Age of the region's newest verified scheduled backup known to this node, or +Inf if there is none.",

@@ -16,11 +16,9 @@ import (
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/datadir"
 	"meridian/cluster/internal/events"
-	"meridian/cluster/internal/featurelevel"
 	"meridian/cluster/internal/formation"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/membership"
-	"meridian/cluster/internal/peerquery"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/internal/snapshot"
@@ -80,10 +78,9 @@ type Node struct {
 	stateCheck        *statecheck.Checker
 	formation         *formation.Formation
 	joins             *membership.JoinServer
-	levels            *featurelevel.Checker
 	membership        *membership.Membership
 	membershipChanged chan struct{} // wakes the leader's membership reconciler
-	queries           *peerquery.Service
+	queryHandlers     sync.Map      // Topic to PeerQueryHandler
 	snapshots         *snapshot.Service
 }
 

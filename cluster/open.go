@@ -131,7 +131,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.life.Go(n.certificates.Run)
 	n.life.Go(n.snapshots.Run)
 	n.life.Go(n.stateCheck.Run)
-	n.goOrFail(n.backups.run(n.membership))
+	n.goOrFail(n.backups.run)
 	n.life.Go(func() { membership.WatchFormerNodes(n.membership, n.cfg.dialer(), n.gate.Load().ReportForeignNode) })
 	n.life.Go(func() {
 		membership.WatchListedPeers(n.membership, n.cfg.dialer(), n.cfg.Peers, n.gate.Load().ReportForeignNode)

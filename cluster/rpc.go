@@ -44,7 +44,8 @@ func (s *rpcServer) CompareState(
 
 // Recall serves a query for node-local data.
 func (s *rpcServer) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
-	return s.node.queries.Serve(ctx, r)
+	response, err := s.node.QueryPeer(ctx, s.node.cfg.NodeID, Topic(r.Topic), r.Question)
+	return &clusterpb.RecallResponse{Topic: r.Topic, Answer: response}, err
 }
 
 // FetchState streams a snapshot to a node that has lost its state.
@@ -122,7 +123,7 @@ func (s *rpcServer) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 			return &clusterpb.RenewResponse{}, err
 		}
 	}
-	n.writer.disks.Record(sender, r.DiskLow, n.cfg.BootTime())
+	n.writer.disks.record(sender, r.DiskLow, n.cfg.BootTime())
 	n.gate.Load().RecordApplied(sender, r.Applied)
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
 		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,

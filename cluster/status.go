@@ -41,7 +41,7 @@ func (n *Node) Status() protocol.NodeStatus {
 		Strays:       n.gate.Load().RejectedNodes(),
 		DataEpoch:    datadir.DataEpoch(n.members),
 		LogEnd:       n.status.logEnd(),
-		Backups:      n.backups.service.Scheduler.Status(),
+		Backups:      n.backups.scheduler.Status(),
 		Keyring:      n.custody.Status(),
 	}
 	s.RootKeys = n.status.rootKeysFingerprint()

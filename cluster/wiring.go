@@ -2,17 +2,13 @@ package cluster
 
 import (
 	"context"
-	"time"
 
 	"meridian/cluster/custody"
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/featurelevel"
 	"meridian/cluster/internal/formation"
 	"meridian/cluster/internal/membership"
-	"meridian/cluster/internal/nodebackup"
-	"meridian/cluster/internal/peerquery"
 	"meridian/cluster/internal/peers"
 	"meridian/cluster/internal/provision"
 	"meridian/cluster/internal/raftnode"
@@ -20,7 +16,6 @@ import (
 	"meridian/cluster/internal/snapshot"
 	"meridian/cluster/internal/statecheck"
 	"meridian/cluster/keys"
-	"meridian/cluster/members"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -32,8 +27,7 @@ import (
 // after Raft has started.
 func (n *Node) wireParts() {
 	n.peers = peers.NewClients(n.cfg.NodeID, n.transport, n.Status)
-	n.queries = peerquery.New(peerquery.Config{NodeID: n.cfg.NodeID, Members: n.members, Peers: n.peers})
-	n.queries.Handle(probeNodeKeyTopic, n.custody.ServeProbe)
+	n.HandlePeerQuery(probeNodeKeyTopic, n.custody.ServeProbe)
 	n.clockGuard = clockguard.NewGuard(clockguard.GuardConfig{
 		NodeID:        n.cfg.NodeID,
 		Heartbeat:     n.cfg.Timing.Heartbeat,
@@ -77,13 +71,6 @@ func (n *Node) wireParts() {
 		Logger:        n.log,
 		LimitedLogger: n.limitedLog,
 	})
-	n.levels = featurelevel.NewChecker(featurelevel.Config{
-		Members:  n.Members,
-		BuildAge: func() time.Duration { return n.identity.BuildAge(n.cfg.Now()) },
-		Propose:  n.Propose,
-		Store:    n.store,
-		Logger:   n.log,
-	})
 	n.formation = formation.New(formation.Config{
 		NodeID:   n.cfg.NodeID,
 		Region:   n.cfg.Region,
@@ -114,6 +101,7 @@ func (n *Node) wireParts() {
 		Now:          n.cfg.Now,
 		Read:         n.Read,
 		Propose:      n.Propose,
+		RequireLevel: n.requireLevel,
 		Applied:      n.Applied,
 		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.waitForIndex(ctx, index) },
 		Life:         &n.life,
@@ -124,7 +112,6 @@ func (n *Node) wireParts() {
 		Peers:        n.peers,
 		Keys:         n.keys,
 		Certificates: n.certificates,
-		Levels:       n.levels,
 		Custody:      n.custody,
 		Logger:       n.log,
 	})
@@ -154,34 +141,6 @@ func newCertRotator(n *Node) *certs.Rotator {
 	})
 }
 
-// newBackups creates the backup service. It runs before the files are opened, because the metrics need its status.
-func newBackups(n *Node) *Backups {
-	return &Backups{service: nodebackup.New(nodebackup.Config{
-		NodeID:     n.cfg.NodeID,
-		Build:      n.cfg.Build,
-		Schedule:   n.cfg.Backups,
-		Hold:       n.cfg.Timing.Hold,
-		Disk:       n.cfg.Disk,
-		Settings:   n.cfg.Settings,
-		Now:        n.cfg.Now,
-		Keys:       n.keys,
-		Life:       &n.life,
-		Events:     n.events,
-		Logger:     n.log,
-		Store:      func() *store.Store { return n.store },
-		Members:    func() *members.PeerList { return n.members },
-		Peers:      func() *peers.Clients { return n.peers },
-		StartIndex: func() uint64 { return n.endAtStart.Index },
-		Read:       n.Read,
-		ReadLinearizable: func(ctx context.Context, f func(*store.View) error) error {
-			return n.ReadWith(ctx, ReadOptions{Linearizable: true}, f)
-		},
-		Applied:        n.Applied,
-		FailRead:       func(err error) error { return n.reader.handleStoreError(err) },
-		FailRolledBack: func() { n.fail(n.data.MarkRolledBack()) },
-	})}
-}
-
 // probeNodeKeyTopic asks a member whether it can replace its node key.
 const probeNodeKeyTopic Topic = "probe-node-key"
 
@@ -197,7 +156,7 @@ func newCustody(n *Node) *custody.Custody {
 		Read:         n.Read,
 		Propose:      n.Propose,
 		WaitApplied:  func(ctx context.Context, index uint64) error { return n.reader.waitForIndex(ctx, index) },
-		RequireLevel: func(ctx context.Context, level uint32) error { return n.levels.Require(ctx, level) },
+		RequireLevel: n.requireLevel,
 		MemberIDs:    n.MemberIDs,
 		Statuses:     n.Members,
 		HandOver: func(ctx context.Context) error {
@@ -222,7 +181,7 @@ func newFSM(n *Node) *fsm {
 		refreshKeyring: func() { n.keys.Refresh(n.life.Ctx) },
 		onApplied:      func() { n.leases.onApplied() },
 		members:        n.members,
-		backups:        n.backups.service,
+		backups:        n.backups,
 		onMembershipChange: func() {
 			wait.Signal(n.membershipChanged)
 			n.certificates.Wake()

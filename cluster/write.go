@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/internal/clockguard"
-	"meridian/cluster/internal/diskspace"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/raftnode"
 	"meridian/cluster/wait"
@@ -52,7 +51,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := validateCommand(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
-	if err := n.levels.Require(ctx, store.LevelOf(c)); err != nil {
+	if err := n.requireLevel(ctx, store.LevelOf(c)); err != nil {
 		return nil, err
 	}
 	caller := ctx
@@ -82,7 +81,7 @@ type writer struct {
 	clock            *clockguard.Clock
 	queue            writeQueue
 	forecast         batchForecast // used only by dispatch
-	disks            diskspace.Reports
+	disks            diskReports
 	pending          atomic.Int64 // writes in flight at this leader
 	forwardsInFlight atomic.Int64 // Propose RPCs in flight to another node
 }

@@ -1,17 +1,61 @@
 package cluster
 
 import (
+	"sync"
+
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/internal/diskspace"
+	"meridian/cluster/internal/lease"
 	"meridian/store/storepb"
 )
+
+// diskReports holds the leader's knowledge of the other nodes' disks. Each node reports with its lease renewals whether
+// its disk is nearly full. The zero value is ready to use.
+type diskReports struct {
+	mu   sync.Mutex
+	last map[string]diskReport
+}
+
+type diskReport struct {
+	low bool
+	at  lease.Instant
+}
+
+// record stores a node's report, received at the given boot time.
+func (r *diskReports) record(id string, low bool, at lease.Instant) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.last == nil {
+		r.last = make(map[string]diskReport)
+	}
+	r.last[id] = diskReport{low, at}
+}
+
+// withSpace returns the nodes that have free space, and the id of one whose disk is nearly full, if any. A node that
+// has reported a full disk counts as full until it reports otherwise. Any other node counts as free, even without a
+// report, until maxAge has passed after both its last report and since.
+func (r *diskReports) withSpace(
+	nodes []raft.Server, since, now, maxAge lease.Instant,
+) (free []raft.Server, full string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, node := range nodes {
+		report := r.last[string(node.ID)]
+		switch {
+		case report.low:
+			full = string(node.ID)
+		case now-max(report.at, since) <= maxAge:
+			free = append(free, node)
+		}
+	}
+	return free, full
+}
 
 // votersWithSpace returns the other voters that are reachable and have free space, and the id of one whose disk is
 // nearly full, if any.
 func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
 	n := w.node
-	return w.disks.WithSpace(n.raft.OtherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
+	return w.disks.withSpace(n.raft.OtherVoters(), t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
 }
 
 // blockingDisk returns the id of a node whose full disk keeps this leader from accepting writes, or "" if writes are
@@ -22,7 +66,7 @@ func (w *writer) blockingDisk(t *openTerm) string {
 		return n.cfg.NodeID
 	}
 	free, full := w.votersWithSpace(t)
-	if full == "" || diskspace.MajorityHasSpace(len(n.raft.OtherVoters())+1, len(free)+1) {
+	if full == "" || MajorityHasSpace(len(n.raft.OtherVoters())+1, len(free)+1) {
 		return ""
 	}
 	return full
@@ -36,7 +80,7 @@ func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
 	low = n.disk.Low()
 	free, lowWater := n.disk.FreeSpace()
 	switch id := n.cfg.NodeID; {
-	case !low || diskspace.AllowedWhenLow(c):
+	case !low || allowedWhenLow(c):
 		return low, nil
 	case n.leadership.current() != nil:
 		return low, &DiskFullError{Leader: id, Node: id}
@@ -58,7 +102,33 @@ func (w *writer) stepDownIfDiskLow(t *openTerm) {
 }
 
 // MajorityHasSpace reports whether withSpace voters are a majority of all voters. While some disk is nearly full, a
-// leader accepts writes only if a majority of the voters, itself included, is reachable and has free space.
-func MajorityHasSpace(voters, withSpace int) bool {
-	return diskspace.MajorityHasSpace(voters, withSpace)
+// leader accepts writes only if a majority of the voters, itself included, is reachable and has free space. Beyond
+// that the region would lose its quorum, and with it the commands that must still work, such as DisableKey.
+func MajorityHasSpace(voters, withSpace int) bool { return withSpace > voters/2 }
+
+// allowedWhenLow reports whether a command must be accepted on a nearly full disk. Those are the commands that withdraw
+// access, take key material out of use or save it from destruction, and also SetRoster and UseNonce. Destroying keys is
+// not allowed: it is irreversible and can wait for space. Imported material may be deleted or expire, because it can be
+// imported again.
+func allowedWhenLow(c *storepb.Command) bool {
+	switch b := c.Body.(type) {
+	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,
+		*storepb.Command_UndeleteKey, *storepb.Command_RevokeNode, *storepb.Command_UntrustRegion,
+		*storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
+		return true
+	case *storepb.Command_SetDeletionProtection:
+		return b.SetDeletionProtection.GetEnabled()
+	case *storepb.Command_GiveOrder:
+		return b.GiveOrder.GetKind() != storepb.Order_ENABLE || b.GiveOrder.GetCancelDeletion()
+	case *storepb.Command_RemoveReplica, *storepb.Command_SetKeyring:
+		return true
+	case *storepb.Command_SyncReplicas: // it may carry an order
+		return len(b.SyncReplicas.GetVersions()) == 0
+	case *storepb.Command_SetUser:
+		return b.SetUser.GetWithdraws()
+	// adding a node with a larger disk may be the remedy
+	case *storepb.Command_SetRoster, *storepb.Command_UseNonce:
+		return true
+	}
+	return false
 }

@@ -19,7 +19,7 @@ var Members = map[string][]Edit{
 	"two voters":               {{"cluster/roster", "voters == 1 && ready < 2", "ready < 0"}},
 	"dates count":              {{"cluster/transport", "case known == nil:", "case true:"}},
 	"no reprieve":              {{"store", "until := c.At.Add(RestoreDeletionDelay)", "until := c.At"}},
-	"the list is not kept up":  {{"cluster", "m.backups.Scheduler.NotifyRevocation()", ""}},
+	"the list is not kept up":  {{"cluster", "m.backups.scheduler.NotifyRevocation()", ""}},
 	"silent peers are empty":   {{"cluster/join", "case r.err != nil:\n\t\treturn r.err", "case r.err != nil:"}},
 	"serves while forming":     {{"cluster/internal/membership", "desired.Revision > 0 && len(desired.Founders) == 0", "true"}},
 	"lists are not compared":   {{"cluster/join", "case !slices.Equal(peer.Peers, self.Peers):", "case slices.Equal(peer.Peers, nil):"}},

@@ -6,7 +6,6 @@ import (
 
 	"meridian/cluster/internal/certs"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/featurelevel"
 	"meridian/cluster/join"
 	"meridian/crypto/seal"
 	"meridian/store"
@@ -47,7 +46,8 @@ func FinishBootstrap(m *Membership) error {
 	if f.Recovery != nil {
 		level = store.KeyringLevel
 	}
-	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: featurelevel.RaiseTo(level)}); err != nil {
+	raise := &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: &storepb.RaiseFeatureLevel{Level: level}}
+	if _, err := m.cfg.Propose(ctx, &storepb.Command{Body: raise}); err != nil {
 		return err
 	}
 	if f.Recovery != nil {

@@ -24,7 +24,6 @@ import (
 	"meridian/cluster/internal/clockguard"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/datadir"
-	"meridian/cluster/internal/featurelevel"
 	"meridian/cluster/internal/lifecycle"
 	"meridian/cluster/internal/nodeerr"
 	"meridian/cluster/internal/peers"
@@ -63,6 +62,8 @@ type Config struct {
 	Applied     func() uint64                                 // returns the applied index of the FSM
 	WaitApplied func(ctx context.Context, index uint64) error // waits until the FSM has applied index
 
+	// RequireLevel returns an error unless the region has at least the given feature level.
+	RequireLevel func(ctx context.Context, level uint32) error
 	// JoinSecret reads this node's copy of the join secret. It is nil if the node has none.
 	JoinSecret func() (joinsecret.Secret, error)
 
@@ -75,7 +76,6 @@ type Config struct {
 	Peers        *peers.Clients
 	Keys         *keys.Unsealer
 	Certificates *certs.Rotator
-	Levels       *featurelevel.Checker
 	Custody      *custody.Custody
 	Logger       *slog.Logger
 }
@@ -177,12 +177,12 @@ func (m *Membership) commit(ctx context.Context, s *View) error {
 
 // edit reads the desired membership, lets change modify it, and commits the result if it differs. If another change was
 // committed first, edit starts over and calls change again. With dryRun it commits nothing. Below store.MembershipLevel
-// it returns a *featurelevel.LevelError.
+// it returns the error of Config.RequireLevel.
 func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*View) error) error {
 	for {
 		s, err := m.readSurvey(ctx)
 		if err == nil {
-			err = m.cfg.Levels.Require(ctx, store.MembershipLevel)
+			err = m.cfg.RequireLevel(ctx, store.MembershipLevel)
 		}
 		if err == nil {
 			err = change(s)
@@ -230,7 +230,7 @@ func (m *Membership) SetJoinSecret(ctx context.Context, verifier joinsecret.Veri
 			return roster.Reject("%s does not issue certificates, which a host that joins unattended needs: join hosts "+
 				"with a token, %s", m.cfg.Region, ImportCAHint)
 		}
-		return m.cfg.Levels.Require(ctx, store.JoinSecretLevel)
+		return m.cfg.RequireLevel(ctx, store.JoinSecretLevel)
 	})
 }
 

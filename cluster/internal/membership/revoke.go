@@ -23,7 +23,7 @@ var ErrRevokesItself = fmt.Errorf("%w: a node cannot revoke itself: send the req
 func (m *Membership) Revoke(ctx context.Context, id string, allowUnknown, dryRun bool) error {
 	s, err := m.readSurvey(ctx)
 	if err == nil {
-		err = m.cfg.Levels.Require(ctx, store.GuardLevel)
+		err = m.cfg.RequireLevel(ctx, store.GuardLevel)
 	}
 	if err == nil && !(allowUnknown && settings.ValidNodeID(id)) {
 		err = s.CheckKnown(id)

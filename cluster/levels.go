@@ -1,51 +1,25 @@
-// Package featurelevel coordinates rolling upgrades.
-//
-// A region has a feature level (see store.FeatureLevel), which says which commands may appear in its log. [Checker]
-// rejects commands that need a higher level, and raises the level once every member has run a build that supports it
-// for a day. Older builds cannot rejoin afterwards.
-package featurelevel
+package cluster
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"meridian/cluster/api/protocol"
-	"meridian/cluster/internal/nodeerr"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
-// Checker checks and raises the feature level of a region.
-type Checker struct {
-	cfg Config
-}
+// levelSettleTime is how long every member must have run a build before the region raises its feature level
+// automatically. Until then an operator can roll back to the previous build; afterwards older builds cannot rejoin.
+const levelSettleTime = 24 * time.Hour
 
-// Config holds the settings and dependencies of a Checker.
-type Config struct {
-	Members func(context.Context) ([]protocol.MemberStatus, error) // asks every member for its status
-	// BuildAge returns for how long this node has run only builds that support its feature level.
-	BuildAge func() time.Duration
-	Propose  func(context.Context, *storepb.Command) (*storepb.Result, error)
-	Store    *store.Store
-	Logger   *slog.Logger
-}
-
-// NewChecker returns the Checker of a node.
-func NewChecker(cfg Config) *Checker {
-	return &Checker{cfg: cfg}
-}
-
-// settleTime is how long every member must have run a build before the region raises its level automatically. Until
-// then an operator can roll back to the previous build.
-const settleTime = 24 * time.Hour
-
-// Levels summarizes the feature levels that the region uses and that its members' builds support.
+// Levels summarizes the feature levels that the region uses and that its members' builds support. The region's
+// level says which commands may appear in its log (see store.FeatureLevel).
 type Levels struct {
 	Region  uint32   // the region's current level
 	Common  uint32   // the highest level that all responding members support
@@ -59,30 +33,29 @@ type Levels struct {
 
 // Levels asks every member which feature levels its build supports. It returns ErrUnavailable if the region does not
 // exist yet or no majority of the voters responds. In the second case the result still describes the responses.
-func (c *Checker) Levels(ctx context.Context) (Levels, error) {
-	region, ok, err := c.cfg.Store.Region()
+func (n *Node) Levels(ctx context.Context) (Levels, error) {
+	region, ok, err := n.store.Region()
 	if err != nil {
 		return Levels{}, err
 	}
 	if !ok {
-		return Levels{}, fmt.Errorf("%w: the region has not been created yet", nodeerr.ErrUnavailable)
+		return Levels{}, fmt.Errorf("%w: the region has not been created yet", ErrUnavailable)
 	}
-	members, err := c.cfg.Members(ctx)
+	members, err := n.Members(ctx)
 	if err != nil {
 		return Levels{}, err
 	}
-	l := summarize(region.FeatureLevel, members)
+	l := summarizeLevels(region.FeatureLevel, members)
 	if !l.quorum {
 		return l, fmt.Errorf(
-			"%w: no quorum of voters responded; no response from %s", nodeerr.ErrUnavailable, strings.Join(l.Silent, ", "),
+			"%w: no quorum of voters responded; no response from %s", ErrUnavailable, strings.Join(l.Silent, ", "),
 		)
 	}
 	return l, nil
 }
 
-// summarize computes Levels from the region's feature level and the members' statuses: the lowest and highest level
-// that the responding members support, the members that did not respond, and whether a quorum of voters responded.
-func summarize(region uint32, members []protocol.MemberStatus) Levels {
+// summarizeLevels computes Levels from the region's feature level and the members' statuses.
+func summarizeLevels(region uint32, members []protocol.MemberStatus) Levels {
 	l := Levels{Region: region, Common: math.MaxUint32, supported: make(map[string]uint32), minBuildAge: math.MaxInt64}
 	voters := 0
 	responded := 0
@@ -118,33 +91,36 @@ func (l *Levels) Below(level uint32) (ids []string) {
 	return ids
 }
 
-// isSettled reports whether every member supports a higher level than the region's, and has done so for settleTime.
+// isSettled reports whether every member has supported a higher level than the region's for levelSettleTime.
 func (l *Levels) isSettled() bool {
-	return l.Common > l.Region && len(l.Silent) == 0 && l.minBuildAge >= settleTime
+	return l.Common > l.Region && len(l.Silent) == 0 && l.minBuildAge >= levelSettleTime
 }
 
-// RaiseIfSettled raises the region's level to the highest that all members support, once they have all supported it for
-// settleTime. While any member does not respond, it does nothing and returns nil. The leader calls it periodically.
-func (c *Checker) RaiseIfSettled(ctx context.Context) error {
-	region, ok, err := c.cfg.Store.Region()
-	if err != nil || !ok || region.FeatureLevel >= store.FeatureLevel || c.cfg.BuildAge() < settleTime {
+// raiseLevelIfSettled raises the region's level to the highest that all members support, once they have all supported
+// it for levelSettleTime. It does nothing while any member does not respond. The leader calls it periodically.
+func (n *Node) raiseLevelIfSettled(ctx context.Context) error {
+	region, ok, err := n.store.Region()
+	if err != nil || !ok {
 		return err
 	}
-	l, err := c.Levels(ctx)
-	if err != nil && !errors.Is(err, nodeerr.ErrUnavailable) {
+	if region.FeatureLevel >= store.FeatureLevel || n.identity.BuildAge(n.cfg.Now()) < levelSettleTime {
+		return nil
+	}
+	l, err := n.Levels(ctx)
+	if err != nil && !errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	if err != nil || !l.isSettled() {
 		return nil // the next call tries again
 	}
-	result, err := c.cfg.Propose(ctx, &storepb.Command{Body: RaiseTo(l.Common)})
+	result, err := n.Propose(ctx, &storepb.Command{Body: RaiseTo(l.Common)})
 	switch {
 	case err != nil:
 		return fmt.Errorf("raising the feature level: %w", err)
 	case result.Code != storepb.Code_OK:
 		return fmt.Errorf("raising the feature level: %s %s", result.Code, result.What)
 	}
-	c.cfg.Logger.Info(
+	n.log.Info(
 		"raised the region's feature level: older builds can no longer participate",
 		"level", l.Common, "before", l.Region,
 	)
@@ -173,19 +149,19 @@ func (e *LevelError) Error() string {
 	return text
 }
 
-// Require returns a *LevelError unless the region has at least the needed level. Checking the local state is enough,
-// because the entry that raised the level precedes any command that this node proposes afterwards. To fill in the
-// error, Require asks all members for their builds.
-func (c *Checker) Require(ctx context.Context, needed uint32) error {
+// requireLevel returns a *LevelError unless the region has at least the needed level. Checking the local state is
+// enough, because the entry that raised the level precedes any command that this node proposes afterwards. To fill in
+// the error, requireLevel asks all members for their builds.
+func (n *Node) requireLevel(ctx context.Context, needed uint32) error {
 	if needed <= store.FirstFeatureLevel {
 		return nil
 	}
-	region, _, err := c.cfg.Store.Region()
+	region, _, err := n.store.Region()
 	if err != nil || region.FeatureLevel >= needed {
 		return err
 	}
-	l, err := c.Levels(ctx)
-	if err != nil && !errors.Is(err, nodeerr.ErrUnavailable) {
+	l, err := n.Levels(ctx)
+	if err != nil && !errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	l.Region = region.FeatureLevel

@@ -1,4 +1,4 @@
-package featurelevel
+package cluster
 
 import (
 	"slices"
@@ -33,7 +33,7 @@ func TestLevelsOf(t *testing.T) {
 		{"one of two", []protocol.MemberStatus{member("a", 2, day), silent("b")},
 			Levels{Common: 2, Highest: 2, Silent: []string{"b"}, minBuildAge: day}, ""},
 	} {
-		got := summarize(1, tt.members)
+		got := summarizeLevels(1, tt.members)
 		if got.Region != 1 || got.Common != tt.want.Common || got.Highest != tt.want.Highest || got.quorum != tt.want.quorum ||
 			got.minBuildAge != tt.want.minBuildAge || !slices.Equal(got.Silent, tt.want.Silent) {
 			t.Errorf("%s: %+v\nwant %+v", tt.name, got, tt.want)
@@ -46,9 +46,9 @@ func TestLevelsOf(t *testing.T) {
 
 // TestSettledLevels takes away each condition of raising the level by itself.
 func TestSettledLevels(t *testing.T) {
-	settled := Levels{Region: 1, Common: 2, minBuildAge: settleTime}
+	settled := Levels{Region: 1, Common: 2, minBuildAge: levelSettleTime}
 	raised, silent, young := settled, settled, settled
-	raised.Region, silent.Silent, young.minBuildAge = 2, []string{"b"}, settleTime-1
+	raised.Region, silent.Silent, young.minBuildAge = 2, []string{"b"}, levelSettleTime-1
 	for want, all := range map[bool][]Levels{true: {settled}, false: {raised, silent, young}} {
 		for _, l := range all {
 			if l.isSettled() != want {
