@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 var (
@@ -293,6 +295,7 @@ func TestHotPathAllocations(t *testing.T) {
 }
 
 func FuzzParseBlob(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(mustSealBlob(f, testHeader, mustContext(f, testContext), []byte("plaintext")))
 	f.Add(mustSealBlob(f, testHeader, Context{}, nil))
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestParseCanonicalContext(t *testing.T) {
@@ -66,6 +68,7 @@ func reasonOf(err error) string {
 }
 
 func FuzzParseCanonicalContext(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(canonical("a", "x"))
 	f.Add(canonical("a", "", "b", "y"))
 	f.Add([]byte{})

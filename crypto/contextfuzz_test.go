@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"meridian/crypto/fuzztest"
 )
 
 // naiveContext reads a context with encoding/json and patches, one by one, what that package lets through.
@@ -65,6 +67,7 @@ func loneSurrogate(text string) bool {
 }
 
 func FuzzParseContext(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add([]byte(`{"a":"1","b":"2"}`))
 	f.Add([]byte(`{"\ud83d\ude00":"\\\ud83d\\ude00"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {

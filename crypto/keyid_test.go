@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestKeyIDText(t *testing.T) {
@@ -56,6 +58,7 @@ func TestNewIDs(t *testing.T) {
 }
 
 func FuzzParseKeyID(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73")
 	f.Add("08C33A6F-4E0A-4A1B-A3FA-7DDFA1D4FB73")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -17,6 +17,8 @@ import (
 
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 	secpdsa "github.com/decred/dcrd/dcrec/secp256k1/v4/ecdsa"
+
+	"meridian/crypto/fuzztest"
 )
 
 // scalar returns a number as a private key of 32 bytes.
@@ -377,6 +379,7 @@ func TestRSAPublicKeysOfOtherForms(t *testing.T) {
 }
 
 func FuzzParsePublicKey(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Fuzz(func(t *testing.T, number byte, der []byte) {
 		a := Algorithm(number)
 		p, err := ParsePublicKey(a, der)
@@ -405,6 +408,7 @@ func FuzzParsePublicKey(f *testing.F) {
 }
 
 func FuzzParsePrivateKey(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Fuzz(func(t *testing.T, number byte, material []byte) {
 		a := Algorithm(number)
 		k, err := ParsePrivateKey(a, material)
@@ -425,6 +429,7 @@ func FuzzParsePrivateKey(f *testing.F) {
 
 // FuzzSecp256k1Signature compares the library's decoder of signatures with encoding/asn1 and the rules of ECDSA.
 func FuzzSecp256k1Signature(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	n := secp256k1.Params().N
 	f.Fuzz(func(t *testing.T, der []byte) {
 		var pair struct{ R, S *big.Int }

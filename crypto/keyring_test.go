@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 var testBinding = MaterialBinding("eu-1", testHeader.KeyID, testHeader.VersionID, AlgorithmXAES256GCM)
@@ -222,6 +224,7 @@ func TestKeyringClosedUnderLoad(t *testing.T) {
 }
 
 func FuzzParseKeyring(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(slices.Concat([]byte(keyringMagic2), make([]byte, KeyBytes),
 		[]byte{0, 1, 0, 0, 0, 2}, make([]byte, KeyBytes)))
 	f.Add([]byte(keyringMagic + "\x00\x01" + referenceU32(1) + string(counting(0, KeyBytes))))
@@ -238,6 +241,7 @@ func FuzzParseKeyring(f *testing.F) {
 }
 
 func FuzzUnwrap(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	k, err := ParseKeyring([]byte(keyringMagic + "\x00\x01" + referenceU32(1) + string(counting(0, KeyBytes))))
 	if err != nil {
 		f.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestTransportKey(t *testing.T) {
@@ -88,6 +90,7 @@ func TestParseTransportKeyRefuses(t *testing.T) {
 }
 
 func FuzzParseTransportPublic(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	k, err := GenerateTransportKey()
 	if err != nil {
 		f.Fatal(err)

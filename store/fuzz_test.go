@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"meridian/crypto/fuzztest"
 	"meridian/store/storepb"
 )
 
@@ -16,6 +17,7 @@ import (
 // that is not understood changes nothing; any other has a result, comes to the
 // same state twice, and leaves counters, checksums and state hash right.
 func FuzzApply(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	r := newRegion(f)
 	for n := 1; n <= 3; n++ {
 		r.mustApply(createKey(n))
@@ -98,6 +100,7 @@ func FuzzApply(f *testing.F) {
 // FuzzReadSnapshot reads arbitrary streams. What is accepted ends in the
 // checksum of all before it.
 func FuzzReadSnapshot(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	tiny := &storepb.SnapshotTrailer{AppliedIndex: 7, DatabaseBytes: 3, ClusterId: []byte("cluster id 00001")}
 	encoded, err := encode(tiny)
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestSnapshotIndex(t *testing.T) {
@@ -33,6 +35,7 @@ func TestSnapshotIndex(t *testing.T) {
 }
 
 func FuzzSnapshotIndex(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add([]byte(snapshotMagic + "\x00\x00\x00\x00\x00\x00\x00\x01x\x00\x00\x00\x02\x08\x07"))
 	f.Add([]byte(snapshotMagic))
 	f.Fuzz(func(t *testing.T, data []byte) {

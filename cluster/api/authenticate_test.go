@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
+	"meridian/crypto/fuzztest"
 )
 
 const (
@@ -189,6 +190,7 @@ func TestFIPSOnly(t *testing.T) {
 
 // FuzzAuthorization sends any Authorization and any x-acs- header: the answer is a refusal and never a fault.
 func FuzzAuthorization(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action,Signature=00", "ListKeys")
 	f.Add("ACS3-HMAC-SHA256 Credential=a,SignedHeaders=;;host;;,Signature=zz", "")
 	f.Add("ACS3-", "x")

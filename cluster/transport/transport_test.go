@@ -22,6 +22,7 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/clusterpb"
+	"meridian/crypto/fuzztest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -402,6 +403,7 @@ func TestIssueRefusesNamesThatDoNotRoundTrip(t *testing.T) {
 
 // A certificate's URI either names a node exactly as Issue writes it, or is refused.
 func FuzzNodeName(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, uri := range []string{
 		"spiffe://meridian/r1/n1", "spiffe://meridian/r1", "spiffe://meridian/r1/n1/x", "spiffe://meridian//n1",
 		"spiffe://other/r1/n1", "https://meridian/r1/n1", "spiffe://u@meridian/r1/n1", "spiffe://meridian/r1/n1?x", "spiffe://meridian/r%2f1/n1",

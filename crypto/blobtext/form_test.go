@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"meridian/crypto/fuzztest"
 )
 
 var draw = rand.New(rand.NewPCG(17, 0))
@@ -137,6 +139,7 @@ func TestFiles(t *testing.T) {
 
 // FuzzParse holds that what is read is written as it was, but for digits of both cases.
 func FuzzParse(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, name := range formNames {
 		f.Add([]byte(forms[name](random(70))))
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"meridian/crypto"
+	"meridian/crypto/fuzztest"
 )
 
 // goldenFile holds the key 00 01 02 ... 1f.
@@ -261,6 +262,7 @@ func TestOpenFileRefusesOtherThings(t *testing.T) {
 }
 
 func FuzzParseKeyFile(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add([]byte(readGolden(f)))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		key, problem, fix := parseKeyFile(text)

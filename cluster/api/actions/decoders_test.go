@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"meridian/crypto/fuzztest"
 	"meridian/store/policy"
 )
 
 // Decoders of what callers send: none panics, and what they accept is what they say.
 
 func FuzzDecodeBase64(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{"", "AA==", "AAA=", "AAAA", "AB==", "A===", "AA=\n=", "aGVsbG8=", "AAAA\r\n", "AAAA\n\n\n\n", "AA=\n=\n\n\n", "\r\n\r\nAA==", "=AAA", "AA==AAAA", "-_=="} {
 		f.Add(seed)
 	}
@@ -43,6 +45,7 @@ func TestDecodeBase64TakesEveryByte(t *testing.T) {
 }
 
 func FuzzKeyPolicy(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{`{}`, `{"Version":"1","Statement":[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":["*"]}]}`, `{"Version":1}`, `[]`, `null`} {
 		f.Add(seed)
 	}
@@ -54,6 +57,7 @@ func FuzzKeyPolicy(f *testing.F) {
 }
 
 func FuzzDuration(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{"7d", "604800s", "168h", "10080m", "0d", "d", "", "9223372036854775807s", "99999999999999999999d"} {
 		f.Add(seed)
 	}

@@ -3,6 +3,8 @@ package actions
 import (
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 const testRegionID, testAccount = "cn-hangzhou", "1234567890123456"
@@ -53,6 +55,7 @@ func TestParseKeyName(t *testing.T) {
 }
 
 func FuzzParseKeyName(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{
 		"08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73", "alias/x", "acs:kms:cn-hangzhou:1234567890123456:key/08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73",
 		"acs:kms:cn-hangzhou:1234567890123456:alias/x", "acs:kms:::", "acs:kms:", "",

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/crypto/fuzztest"
 )
 
 // naiveEncode percent-encodes by net/url, whose form of a query differs in the space only.
@@ -53,6 +54,7 @@ func TestEncodingAcrossTheBuffer(t *testing.T) {
 }
 
 func FuzzEncoding(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{"", "abc", "a+b/c=", "测试~*'()", "\x00\xff%", strings.Repeat("%a", 3000)} {
 		f.Add(seed)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"meridian/crypto"
+	"meridian/crypto/fuzztest"
 )
 
 func TestForms(t *testing.T) {
@@ -56,6 +57,7 @@ func TestCutBodies(t *testing.T) {
 }
 
 func FuzzReader(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(AppendMessage(nil, []byte("message")))
 	f.Add(AppendRowError(nil, "Code", "why"))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"meridian/cluster/api/protocol"
+	"meridian/crypto/fuzztest"
 )
 
 // parseQuery decodes a query alone.
@@ -99,6 +100,7 @@ func naiveDecode(query string) (map[string]string, bool) {
 }
 
 func FuzzDecoding(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{"a=1&b=2", "a=%2B+%E6%B5%8B;x", "a&&=b", "a=%4", "a=1&a=2", "%F0%9F%94%91=%f0%9f%94%91"} {
 		f.Add(seed)
 	}

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"meridian/cluster/api/protocol"
+	"meridian/crypto/fuzztest"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -131,6 +132,7 @@ func TestGoldenErrors(t *testing.T) {
 
 // FuzzText checks that text comes back from both forms as it went in, but for what they cannot hold.
 func FuzzText(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{"", "plain", `"\&<>'`, "\r\n\t\x00\x1f\x7f", "测试🔑", "\xff\xc3\x28", "\u2028\ufffe\uffff]]>"} {
 		f.Add(seed)
 	}

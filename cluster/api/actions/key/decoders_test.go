@@ -7,9 +7,11 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
+	"meridian/crypto/fuzztest"
 )
 
 func FuzzTags(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{`[]`, `[{"TagKey":"a","TagValue":"b"}]`, `[{"TagKey":"a"}]`, `[{"TagKey":"\ud800"}]`, `[null]`, `{}`} {
 		f.Add(seed)
 	}
@@ -30,6 +32,7 @@ func FuzzTags(f *testing.F) {
 }
 
 func FuzzFilters(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{`[]`, `[{"Key":"KeyState","Values":["Enabled"]}]`, `[{"Key":"KeyState","Values":[null]}]`, `[[]]`, `null`} {
 		f.Add(seed)
 	}
@@ -47,6 +50,7 @@ func FuzzFilters(f *testing.F) {
 }
 
 func FuzzNumberedTags(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("1.Key=team&Tag.1.Value=orders&Tag.2.Key=x")
 	f.Add("01.Key=a")
 	f.Add("1.Key=a&Tag.1.Colour=red")
@@ -80,6 +84,7 @@ func FuzzNumberedTags(f *testing.F) {
 }
 
 func FuzzNumberedList(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("1=a&TagKey.2=b")
 	f.Add("0=a")
 	f.Add("1=")
@@ -100,6 +105,7 @@ func FuzzNumberedList(f *testing.F) {
 }
 
 func FuzzTagKeys(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(`["team","x"]`)
 	f.Add(`[null]`)
 	f.Fuzz(func(t *testing.T, text string) {

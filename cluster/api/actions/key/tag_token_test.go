@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
+	"meridian/crypto/fuzztest"
 	"meridian/store"
 )
 
@@ -50,6 +51,7 @@ func TestTagTokensHaveOneLength(t *testing.T) {
 
 // Only what was made for the same caller and query opens, and a place has one way to be written.
 func FuzzTagToken(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	c := newTagCall(f)
 	made := store.TagPosition{KeyID: crypto.KeyID{1}, TagKey: "team"}
 	token, err := newTagToken(c, made)

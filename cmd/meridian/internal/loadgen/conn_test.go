@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestReadAnswers(t *testing.T) {
@@ -41,6 +43,7 @@ func TestReadAnswers(t *testing.T) {
 
 // FuzzRead: no answer makes the reader panic or take unbounded memory.
 func FuzzRead(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
 	f.Add("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
 	f.Fuzz(func(t *testing.T, wire string) {

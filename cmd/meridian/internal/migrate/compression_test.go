@@ -17,6 +17,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/migratetest"
 	"meridian/cmd/meridian/internal/migrate/rowfile"
+	"meridian/crypto/fuzztest"
 )
 
 // packed packs a text in one piece for each of the sizes, and what is left.
@@ -234,6 +235,7 @@ func TestPackedOutputOfNoRows(t *testing.T) {
 }
 
 func FuzzUnpack(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
 		f.Add(packed(f, c, []byte("{}\n"), 1))
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/crypto/fuzztest"
 )
 
 // Groups are told apart up to a limit, and failures named up to one; more are only counted.
@@ -60,6 +62,7 @@ func TestJournalLinesOutOfPlace(t *testing.T) {
 
 // Whatever the lines of a journal say, with sums that fit, reading it ends, and its parts fit together.
 func FuzzJournalLines(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add(`{"header":{"version":1}}` + "\n" + `{"start":{"at":"2026-01-01T00:00:00Z","parallel":4}}` + "\n" +
 		`{"checkpoint":{"rows":1,"in":2,"out":3,"counts":{"moved":1}},"groups":[{"source":"a/b/c","moved":1}],"traffic":[{"region":"a","calls":1}],"failed":[{"row":1,"code":"x"}]}`)
 	f.Add(`{"header":{"version":2}}` + "\n" + `{"checkpoint":{"rows":1},"groups":[{"source":"a/b/c","moved":1}]}` + "\n" + `{"checkpoint":{"rows":2},"counted":[{"n":0,"moved":1}]}`)

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/rowfile"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/crypto/fuzztest"
 )
 
 var testHeader = Header{Method: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
@@ -183,6 +184,7 @@ func TestJournalRefusesToGoBack(t *testing.T) {
 }
 
 func FuzzReadJournal(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add([]byte("c76ebf56 {\"header\":{\"version\":1}}\n"))
 	f.Add([]byte("00000000 {}\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"meridian/crypto/blobtext"
+	"meridian/crypto/fuzztest"
 )
 
 // csvRows reads every row of a text.
@@ -178,6 +179,7 @@ func TestCSVColumnsOfOtherNames(t *testing.T) {
 }
 
 func FuzzCSV(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("ciphertext,id\nAAAA,\"a \"\"b\"\"\"\r\n\n\"x\n\",2\n")
 	f.Add("ciphertext,context_to\nAAAA,\"{\"\"a\"\":\"\"b,\"\"}\"\n")
 	f.Add("ciphertext\tcontext\tcontext_to\nAAAA\t{\"a\":\"b\"}\t{\"a\":\"\\t\\\"\"}\nAAAA\t\"{\"\"a\"\":\"\"b\"\"}\"\t{}\n")

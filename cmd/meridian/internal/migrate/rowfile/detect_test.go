@@ -5,11 +5,14 @@ import (
 	"errors"
 	"io"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 // FuzzRows reads an input of any kind as a run does. Each row is counted, what rows took covers the input, and what comes out
 // is read as the same rows.
 func FuzzRows(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, text := range []string{
 		"ciphertext,id\nAAAA,\"a \"\"b\"\"\"\r\n\n\"x\n\",2\n", "id;ciphertext;Notiz\r\n1;AAAA;5,0\r\n;;\r\n", "ciphertext\tx\nAAAA\t\"\nAAAA\t5\"\n",
 		"Export of today\n\nid,ciphertext\n1,AAAA\n", `{"id":1,"ciphertext":"AAAA","context":{"a":"b"}}` + "\n{}\n", "[\n  {\n    \"ciphertext\": \"AAAA\"\n  }\n]\n",

@@ -7,6 +7,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 // readAll parses text as JSON lines and returns all rows.
@@ -121,6 +123,7 @@ func TestJSONMembersOfOtherNames(t *testing.T) {
 }
 
 func FuzzJSONLines(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add([]byte(`{"id":"42","ciphertext":"AAAA","context":{"app":"pay"},"to":"alias/pay","other":[1]}` + "\n{}"))
 	f.Add([]byte(`{"ciphertext":"AAAA","context_to":{"a":"<\u2028"}}` + "\n" + `{"context":{"a":"b"},"context_to":{},"ciphertext":""}`))
 	f.Fuzz(func(t *testing.T, text []byte) {

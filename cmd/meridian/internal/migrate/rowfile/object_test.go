@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func FuzzSplitObject(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	for _, seed := range []string{`{}`, ` { "a" : 1 , "b":[1,{"x":"}"}] }`, `{"a":"\"},","b":null}`, `{"a":1,"\u0061":2}`, `[]`, `{"a"`, `{"":{}}`, "{\"a\":1}\n", `{"a":-0.5e+7,"b":[true,false,null]}`, `{"a":01}`, `{"a":"\u12g4"}`} {
 		f.Add([]byte(seed))
 	}

@@ -3,6 +3,8 @@ package table
 import (
 	"strings"
 	"testing"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestParseTable(t *testing.T) {
@@ -34,6 +36,7 @@ func TestParseTable(t *testing.T) {
 
 // Whatever a name holds, quoted it is that name and nothing more.
 func FuzzQuoteName(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("keys", "app")
 	f.Add(`"`, "`")
 	f.Add(`a"."b`, `x" --`)

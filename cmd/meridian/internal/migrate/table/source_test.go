@@ -12,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"meridian/crypto/fuzztest"
 )
 
 func TestParseSource(t *testing.T) {
@@ -202,6 +204,7 @@ func TestHasPassword(t *testing.T) {
 
 // No error repeats a password, however broken the URL is.
 func FuzzParseSource(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	f.Add("postgres://app:", "@host/keys")
 	f.Add("mysql://app:", "@host/keys?x=y")
 	f.Add("mysql://%", "")

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cmd/meridian/internal/migrate/journal"
 	"meridian/cmd/meridian/internal/migrate/runfile"
+	"meridian/crypto/fuzztest"
 )
 
 func testChange(i int) Change {
@@ -364,6 +365,7 @@ func TestUndoLimits(t *testing.T) {
 }
 
 func FuzzReadUndo(f *testing.F) {
+	fuzztest.AddSeeds(f)
 	path, _ := writeUndo(f, 2)
 	whole, err := os.ReadFile(path)
 	if err != nil {
