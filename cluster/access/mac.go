@@ -1,7 +1,6 @@
 package access
 
 import (
-	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/sha1"
 	"crypto/sha256"
@@ -31,11 +30,8 @@ type MAC struct {
 	pool *sync.Pool
 }
 
-// SHA1Allowed reports whether HMAC-SHA1 may be used. In FIPS-only mode, using it panics.
-func SHA1Allowed() bool { return !fips140.Enforced() }
-
-// MAC returns an empty hash that is keyed with the identity's secret. The caller must check [SHA1Allowed] before it
-// requests V1SHA1.
+// MAC returns an empty hash that is keyed with the identity's secret. The caller must not request V1SHA1 in FIPS-only
+// mode, where HMAC-SHA1 panics.
 func (id *Identity) MAC(kind MACKind) *MAC {
 	pool := &id.macs[kind]
 	if m, ok := pool.Get().(*MAC); ok {
