@@ -1,26 +1,45 @@
 package crypto
 
 import (
+	"cmp"
+	stdcrypto "crypto"
+	"crypto/elliptic"
 	"crypto/fips140"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"slices"
 )
 
-// Algorithm identifies the type of a key version. The numbers are stored in records, in bindings and, for symmetric
-// algorithms, in blobs, so they never change. The key version's record determines the algorithm, and a blob's header
-// must match it.
+// Algorithm identifies a key spec, the type of a key and its versions. The numbers are stored in records, in bindings
+// and in blobs, so they never change. A blob's header must match the algorithm in its key version's record.
 type Algorithm byte
 
-// The algorithms, with the API's corresponding key specs.
+// The algorithms.
 const (
-	AlgorithmXAES256GCM Algorithm = 1 // Aliyun_AES_256
-	AlgorithmXSM4GCM    Algorithm = 2 // Aliyun_SM4
-	AlgorithmRSA2048    Algorithm = 3 // RSA_2048
-	AlgorithmRSA3072    Algorithm = 4 // RSA_3072
-	AlgorithmECP256     Algorithm = 5 // EC_P256: NIST P-256
-	AlgorithmECP256K    Algorithm = 6 // EC_P256K: secp256k1
-	AlgorithmSM2        Algorithm = 7 // EC_SM2
+	AlgorithmXAES256GCM Algorithm = 1
+	AlgorithmXSM4GCM    Algorithm = 2
+	AlgorithmRSA2048    Algorithm = 3
+	AlgorithmRSA3072    Algorithm = 4
+	AlgorithmECP256     Algorithm = 5 // NIST P-256
+	AlgorithmECP256K    Algorithm = 6 // secp256k1
+	AlgorithmSM2        Algorithm = 7
+)
+
+// Kind says what the material of a key is. An unknown algorithm has the kind 0.
+type Kind byte
+
+// The kinds of keys.
+const (
+	KindCipher  Kind = iota + 1 // a secret for a [Cipher]
+	KindKeyPair                 // a [PrivateKey]
+	KindMAC                     // a secret for message authentication codes; no spec has this kind yet
+)
+
+// The key usages, named as in the API.
+const (
+	UsageEncrypt = "ENCRYPT/DECRYPT"
+	UsageSign    = "SIGN/VERIFY"
 )
 
 // EncryptionScheme is a public-key encryption scheme, named as in the API.
@@ -35,10 +54,10 @@ const (
 	SM2PKE        EncryptionScheme = "SM2PKE" // GB/T 32918.4, as 0x04 || x || y || C3 || C2
 )
 
-// SignatureScheme is a scheme for signing a digest, named as in the API.
+// SignatureScheme is a scheme for signing, named as in the API.
 type SignatureScheme string
 
-// The signature schemes. Each signs a digest of DigestBytes.
+// The signature schemes.
 const (
 	// MGF1 with SHA-256; signs with a 32-byte salt, verifies any length
 	RSAPSSSHA256   SignatureScheme = "RSA_PSS_SHA_256"
@@ -47,7 +66,7 @@ const (
 	SM2DSA         SignatureScheme = "SM2DSA"        // GB/T 32918.2, ASN.1 DER; the digest is SM3(Z(A) || message)
 )
 
-// DigestBytes is the length of the digest that every signature scheme takes.
+// DigestBytes is the length of a SHA-256 or SM3 digest. [SignatureScheme.DigestBytes] gives the length for a scheme.
 const DigestBytes = 32
 
 var (
@@ -60,42 +79,153 @@ var (
 	ErrNotApproved = errors.New("crypto: not approved in FIPS 140-only mode")
 )
 
-// algorithmInfo describes an algorithm.
+// algorithmInfo describes a key spec.
 type algorithmInfo struct {
-	name          string
-	materialBytes int  // key length of a symmetric algorithm; otherwise 0
-	approved      bool // approved by FIPS 140-3
-	rsaBits       int  // modulus size of an RSA algorithm
-	encryption    []EncryptionScheme
-	signature     []SignatureScheme
+	name          string // in errors
+	spec, awsSpec string // in the native API and in the AWS API
+	awsChinaOnly  bool   // AWS has the spec only in its regions in China
+	level         uint32 // the feature level that introduced the spec
+	approved      bool   // approved by FIPS 140-3
+	kind          Kind
+	usages        []string   // the default first
+	materialBytes int        // the length of the secret, unless the key is a pair
+	pairs         pairFamily // the implementation of a key pair
+	rsaBits       int
+	curveName     string
+	curveOID      asn1.ObjectIdentifier
+	encryption    []EncryptionScheme // the default first
+	signature     []SignatureScheme  // the default first
 }
 
-// algorithms is indexed by Algorithm and is never modified.
+// algorithms is the only table of key specs. It is indexed by Algorithm and is never modified.
 var algorithms = [...]algorithmInfo{
-	AlgorithmXAES256GCM: {name: "XAES-256-GCM", materialBytes: KeyBytes, approved: true},
-	AlgorithmXSM4GCM:    {name: "XSM4-GCM", materialBytes: xsm4KeyBytes},
+	AlgorithmXAES256GCM: {
+		name: "XAES-256-GCM", spec: "Aliyun_AES_256", awsSpec: "SYMMETRIC_DEFAULT", level: 1, approved: true,
+		kind: KindCipher, usages: []string{UsageEncrypt}, materialBytes: KeyBytes,
+	},
+	AlgorithmXSM4GCM: {
+		name: "XSM4-GCM", spec: "Aliyun_SM4", awsSpec: "SYMMETRIC_DEFAULT", awsChinaOnly: true, level: 1,
+		kind: KindCipher, usages: []string{UsageEncrypt}, materialBytes: xsm4KeyBytes,
+	},
 	AlgorithmRSA2048: {
-		name: "RSA-2048", approved: true, rsaBits: 2048, encryption: rsaEncryption, signature: rsaSignature,
+		name: "RSA-2048", spec: "RSA_2048", awsSpec: "RSA_2048", level: 1, approved: true, kind: KindKeyPair,
+		usages: bothUsages, pairs: rsaPairs{}, rsaBits: 2048, encryption: rsaEncryption, signature: rsaSignature,
 	},
 	AlgorithmRSA3072: {
-		name: "RSA-3072", approved: true, rsaBits: 3072, encryption: rsaEncryption, signature: rsaSignature,
+		name: "RSA-3072", spec: "RSA_3072", awsSpec: "RSA_3072", level: 1, approved: true, kind: KindKeyPair,
+		usages: bothUsages, pairs: rsaPairs{}, rsaBits: 3072, encryption: rsaEncryption, signature: rsaSignature,
 	},
-	AlgorithmECP256:  {name: "EC-P256", approved: true, signature: []SignatureScheme{ECDSASHA256}},
-	AlgorithmECP256K: {name: "EC-P256K", signature: []SignatureScheme{ECDSASHA256}},
-	AlgorithmSM2:     {name: "EC-SM2", encryption: []EncryptionScheme{SM2PKE}, signature: []SignatureScheme{SM2DSA}},
+	AlgorithmECP256: {
+		name: "EC-P256", spec: "EC_P256", awsSpec: "ECC_NIST_P256", level: 1, approved: true, kind: KindKeyPair,
+		usages: []string{UsageSign}, pairs: nistPairs{elliptic.P256()}, signature: []SignatureScheme{ECDSASHA256},
+		curveName: "NIST P-256", curveOID: asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}, // RFC 5480
+	},
+	AlgorithmECP256K: {
+		name: "EC-P256K", spec: "EC_P256K", awsSpec: "ECC_SECG_P256K1", level: 1, kind: KindKeyPair,
+		usages: []string{UsageSign}, pairs: secp256k1Pairs{}, signature: []SignatureScheme{ECDSASHA256},
+		curveName: "secp256k1", curveOID: asn1.ObjectIdentifier{1, 3, 132, 0, 10}, // SEC 2
+	},
+	AlgorithmSM2: {
+		name: "EC-SM2", spec: "EC_SM2", awsSpec: "SM2", awsChinaOnly: true, level: 1, kind: KindKeyPair, usages: bothUsages,
+		pairs: sm2Pairs{}, encryption: []EncryptionScheme{SM2PKE}, signature: []SignatureScheme{SM2DSA},
+		curveName: "SM2", curveOID: asn1.ObjectIdentifier{1, 2, 156, 10197, 1, 301}, // GM/T 0006
+	},
 }
 
 var (
+	bothUsages    = []string{UsageEncrypt, UsageSign}
 	rsaEncryption = []EncryptionScheme{RSAESOAEPSHA256, RSAESOAEPSHA1}
 	rsaSignature  = []SignatureScheme{RSAPSSSHA256, RSAPKCS1SHA256}
 )
 
-// info returns the algorithm's description, or the zero value if the algorithm is unknown.
-func (a Algorithm) info() algorithmInfo {
+// signatureSchemes describes each signature scheme and its input. It is never modified.
+var signatureSchemes = map[SignatureScheme]struct {
+	digestBytes int            // 0 if the scheme signs the message itself
+	hash        stdcrypto.Hash // 0 unless the digest is a standard hash of the message alone
+	pss         bool           // RSA pads with PSS instead of PKCS #1 v1.5
+	approved    bool           // approved by FIPS 140-3
+}{
+	RSAPSSSHA256:   {digestBytes: 32, hash: stdcrypto.SHA256, pss: true, approved: true},
+	RSAPKCS1SHA256: {digestBytes: 32, hash: stdcrypto.SHA256, approved: true},
+	ECDSASHA256:    {digestBytes: 32, hash: stdcrypto.SHA256, approved: true},
+	SM2DSA:         {digestBytes: 32},
+}
+
+// info returns the algorithm's description, which is empty if the algorithm is unknown.
+func (a Algorithm) info() *algorithmInfo {
 	if int(a) < len(algorithms) {
-		return algorithms[a]
+		return &algorithms[a]
 	}
-	return algorithmInfo{}
+	return &algorithms[0]
+}
+
+// KeySpecs returns the API's names of all key specs, in the order of the API documentation.
+func KeySpecs() (all []string) {
+	for _, info := range algorithms[1:] {
+		all = append(all, info.spec)
+	}
+	return all
+}
+
+// AlgorithmOf returns the algorithm of the key spec with this name in the API, or 0 if the spec is unknown.
+func AlgorithmOf(spec string) Algorithm {
+	for a := range Algorithm(len(algorithms)) {
+		if algorithms[a].spec == spec {
+			return a
+		}
+	}
+	return 0
+}
+
+// Spec returns the name of the key spec in the API.
+func (a Algorithm) Spec() string { return a.info().spec }
+
+// AWSSpec returns the name of the key spec in the AWS API, and whether AWS has the spec only in its regions in China.
+func (a Algorithm) AWSSpec() (name string, chinaOnly bool) {
+	return a.info().awsSpec, a.info().awsChinaOnly
+}
+
+// FeatureLevel returns the feature level that a region needs for keys of this algorithm, or 0 if it is unknown.
+func (a Algorithm) FeatureLevel() uint32 { return a.info().level }
+
+// Kind returns the kind of the algorithm's keys.
+func (a Algorithm) Kind() Kind { return a.info().kind }
+
+// CanImport reports whether the material of a key can be imported.
+func (a Algorithm) CanImport() bool { return a.Kind() == KindCipher }
+
+// CanAutoRotate reports whether a key can be rotated on a schedule.
+func (a Algorithm) CanAutoRotate() bool { return a.Kind() == KindCipher }
+
+// UsesPrimaryVersion reports whether a new version of a key replaces the primary version. Otherwise the versions are
+// used side by side, and each request names one.
+func (a Algorithm) UsesPrimaryVersion() bool { return a.Kind() == KindCipher }
+
+// Usages returns the usages that a key can have. The first is the default.
+func (a Algorithm) Usages() []string { return slices.Clone(a.info().usages) }
+
+// SchemeNames returns the names of the schemes that the given key specs have for a usage. It lists each scheme once, in
+// the order of the API documentation.
+func SchemeNames(usage string, specs ...string) (all []string) {
+	for _, spec := range specs {
+		switch info := AlgorithmOf(spec).info(); usage {
+		case UsageEncrypt:
+			all = appendNew(all, info.encryption)
+		case UsageSign:
+			all = appendNew(all, info.signature)
+		}
+	}
+	return all
+}
+
+// appendNew appends the names of the schemes that are not yet in names.
+func appendNew[Scheme ~string](names []string, schemes []Scheme) []string {
+	for _, s := range schemes {
+		if !slices.Contains(names, string(s)) {
+			names = append(names, string(s))
+		}
+	}
+	return names
 }
 
 // String returns the algorithm's name.
@@ -106,8 +236,9 @@ func (a Algorithm) String() string {
 	return fmt.Sprintf("algorithm %d", byte(a))
 }
 
-// Symmetric reports whether the algorithm encrypts blobs with a [Cipher]. All other known algorithms use key pairs.
-func (a Algorithm) Symmetric() bool { return a.MaterialBytes() != 0 }
+// Symmetric reports whether the algorithm encrypts blobs with a [Cipher]. Another algorithm need not have key pairs, so
+// prefer [Algorithm.Kind].
+func (a Algorithm) Symmetric() bool { return a.Kind() == KindCipher }
 
 // MaterialBytes returns the key length of a symmetric algorithm, or 0 for any other algorithm.
 func (a Algorithm) MaterialBytes() int { return a.info().materialBytes }
@@ -170,13 +301,29 @@ func (s EncryptionScheme) Available() error {
 // Available returns nil if the process may use the scheme, and otherwise [ErrNotApproved] or [ErrScheme]. The key's
 // algorithm has to be checked separately with [Algorithm.Available].
 func (s SignatureScheme) Available() error {
-	switch s {
-	case RSAPSSSHA256, RSAPKCS1SHA256, ECDSASHA256:
-		return nil
-	case SM2DSA:
-		return checkApproved(false, string(s))
+	if info, ok := signatureSchemes[s]; ok {
+		return checkApproved(info.approved, string(s))
 	}
 	return ErrScheme
+}
+
+// DigestBytes returns the length of the digest that the scheme signs, or 0 if the scheme signs the message itself or is
+// unknown.
+func (s SignatureScheme) DigestBytes() int { return signatureSchemes[s].digestBytes }
+
+// Hash returns the hash that turns a message into the scheme's digest, or 0 if there is none. SM2DSA has none, because
+// its digest depends on the key; see [PublicKey.NewHash].
+func (s SignatureScheme) Hash() stdcrypto.Hash { return signatureSchemes[s].hash }
+
+// DigestLengths returns the lengths of the digests that signature schemes take, in ascending order.
+func DigestLengths() (all []int) {
+	for _, info := range signatureSchemes {
+		if info.digestBytes != 0 && !slices.Contains(all, info.digestBytes) {
+			all = append(all, info.digestBytes)
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // checkApproved returns ErrNotApproved if the named algorithm or scheme is not approved and the process runs in FIPS
@@ -193,10 +340,7 @@ func (a Algorithm) checkEncryptionScheme(s EncryptionScheme) error {
 	if !slices.Contains(a.info().encryption, s) {
 		return ErrScheme
 	}
-	if err := a.Available(); err != nil {
-		return err
-	}
-	return s.Available()
+	return cmp.Or(a.Available(), s.Available())
 }
 
 // checkSignatureScheme checks that the algorithm supports the scheme, that the process may use both, and that the
@@ -205,13 +349,10 @@ func (a Algorithm) checkSignatureScheme(s SignatureScheme, digest []byte) error 
 	if !slices.Contains(a.info().signature, s) {
 		return ErrScheme
 	}
-	if err := a.Available(); err != nil {
+	if err := cmp.Or(a.Available(), s.Available()); err != nil {
 		return err
 	}
-	if err := s.Available(); err != nil {
-		return err
-	}
-	if len(digest) != DigestBytes {
+	if want := s.DigestBytes(); want != 0 && len(digest) != want {
 		return ErrDigestLength
 	}
 	return nil

@@ -129,7 +129,7 @@ func BlobHeader(b []byte) ([]byte, error) {
 			ErrNotBlob, b[0], blobFormat)
 	case len(b) < minBlobBytes:
 		return nil, fmt.Errorf("%w: shorter than the minimum of %d bytes", ErrNotBlob, minBlobBytes)
-	case !Algorithm(b[1]).Symmetric():
+	case Algorithm(b[1]).Kind() != KindCipher:
 		return nil, fmt.Errorf("%w: algorithm 0x%02x is unknown", ErrNotBlob, b[1])
 	case b[2]&^flagText != 0:
 		return nil, fmt.Errorf("%w: reserved flags 0x%02x are set", ErrNotBlob, b[2]&^flagText)

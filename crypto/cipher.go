@@ -25,7 +25,7 @@ type Cipher interface {
 // NewCipher returns a cipher for the material of a symmetric key version. It does not retain material. It fails with
 // [ErrAlgorithm] or [ErrNotApproved], or if material has the wrong length.
 func NewCipher(a Algorithm, material []byte) (Cipher, error) {
-	if !a.Symmetric() {
+	if a.Kind() != KindCipher {
 		return nil, fmt.Errorf("%w: %v is not a symmetric cipher", ErrAlgorithm, a)
 	}
 	x, err := newXGCM(a, material)

@@ -9,61 +9,62 @@ import (
 )
 
 type (
-	p256Private struct{ key *ecdsa.PrivateKey }
-	p256Public  struct{ key *ecdsa.PublicKey }
+	nistPairs   struct{ curve elliptic.Curve }
+	nistPrivate struct{ key *ecdsa.PrivateKey }
+	nistPublic  struct{ key *ecdsa.PublicKey }
 )
 
-func generateP256() (*PrivateKey, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func (n nistPairs) generate(a Algorithm) (*PrivateKey, error) {
+	key, err := ecdsa.GenerateKey(n.curve, rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmECP256, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", a, err)
 	}
-	return newP256(key)
+	return newNIST(a, key)
 }
 
-// parseP256 parses a P-256 private key in PKCS #8. It drops the decoder's error, which could reveal parts of the key.
-func parseP256(material []byte) (*PrivateKey, error) {
+// parsePrivate parses a private key in PKCS #8. It drops the decoder's error, which could reveal parts of the key.
+func (n nistPairs) parsePrivate(a Algorithm, material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
 		return nil, fmt.Errorf("%w: not PKCS#8", ErrPrivateKey)
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
-	if !ok || key.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("%w: not a NIST P-256 key", ErrPrivateKey)
+	if !ok || key.Curve != n.curve {
+		return nil, fmt.Errorf("%w: not a %s key", ErrPrivateKey, a.info().curveName)
 	}
-	return newP256(key)
+	return newNIST(a, key)
 }
 
-func newP256(key *ecdsa.PrivateKey) (*PrivateKey, error) {
+func newNIST(a Algorithm, key *ecdsa.PrivateKey) (*PrivateKey, error) {
 	point, err := key.PublicKey.Bytes()
 	if err != nil {
-		return nil, fmt.Errorf("%w: not a point on NIST P-256", ErrPrivateKey)
+		return nil, fmt.Errorf("%w: not a point on %s", ErrPrivateKey, a.info().curveName)
 	}
-	public, err := newPointKey(AlgorithmECP256, &p256Public{&key.PublicKey}, point)
+	public, err := newPointKey(a, &nistPublic{&key.PublicKey}, point)
 	if err != nil {
 		return nil, err
 	}
-	return &PrivateKey{impl: &p256Private{key}, public: public}, nil
+	return &PrivateKey{impl: &nistPrivate{key}, public: public}, nil
 }
 
-func parseP256Public(point []byte) (publicKeyImpl, error) {
-	key, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), point)
-	if err != nil {
-		return nil, err
-	}
-	return &p256Public{key}, nil
+func (n nistPairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
+	coordinateBytes := (n.curve.Params().BitSize + 7) / 8
+	return parsePoint(a, info, 1+2*coordinateBytes, func(point []byte) (publicKeyImpl, error) {
+		key, err := ecdsa.ParseUncompressedPublicKey(n.curve, point)
+		return &nistPublic{key}, err
+	})
 }
 
-func (k *p256Private) marshal() (Secret, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
+func (k *nistPrivate) marshal() (Secret, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
 
-func (k *p256Private) sign(_ SignatureScheme, digest []byte) ([]byte, error) {
+func (k *nistPrivate) sign(_ SignatureScheme, digest []byte) ([]byte, error) {
 	return ecdsa.SignASN1(rand.Reader, k.key, digest)
 }
 
-func (k *p256Private) decrypt(EncryptionScheme, []byte) (Secret, error) { return nil, ErrScheme }
+func (k *nistPrivate) decrypt(EncryptionScheme, []byte) (Secret, error) { return nil, ErrScheme }
 
-func (p *p256Public) verify(_ SignatureScheme, digest, signature []byte) bool {
+func (p *nistPublic) verify(_ SignatureScheme, digest, signature []byte) bool {
 	return ecdsa.VerifyASN1(p.key, digest, signature)
 }
 
-func (p *p256Public) encrypt(EncryptionScheme, []byte) ([]byte, error) { return nil, ErrScheme }
+func (p *nistPublic) encrypt(EncryptionScheme, []byte) ([]byte, error) { return nil, ErrScheme }

@@ -315,7 +315,7 @@ func TestParsePublicKeyTakesPointsOfTheCurve(t *testing.T) {
 		t.Run(a.String(), func(t *testing.T) {
 			der := testPair(t, a).Public().DER()
 			point := bytes.Clone(der[len(der)-pointBytes:])
-			curve, name := a.curve()
+			curve, name := a.info().curveOID, a.info().curveName
 			parameters, err := asn1.Marshal(curve)
 			if err != nil {
 				t.Fatal(err)

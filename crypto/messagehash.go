@@ -1,7 +1,6 @@
 package crypto
 
 import (
-	"crypto/sha256"
 	"hash"
 	"slices"
 
@@ -12,11 +11,11 @@ import (
 // sm2UserID is the default user id in the computation of Z(A) (GM/T 0009 section 10).
 const sm2UserID = "1234567812345678"
 
-// NewHash returns the hash that computes the digest of a message for a signature scheme. That is SHA-256, except for
-// SM2DSA, where it is SM3 with the key's Z(A) already written (GB/T 32918.2 section 6.1). It can fail with [ErrScheme]
-// or [ErrNotApproved].
+// NewHash returns the hash that computes the digest of a message for a signature scheme. That is the scheme's Hash,
+// except for SM2DSA, where it is SM3 with the key's Z(A) already written (GB/T 32918.2 section 6.1). It can fail with
+// [ErrScheme], also if the scheme signs the message itself, or with [ErrNotApproved].
 func (p *PublicKey) NewHash(s SignatureScheme) (hash.Hash, error) {
-	if !slices.Contains(p.algorithm.info().signature, s) {
+	if !slices.Contains(p.algorithm.info().signature, s) || s.DigestBytes() == 0 {
 		return nil, ErrScheme
 	}
 	if err := s.Available(); err != nil {
@@ -24,7 +23,7 @@ func (p *PublicKey) NewHash(s SignatureScheme) (hash.Hash, error) {
 	}
 	impl, ok := p.impl.(*sm2Public)
 	if !ok {
-		return sha256.New(), nil
+		return s.Hash().New(), nil
 	}
 	za, err := sm2.CalculateZA(impl.key, []byte(sm2UserID))
 	if err != nil {

@@ -73,7 +73,7 @@ func export(t *testing.T, k *PrivateKey) []byte {
 	if a := k.Algorithm(); a != AlgorithmECP256K && a != AlgorithmSM2 {
 		return material
 	}
-	oid, _ := k.Algorithm().curve()
+	oid := k.Algorithm().info().curveOID
 	parameters := mustDER(t, oid)
 	der := k.Public().DER()
 	point := der[len(der)-pointBytes:]

@@ -10,8 +10,8 @@ var (
 	ErrPrivateKey = errors.New("crypto: invalid private key material for this algorithm")
 	// ErrDecrypt means that a ciphertext cannot be decrypted. The error does not distinguish the causes.
 	ErrDecrypt = errors.New("crypto: the ciphertext does not decrypt under this key and scheme")
-	// ErrDigestLength means that a digest is not DigestBytes long.
-	ErrDigestLength = fmt.Errorf("crypto: the digest does not have %d bytes", DigestBytes)
+	// ErrDigestLength means that a digest does not have the length of [SignatureScheme.DigestBytes].
+	ErrDigestLength = errors.New("crypto: invalid digest length for this scheme")
 )
 
 // PrivateKey is a parsed asymmetric key pair. It is safe for concurrent use and is redacted when formatted.
@@ -20,8 +20,23 @@ type PrivateKey struct {
 	public *PublicKey
 }
 
+// pairFamily creates and parses the keys of related algorithms, such as RSA of all sizes.
+type pairFamily interface {
+	generate(a Algorithm) (*PrivateKey, error)
+	parsePrivate(a Algorithm, material []byte) (*PrivateKey, error)
+	parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error)
+}
+
+// checkHasPairs checks that the process may use the algorithm, and that its keys are pairs.
+func (a Algorithm) checkHasPairs() error {
+	if err := a.Available(); err != nil || a.Kind() == KindKeyPair {
+		return err
+	}
+	return fmt.Errorf("%w: %v has no key pairs", ErrAlgorithm, a)
+}
+
 // privateKeyImpl holds the algorithm-specific private key operations. The caller has already checked that the scheme is
-// supported and available and that a digest is DigestBytes long.
+// supported and available and that a digest has the right length.
 type privateKeyImpl interface {
 	marshal() (Secret, error)
 	sign(s SignatureScheme, digest []byte) ([]byte, error)
@@ -34,42 +49,19 @@ func (k *PrivateKey) Format(f fmt.State, _ rune) { redact(f) }
 // GenerateKey generates a key pair. That takes microseconds for elliptic curves, and tens to hundreds of milliseconds,
 // with a long tail, for RSA. It can fail with [ErrAlgorithm] or [ErrNotApproved].
 func GenerateKey(a Algorithm) (*PrivateKey, error) {
-	if err := a.Available(); err != nil {
+	if err := a.checkHasPairs(); err != nil {
 		return nil, err
 	}
-	switch a {
-	case AlgorithmRSA2048, AlgorithmRSA3072:
-		return generateRSA(a)
-	case AlgorithmECP256:
-		return generateP256()
-	case AlgorithmECP256K:
-		return generateSecp256k1()
-	case AlgorithmSM2:
-		return generateSM2()
-	}
-	return nil, fmt.Errorf("%w: %v has no key pairs", ErrAlgorithm, a)
+	return a.info().pairs.generate(a)
 }
 
 // ParsePrivateKey parses and validates the output of [PrivateKey.Marshal]. It copies the key, and the caller must wipe
 // material. It can fail with [ErrPrivateKey], [ErrAlgorithm] or [ErrNotApproved].
 func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
-	if err := a.Available(); err != nil {
+	if err := a.checkHasPairs(); err != nil {
 		return nil, err
 	}
-	var k *PrivateKey
-	var err error
-	switch a {
-	case AlgorithmRSA2048, AlgorithmRSA3072:
-		k, err = parseRSA(a, material)
-	case AlgorithmECP256:
-		k, err = parseP256(material)
-	case AlgorithmECP256K:
-		k, err = parseSecp256k1(material)
-	case AlgorithmSM2:
-		k, err = parseSM2(material)
-	default:
-		return nil, fmt.Errorf("%w: %v has no key pairs", ErrAlgorithm, a)
-	}
+	k, err := a.info().pairs.parsePrivate(a, material)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +77,8 @@ func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 	return k, nil
 }
 
-// Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA and P-256, and the 32-byte
-// big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
+// Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA and NIST curves, and the
+// 32-byte big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
 func (k *PrivateKey) Marshal() (Secret, error) { return k.impl.marshal() }
 
 // Algorithm returns the key pair's algorithm.
@@ -95,7 +87,7 @@ func (k *PrivateKey) Algorithm() Algorithm { return k.public.algorithm }
 // Public returns the public key.
 func (k *PrivateKey) Public() *PublicKey { return k.public }
 
-// Sign signs a digest of DigestBytes. It can fail with [ErrScheme], [ErrDigestLength] or [ErrNotApproved].
+// Sign signs a digest of the scheme's length. It can fail with [ErrScheme], [ErrDigestLength] or [ErrNotApproved].
 func (k *PrivateKey) Sign(s SignatureScheme, digest []byte) ([]byte, error) {
 	if err := k.Algorithm().checkSignatureScheme(s, digest); err != nil {
 		return nil, err

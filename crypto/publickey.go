@@ -38,18 +38,15 @@ type subjectPublicKeyInfo struct {
 }
 
 var (
-	oidRSA       = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 1} // RFC 8017
-	oidEC        = asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}     // RFC 5480
-	oidP256      = asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}  // RFC 5480
-	oidSecp256k1 = asn1.ObjectIdentifier{1, 3, 132, 0, 10}           // SEC 2
-	oidSM2       = asn1.ObjectIdentifier{1, 2, 156, 10197, 1, 301}   // GM/T 0006
+	oidRSA = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 1} // RFC 8017
+	oidEC  = asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}     // RFC 5480
 )
 
 // ParsePublicKey parses a DER-encoded SubjectPublicKeyInfo without trailing bytes. An RSA key must have exactly the
 // algorithm's size and an odd exponent from 65537 to 2^31-1. An elliptic curve point must be uncompressed. It can fail
 // with [ErrPublicKey], [ErrAlgorithm] or [ErrNotApproved].
 func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
-	if err := a.Available(); err != nil {
+	if err := a.checkHasPairs(); err != nil {
 		return nil, err
 	}
 	var info subjectPublicKeyInfo
@@ -60,15 +57,7 @@ func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	case len(rest) != 0:
 		return nil, badPublicKey("%d trailing bytes after the SubjectPublicKeyInfo", len(rest))
 	}
-	var p *PublicKey
-	switch a {
-	case AlgorithmRSA2048, AlgorithmRSA3072:
-		p, err = parseRSAPublic(a, info)
-	case AlgorithmECP256, AlgorithmECP256K, AlgorithmSM2:
-		p, err = parsePoint(a, info)
-	default:
-		return nil, fmt.Errorf("%w: %v has no public keys", ErrAlgorithm, a)
-	}
+	p, err := a.info().pairs.parsePublic(a, info)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +95,7 @@ func (p *PublicKey) DER() []byte { return bytes.Clone(p.der) }
 // Algorithm returns the key's algorithm.
 func (p *PublicKey) Algorithm() Algorithm { return p.algorithm }
 
-// Verify reports whether signature is valid for a digest of DigestBytes. ECDSA and SM2 signatures must be in strict
+// Verify reports whether signature is valid for a digest. ECDSA and SM2 signatures must be in strict
 // ASN.1 DER. A malformed signature is invalid, not an error. Verify can fail with [ErrScheme], [ErrDigestLength] or
 // [ErrNotApproved].
 func (p *PublicKey) Verify(s SignatureScheme, digest, signature []byte) (bool, error) {

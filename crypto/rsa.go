@@ -13,9 +13,8 @@ import (
 )
 
 const (
-	rsaExponent  = 65537     // the exponent of generated keys, and the minimum for foreign keys
-	maxExponent  = 1<<31 - 1 // the maximum that crypto/rsa accepts
-	pssSaltBytes = 32        // the length of the digest
+	rsaExponent = 65537     // the exponent of generated keys, and the minimum for foreign keys
+	maxExponent = 1<<31 - 1 // the maximum that crypto/rsa accepts
 )
 
 // oaepHash returns the hash that an OAEP scheme uses for both the label and the mask.
@@ -27,11 +26,12 @@ func oaepHash(s EncryptionScheme) stdcrypto.Hash {
 }
 
 type (
+	rsaPairs   struct{}
 	rsaPrivate struct{ key *rsa.PrivateKey }
 	rsaPublic  struct{ key *rsa.PublicKey }
 )
 
-func generateRSA(a Algorithm) (*PrivateKey, error) {
+func (rsaPairs) generate(a Algorithm) (*PrivateKey, error) {
 	key, err := rsa.GenerateKey(rand.Reader, a.info().rsaBits)
 	if err != nil {
 		return nil, fmt.Errorf("crypto: generate %v key pair: %w", a, err)
@@ -39,9 +39,9 @@ func generateRSA(a Algorithm) (*PrivateKey, error) {
 	return newRSA(a, key)
 }
 
-// parseRSA parses and validates an RSA private key in PKCS #8. It drops the decoder's error, which could reveal parts
-// of the key.
-func parseRSA(a Algorithm, material []byte) (*PrivateKey, error) {
+// parsePrivate parses and validates an RSA private key in PKCS #8. It drops the decoder's error, which could reveal
+// parts of the key.
+func (rsaPairs) parsePrivate(a Algorithm, material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
 		return nil, fmt.Errorf("%w: not PKCS#8", ErrPrivateKey)
@@ -76,9 +76,9 @@ func newRSAPublic(a Algorithm, key *rsa.PublicKey) (*PublicKey, error) {
 	return newPublicKey(a, &rsaPublic{key}, oidRSA, asn1.NullBytes, x509.MarshalPKCS1PublicKey(key))
 }
 
-// parseRSAPublic parses an RSA public key. It requires an odd modulus of exactly the algorithm's size, and an odd
+// parsePublic parses an RSA public key. It requires an odd modulus of exactly the algorithm's size, and an odd
 // exponent from rsaExponent to maxExponent.
-func parseRSAPublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
+func (rsaPairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
 	if !info.Algorithm.Algorithm.Equal(oidRSA) {
 		return nil, badPublicKey("not an RSA key")
 	}
@@ -104,10 +104,10 @@ func parseRSAPublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) 
 func (k *rsaPrivate) marshal() (Secret, error) { return x509.MarshalPKCS8PrivateKey(k.key) }
 
 func (k *rsaPrivate) sign(s SignatureScheme, digest []byte) ([]byte, error) {
-	if s == RSAPKCS1SHA256 {
-		return rsa.SignPKCS1v15(nil, k.key, stdcrypto.SHA256, digest)
+	if !signatureSchemes[s].pss {
+		return rsa.SignPKCS1v15(nil, k.key, s.Hash(), digest)
 	}
-	return rsa.SignPSS(rand.Reader, k.key, stdcrypto.SHA256, digest, &rsa.PSSOptions{SaltLength: pssSaltBytes})
+	return rsa.SignPSS(rand.Reader, k.key, s.Hash(), digest, &rsa.PSSOptions{SaltLength: len(digest)})
 }
 
 func (k *rsaPrivate) decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error) {
@@ -143,11 +143,11 @@ func (k *rsaPrivate) decryptPKCS1(ciphertext []byte, size int) (Secret, error) {
 }
 
 func (p *rsaPublic) verify(s SignatureScheme, digest, signature []byte) bool {
-	if s == RSAPKCS1SHA256 {
-		return rsa.VerifyPKCS1v15(p.key, stdcrypto.SHA256, digest, signature) == nil
+	if !signatureSchemes[s].pss {
+		return rsa.VerifyPKCS1v15(p.key, s.Hash(), digest, signature) == nil
 	}
 	options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthAuto}
-	return rsa.VerifyPSS(p.key, stdcrypto.SHA256, digest, signature, options) == nil
+	return rsa.VerifyPSS(p.key, s.Hash(), digest, signature, options) == nil
 }
 
 func (p *rsaPublic) encrypt(s EncryptionScheme, plaintext []byte) ([]byte, error) {

@@ -13,19 +13,20 @@ import (
 // 1 section 4.1.3) on top of the library's arithmetic. Every signature uses a fresh nonce, and secrets are randomly
 // split or blinded before any variable-time operation. There is no other maintained pure Go library for this curve.
 type (
+	secp256k1Pairs   struct{}
 	secp256k1Private struct{ key *secp256k1.PrivateKey }
 	secp256k1Public  struct{ key *secp256k1.PublicKey }
 )
 
-func generateSecp256k1() (*PrivateKey, error) {
+func (secp256k1Pairs) generate(a Algorithm) (*PrivateKey, error) {
 	key, err := secp256k1.GeneratePrivateKey()
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmECP256K, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", a, err)
 	}
 	return newSecp256k1(key)
 }
 
-func parseSecp256k1(material []byte) (*PrivateKey, error) {
+func (secp256k1Pairs) parsePrivate(_ Algorithm, material []byte) (*PrivateKey, error) {
 	var scalar secp256k1.ModNScalar
 	// SetByteSlice truncates longer input and reduces values that are too large, so check the length and its overflow
 	// result.
@@ -44,12 +45,11 @@ func newSecp256k1(key *secp256k1.PrivateKey) (*PrivateKey, error) {
 	return &PrivateKey{impl: &secp256k1Private{key}, public: public}, nil
 }
 
-func parseSecp256k1Public(point []byte) (publicKeyImpl, error) {
-	key, err := secp256k1.ParsePubKey(point)
-	if err != nil {
-		return nil, err
-	}
-	return &secp256k1Public{key}, nil
+func (secp256k1Pairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
+	return parsePoint(a, info, pointBytes, func(point []byte) (publicKeyImpl, error) {
+		key, err := secp256k1.ParsePubKey(point)
+		return &secp256k1Public{key}, err
+	})
 }
 
 func (k *secp256k1Private) marshal() (Secret, error) { return k.key.Serialize(), nil }

@@ -2,6 +2,7 @@ package crypto
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -24,10 +25,10 @@ func (k *Keyring) SelfCheck(b Binding, wrapped []byte) error {
 		return err
 	}
 	defer material.Wipe()
-	if b.Algorithm.Symmetric() {
-		err = checkCipher(b.Algorithm, material)
-	} else {
+	if b.Algorithm.Kind() == KindKeyPair {
 		err = checkKeyPair(b.Algorithm, material)
+	} else {
+		err = checkCipher(b.Algorithm, material) // fails for a kind that has no check yet
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %v: %w", ErrSelfCheck, b.Algorithm, err)
@@ -96,7 +97,7 @@ func checkKeyPair(a Algorithm, material []byte) error {
 // checkSignature signs a random digest, and checks that the signature verifies for that digest but not for an altered
 // one.
 func checkSignature(private *PrivateKey, public *PublicKey, s SignatureScheme) error {
-	digest := randomBytes(DigestBytes)
+	digest := randomBytes(cmp.Or(s.DigestBytes(), DigestBytes))
 	signature, err := private.Sign(s, digest)
 	if err != nil {
 		return err

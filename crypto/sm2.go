@@ -19,6 +19,7 @@ const (
 )
 
 type (
+	sm2Pairs   struct{}
 	sm2Private struct {
 		key    *sm2.PrivateKey
 		scalar Secret // scalarBytes long
@@ -26,16 +27,16 @@ type (
 	sm2Public struct{ key *ecdsa.PublicKey }
 )
 
-func generateSM2() (*PrivateKey, error) {
+func (sm2Pairs) generate(a Algorithm) (*PrivateKey, error) {
 	key, err := sm2.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("crypto: generate %v key pair: %w", AlgorithmSM2, err)
+		return nil, fmt.Errorf("crypto: generate %v key pair: %w", a, err)
 	}
 	return newSM2(key)
 }
 
-// parseSM2 parses a private scalar, which must be from 1 to the curve's order minus two (GB/T 32918.1 section 6.1).
-func parseSM2(material []byte) (*PrivateKey, error) {
+// parsePrivate parses a scalar, which must be from 1 to the curve's order minus two (GB/T 32918.1 section 6.1).
+func (sm2Pairs) parsePrivate(_ Algorithm, material []byte) (*PrivateKey, error) {
 	key, err := sm2.NewPrivateKey(material)
 	if err != nil {
 		return nil, fmt.Errorf("%w: not an SM2 scalar", ErrPrivateKey)
@@ -55,12 +56,11 @@ func newSM2(key *sm2.PrivateKey) (*PrivateKey, error) {
 	return &PrivateKey{impl: &sm2Private{key, pair.Bytes()}, public: public}, nil
 }
 
-func parseSM2Public(point []byte) (publicKeyImpl, error) {
-	key, err := sm2.NewPublicKey(point)
-	if err != nil {
-		return nil, err
-	}
-	return &sm2Public{key}, nil
+func (sm2Pairs) parsePublic(a Algorithm, info subjectPublicKeyInfo) (*PublicKey, error) {
+	return parsePoint(a, info, pointBytes, func(point []byte) (publicKeyImpl, error) {
+		key, err := sm2.NewPublicKey(point)
+		return &sm2Public{key}, err
+	})
 }
 
 func (k *sm2Private) marshal() (Secret, error) { return append(Secret(nil), k.scalar...), nil }
